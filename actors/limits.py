@@ -70,6 +70,9 @@ OVERLAPPING_BATCH_MIN = 128
 # How long the first few of a crowd wait for the others before they are executed: what answers
 # take to their clients and the next requests back.
 GATHER_SECONDS_MAX = 0.010
+# While batches of writes follow one another within this time, followers learn that one is committed
+# from the next one. After the last one they are told so much later.
+COMMIT_DELAY_MS = 10
 # Write requests waiting to be executed; beyond it they are refused as overloaded.
 WAITING_WRITES_MAX = 20_000
 # Their bytes: a client's parameters are in memory until they are executed.

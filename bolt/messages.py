@@ -133,7 +133,7 @@ class Reset:
     tag: ClassVar[RequestTag] = RequestTag.RESET
 
 
-@dataclass(frozen=True, slots=True)
+@dataclass(slots=True)  # a frozen one takes four times as long to make
 class Run:
     """Run a query. ``parameters`` is a PackStream map, checked but not decoded.
 

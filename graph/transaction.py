@@ -247,7 +247,10 @@ class Transaction:
         self._add(writer.write_set, writer.counters)
         if prepared.held:
             return Result(executable.fields, iter(batches), "w", writer.counters)
-        return _result(prepared, executable, execution, iter(batches), writer.counters)
+        result = _result(prepared, executable, execution, iter(batches), writer.counters)
+        if not result.profiled:
+            result.held = batches
+        return result
 
     def _in_transactions(self, prepared: Prepared, parameters: Mapping[str, Any]) -> Result:
         """All batches here: they are committed with this transaction, or not at all.

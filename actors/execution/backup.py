@@ -44,12 +44,12 @@ class BackupResult:
 
     fields = ("part",)
     query_type = "r"
+    counters = None
     plan = None
     profiled = False
     notifications = ()
 
     def __init__(self, root: Root, index: int, term: int, cluster_id: str, created: str) -> None:
-        self.statistics: dict[str, Any] = {}
         self._root = root
         self._index = index
         self._term = term

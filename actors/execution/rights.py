@@ -23,6 +23,7 @@ from bolt import status as codes
 from graph.cypher.apoc.support.statements import SCHEMA_CALLS
 from graph.cypher.procedures.change_procedures import CHANGE_QUERY, CHANGE_RECORDS
 from graph.cypher.procedures.load_csv import LOAD_CSV
+from graph.cypher.syntax import Mode
 from graph.engine import Prepared
 from graph.errors import GraphError
 
@@ -88,9 +89,11 @@ _ROLES = {
 
 def rights_for(prepared: Prepared) -> frozenset[Right]:
     """What a query takes. To see a plan takes no more than reading."""
-    if prepared.mode.name == "EXPLAIN":
+    if prepared.mode is Mode.EXPLAIN:
         return _READ
     called = prepared.shape.analysed.calls
+    if not called:
+        return _KINDS[prepared.kind]
     further = [right for name, right in _CALLS.items() if name in called]
     return _KINDS[prepared.kind].union(further)
 

@@ -15,7 +15,9 @@ import threading
 from collections import deque
 from collections.abc import Callable, Iterator, Sequence
 from dataclasses import dataclass, field
+from dataclasses import fields as fields_of
 from functools import lru_cache
+from operator import attrgetter
 from typing import Any
 
 from actors import limits
@@ -32,6 +34,8 @@ from bolt.versions import Dialect
 from graph.engine import Result, Transaction
 from graph.errors import CypherArgumentError, CypherTypeError, GraphError
 from graph.notifications import UNKNOWN_TYPE, Notification
+from graph.result import statistics_map
+from graph.storage.write_set import Counters
 from graph.values.vector import Vector
 
 __all__ = ["OF_VALUES", "Cursor", "HeldResult", "OpenTransaction", "Owner", "Sessions"]
@@ -178,8 +182,7 @@ class Cursor:
         if said and self.item is not None:
             said = wanted(said, self.item.request.notifications)
         if plan is None:
-            statistics = tuple(result.statistics.items())
-            shown = (result.query_type, milliseconds, bookmark, statistics)
+            shown = (result.query_type, milliseconds, bookmark, result.counters)
             return _summary(*shown, rows, said, dialect)
         metadata = _summary_of(result.query_type, milliseconds, bookmark, result.statistics)
         metadata["profile" if result.profiled else "plan"] = plan
@@ -229,8 +232,7 @@ class HeldResult:
         last, ends = _last_ends
         if last != shown:
             rows = ROWS if found else NO_ROWS if fields else OMITTED
-            statistics = tuple(result.statistics.items())
-            end = (kind, milliseconds, bookmark_of(index), statistics, rows, (), dialect)
+            end = (kind, milliseconds, bookmark_of(index), result.counters, rows, (), dialect)
             ends = _head(fields, qid, milliseconds, dialect), _summary(*end)
             _last_ends = shown, ends
         return ends
@@ -255,19 +257,43 @@ def _head(fields: tuple[str, ...], qid: int, milliseconds: int, dialect: Dialect
     return encode_message(Success(metadata), dialect)
 
 
-@lru_cache(maxsize=1_024)
 def _summary(
     query_type: str,
     milliseconds: int,
     bookmark: str | None,
-    statistics: tuple[tuple[str, Any], ...],
+    counters: Counters | None,
     rows: int,
     said: tuple[Notification, ...],
     dialect: Dialect,
 ) -> bytes:
-    metadata = _summary_of(query_type, milliseconds, bookmark, dict(statistics))
+    """The bookmark is another one after each write; all else is nearly always known."""
+    mark = bookmark.encode() if bookmark else b""
+    counts = None if counters is None else _counts(counters)
+    before, after = _around(len(mark), query_type, milliseconds, counts, rows, said, dialect)
+    return before + mark + after
+
+
+_counts = attrgetter(*(counter.name for counter in fields_of(Counters)))
+
+
+@lru_cache(maxsize=1_024)
+def _around(
+    bookmark_bytes: int,
+    query_type: str,
+    milliseconds: int,
+    counts: tuple[int, ...] | None,
+    rows: int,
+    said: tuple[Notification, ...],
+    dialect: Dialect,
+) -> tuple[bytes, bytes]:
+    """A summary before and behind its bookmark, which comes before all texts of the client."""
+    gap = "?" * bookmark_bytes
+    statistics = {} if counts is None else statistics_map(Counters(*counts))
+    metadata = _summary_of(query_type, milliseconds, gap or None, statistics)
     metadata |= ending(dialect, rows, said)
-    return encode_message(Success(metadata), dialect)
+    whole = encode_message(Success(metadata), dialect)
+    start = whole.index(gap.encode())
+    return whole[:start], whole[start + len(gap) :]
 
 
 def _summary_of(

@@ -190,7 +190,7 @@ class Queries:
         mode = extra.get("mode")
         access = checked_access(self._router.read_level) if mode == "r" else _WRITES
         try:
-            bookmark = _bookmark(extra.get("bookmarks")) if access.bookmark else 0
+            bookmark = _bookmark(extra.get("bookmarks")) if extra and access.bookmark else 0
             identity = self._router.new_id()
         except (RequestFailed, Overloaded):
             return None

@@ -363,7 +363,7 @@ class Gateway:
             closed,
             authenticator,
             visitor,
-            self._metrics.answered,
+            self._metrics.requests.answered,
             self._audit,
         )
         self._sessions.add(session)

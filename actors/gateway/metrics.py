@@ -7,10 +7,15 @@ see them; one that does not answer within a second is down, and has none.
 from __future__ import annotations
 
 import asyncio
+import time
+from bisect import bisect_left
 from collections.abc import Iterable
+from itertools import accumulate
 from typing import Any
 
-from prometheus_client import CollectorRegistry, Gauge, Histogram, generate_latest
+from prometheus_client import CollectorRegistry, Gauge, generate_latest
+from prometheus_client.core import HistogramMetricFamily
+from prometheus_client.registry import Collector
 
 from actors.errors import RayftError
 from actors.gateway.replies import answer_of
@@ -32,6 +37,34 @@ _STORAGE = {
 }
 
 
+class RequestTimes(Collector):
+    """A histogram that one thread fills: the library's own takes two locks for each request."""
+
+    def __init__(self) -> None:
+        # By request and outcome: how many are in each bucket and in none, and their seconds.
+        self._kinds: dict[tuple[str, str], list[float]] = {}
+        self._created: dict[tuple[str, str], float] = {}
+
+    def answered(self, request: str, outcome: str, seconds: float) -> None:
+        """A Bolt request, by the name of its message, was answered after so long."""
+        numbers = self._kinds.get((request, outcome))
+        if numbers is None:
+            numbers = self._kinds[request, outcome] = [0] * (len(SECONDS) + 2)
+            self._created[request, outcome] = time.time()
+        numbers[bisect_left(SECONDS, seconds)] += 1
+        numbers[-1] += seconds
+
+    def collect(self) -> Iterable[HistogramMetricFamily]:
+        name, labels = "rayft_bolt_request_seconds", ("request", "outcome")
+        family = HistogramMetricFamily(name, "From a Bolt request to its answer", labels=labels)
+        bounds = [*map(str, SECONDS), "+Inf"]
+        for kind, (*counts, seconds) in self._kinds.items():
+            family.add_metric(kind, list(zip(bounds, accumulate(counts), strict=True)), seconds)
+            named = dict(zip(labels, kind, strict=True))
+            family.add_sample(f"{name}_created", named, self._created[kind])
+        return [family]
+
+
 class Metrics:
     """Of one gateway. Belongs to its event loop."""
 
@@ -41,14 +74,8 @@ class Metrics:
         self._clients = Gauge(
             "rayft_bolt_clients", "Bolt connections of this gateway", registry=self._registry
         )
-        self._requests = Histogram(
-            "rayft_bolt_request_seconds",
-            "From a Bolt request to its answer",
-            ("request", "outcome"),
-            buckets=SECONDS,
-            registry=self._registry,
-        )
-        self._kinds: dict[tuple[str, str], Histogram] = {}  # children: to find one anew is slow
+        self.requests = RequestTimes()
+        self._registry.register(self.requests)
         self._up = self._gauge("rayft_server_up", "Whether the server answers")
         self._ails = self._gauge("rayft_server_ailing", "Whether it has no good graph at present")
         self._leads = self._gauge("rayft_leader", "Whether the server leads")
@@ -61,13 +88,6 @@ class Metrics:
 
     def _gauge(self, name: str, text: str) -> Gauge:
         return Gauge(name, text, ("server",), registry=self._registry)
-
-    def answered(self, request: str, outcome: str, seconds: float) -> None:
-        """A Bolt request, by the name of its message, was answered after so long."""
-        kind = self._kinds.get((request, outcome))
-        if kind is None:
-            kind = self._kinds[request, outcome] = self._requests.labels(request, outcome)
-        kind.observe(seconds)
 
     async def text(self) -> str:
         """All of it, in Prometheus' format."""

@@ -39,6 +39,8 @@ class CoreConfig:
     election_timeout_max_ms: int = 1000
     # A leader sends heartbeats at least this often.
     heartbeat_interval_ms: int = 100
+    # How long a commit index waits for entries to travel with, if a proposal says that more follow.
+    commit_delay_ms: int = 10
     # Entries in one Append: bytes (a single larger entry still travels alone) and number.
     append_bytes_max: int = 256 * _KIB
     append_entries_max: int = 1024
@@ -121,6 +123,7 @@ class CoreConfig:
 
 
 _POSITIVE_LIMITS = (
+    "commit_delay_ms",
     "append_bytes_max",
     "append_entries_max",
     "inflight_messages_max",

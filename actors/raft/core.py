@@ -27,6 +27,7 @@ from actors.raft.messages import (
     AppendReply,
     Applied,
     ChangeMembership,
+    Entry,
     Heartbeat,
     HeartbeatReply,
     Message,
@@ -61,7 +62,7 @@ __all__ = ["RaftCore"]
 class RaftCore:
     """One server's Raft. Not thread-safe: one loop owns it."""
 
-    __slots__ = ("_state", "steps")
+    __slots__ = ("_done_steps", "_state", "steps")
 
     def __init__(
         self, config: CoreConfig, restored: Restored, random: Randomness, now_ms: int
@@ -76,6 +77,7 @@ class RaftCore:
         config.validate()
         self._state = State(config, restored, random, now_ms)
         self.steps = 0  # messages taken: without a new one there is nothing new to do
+        self._done_steps = -1  # all that follows from so many has been handed out
 
     def __repr__(self) -> str:
         state = self._state
@@ -139,26 +141,30 @@ class RaftCore:
 
     def ready(self) -> Ready | None:
         """Take what there is to do now, or None. Call until None: each Ready is bounded."""
+        if self._done_steps == self.steps:
+            return None
         state = self._state
-        log, config = state.log, state.config
-        if state.leadership is not None:
-            leader.prepare(state)
-        entries = log.take_unwritten()
-        committed = (
-            log.take_committed(config.committed_bytes_max, config.unapplied_bytes_max)
-            if state.installing is None
-            else ()
-        )
-        hard_state = state.hard_state
-        changed = hard_state != state.persistence.issued
-        soft_state, membership = state.soft_state, log.membership
-        news = soft_state != state.soft_state_given
+        log, config, leadership = state.log, state.config, state.leadership
+        # These go on by themselves, a step for each Ready.
+        goes_on = leadership is not None and (leadership.errands or leadership.handover is not None)
+        if leadership is not None:
+            leader.prepare(state, leadership)
+        entries = log.take_unwritten() if log.written_index != log.last_index else ()
+        committed: tuple[Entry, ...] = ()
+        if log.delivered_index < log.commit_index and state.installing is None:
+            committed = log.take_committed(config.committed_bytes_max, config.unapplied_bytes_max)
+        if not goes_on and not (committed and log.delivered_index < log.commit_index):
+            self._done_steps = self.steps
+        changed = (state.term, state.vote) != state.persistence.issued
+        news = (state.role, state.term, state.leader, state.removed) != state.soft_state_given
+        membership = log.membership
         members_news = (
             membership is not state.membership_given and membership != state.membership_given
         )
-        writes = bool(changed or entries or state.snapshot_chunks or state.log_reset)
+        writes = changed or entries or state.snapshot_chunks or state.log_reset
         if not (writes or committed or news or members_news or _has_outgoing(state)):
             return None
+        hard_state = state.hard_state if changed else state.persistence.issued
         sequence = 0
         if writes or (state.after_persist and state.persistence.busy):
             sequence = state.persistence.issue(log.written_index, hard_state, state.now_ms)
@@ -166,25 +172,15 @@ class RaftCore:
             # All that they promise is durable already.
             state.outbox += state.after_persist
             state.after_persist = []
-        state.soft_state_given, state.membership_given = soft_state, membership
-        ready = Ready(
-            sequence=sequence,
-            hard_state=hard_state if changed else None,
-            log_reset=state.log_reset,
-            entries=entries,
-            messages=tuple(state.outbox),
-            messages_after_persist=tuple(state.after_persist),
-            committed=committed,
-            proposed=tuple(state.proposed),
-            refused=tuple(state.refused),
-            reads=tuple(state.reads),
-            reads_failed=tuple(state.reads_failed),
-            snapshot_chunks=tuple(state.snapshot_chunks),
-            snapshot_requests=tuple(state.snapshot_requests),
-            soft_state=soft_state if news else None,
-            membership=membership if members_news else None,
-        )
-        state.take_outgoing()
+        ready = Ready(sequence, entries=entries, committed=committed)
+        if changed:
+            ready.hard_state = hard_state
+        if news:
+            ready.soft_state = state.soft_state_given = state.soft_state
+        if members_news:
+            ready.membership = membership
+        state.membership_given = membership
+        state.move_outgoing(ready)
         return ready
 
     # Observation
@@ -266,9 +262,11 @@ class RaftCore:
     def deadline_ms(self) -> int:
         """When the next ``Tick`` is wanted."""
         leadership = self._state.leadership
-        if leadership is not None:
-            return leadership.heartbeat_deadline_ms
-        return self._state.election_deadline_ms
+        if leadership is None:
+            return self._state.election_deadline_ms
+        if 0 < leadership.commit_deadline_ms < leadership.heartbeat_deadline_ms:
+            return leadership.commit_deadline_ms
+        return leadership.heartbeat_deadline_ms
 
     def status(self) -> Status:
         """A frozen copy of what is worth showing."""

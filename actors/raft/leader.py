@@ -64,6 +64,7 @@ def become_leader(state: State) -> None:
     log.append((Entry(first_index, state.term, EntryKind.NOOP, b""),))
 
 
+_REPLICATE = ProgressState.REPLICATE
 _match_index = attrgetter("match_index")
 _heard_ms = attrgetter("heard_ms")
 _context_acked = attrgetter("context_acked")
@@ -75,7 +76,7 @@ def _reached(state: State, leadership: Leadership, own: int, of: Callable[[Progr
     if it votes itself (dissertation, 4.2.2)."""
     progress, this = leadership.progress, state.id
     return majority_value(
-        [own if voter == this else of(progress[voter]) for voter in state.membership.voters]
+        [own if voter == this else of(progress[voter]) for voter in state.log.membership.voters]
     )
 
 
@@ -98,6 +99,9 @@ def tick(state: State, leadership: Leadership) -> None:
     handover.expire(state, leadership)
     if state.leadership is None:
         return
+    if 0 < leadership.commit_deadline_ms <= now_ms:
+        leadership.commit_deadline_ms = 0
+        leadership.stream_start = max(leadership.stream_start, state.log.commit_index)
     if now_ms < leadership.heartbeat_deadline_ms:
         return
     # Only here: rounds of reads, which are heartbeats too, must not put off what is done below.
@@ -155,6 +159,11 @@ def handle_propose(state: State, message: Propose) -> None:
         ]
     )
     assert log.configuration is before, "a membership is changed by ChangeMembership"
+    if message.more_follows:
+        leadership = state.leadership
+        if leadership.stream_end != first - 1:
+            leadership.stream_start = first - 1
+        leadership.stream_end = log.last_index
     state.proposed.append(Proposed(message.token, term, first, log.last_index))
 
 
@@ -163,6 +172,8 @@ def advance_commit(state: State) -> None:
     leadership = state.leadership
     assert leadership is not None
     log = state.log
+    if log.commit_index == log.last_index:
+        return
     index = _reached(state, leadership, log.persisted_index, _match_index)
     if index > log.commit_index and log.term_at(index) == state.term:
         log.commit_to(index)
@@ -253,13 +264,14 @@ def handle_read_index(state: State, message: ReadIndex) -> None:
     leadership = state.leadership
     if leadership is None or leadership.reads.pending >= state.config.pending_reads_max:
         state.reads_failed.append(message.token)
-    elif lease.holds(leadership, state.now_ms, state.log.commit_index) or _is_confirmed_by(
+        return
+    progress = leadership.progress.get(message.witness)
+    if progress is not None:
+        progress.commit_wanted = state.log.last_index
+    if lease.holds(leadership, state.now_ms, state.log.commit_index) or _is_confirmed_by(
         state, leadership, message.witness
     ):
         state.reads.append(ReadReady(message.token, state.log.commit_index))
-        progress = leadership.progress.get(message.witness)
-        if progress is not None and _lacks_commit(state, progress):  # it waits for nothing else
-            _send_heartbeat(state, progress, 0, answer=False)
     else:
         leadership.reads.add(message.token)
 
@@ -304,10 +316,8 @@ def _confirm_reads(state: State, leadership: Leadership) -> None:
 # Sending
 
 
-def prepare(state: State) -> None:
+def prepare(state: State, leadership: Leadership) -> None:
     """Put what every follower should get now into the outbox, small messages first."""
-    leadership = state.leadership
-    assert leadership is not None
     if leadership.errands:
         changes.drive(state, leadership)
     if leadership.handover is not None:
@@ -318,28 +328,40 @@ def prepare(state: State) -> None:
         leadership.recount = False
         advance_commit(state)
         _confirm_reads(state, leadership)
-    if _start_reads(state, leadership, state.config.read_rounds_max):
+    if leadership.reads.has_fresh and _start_reads(state, leadership, state.config.read_rounds_max):
         _broadcast_heartbeats(state, leadership, lease.wanted_ms(state, leadership))
     slices: dict[int, tuple[Entry, ...]] = {}
+    log = state.log
+    lacking: list[Progress] = []
     for progress in leadership.progress.values():
-        if progress.state is ProgressState.REPLICATE:
+        if progress.state is _REPLICATE and (
+            progress.next_index <= log.last_index or progress.nudge
+        ):
             _send_entries(state, progress, slices)
+        if progress.state is _REPLICATE:
+            if log.commit_index > progress.commit_sent < progress.match_index:
+                lacking.append(progress)
+            continue
         if progress.state is ProgressState.PROBE and not progress.probe_sent:
             _send_probe(state, progress)
         if progress.state is ProgressState.SNAPSHOT:
             transfers.proceed(state, progress)
-    # Whom no Append tells: a follower applies an entry best while it has no other one to write.
-    for progress in leadership.progress.values():
-        if _lacks_commit(state, progress):
+    if lacking:
+        _send_commit(state, leadership, lacking)
+    else:
+        leadership.commit_deadline_ms = 0
+
+
+def _send_commit(state: State, leadership: Leadership, lacking: list[Progress]) -> None:
+    """Tell the commit index to those who have the entries, unless an Append is expected to."""
+    deadline_ms = leadership.commit_deadline_ms or state.now_ms + state.config.commit_delay_ms
+    may_wait = leadership.stream_end == state.log.last_index
+    leadership.commit_deadline_ms = 0
+    for progress in lacking:
+        if may_wait and leadership.stream_start <= progress.commit_sent >= progress.commit_wanted:
+            leadership.commit_deadline_ms = deadline_ms
+        else:
             _send_heartbeat(state, progress, 0, answer=False)
-
-
-def _lacks_commit(state: State, progress: Progress) -> bool:
-    """Whether a follower that has the entries has not been told that they are committed."""
-    return (
-        progress.state is ProgressState.REPLICATE
-        and min(progress.match_index, state.log.commit_index) > progress.commit_sent
-    )
 
 
 def _send_entries(state: State, progress: Progress, slices: dict[int, tuple[Entry, ...]]) -> None:

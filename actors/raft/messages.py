@@ -5,6 +5,9 @@ sender's term and the ids of both ends. *Local messages* come from the server th
 time, proposals, reads, and completions of the disk and the state machine. None carries a time
 except ``Tick``: the core goes by the newest time that it was told.
 
+Nobody changes a message. Those that each write or read takes are not frozen all the same, because a
+frozen dataclass takes four times as long to make.
+
 Indexes count from 1; 0 is the empty place before the log, and its term is 0.
 """
 
@@ -127,7 +130,7 @@ class VoteReply:
     granted: bool
 
 
-@dataclass(frozen=True, slots=True)
+@dataclass(slots=True)
 class Append:
     """AppendEntries of the paper, figure 2; without entries it is a probe."""
 
@@ -140,7 +143,7 @@ class Append:
     entries: tuple[Entry, ...]
 
 
-@dataclass(frozen=True, slots=True)
+@dataclass(slots=True)
 class AppendReply:
     """Answer to Append; leaves only when what it says is durable.
 
@@ -159,7 +162,7 @@ class AppendReply:
     hint_term: int
 
 
-@dataclass(frozen=True, slots=True)
+@dataclass(slots=True)
 class Heartbeat:
     """Sign of life. ``commit`` never exceeds what is known to match at the receiver.
 
@@ -177,7 +180,7 @@ class Heartbeat:
     lease_ms: int = 0
 
 
-@dataclass(frozen=True, slots=True)
+@dataclass(slots=True)
 class HeartbeatReply:
     """Answer to Heartbeat with its context: the sender still follows in this term.
 
@@ -246,15 +249,18 @@ class Tick:
     now_ms: int
 
 
-@dataclass(frozen=True, slots=True)
+@dataclass(slots=True)
 class Propose:
     """Append these entries, next to one another, if this server leads.
 
     ``token`` is the caller's; it comes back in ``Ready.proposed`` or ``Ready.refused``.
+    ``more_follows``: another proposal is expected soon, whose Append can tell the followers that
+    this one is committed.
     """
 
     token: int
     payloads: tuple[tuple[EntryKind, bytes], ...]
+    more_follows: bool = False
 
 
 @dataclass(frozen=True, slots=True)
@@ -332,14 +338,14 @@ class ReadIndex:
     witness: int = 0
 
 
-@dataclass(frozen=True, slots=True)
+@dataclass(slots=True)
 class Persisted:
     """The Ready of this sequence, and all before it, are durable."""
 
     sequence: int
 
 
-@dataclass(frozen=True, slots=True)
+@dataclass(slots=True)
 class Applied:
     """The state machine has applied all entries up to ``index``."""
 

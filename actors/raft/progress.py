@@ -46,6 +46,7 @@ class Progress:
         "_inflight",
         "appended_ms",
         "commit_sent",
+        "commit_wanted",
         "context_acked",
         "heard_ms",
         "inflight_bytes",
@@ -73,6 +74,8 @@ class Progress:
         self.inflight_bytes = 0
         # Commit index that the follower will have from what was sent.
         self.commit_sent = 0
+        # Reads wait there: up to this index it is told at once what is committed.
+        self.commit_wanted = 0
         # Newest read context that the follower answered.
         self.context_acked = 0
         # Until when it has promised to elect nobody else, as far as the leader relies on it.

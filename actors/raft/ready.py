@@ -208,7 +208,7 @@ class Restored:
         return cls(hard_state, snapshot, rest, membership, committed)
 
 
-@dataclass(frozen=True, slots=True)
+@dataclass(slots=True)
 class Ready:
     """All that a server has to do now; see the module's text for the order."""
 

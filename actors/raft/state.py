@@ -18,6 +18,7 @@ from actors.raft.ready import (
     HardState,
     Proposed,
     ReadReady,
+    Ready,
     Refused,
     Restored,
     Role,
@@ -46,6 +47,7 @@ class Leadership:
     """What only a leader has; made anew for each term, gone with it."""
 
     __slots__ = (
+        "commit_deadline_ms",
         "context",
         "context_ms",
         "errands",
@@ -57,6 +59,8 @@ class Leadership:
         "reads",
         "recount",
         "removed",
+        "stream_end",
+        "stream_start",
         "term_start",
     )
 
@@ -75,6 +79,10 @@ class Leadership:
         # Index of this term's NOOP: once it is committed, so is everything before it.
         self.term_start = term_start
         self.heartbeat_deadline_ms = deadline_ms
+        # The last entries of which the proposals said that more follow: after start, up to end.
+        self.stream_start = self.stream_end = 0
+        # When followers are told the commit index if no Append has done it; 0: none lacks it.
+        self.commit_deadline_ms = 0
         self.reads = ReadQueue()
         # Newest read context of this leadership; 0 before the first read.
         self.context = 0
@@ -175,10 +183,6 @@ class State:
         self.note_removal()
         self.soft_state_given = self.soft_state
         self.election_deadline_ms = 0
-        self._clear_outgoing()
-        self.reset_election_deadline()
-
-    def _clear_outgoing(self) -> None:
         self.outbox: list[PeerMessage] = []
         self.after_persist: list[PeerMessage] = []
         self.log_reset: SnapshotMark | None = None
@@ -188,10 +192,27 @@ class State:
         self.reads_failed: list[int] = []
         self.snapshot_chunks: list[SnapshotChunk] = []
         self.snapshot_requests: list[SnapshotWanted] = []
+        self.reset_election_deadline()
 
-    def take_outgoing(self) -> None:
-        """Begin new lists after a Ready took the old ones."""
-        self._clear_outgoing()
+    def move_outgoing(self, ready: Ready) -> None:
+        """Put what has piled up into a Ready. Most lists are empty most of the time."""
+        if self.outbox:
+            ready.messages, self.outbox = tuple(self.outbox), []
+        if self.after_persist:
+            ready.messages_after_persist, self.after_persist = tuple(self.after_persist), []
+        if self.proposed:
+            ready.proposed, self.proposed = tuple(self.proposed), []
+        if self.refused:
+            ready.refused, self.refused = tuple(self.refused), []
+        if self.reads:
+            ready.reads, self.reads = tuple(self.reads), []
+        if self.reads_failed:
+            ready.reads_failed, self.reads_failed = tuple(self.reads_failed), []
+        if self.snapshot_chunks:
+            ready.snapshot_chunks, self.snapshot_chunks = tuple(self.snapshot_chunks), []
+        if self.snapshot_requests:
+            ready.snapshot_requests, self.snapshot_requests = tuple(self.snapshot_requests), []
+        ready.log_reset, self.log_reset = self.log_reset, None
 
     @property
     def membership(self) -> Membership:

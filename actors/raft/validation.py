@@ -77,7 +77,7 @@ def is_possible(message: PeerMessage) -> bool:
     match message:
         case Append():
             return _is_possible_append(message)
-        case AppendReply(success=True):
+        case AppendReply() if message.success:
             return 0 <= message.index < NUMBER_MAX
         case AppendReply():
             return message.hint_index <= message.index < NUMBER_MAX and _is_place(

@@ -2,8 +2,8 @@
 
 A server listens (``connection.py`` says where) and connects to each server that is introduced to
 it. A channel between two servers carries messages one way, from the one that connected; one with a
-gateway, which always is the one that connects, carries requests and replies. Each has a thread that
-receives, and hands what comes to the same mailbox as Ray's threads do.
+gateway, which always is the one that connects, carries requests and replies. Its threads
+(``receiver_threads.py``) hand what comes to the same mailbox as Ray's threads do.
 
 Nothing rests on a channel. While there is none, Ray calls carry the messages; when one breaks, Raft
 repeats what it lost, a gateway sends its requests again (``message_order.py``), and this server its
@@ -38,6 +38,7 @@ from actors.rpc.frames import (
     GREETING_BYTES,
     SECRET_BYTES,
     Caller,
+    Frame,
     FrameReader,
     Greeting,
     HandshakeError,
@@ -45,6 +46,7 @@ from actors.rpc.frames import (
     encode_frame,
 )
 from actors.rpc.message_order import Unacknowledged
+from actors.rpc.receiver_threads import receive_all
 from actors.rpc.requests import Reply, encode_replies, lost_replies
 
 __all__ = ["Channels", "Mailbox"]
@@ -65,6 +67,8 @@ RETRY_SECONDS = (0.1, 0.5, 1.0, 2.0)
 ACKNOWLEDGE_MESSAGES = 32
 # Replies that a gateway leaves unread; it is told of further ones that they are lost.
 UNREAD_BYTES_MAX = 32 * 2**20
+
+_UNREADABLE = "a channel carries what cannot be read"
 
 
 class Mailbox(Protocol):
@@ -315,17 +319,17 @@ class Channels:
             with self._lock:
                 if stranger in self._strangers:
                     self._strangers.remove(stranger)
-        try:
-            if greeting.caller is Caller.SERVER:
-                self._receive_from_server(connection)
-            elif self.switchboard is not None and greeting.caller is Caller.BRIDGE:
+        if greeting.caller is Caller.SERVER:
+            _receive_frames(connection, self._take_from_server)
+        elif self.switchboard is not None and greeting.caller is Caller.BRIDGE:
+            try:
                 self.switchboard[0](connection)
-            else:
-                self._receive_from_gateway(connection, greeting)
-        except ValueError as error:
-            log.error("a channel carries what cannot be read", error=str(error))
-        finally:
-            connection.release()
+            except ValueError as error:
+                log.error(_UNREADABLE, error=str(error))
+            finally:
+                connection.release()
+        else:
+            self._receive_from_gateway(connection, greeting)
 
     def _tell_of_stranger(self, error: Exception) -> None:
         """Not of each, or they could fill the disk."""
@@ -345,31 +349,54 @@ class Channels:
         greeting.check(secret, answer, connection.receive_exactly(CONFIRMATION_BYTES))
         return greeting
 
-    def _receive_from_server(self, connection: Connection) -> None:
-        reader = FrameReader()
-        while data := connection.receive():
-            for frame in reader.feed(data):
-                if frame.kind == Kind.PEER:
-                    self._mailbox.deliver(frame.message)
+    def _take_from_server(self, frame: Frame) -> None:
+        if frame.kind == Kind.PEER:
+            self._mailbox.deliver(frame.message)
 
     def _receive_from_gateway(self, connection: Connection, greeting: Greeting) -> None:
-        key, reader = greeting.sender, FrameReader()
+        key = greeting.sender
         channel = _GatewayChannel(key, connection, self._mailbox)
         earlier, self._gateways[key] = self._gateways.get(key), channel
         if earlier is not None:
             earlier.connection.close()
-        try:
-            while data := connection.receive():
-                for frame in reader.feed(data):
-                    channel.heard(frame.acknowledged)
-                    if frame.kind == Kind.REQUESTS:
-                        self._mailbox.submit(key, frame.message, greeting.stream, frame.number)
+
+        def take(frame: Frame) -> None:
+            channel.heard(frame.acknowledged)
+            if frame.kind == Kind.REQUESTS:
+                self._mailbox.submit(key, frame.message, greeting.stream, frame.number)
                 channel.acknowledge(ACKNOWLEDGE_MESSAGES)
-        finally:
+
+        def ended() -> None:
             if self._gateways.get(key) is channel:
                 del self._gateways[key]
             for replies in channel.broke():
                 self._mailbox.reply(key, replies)
+
+        _receive_frames(connection, take, ended)
+
+
+def _receive_frames(
+    connection: Connection, take: Callable[[Frame], None], ended: Callable[[], None] = lambda: None
+) -> None:
+    """Until the connection ends, or carries what cannot be read; then it is released."""
+    reader = FrameReader()
+
+    def take_bytes(data: bytes) -> bool:
+        try:
+            for frame in reader.feed(data):
+                take(frame)
+        except ValueError as error:
+            log.error(_UNREADABLE, error=str(error))
+            return False
+        return True
+
+    def release() -> None:
+        try:
+            ended()
+        finally:
+            connection.release()
+
+    receive_all(connection, take_bytes, release)
 
 
 def _cut(accepted: socket.socket) -> None:

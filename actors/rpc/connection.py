@@ -218,6 +218,10 @@ class Connection:
         # Received, and not asked for yet; some may have come with the end of TLS's handshake.
         self._rest = encryption.decrypt(b"") if encryption is not None else b""
 
+    def fileno(self) -> int:
+        """The socket's descriptor."""
+        return self._socket.fileno()
+
     def receive_exactly(self, size: int) -> bytes:
         """Wait for so many bytes. Raises ``HandshakeError``: the other end is gone."""
         data = b""

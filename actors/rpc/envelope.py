@@ -90,6 +90,10 @@ class Sender:
         self.newest_format = newest
         self.format_in_force = formats.OLDEST
         self._formats: dict[int, int] = {}  # the newest that each peer has announced
+        # Nearly all messages of a peer have the same head, and so have ours. Both are made anew
+        # whenever something changes that they depend on.
+        self._taken_heads: dict[bytes, int] = {}  # with their senders
+        self._own_heads: dict[bool, bytes] = {}  # by whether it is the one that may grow
 
     @property
     def cluster_id(self) -> str:
@@ -104,11 +108,13 @@ class Sender:
     def join(self, cluster_id: str) -> None:
         """The cluster's id became known."""
         self._cluster = bytes.fromhex(cluster_id)
+        self._taken_heads, self._own_heads = {}, {}
 
     def set_members(self, directories: Mapping[int, str]) -> None:
         """The membership in force: the members' ids, with the directories that it names, or ""."""
         self._members = frozenset(directories)
         self._declared = {i: d for i, d in directories.items() if d}
+        self._taken_heads = {}
 
     @property
     def common_format(self) -> int:
@@ -164,6 +170,7 @@ class Sender:
         """A peer introduced itself, with the directories that it knows; whether this is news."""
         if self.objection(server_id, incarnation, directory):
             return False
+        self._taken_heads = {}
         self._remember(server_id, directory)
         self._formats[server_id] = format
         for other, its_directory in peers:
@@ -190,17 +197,22 @@ class Sender:
 
     def seal(self, messages: Sequence[bytes], peer: int = 0) -> bytes:
         """Messages to a peer, in the newest form that it is known to read."""
-        directory = bytes.fromhex(self.directory)
-        identity = (self.server_id, self.incarnation, self._cluster, directory)
-        if min(self.newest_format, self._formats.get(peer, formats.OLDEST)) >= _FIRST_FORMAT:
-            size = _GROWING_HEAD.size
-            parts = [_GROWING_HEAD.pack(VERSION, size, *identity, self.newest_format)]
-        else:
-            parts = [_HEAD.pack(_VERSION_OF_ALL, *identity)]
+        grows = self.newest_format >= _FIRST_FORMAT <= self._formats.get(peer, formats.OLDEST)
+        heads = self._own_heads
+        head = heads.get(grows)
+        if head is None:
+            head = heads[grows] = self._own_head(grows=grows)
+        parts = [head]
         for message in messages:
             parts.append(_LENGTH.pack(len(message)))
             parts.append(message)
         return b"".join(parts)
+
+    def _own_head(self, *, grows: bool) -> bytes:
+        identity = (self.server_id, self.incarnation, self._cluster, bytes.fromhex(self.directory))
+        if grows:
+            return _GROWING_HEAD.pack(VERSION, _GROWING_HEAD.size, *identity, self.newest_format)
+        return _HEAD.pack(_VERSION_OF_ALL, *identity)
 
     @staticmethod
     def sender_of(data: bytes) -> int:
@@ -211,17 +223,38 @@ class Sender:
 
     def open(self, data: bytes, refusals: dict[int, str]) -> list[bytes]:
         """The messages inside, or none, with the reason in ``refusals``."""
+        offset = _GROWING_HEAD.size
+        sender = self._taken_heads.get(data[:offset])
+        if sender is None:
+            sender, offset = self.sender_of(data), self._check_head(data, refusals)
+            if not offset:
+                return []
+        if refusals:
+            refusals.pop(sender, None)
+        messages: list[bytes] = []
+        size = len(data)
+        while (start := offset + _LENGTH.size) <= size:
+            offset = start + _LENGTH.unpack_from(data, offset)[0]
+            if offset > size:
+                break  # cut short: what came whole may be taken, Raft sends the rest again
+            messages.append(data[start:offset])
+        return messages
+
+    def _check_head(self, data: bytes, refusals: dict[int, str]) -> int:
+        """Where the messages begin; 0 if they are not to be taken."""
         if len(data) < _HEAD.size:
-            return []
+            return 0
+        taken = self._taken_heads  # of before the check: another thread may ``join`` meanwhile
+        offset: int
         format = 0
         if data[0] == VERSION and self.newest_format >= _FIRST_FORMAT:
             if len(data) < _GROWING_HEAD.size:
-                return []
+                return 0
             version, offset, sender, incarnation, cluster, name, format = _GROWING_HEAD.unpack_from(
                 data
             )
             if offset < _GROWING_HEAD.size:
-                return []
+                return 0
         else:
             version, sender, incarnation, cluster, name = _HEAD.unpack_from(data)
             sender, offset = self.sender_of(data), _HEAD.size
@@ -230,25 +263,19 @@ class Sender:
                     f"speaks message format {version}, this server speaks up to "
                     f"{VERSION if self.newest_format >= _FIRST_FORMAT else _VERSION_OF_ALL}"
                 )
-                return []
+                return 0
         directory = _NO_DIRECTORY if name == bytes(_DIRECTORY_BYTES) else name.hex()
         reason = self._objection(sender, incarnation, cluster, directory)
         if reason:
             refusals[sender] = reason
-            return []
+            return 0
         if format:
             self._formats[sender] = format
-        refusals.pop(sender, None)
-        messages: list[bytes] = []
-        while offset + _LENGTH.size <= len(data):
-            (length,) = _LENGTH.unpack_from(data, offset)
-            offset += _LENGTH.size
-            end = offset + length
-            if end > len(data):
-                break  # cut short: what came whole may be taken, Raft sends the rest again
-            messages.append(data[offset:end])
-            offset = end
-        return messages
+        for head in [head for head, whose in taken.items() if whose == sender]:
+            del taken[head]
+        if offset == _GROWING_HEAD.size and sender in self._members:
+            taken[data[:offset]] = sender
+        return offset
 
     def _objection(self, sender: int, incarnation: int, cluster: bytes, directory: str) -> str:
         known = "" if cluster == _NO_CLUSTER else cluster.hex()

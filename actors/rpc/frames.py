@@ -21,7 +21,7 @@ from __future__ import annotations
 import hmac
 import secrets
 import struct
-from collections.abc import Iterator
+from collections.abc import Iterable, Iterator
 from dataclasses import dataclass
 from enum import IntEnum
 
@@ -124,7 +124,7 @@ class Greeting:
         return hmac.digest(secret, role + self.encode() + nonce, "sha256")
 
 
-@dataclass(frozen=True, slots=True)
+@dataclass(slots=True)
 class Frame:
     """A message with the numbers that keep its order."""
 
@@ -144,8 +144,15 @@ class FrameReader:
     def __init__(self) -> None:
         self._data = bytearray()
 
-    def feed(self, data: bytes) -> Iterator[Frame]:
+    def feed(self, data: bytes) -> Iterable[Frame]:
         """The frames that are whole now. Raises ``ValueError`` for what cannot be one."""
+        if not self._data and len(data) >= _HEAD.size:  # nearly always it is just one
+            length, kind, number, acknowledged = _HEAD.unpack_from(data)
+            if len(data) == 4 + length:
+                return (Frame(kind, number, acknowledged, data[_HEAD.size :]),)
+        return self._cut(data)
+
+    def _cut(self, data: bytes) -> Iterator[Frame]:
         buffer = self._data
         buffer += data
         offset = 0

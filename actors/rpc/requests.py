@@ -241,6 +241,7 @@ _STALENESS = struct.Struct("<I")
 _CHOICE = struct.Struct("<H")
 
 _OPS = {int(op): op for op in Op}
+_STATUSES = {int(status): status for status in Status}
 
 _CUT_SHORT = "a message is shorter than the lengths in it say"
 
@@ -324,12 +325,10 @@ def _decode_requests(data: bytes) -> list[Request]:
         offset += query_bytes
         parameters = data[offset : offset + parameter_bytes]
         offset += parameter_bytes
-        name, login, staleness_ms_max, notifications, offset = _rest(data, offset, op, access)
-        metadata = b""
-        if access & _HAS_METADATA:
-            (length,) = _CHOICE.unpack_from(data, offset)
-            offset += _CHOICE.size + length
-            metadata = data[offset - length : offset]
+        rest = _NO_REST
+        if op >= _HAS_LOGIN or access >= _HAS_STALENESS:
+            rest, offset = _rest(data, offset, op, access)
+        name, login, staleness_ms_max, notifications, metadata = rest
         if offset > len(data):
             raise ValueError(_CUT_SHORT)
         requests.append(
@@ -361,8 +360,13 @@ def _decode_requests(data: bytes) -> list[Request]:
     return requests
 
 
-def _rest(data: bytes, offset: int, op: int, access: int) -> tuple[bytes, int, int, int, int]:
-    """What not every request has: name, login, age, choice of notifications; and where it ends."""
+# What not every request has: name, login, age, choice of notifications, metadata.
+_Rest = tuple[bytes, int, int, int, bytes]
+_NO_REST: _Rest = b"", CLUSTER, -1, 0, b""
+
+
+def _rest(data: bytes, offset: int, op: int, access: int) -> tuple[_Rest, int]:
+    """And where it ends."""
     name = b""
     if op & _HAS_NAME:
         name = data[offset + 1 : offset + 1 + data[offset]] if offset < len(data) else b""
@@ -385,7 +389,12 @@ def _rest(data: bytes, offset: int, op: int, access: int) -> tuple[bytes, int, i
         offset += _CHOICE.size
         if not notifications:
             raise ValueError("a message is damaged: it chooses among notifications, and none")
-    return name, login, staleness_ms_max, notifications, offset
+    metadata = b""
+    if access & _HAS_METADATA:
+        (length,) = _CHOICE.unpack_from(data, offset)
+        offset += _CHOICE.size + length
+        metadata = data[offset - length : offset]
+    return (name, login, staleness_ms_max, notifications, metadata), offset
 
 
 def encode_replies(replies: Iterable[Reply]) -> bytes:
@@ -406,7 +415,7 @@ def decode_replies(data: bytes) -> list[Reply]:
     """Raises ``ValueError`` for a message that is cut short or names no status of ours."""
     try:
         return _decode_replies(data)
-    except struct.error as error:
+    except (struct.error, KeyError) as error:
         raise ValueError(f"a message of replies is damaged: {error}") from error
 
 
@@ -424,7 +433,7 @@ def _decode_replies(data: bytes) -> list[Reply]:
         replies.append(
             Reply(
                 identity,
-                Status(status),
+                _STATUSES[status],
                 index,
                 rows,
                 data[offset:middle],

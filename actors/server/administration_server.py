@@ -411,8 +411,13 @@ class Administrator:
 
     # ----------------------------------------------------------------- time
 
+    @property
+    def follows_log(self) -> bool:
+        """Whether it wants a ``turn`` after each step of a write or read, too."""
+        return bool(self._pending or self._core.log.membership.learners)
+
     def turn(self, now: float) -> None:
-        """After each batch of events: answer what is done, try again what waits, give up."""
+        """After a batch of events: answer what is done, try again what waits, give up."""
         self._now = now
         for token, pending in list(self._pending.items()):
             self._look_after(token, pending)

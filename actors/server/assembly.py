@@ -38,7 +38,8 @@ from actors.server.dispatch import Dispatcher
 from actors.server.event_loop import FromPeer, RaftServer
 from actors.server.preferred_leader import PreferredLeader
 from actors.server.server_settings import ServerSettings
-from actors.server.threads import LogThread, MachineThread, NewWorker, Worker, start_thread
+from actors.server.threads import LogThread, MachineThread, start_thread
+from actors.server.worker import NewWorker, Worker
 from actors.state_machine.divergence import DigestWatch, Divergence
 from actors.state_machine.log_only import LogOnlyReplica
 from actors.state_machine.quarantine import QuarantinedMachine, open_case, resume
@@ -106,7 +107,7 @@ class Surroundings:
     now: Callable[[], Moment] = time.time_ns  # the time of day, for queries
     time_of_day: Callable[[], float] = time.time  # the same, in seconds since 1970, for the log
     chance: random.Random = field(default_factory=random.Random)  # for queries
-    randomness: Randomness = field(default_factory=random.SystemRandom)  # for election time-outs
+    randomness: Randomness = field(default_factory=random.Random)  # for election time-outs
     new_cluster_id: Callable[[], str] = lambda: uuid.uuid4().hex
     new_worker: NewWorker = Worker
     spawn: Callable[[str, Callable[[], None]], None] = start_thread
@@ -128,6 +129,7 @@ class Inbox:
     def __init__(self) -> None:
         self.posted: Callable[[], None] = lambda: None
         self._queue: queue.SimpleQueue[Any] = queue.SimpleQueue()
+        self.is_empty: Callable[[], bool] = self._queue.empty
         self._applied = 0  # written by the machine's thread alone
         self._applied_told = 0
         self._came_bytes = self._taken_bytes = 0  # of messages; each has one thread that writes it
@@ -143,9 +145,6 @@ class Inbox:
         self._queue.put(event)
         self.posted()
 
-    def is_empty(self) -> bool:
-        return self._queue.empty()
-
     def post_from_peer(self, event: FromPeer) -> None:
         if (
             self._queue.qsize() < limits.INBOX_MESSAGES_MAX
@@ -157,11 +156,8 @@ class Inbox:
     def take(self) -> list[Any]:
         """Wait for an event; then all that are there."""
         events = [self._queue.get()]
-        while True:
-            try:
-                events.append(self._queue.get_nowait())
-            except queue.Empty:
-                break
+        while not self._queue.empty():
+            events.append(self._queue.get())
         for event in events:
             if type(event) is FromPeer:
                 self._taken_bytes += len(event.data)
@@ -285,6 +281,7 @@ class Assembly:
             "heartbeat_interval_ms": settings.heartbeat_interval_ms,
             "inflight_messages_max": limits.APPENDS_IN_FLIGHT_MAX,
             "uncommitted_bytes_max": limits.UNCOMMITTED_BYTES_MAX,
+            "commit_delay_ms": limits.COMMIT_DELAY_MS,
             "read_lease_ms": settings.read_lease_ms,
         }
         fields.update(self._around.core)
@@ -444,11 +441,11 @@ class Assembly:
 
     def advance(self) -> int:
         """Wait for events and take all that are there; when the next tick is wanted."""
-        self.server.advance(self.inbox.take(), self.now_ms)
-        own = self.core.membership.get(self.settings.server_id)
-        if own is not None and own.witness != self.is_witness:
-            self._switch(own.witness)
-        self._announce()
+        if self.server.advance(self.inbox.take(), self.now_ms):
+            own = self.core.membership.get(self.settings.server_id)
+            if own is not None and own.witness != self.is_witness:
+                self._switch(own.witness)
+            self._announce()
         return self.server.deadline_ms
 
     def _become(self, witness: bool) -> None:

@@ -31,6 +31,7 @@ from bolt import status as codes
 from bolt.limits import RESULTS
 from bolt.packer import Packer
 from bolt.packstream import unpack
+from graph.cypher.syntax import Mode
 from graph.errors import GraphError
 
 __all__ = ["Dispatcher"]
@@ -289,4 +290,4 @@ class Dispatcher:
 def _writes(item: PendingRequest) -> bool:
     prepared = item.prepared
     assert prepared is not None
-    return prepared.kind in ("write", "schema") and prepared.mode.name != "EXPLAIN"
+    return prepared.kind in ("write", "schema") and prepared.mode is not Mode.EXPLAIN

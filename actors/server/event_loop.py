@@ -81,20 +81,15 @@ DISMISSAL_MS = 1_000
 TERM_MASK = 2**32 - 1
 
 
-@dataclass(frozen=True, slots=True)
+@dataclass(slots=True)
 class FromPeer:
     """A message between servers as it arrived."""
 
     data: bytes
 
 
-Event = (
-    FromPeer
-    | Proposal
-    | ReadRequest
-    | Tick
-    | Persisted
-    | Applied
+_OtherEvent = (
+    Tick
     | SnapshotSaved
     | SnapshotRestored
     | SnapshotRefused
@@ -106,6 +101,7 @@ Event = (
     | EntriesAsked
     | AdministratorEvent
 )
+Event = FromPeer | Persisted | Applied | Proposal | ReadRequest | _OtherEvent
 
 
 class Log(Protocol):
@@ -196,6 +192,7 @@ class RaftServer:
         self._dismiss = dismiss
         self._dismissed_ms: dict[int, int] = {}
         self._now_ms = 0
+        self._news = False  # of this batch of events: see ``advance``
         core.may_lease = False  # until a Tick has looked: a new leader may have had none
         sender.set_members(directories_of(core.membership))
         self._committed = core.membership
@@ -206,19 +203,26 @@ class RaftServer:
         """When the next Tick is wanted."""
         return self.core.deadline_ms
 
-    def advance(self, events: Sequence[Event], now_ms: int) -> None:
-        """Take a batch of events; everything that follows from them has been handed out."""
-        self.core.advance_clock(now_ms)
+    def advance(self, events: Sequence[Event], now_ms: int) -> bool:
+        """Take a batch of events; everything that follows from them has been handed out.
+
+        False: they were steps of writes and reads, and nothing has changed about who leads, who
+        the members are, or what they may do.
+        """
+        core, administrator = self.core, self._administrator
+        core.advance_clock(now_ms)
         self._now_ms = now_ms
+        self._news = False
         for event in events:
             self._take(event)
         self._drain()
-        if self._administrator is not None:
-            steps = self.core.steps
-            self._administrator.turn(now_ms / 1000)
-            if self.core.steps != steps:
-                self._drain()
-        self._note_committed()
+        if administrator is not None and (self._news or administrator.follows_log):
+            self._news = True
+            administrator.turn(now_ms / 1000)
+            self._drain()
+        if self._committed is not core.log.membership:
+            self._note_committed()
+        return self._news
 
     def was_removed(self, server_id: int) -> bool:
         """Whether that server was a member and is none any more, by an entry that is committed.
@@ -236,20 +240,21 @@ class RaftServer:
 
     def _take(self, event: Event) -> None:
         if isinstance(event, FromPeer):
-            for message in self._sender.open(event.data, self.refused_peers):
-                if is_note(message):
-                    self._take_note(self._sender.sender_of(event.data), message)
-                else:
-                    self._step_peer(message)
-            if self._dismiss is not None:
-                self._look_at_sender(self._dismiss, self._sender.sender_of(event.data))
+            self._from_peer(event.data)
+        elif isinstance(event, Persisted):
+            self._persisted(event)
+        elif isinstance(event, Applied):
+            self.core.step(event)
         elif isinstance(event, Proposal):
             self._propose(event)
         elif isinstance(event, ReadRequest):
             self.core.step(ReadIndex(event.token))
-        elif isinstance(event, Persisted):
-            self._persisted(event)
-        elif isinstance(event, SnapshotSaved):
+        else:
+            self._news = True
+            self._take_other(event)
+
+    def _take_other(self, event: _OtherEvent) -> None:
+        if isinstance(event, SnapshotSaved):
             self.core.step(event)
             self._log.compact(event.keep_from)
         elif isinstance(event, SendNote):
@@ -284,13 +289,20 @@ class RaftServer:
             self._dismissed_ms[sender] = self._now_ms
             dismiss(sender)
 
-    def _step_peer(self, data: bytes) -> None:
-        try:
-            message = codec.decode(data)
-        except codec.CodecError:
-            self.core.dropped += 1
-            return
-        self.core.step(message)
+    def _from_peer(self, data: bytes) -> None:
+        sender = self._sender.sender_of(data)
+        for encoded in self._sender.open(data, self.refused_peers):
+            if is_note(encoded):
+                self._take_note(sender, encoded)
+                continue
+            try:
+                message = codec.decode(encoded)
+            except codec.CodecError:
+                self.core.dropped += 1
+                continue
+            self.core.step(message)
+        if sender not in self._committed.voters and self._dismiss is not None:
+            self._look_at_sender(self._dismiss, sender)
 
     def _take_note(self, sender: int, data: bytes) -> None:
         try:
@@ -327,7 +339,7 @@ class RaftServer:
             self._machine.proposal_refused(proposal.token, RefusalReason.NOT_LEADER)
             return
         before = self.core.last_index
-        self.core.step(Propose(proposal.token, proposal.payloads))
+        self.core.step(Propose(proposal.token, proposal.payloads, proposal.more_follows))
         if self.core.last_index == before:  # refused; so must be all that was built on it
             self._refused_generation = proposal.generation
 
@@ -344,16 +356,20 @@ class RaftServer:
 
     def _carry_out(self, ready: Ready) -> None:
         if ready.soft_state is not None:
+            self._news = True
             self._machine.role_changed(ready.soft_state)
         if ready.membership is not None:
+            self._news = True
             self._sender.set_members(directories_of(ready.membership))
             if self._administrator is not None:
                 self._administrator.membership_changed(ready.membership)
-        self._persist(ready)
+        if ready.sequence:
+            self._persist(ready)
         if ready.committed:  # before others are told, because clients wait for it
             self._log.committed(ready.committed[-1].index)
             self._machine.apply(ready.committed)
-        self._send(ready.messages)
+        if ready.messages:
+            self._send(ready.messages)
         if ready.reads or ready.reads_failed:
             self._tell_of_reads(ready)
         for refused in ready.refused:
@@ -391,8 +407,6 @@ class RaftServer:
             self._administrator.reads_failed(own)
 
     def _persist(self, ready: Ready) -> None:
-        if not ready.sequence:
-            return
         self._held.append((ready.sequence, ready.messages_after_persist))
         if (
             ready.hard_state is None
@@ -415,12 +429,11 @@ class RaftServer:
         messages: list[PeerMessage] = []
         while self._held and self._held[0][0] <= sequence:
             messages += self._held.popleft()[1]
-        self._send(messages)
+        if messages:
+            self._send(messages)
 
     def _send(self, messages: Sequence[PeerMessage]) -> None:
         """All messages to one peer travel together."""
-        if not messages:
-            return
         by_peer: dict[int, list[bytes]] = {}
         for message in messages:
             by_peer.setdefault(message.receiver, []).append(codec.encode(message))

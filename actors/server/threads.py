@@ -1,7 +1,7 @@
-"""Threads of a server: one for the log, one for the state machine, one for the timer.
+"""Threads of a server: the log's, the state machine's, and the readers.
 
-Each owns what it works on and takes its work from a queue; what it has to say goes back into the
-server loop's inbox. There is no lock in any of them.
+The first two own what they work on, and take their tasks from a queue (``worker.py``). What they
+have to say goes back into the server loop's inbox.
 """
 
 from __future__ import annotations
@@ -11,7 +11,7 @@ import threading
 import time
 from collections.abc import Callable, Iterable, Iterator, Sequence
 from math import inf
-from typing import Any, Protocol
+from typing import Any
 
 import structlog
 
@@ -29,6 +29,7 @@ from actors.raft.messages import (
 )
 from actors.raft.ready import HardState, RefusalReason, SnapshotMark, SnapshotWanted, SoftState
 from actors.rpc.peer_messages import ImageChunk, ImageWanted, Note, SendNote
+from actors.server.worker import NewWorker, Task, Worker
 from actors.state_machine.state_machine import StateMachine
 from actors.state_machine.witness import WitnessMachine
 from actors.storage.compaction import Compaction
@@ -40,14 +41,10 @@ from graph.storage.index.vectors import VectorIndex
 from graph.storage.snapshot import write_snapshot
 from graph.storage.store import Root
 
-__all__ = ["LogThread", "MachineThread", "NewWorker", "Readers", "Tasks", "Worker", "start_thread"]
+__all__ = ["LogThread", "MachineThread", "Readers", "start_thread"]
 
 log = structlog.get_logger()
 
-Task = Callable[[], None]
-
-# Whatever comes in meanwhile, what is to be done after a batch is not put off for longer.
-BATCH_TASKS_MAX = 256
 # After the last write, before it is noted by itself that it is committed.
 NOTE_SECONDS = 0.1
 # A piece of an image for a server in quarantine: as large as Raft's own for snapshots.
@@ -61,85 +58,9 @@ NEIGHBOURS_SECONDS = 5.0
 NEIGHBOURS_RETRY_SECONDS = 600.0
 
 
-class Tasks(Protocol):
-    """What ``Worker`` is to those who use it; a simulator has one without a thread."""
-
-    def start(self) -> None: ...
-
-    def submit(self, task: Task) -> None: ...
-
-    def stop(self) -> None: ...
-
-
-class NewWorker(Protocol):
-    """Makes a ``Worker``, or what takes its place; arguments as for ``Worker``."""
-
-    def __call__(
-        self,
-        name: str,
-        on_failure: Callable[[BaseException], None],
-        after_batch: Callable[[], float] | None = None,
-    ) -> Tasks: ...
-
-
 def start_thread(name: str, task: Task) -> None:
     """Run ``task`` in a thread of its own, which ends with the process."""
     threading.Thread(target=task, name=name, daemon=True).start()
-
-
-class Worker:
-    """A thread that runs tasks in order, and ``after_batch`` when none is left for the moment.
-
-    ``after_batch`` may return after how many seconds it wants to be called again, tasks or not.
-    ``stop`` ends it without another ``after_batch``: what was not synced was not promised. Any
-    exception ends the process through ``on_failure``: a server with a dead thread must not look
-    alive.
-    """
-
-    def __init__(
-        self,
-        name: str,
-        on_failure: Callable[[BaseException], None],
-        after_batch: Callable[[], float] | None = None,
-    ) -> None:
-        self._wait: float | None = None
-        self._queue: queue.SimpleQueue[Task | None] = queue.SimpleQueue()
-        self._on_failure = on_failure
-        self._after_batch = after_batch
-        self._thread = threading.Thread(target=self._run, name=name, daemon=True)
-
-    def start(self) -> None:
-        self._thread.start()
-
-    def submit(self, task: Task) -> None:
-        self._queue.put(task)
-
-    def stop(self) -> None:
-        """Finish what is queued, then end."""
-        self._queue.put(None)
-        self._thread.join(timeout=10)
-
-    def _run(self) -> None:
-        try:
-            while self._batch():
-                pass
-        except BaseException as error:
-            self._on_failure(error)
-
-    def _batch(self) -> bool:
-        try:
-            task = self._queue.get(timeout=self._wait)
-            for left in range(BATCH_TASKS_MAX - 1, -1, -1):
-                if task is None:
-                    return False
-                task()
-                if left:
-                    task = self._queue.get_nowait()
-        except queue.Empty:
-            pass
-        if self._after_batch is not None:
-            self._wait = self._after_batch() or None
-        return True
 
 
 class Readers:
@@ -357,7 +278,10 @@ class MachineThread:
             self._compaction.applied(entries)
             self._maybe_save()
 
-        self.worker.submit(task)
+        if self.machine.may_put_off(entries):
+            self.worker.submit_later(task)
+        else:
+            self.worker.submit(task)
 
     def role_changed(self, state: SoftState) -> None:
         self.worker.submit(lambda: self.machine.role_changed(state))

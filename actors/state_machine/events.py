@@ -18,7 +18,7 @@ FIRST_TOKEN = 1 << 62
 NOBODYS_TOKEN = FIRST_TOKEN
 
 
-@dataclass(frozen=True, slots=True)
+@dataclass(slots=True)
 class Proposal:
     """A batch of writes executed on the head in ``term``.
 
@@ -30,9 +30,10 @@ class Proposal:
     term: int
     generation: int
     payloads: tuple[tuple[EntryKind, bytes], ...]
+    more_follows: bool = False  # see ``Propose``
 
 
-@dataclass(frozen=True, slots=True)
+@dataclass(slots=True)
 class ReadRequest:
     """Linearizable reads that wait for one index; ``token`` is the machine's."""
 

@@ -37,6 +37,8 @@ from __future__ import annotations
 import struct
 from collections.abc import Callable, Sequence
 from dataclasses import dataclass
+from itertools import starmap
+from typing import NamedTuple
 
 from actors import formats
 from actors.auth.users import UserChange
@@ -72,6 +74,7 @@ __all__ = [
     "encode_transactions",
     "encode_users",
     "is_about_users",
+    "is_transactions",
     "join",
     "split",
 ]
@@ -95,6 +98,7 @@ _KIND_TIMED = 12
 _KIND_ARCHIVED = 13
 _TIMED = bytes((VERSION, _KIND_TIMED))  # how a payload with a time begins
 _ABOUT_USERS = bytes((VERSION, _KIND_USERS))
+_TRANSACTIONS = bytes((VERSION, _KIND_TRANSACTIONS)), bytes((VERSION, _KIND_NAMED))
 # The format that a kind of entry came with; those that are not here can be read by all versions.
 # (Whoever calls ``split`` with a time looks at the format.)
 FIRST_FORMATS = {
@@ -114,8 +118,7 @@ _TIME = struct.Struct("<BBQ")
 _PAIR = struct.Struct("<QQ")
 
 
-@dataclass(frozen=True, slots=True)
-class TransactionId:
+class TransactionId(NamedTuple):
     """Who asked: gateway (one life of it), the request's id there, and what it has answered."""
 
     gateway: int
@@ -236,7 +239,7 @@ def encode_transactions(
         parts.append(_COUNT.pack(len(names)))
         parts += [_NAME.pack(named.done, len(named.name)) + named.name for named in names]
     parts.append(_COUNT.pack(len(ids)))
-    parts += [_ID.pack(i.gateway, i.id, i.acknowledged) for i in ids]
+    parts += starmap(_ID.pack, ids)
     for write_set in write_sets:
         parts.append(_COUNT.pack(len(write_set)))
         parts.append(write_set)
@@ -351,8 +354,12 @@ def join(pieces: Sequence[bytes]) -> tuple[bytes, int]:
 
 def is_about_users(data: bytes) -> bool:
     """Whether an entry, or the first of several, holds users and hashes of their passwords."""
-    start = _TIME.size if data.startswith(_TIMED) else 0
-    return data[start : start + _HEAD.size] == _ABOUT_USERS
+    return data.startswith(_ABOUT_USERS, _TIME.size if data.startswith(_TIMED) else 0)
+
+
+def is_transactions(data: bytes) -> bool:
+    """Whether an entry, or the first of several, holds clients' transactions."""
+    return data.startswith(_TRANSACTIONS, _TIME.size if data.startswith(_TIMED) else 0)
 
 
 def _decode_cluster(payload: bytes) -> ClusterNamed:
@@ -417,7 +424,7 @@ def _transactions_from(payload: bytes, offset: int, names: tuple[Named, ...]) ->
     end = offset + count * _ID.size
     if end > len(payload):
         raise CorruptionError("a log entry is damaged: it is shorter than its count says")
-    ids = tuple(TransactionId(*fields) for fields in _ID.iter_unpack(payload[offset:end]))
+    ids = tuple(starmap(TransactionId, _ID.iter_unpack(payload[offset:end])))
     write_sets: list[bytes] = []
     while end < len(payload):
         (length,) = _COUNT.unpack_from(payload, end)

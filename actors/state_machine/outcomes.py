@@ -19,8 +19,9 @@ What was forgotten is never called "not committed": of it nothing is known any m
 from __future__ import annotations
 
 import struct
+from collections.abc import Iterable
 from dataclasses import dataclass, field
-from itertools import chain
+from itertools import chain, takewhile
 
 from actors.state_machine.log_commands import Named, TransactionId
 
@@ -127,29 +128,47 @@ class OutcomeTable:
         self._ids = 0  # of all gateways
         self._forgot_gateways = False
 
-    def record(self, transaction: TransactionId, index: int) -> None:
-        gateway = self._gateways.get(transaction.gateway)
-        if gateway is None:
-            # It may be one that was forgotten. Its ids rise, so what is in question lies below.
-            floor = transaction.id if self._forgot_gateways else 0
-            gateway = self._gateways[transaction.gateway] = _Gateway(floor, index)
-            if len(self._gateways) > GATEWAYS_MAX:
-                self._forget_gateway()
-        gateway.heard_at = index
-        committed = gateway.committed
-        before = len(committed)
-        again = (committed.get(transaction.id, -1) >> _INDEX_BITS) + 1
-        committed[transaction.id] = index | min(again, _AGAIN_MAX) << _INDEX_BITS
-        gateway.floor = max(gateway.floor, transaction.acknowledged)
-        while committed:
-            oldest = next(iter(committed))
-            if oldest >= gateway.floor and len(committed) <= IDS_PER_GATEWAY_MAX:
-                break
-            del committed[oldest]
-            gateway.floor = max(gateway.floor, oldest + 1)
-        self._ids += len(committed) - before
+    def record(self, transactions: Iterable[TransactionId], index: int) -> None:
+        """Those of one log entry."""
+        heard: dict[int, _Gateway] = {}
+        for key, identity, acknowledged in transactions:
+            gateway = heard.get(key)
+            if gateway is None:
+                gateway = heard[key] = self._hear(key, identity, index)
+            if identity in gateway.committed:
+                again = min((gateway.committed[identity] >> _INDEX_BITS) + 1, _AGAIN_MAX)
+                gateway.committed[identity] = index | again << _INDEX_BITS
+            else:
+                gateway.committed[identity] = index
+                self._ids += 1
+            if acknowledged > gateway.floor:
+                gateway.floor = acknowledged
+        for gateway in heard.values():
+            self._forget_answered(gateway)
+        while len(self._gateways) > GATEWAYS_MAX:
+            self._forget_gateway()
         while self._ids > IDS_MAX:
             self._forget_ids()
+
+    def _hear(self, key: int, identity: int, index: int) -> _Gateway:
+        gateway = self._gateways.get(key)
+        if gateway is None:
+            # It may be one that was forgotten. Its ids rise, so what is in question lies below.
+            gateway = self._gateways[key] = _Gateway(identity if self._forgot_gateways else 0)
+        gateway.heard_at = index
+        return gateway
+
+    def _forget_answered(self, gateway: _Gateway) -> None:
+        """And the oldest of the others, if they are too many."""
+        committed = gateway.committed
+        while True:
+            answered = list(takewhile(gateway.floor.__gt__, committed))
+            for identity in answered:
+                del committed[identity]
+            self._ids -= len(answered)
+            if len(committed) <= IDS_PER_GATEWAY_MAX:
+                return
+            gateway.floor = next(iter(committed)) + 1
 
     def find(self, gateway_id: int, transaction_id: int) -> int | bool | None:
         """Log index if committed; ``None`` if not; ``False`` if it is too long ago to tell."""

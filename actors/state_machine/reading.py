@@ -149,7 +149,15 @@ class Reading:
                 self._exact.append((next_question, item))
             else:
                 self._too_old.append(item)
+                behind = item.request.bookmark > self._replica.applied_index
+                if behind and not self._replica.leading_term:
+                    self.freshness.ask(item.received)  # so the commit index does not wait there
         self.serve()
+
+    @property
+    def waits(self) -> bool:
+        """Whether a read waits for a newer graph. For any thread."""
+        return bool(self._later or self._exact or self._too_old)
 
     def is_current(self) -> bool:
         """Whether what was in the log at the start is applied again, or was undone by a new leader.

@@ -144,8 +144,7 @@ class Replica:
         speculation = self.pending.popleft()
         self._view = speculation.view
         self.view_version = speculation.version
-        for transaction in speculation.ids:
-            self.outcomes.record(transaction, entry.index)
+        self.outcomes.record(speculation.ids, entry.index)
         for name, done in speculation.names.items():
             self.outcomes.names.record(Named(name, done), entry.index)
         if not speculation.ids:  # it may be something else than transactions
@@ -164,8 +163,7 @@ class Replica:
             write_set = decode_write_set(encoded)
             self.head.apply(write_set)
             self.head.changes = self.head.changes.applied(write_set, encoded)
-        for transaction in command.ids:
-            self.outcomes.record(transaction, index)
+        self.outcomes.record(command.ids, index)
         for named in command.names:
             self.outcomes.names.record(named, index)
 
@@ -178,15 +176,15 @@ class Replica:
                 self.head = self._restored(command)
                 self._view = None
             self.restore_parts.clear()
-            self.outcomes.record(command.transaction, index)
+            self.outcomes.record([command.transaction], index)
         elif isinstance(command, FunctionChanged):
             others = {n: r for n, r in self.functions.items() if n != command.name}
             added = {command.name: command.registration} if command.registration else {}
             self.functions = {**others, **added}
-            self.outcomes.record(command.transaction, index)
+            self.outcomes.record([command.transaction], index)
         elif isinstance(command, UsersChanged):
             self.users = self.users.changed(command.change, index)
-            self.outcomes.record(command.transaction, index)
+            self.outcomes.record([command.transaction], index)
         elif isinstance(command, RestoreDropped):
             self.restore_parts.clear()
         elif isinstance(command, LogArchived):

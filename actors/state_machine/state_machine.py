@@ -14,6 +14,7 @@ from __future__ import annotations
 import time
 from collections import deque
 from collections.abc import Callable, Collection, Sequence
+from math import inf
 from typing import Any, NoReturn
 
 import structlog
@@ -119,6 +120,7 @@ class StateMachine:
         self._crowd = 0  # how many requests were executed together last
         self._gather_until = 0.0
         self._round_seconds = 0.0  # from the proposal of the last batch to its commitment
+        self._committed_at = -inf  # the last batch
         self.reading = Reading(
             replica, service, post=post, run_reads=run_reads, clock=clock, state=lambda: self._state
         )
@@ -190,6 +192,16 @@ class StateMachine:
         return {**found, self._server_id: health} if health else found
 
     # ----------------------------------------------------------------- from the server loop
+
+    def may_put_off(self, entries: Sequence[Entry]) -> bool:
+        """Whether nobody waits until these are applied. For any thread.
+
+        Several entries in a row take a follower less time each, and leave the processor to the
+        leader while its clients wait. A read that comes meanwhile is queued behind them.
+        """
+        if self._state.role is Role.LEADER or self.reading.waits:
+            return False
+        return all(log_commands.is_transactions(entry.data) for entry in entries)
 
     def apply(self, entries: Sequence[Entry]) -> None:
         answers: list[tuple[PendingRequest, Reply]] = []
@@ -531,7 +543,10 @@ class StateMachine:
         self.service.reply_all(replies)
         if not batch.executed:
             return
-        speculation = self._propose(batch.payload(), tuple(batch.ids), batch.executed, batch.names)
+        in_stream = self._clock() - self._committed_at < limits.COMMIT_DELAY_MS / 1000
+        speculation = self._propose(
+            batch.payload(), tuple(batch.ids), batch.executed, batch.names, more_follows=in_stream
+        )
         self._writer.note_conflicts(speculation.version, batch)
 
     def _propose(
@@ -540,6 +555,8 @@ class StateMachine:
         ids: tuple[TransactionId, ...],
         executed: list[Executed],
         names: dict[bytes, bool] | None = None,
+        *,
+        more_follows: bool = False,
     ) -> Speculation:
         replica = self.replica
         speculation = replica.speculate(payload, ids, executed, self._clock(), names)
@@ -550,6 +567,7 @@ class StateMachine:
                 replica.leading_term,
                 self._generation,
                 log_commands.split(payload, int(self._time_of_day() * 1000) if timed else 0),
+                more_follows,
             )
         )
         return speculation
@@ -561,7 +579,8 @@ class StateMachine:
 
     def _answers(self, speculation: Speculation, index: int) -> list[tuple[PendingRequest, Reply]]:
         _end_transactions(speculation, committed=True)
-        self._round_seconds = self._clock() - speculation.proposed_at
+        self._committed_at = self._clock()
+        self._round_seconds = self._committed_at - speculation.proposed_at
         return [(e.item, self.service.committed(e, index)) for e in speculation.on_commit]
 
     def _note_cluster(self) -> None:

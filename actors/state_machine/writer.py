@@ -56,7 +56,7 @@ NEVER = "Neo.ClientError.Transaction.TransactionMarkedAsFailed"
 _NEW_VALUES_SINCE = 2
 
 
-@dataclass(frozen=True, slots=True)
+@dataclass(slots=True)
 class Effect:
     """What was done to the head, and its bytes for the log."""
 

@@ -140,10 +140,11 @@ class _References:
         deletes = False
         for op in self.operations:
             if isinstance(op, CreateNodes):
-                check_new_ids(op.ids, self.root.alive, "node")
+                check_new_ids(op.ids, self.root.alive, self.root.next_node_id, "node")
                 self.nodes.add(op.ids)
             elif isinstance(op, CreateRelationships):
-                check_new_ids(op.ids, self.root.table, "relationship")
+                unused = self.root.next_relationship_id
+                check_new_ids(op.ids, self.root.table, unused, "relationship")
                 self._known_nodes(op.sources)
                 self._known_nodes(op.targets)
                 self.relationships.add(op.ids)
@@ -226,15 +227,21 @@ def check_new_id(new: int, alive: bool, what: str) -> None:
         raise GraphError(f"{what} {new} exists already; ids are never used twice")
 
 
-def check_new_ids(ids: IntArray, known: Bitmap | RelationshipTable, what: str) -> None:
-    """Raise ``GraphError`` unless all ids of an operation can be given to something new."""
+def check_new_ids(ids: IntArray, known: Bitmap | RelationshipTable, unused: int, what: str) -> None:
+    """Raise ``GraphError`` unless all ids of an operation can be given to something new.
+
+    ``unused``: no id from this one on is known.
+    """
     if len(ids) == 1:
         check_new_id(ids.item(0), ids.item(0) in known, what)
+        return
+    ascending = (ids[1:] > ids[:-1]).all()
+    if ascending and unused <= ids.item(0) and ids.item(-1) < ID_MAX:
         return
     if int(ids.min()) < 0 or int(ids.max()) >= ID_MAX:
         raise GraphError(f"{what} ids must be in 0 .. {ID_MAX - 1}")
     alive = known.mask(ids)
     if alive.any():
         raise GraphError(f"{what} {ids[alive].item(0)} exists already; ids are never used twice")
-    if not (ids[1:] > ids[:-1]).all() and len(distinct(ids)) != len(ids):
+    if not ascending and len(distinct(ids)) != len(ids):
         raise GraphError(f"an operation creates one {what} twice")

@@ -154,6 +154,8 @@ class Cluster:
             self._check_core(core)
             self._carry_out(server, core, ready)
             invariants.check(core)
+        core.steps += 1  # so that it looks again, and does not go by what it remembers
+        assert core.ready() is None, "the core has said too early that there is nothing to do"
         self.count["dropped"] = max(self.count["dropped"], core.dropped)
 
     def _carry_out(self, server: Server, core: RaftCore, ready: Ready) -> None:
@@ -376,7 +378,7 @@ class Cluster:
         self.token += 1
         kinds = [EntryKind.FRAGMENT] * (entries - 1) + [EntryKind.COMMAND]
         payloads = tuple((kind, b"%d.%d" % (self.token, i)) for i, kind in enumerate(kinds))
-        self.step(server, Propose(self.token, payloads))
+        self.step(server, Propose(self.token, payloads, more_follows=self.token % 4 != 0))
 
     def read(self, server: Server) -> None:
         self.token += 1

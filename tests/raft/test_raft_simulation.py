@@ -9,7 +9,7 @@ import pytest
 from harness import Cluster, Faults
 
 # More of them, for a night: RAYFT_RAFT_SEEDS=10000.
-SEEDS = int(os.environ.get("RAYFT_RAFT_SEEDS", "100"))
+SEEDS = int(os.environ.get("RAYFT_RAFT_SEEDS", "130"))
 DURATION_MS = 700
 TOTAL: Counter[str] = Counter()
 

@@ -25,6 +25,7 @@ from actors.server.assembly import Assembly, Inbox, Surroundings
 from actors.server.event_loop import FromPeer
 from actors.server.mailbox import ServerMailbox
 from actors.server.server_settings import ServerSettings
+from actors.server.worker import PUT_OFF_SECONDS
 from actors.state_machine.events import ReadRequest
 from graph.cypher.functions.definition import Functions
 from graph.cypher.procedures.procedures import Procedure, Procedures
@@ -58,7 +59,7 @@ class Ended(BaseException):
 
 
 class _Worker:
-    """``threads.Worker`` without a thread. The log's lets time pass before it syncs."""
+    """``worker.Worker`` without a thread. The log's lets time pass before it syncs."""
 
     def __init__(
         self,
@@ -81,6 +82,11 @@ class _Worker:
     def submit(self, task: Callable[[], None]) -> None:
         self._tasks.append(task)
         self._wake()
+
+    def submit_later(self, task: Callable[[], None]) -> None:
+        self._tasks.append(task)
+        process = self._process
+        process.after(process.random.randint(0, int(PUT_OFF_SECONDS * US)), self._wake)
 
     def stop(self) -> None:
         self._busy = True

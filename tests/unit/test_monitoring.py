@@ -26,7 +26,7 @@ def questions(name: str) -> list[str]:
 @pytest.mark.parametrize("name", ["grafana.json", "alerts.yaml"])
 def test_each_metric_exists(name: str) -> None:
     metrics = Metrics(None)  # type: ignore[arg-type]
-    metrics.answered("Run", "Success", 0.1)
+    metrics.requests.answered("Run", "Success", 0.1)
     known = {sample.name for one in metrics._registry.collect() for sample in one.samples}
     known |= {one.name for one in metrics._registry.collect()}
     asked = {metric for question in questions(name) for metric in _METRIC.findall(question)}

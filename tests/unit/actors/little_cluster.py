@@ -60,6 +60,8 @@ class _Worker:
     def submit(self, task: Callable[[], None]) -> None:
         self.tasks.append(task)
 
+    submit_later = submit
+
     def run(self) -> bool:
         if self.stalled or not (self.tasks or self._again):
             return False

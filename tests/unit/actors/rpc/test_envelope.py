@@ -5,6 +5,7 @@ from __future__ import annotations
 from hypothesis import given
 from hypothesis import strategies as st
 
+from actors.formats import NEWEST
 from actors.rpc.envelope import Sender
 
 ONE = "0123456789abcdef" * 2
@@ -156,3 +157,32 @@ def test_who_is_no_member_is_not_remembered() -> None:
     assert opened(receiver, Sender(4, 1, "", SECOND).seal([b"x"])) == [b"x"]
     assert receiver.met(4, 2, SECOND)
     assert kept == {}
+
+
+def test_a_head_that_was_taken_is_judged_anew_when_something_has_changed() -> None:
+    def pair() -> tuple[Sender, bytes]:
+        receiver, peer = Sender(1, 1, ""), Sender(2, 3, ONE, "11" * 8)
+        receiver.set_members({1: "", 2: ""})
+        peer.met(1, 1, format=NEWEST)
+        sealed = peer.seal([b"x"], 1)
+        assert opened(receiver, sealed) == opened(receiver, sealed) == [b"x"]
+        return receiver, sealed
+
+    newer = Sender(2, 4, ONE, "11" * 8)
+    changes = (
+        lambda receiver: receiver.join(OTHER),
+        lambda receiver: receiver.met(2, 4, "11" * 8),
+        lambda receiver: opened(receiver, newer.seal([b"y"])),
+        lambda receiver: receiver.set_members({1: "", 2: "22" * 8}),
+    )
+    for change in changes:
+        receiver, sealed = pair()
+        change(receiver)
+        assert opened(receiver, sealed) == []
+
+
+def test_messages_name_the_cluster_once_it_is_known() -> None:
+    sender = Sender(2, 1, "")
+    assert opened(Sender(1, 1, OTHER), sender.seal([b"x"])) == [b"x"]
+    sender.join(ONE)
+    assert opened(Sender(1, 1, OTHER), sender.seal([b"x"])) == []

@@ -27,7 +27,7 @@ from actors.raft.messages import (
 )
 from actors.raft.ready import HardState, SnapshotWanted
 from actors.server import threads
-from actors.server.threads import LogThread, MachineThread, Worker, root_stream
+from actors.server.threads import LogThread, MachineThread, root_stream
 from actors.state_machine.replica import Replica
 from actors.storage.snapshots import SnapshotMeta, SnapshotStore
 from actors.storage.wal import WriteAheadLog
@@ -45,6 +45,9 @@ class FakeMachine:
     def apply(self, entries: list[Entry]) -> None:
         for entry in entries:
             self.replica.apply(entry)
+
+    def may_put_off(self, entries: list[Entry]) -> bool:
+        return False
 
     def restored(self) -> None:
         pass
@@ -88,47 +91,6 @@ class Bench:
 
     def next(self) -> Any:
         return self.events.get(timeout=20)[0]
-
-
-# --- Worker ---------------------------------------------------------------------------------------
-
-
-def test_what_comes_after_a_batch_runs_when_no_task_is_left() -> None:
-    done: queue.SimpleQueue[Any] = queue.SimpleQueue()
-    worker = Worker("test", done.put, lambda: done.put("after"))
-    for number in range(3):
-        worker.submit(lambda number=number: done.put(number))  # type: ignore[misc]
-    worker.start()
-    assert [done.get(timeout=20) for _ in range(4)] == [0, 1, 2, "after"]
-    worker.stop()
-    assert done.empty()
-
-
-def test_what_comes_after_a_batch_is_not_put_off_for_ever(monkeypatch: pytest.MonkeyPatch) -> None:
-    monkeypatch.setattr(threads, "BATCH_TASKS_MAX", 2)
-    done: queue.SimpleQueue[Any] = queue.SimpleQueue()
-    worker = Worker("test", done.put, lambda: done.put("after"))
-    for number in range(5):
-        worker.submit(lambda number=number: done.put(number))  # type: ignore[misc]
-    worker.start()
-    worker.stop()
-    assert [done.get(timeout=20) for _ in range(7)] == [0, 1, "after", 2, 3, "after", 4]
-
-
-def test_a_task_that_fails_ends_the_process() -> None:
-    failures: list[BaseException] = []
-    done: list[int] = []
-
-    def fail() -> None:
-        raise KeyboardInterrupt
-
-    worker = Worker("test", failures.append)
-    worker.submit(fail)
-    worker.submit(lambda: done.append(1))
-    worker.start()
-    worker.stop()
-    assert [type(error) for error in failures] == [KeyboardInterrupt]
-    assert done == []
 
 
 # --- Log ------------------------------------------------------------------------------------------
@@ -254,7 +216,10 @@ def test_a_received_snapshot_is_not_durable_before_the_term_that_it_came_in() ->
     bench.logs.write(1, HardState(2, 0), None, ())
     receive(bench, image())
     with bench:
-        assert {bench.next(), bench.next()} == {Persisted(1), SnapshotRestored(7, 2)}
+        assert sorted([bench.next(), bench.next()], key=repr) == [
+            Persisted(1),
+            SnapshotRestored(7, 2),
+        ]
     assert SnapshotStore(left[-1]).newest() is not None
     assert WriteAheadLog(left[-1]).open().hard_state == HardState(2, 0)
 

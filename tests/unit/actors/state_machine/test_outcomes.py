@@ -2,6 +2,8 @@
 
 from __future__ import annotations
 
+import random
+
 import pytest
 from hypothesis import given, settings
 from hypothesis import strategies as st
@@ -31,7 +33,7 @@ def small(monkeypatch: pytest.MonkeyPatch) -> None:
 
 
 def record(table: OutcomeTable, gateway: int, identity: int, index: int, floor: int = 0) -> None:
-    table.record(TransactionId(gateway, identity, floor), index)
+    table.record([TransactionId(gateway, identity, floor)], index)
 
 
 def total(table: OutcomeTable) -> int:
@@ -134,7 +136,7 @@ def test_bounds_hold_and_no_committed_id_is_called_absent(log: list[tuple[int, i
     for index, (gateway, step, lag) in enumerate(log, 1):
         newest[gateway] = identity = newest.get(gateway, 0) + step
         transaction = TransactionId(gateway, identity, max(0, identity - lag))
-        table.record(transaction, index)
+        table.record([transaction], index)
         last[(transaction.gateway, transaction.id)] = index
         assert total(table) == table._ids <= 20
         assert len(table._gateways) <= 4
@@ -153,8 +155,8 @@ def test_the_same_log_gives_the_same_table_whatever_the_snapshot(
     for index, transaction in enumerate(log, 1):
         if index == snapshot_at:
             restored = OutcomeTable.decode(restored.encode())
-        whole.record(transaction, index)
-        restored.record(transaction, index)
+        whole.record([transaction], index)
+        restored.record([transaction], index)
     assert restored.encode() == whole.encode()
     assert total(restored) == restored._ids
     assert OutcomeTable.decode(whole.encode()).encode() == whole.encode()
@@ -166,3 +168,19 @@ def test_the_same_log_gives_the_same_table_whatever_the_snapshot(
 def test_an_empty_table_is_encoded() -> None:
     table = OutcomeTable.decode(OutcomeTable().encode())
     assert table.find(1, 1) is None
+
+
+def test_an_entry_with_many_leaves_what_they_leave_one_by_one() -> None:
+    chance = random.Random(1)
+    together, singly = OutcomeTable(), OutcomeTable()
+    next_ids = {1: 1, 2: 1, 3: 1}
+    for index in range(1, 200):
+        batch = []
+        for gateway in chance.choices(list(next_ids), k=chance.randint(1, 12)):
+            next_ids[gateway] += chance.randint(0, 2)  # 0: another batch of the same statement
+            identity = next_ids[gateway]
+            batch.append(TransactionId(gateway, identity, max(identity - chance.randint(0, 9), 0)))
+        together.record(batch, index)
+        for transaction in batch:
+            singly.record([transaction], index)
+        assert together.encode() == singly.encode()

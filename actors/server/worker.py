@@ -1,0 +1,170 @@
+"""Tasks that run one after another: those of the log, and those of the state machine.
+
+They have a thread of their own, but it is not woken for each. A thread that receives messages runs
+the tasks that its message has brought (``rpc/receiver_threads.py``), and tasks that nobody waits
+for gather. While there are such tasks, their own thread looks every ``PUT_OFF_SECONDS``, so none is
+put off for longer.
+"""
+
+from __future__ import annotations
+
+import queue
+import threading
+import time
+from collections import deque
+from collections.abc import Callable
+from math import inf
+from typing import Protocol
+
+from actors.rpc.receiver_threads import leave_to_receiver
+
+__all__ = ["PUT_OFF_SECONDS", "NewWorker", "Task", "Tasks", "Worker"]
+
+Task = Callable[[], None]
+
+# Whatever comes in meanwhile, what is to be done after a batch is not put off for longer.
+BATCH_TASKS_MAX = 256
+PUT_OFF_SECONDS = 0.01
+STOP_SECONDS_MAX = 10.0
+
+
+class Tasks(Protocol):
+    """What ``Worker`` is to those who use it; a simulator has one without a thread."""
+
+    def start(self) -> None: ...
+
+    def submit(self, task: Task) -> None: ...
+
+    def submit_later(self, task: Task) -> None: ...
+
+    def stop(self) -> None: ...
+
+
+class NewWorker(Protocol):
+    """Makes a ``Worker``, or what takes its place; arguments as for ``Worker``."""
+
+    def __call__(
+        self,
+        name: str,
+        on_failure: Callable[[BaseException], None],
+        after_batch: Callable[[], float] | None = None,
+    ) -> Tasks: ...
+
+
+class Worker:
+    """Runs tasks in order, and ``after_batch`` when none is left for the moment.
+
+    Never two threads at once do that. ``after_batch`` may return after how many seconds it wants to
+    be called again, tasks or not. ``stop`` ends it without another ``after_batch``: what was not
+    synced was not promised. Any exception ends it, and the process through ``on_failure``: a server
+    with a dead part must not look alive.
+    """
+
+    def __init__(
+        self,
+        name: str,
+        on_failure: Callable[[BaseException], None],
+        after_batch: Callable[[], float] | None = None,
+    ) -> None:
+        self._on_failure = on_failure
+        self._after_batch = after_batch
+        self._tasks: deque[Task | None] = deque()  # None: the end
+        # Held by whoever runs tasks; before the start and after the end, too.
+        self._running = threading.Lock()
+        self._running.acquire()
+        self._ended = False
+        self._due = inf  # when ``after_batch`` wants to be called
+        self._put_off = False  # a task was, since the thread looked last
+        self._looks = False  # the thread will, within PUT_OFF_SECONDS
+        self._sleeps_until = inf
+        self._calls: queue.SimpleQueue[None] = queue.SimpleQueue()
+        self._is_called = False
+        self._thread = threading.Thread(target=self._run, name=name, daemon=True)
+
+    def start(self) -> None:
+        self._running.release()
+        self._thread.start()
+
+    def submit(self, task: Task) -> None:
+        """It runs as soon as possible, after those before it."""
+        if leave_to_receiver(self):
+            self.submit_later(task)
+        else:
+            self._tasks.append(task)
+            self.wake()
+
+    def submit_later(self, task: Task) -> None:
+        """It may wait for ``PUT_OFF_SECONDS``, but not once another one is submitted behind it."""
+        self._tasks.append(task)
+        self._put_off = True
+        if not self._looks:
+            self.wake()
+
+    def stop(self) -> None:
+        """Finish what is queued, then end."""
+        self._tasks.append(None)
+        self.wake()
+        self._thread.join(timeout=STOP_SECONDS_MAX)
+
+    def wake(self) -> None:
+        """Let its own thread look at once."""
+        if not self._is_called:
+            self._is_called = True
+            self._calls.put(None)
+
+    def run_here(self) -> None:
+        """Run one batch in the calling thread. One that is at it already sees to the rest."""
+        if not self._running.acquire(blocking=False):
+            return
+        try:
+            goes_on = self._batch()
+        except BaseException as error:
+            self._end()
+            self._on_failure(error)
+            return
+        if not goes_on:
+            self._end()
+            return
+        self._running.release()
+        if self._tasks or self._due < self._sleeps_until:
+            self.wake()
+
+    def _end(self) -> None:
+        self._ended = True
+        self.wake()
+
+    def _batch(self) -> bool:
+        tasks = self._tasks
+        if not tasks and time.monotonic() < self._due:
+            return True
+        self._due = inf
+        for _ in range(BATCH_TASKS_MAX):
+            if not tasks:
+                break
+            task = tasks.popleft()
+            if task is None:
+                return False
+            task()
+        if self._after_batch is not None and (wait := self._after_batch()):
+            self._due = time.monotonic() + wait
+        return True
+
+    def _run(self) -> None:
+        while not self._ended:
+            self._sleep()
+            self.run_here()
+
+    def _sleep(self) -> None:
+        # Whoever changes something from here on wakes it.
+        self._sleeps_until, self._looks = inf, False
+        now, until = time.monotonic(), self._due
+        if self._put_off:
+            self._put_off, self._looks = False, True
+            until = min(until, now + PUT_OFF_SECONDS)
+        self._sleeps_until = until
+        try:
+            self._calls.get(timeout=None if until == inf else max(until - now, 0.0))
+            self._is_called = False
+        except queue.Empty:
+            pass
+        self._sleeps_until = -inf
