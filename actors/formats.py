@@ -23,7 +23,8 @@ format
 3        element ids name the database (``Replica.database``); snapshots of format 5; the file of
          the log says how far it is committed (``storage/wal.py``); vector and full-text indexes;
          log entries say when they were proposed, and how far the log is archived;
-         rows by columns (``bolt/columns.py``); leases for reads; witnesses; a change log
+         rows by columns (``bolt/columns.py``); leases for reads; witnesses; a change log;
+         serializable transactions
 =======  ===========================================================================================
 
 What travels as a Python object, because it holds handles of actors, is a dataclass whose fields are
@@ -54,6 +55,7 @@ __all__ = [
     "OLDEST",
     "READ_LEASES",
     "SEARCHED_INDEXES",
+    "SERIALIZABLE_TRANSACTIONS",
     "TIMED_ENTRIES",
     "WITNESSES",
     "installed_version",
@@ -85,6 +87,8 @@ SEARCHED_INDEXES = 3
 TIMED_ENTRIES = 3
 # From here on write sets may say what was there before, and snapshots may hold a change log.
 CHANGE_LOG = 3
+# From here on a server knows ``Request.serializable``; one before would overlook it.
+SERIALIZABLE_TRANSACTIONS = 3
 
 
 def require(needed: int, in_force: int, what: str) -> None:

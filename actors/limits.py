@@ -85,6 +85,8 @@ APPENDS_IN_FLIGHT_MAX = 4
 UNCOMMITTED_BYTES_MAX = 256 * 2**20
 # What a single transaction may write: it must find room beside others' that are under way.
 TRANSACTION_BYTES_MAX = 192 * 2**20
+# Queries and parameters that a serializable transaction keeps, to run them again at COMMIT.
+RECORDING_BYTES_MAX = 64 * 2**20
 # Open cursors and explicit transactions of one server; each holds a root of the graph.
 CURSORS_MAX = 10_000
 TRANSACTIONS_MAX = 1_000

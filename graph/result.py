@@ -70,6 +70,10 @@ class Result:
         """(row count, columns of Python values) until the result is used up."""
         return self._batches
 
+    def pass_through(self, watch: Callable[[Iterator[Batch]], Iterator[Batch]]) -> None:
+        """From now on all rows come by way of ``watch``."""
+        self._batches, self._vectors, self.held = watch(self._batches), None, None
+
     def next_vectors(self, rows: int) -> VectorBatch:
         """The rows that ``chunks`` would give next, or more of them, but about ``rows`` at most.
 

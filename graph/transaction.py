@@ -58,9 +58,9 @@ class Transaction:
         "_explicit",
         "_limits",
         "_now",
-        "_random",
         "counters",
         "failed",
+        "random",
         "read_only",
         "root",
         "untouched",
@@ -106,7 +106,7 @@ class Transaction:
         self._limits = limits
         self._now = now
         self._clock = clock
-        self._random = random
+        self.random = random
         self._cursors: list[weakref.ref[_Cursor]] = []
 
     def run(
@@ -177,7 +177,7 @@ class Transaction:
     def _execution(self, prepared: Prepared, parameters: Mapping[str, Any]) -> Execution:
         profile = Profile(self._limits.clock) if prepared.mode is Mode.PROFILE else None
         now = self._now if self._clock is None else self._clock()
-        world = (now, self._random, self._limits)
+        world = (now, self.random, self._limits)
         execution = new_execution(self.root, parameters, *world, prepared.argument, profile)
         execution.context.begun = self._now
         execution.context.prepare = self._engine.prepare
@@ -258,7 +258,7 @@ class Transaction:
         What one has done is taken back if it fails, so ON ERROR means what it says.
         """
         run = BatchedStatement(
-            prepared, parameters, now=self._now, random=self._random, limits=self._limits
+            prepared, parameters, now=self._now, random=self.random, limits=self._limits
         )
         self._leave_cursors()
         self.untouched = False  # what fails may have begun on the root that the caller knows

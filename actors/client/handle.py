@@ -191,11 +191,17 @@ class Database:
         max_staleness: float | None = None,
         timeout: float | None = None,
         transaction_id: str | None = None,
+        isolation: str | None = None,
     ) -> Transaction:
-        """An explicit transaction, for ``with`` or ``async with``; arguments as for ``query``."""
+        """An explicit transaction, for ``with`` or ``async with``.
+
+        Args:
+            isolation: "snapshot" or "serializable"; None: as ``--isolation_level`` says.
+            read, max_staleness, timeout, transaction_id: as for ``query``.
+        """
         self._pool.check_open()
         return Transaction._made(
-            self._runner, Options(read, max_staleness, timeout, transaction_id)
+            self._runner, Options(read, max_staleness, timeout, transaction_id, isolation)
         )
 
     def execute_write(

@@ -40,6 +40,7 @@ __all__ = ["WORK", "Options", "QueryRunner", "Session", "Work"]
 RECONNECT_SECONDS_MAX = 60.0
 
 _NAME_KEY, _LEVEL_KEY = "rayft.transaction_id", "rayft.read"
+_ISOLATION_KEY = "rayft.isolation"
 _STALENESS_KEY = "rayft.max_staleness_ms"
 _SNAPSHOT_KEY, _PART_KEY = "rayft.snapshot", "rayft.part"  # see actors/gateway/parts.py
 # These cannot be one transaction, or are about transactions.
@@ -70,6 +71,7 @@ class Options(NamedTuple):
     max_staleness: float | None = None
     timeout: float | None = None
     transaction_id: str | None = None
+    isolation: str | None = None
     # Of a transaction: others may read its state, by the name that its ``Session`` gets.
     snapshot: bool = False
     part: tuple[str, int, int] | None = None  # the name of such a state, which part, of how many
@@ -170,6 +172,8 @@ class QueryRunner:
                 metadata[_STALENESS_KEY] = -1 if any_age else int(options.max_staleness * 1000)
         if options.transaction_id is not None:
             metadata[_NAME_KEY] = options.transaction_id
+        if options.isolation is not None:
+            metadata[_ISOLATION_KEY] = options.isolation
         if options.snapshot:
             metadata[_SNAPSHOT_KEY] = True
         if options.part is not None:

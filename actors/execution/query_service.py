@@ -23,6 +23,7 @@ from actors.bookmarks import bookmark_of
 from actors.execution.engine_factory import NewEngine, library_engine
 from actors.execution.pending_request import PendingRequest, Stage
 from actors.execution.query_settings import DEFAULT_QUERIES, QuerySettings
+from actors.execution.recording import Recording
 from actors.execution.rights import Guard, rights_for
 from actors.execution.running_transactions import RunningTransactions
 from actors.execution.sessions import (
@@ -449,12 +450,17 @@ class QueryService:
     ) -> None:
         """Nothing of the transaction has happened yet: give it another root."""
         opened.version, opened.index, opened.locked = version, index, 0
+        query_limits = self._limits(opened.deadline, lambda: opened.cancelled)
+        if opened.request.serializable and allocator is not None:
+            recording = Recording(self.engine, allocator, query_limits, self._now, self._chance)
+            opened.recording, opened.transaction = recording, recording.begin(root)
+            return
         opened.transaction = Transaction(
             self.engine,
             root,
             allocator,
             read_only=opened.read_only,
-            limits=self._limits(opened.deadline, lambda: opened.cancelled),
+            limits=query_limits,
             explicit=True,
             clock=self._now,
             **self.surroundings(),
@@ -483,7 +489,10 @@ class QueryService:
                         code="Neo.DatabaseError.Transaction.TransactionStartFailed",
                     )
                 opened.rights |= rights_for(item.prepared)
-                result = opened.transaction.run(item.prepared, item.parameters)
+                if opened.recording is None:
+                    result = opened.transaction.run(item.prepared, item.parameters)
+                else:
+                    result = opened.recording.run(opened.transaction, item)
                 if not opened.read_only:
                     self.locks.take(opened, may_wait=may_wait)
                 opened.statements += 1

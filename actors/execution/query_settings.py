@@ -10,10 +10,13 @@ from dataclasses import dataclass
 from actors import limits
 from actors.formats import set_fields
 
-__all__ = ["DEFAULT_QUERIES", "READ_LEVELS", "QuerySettings"]
+__all__ = ["DEFAULT_QUERIES", "ISOLATION_LEVELS", "READ_LEVELS", "SERIALIZABLE", "QuerySettings"]
 
-# How new a read may be asked to be (``read_levels.py``).
+# How new a read may be asked to be (``consistency_levels.py``).
 READ_LEVELS = ("linearizable", "bookmark", "local")
+# Of explicit transactions.
+SERIALIZABLE = "serializable"
+ISOLATION_LEVELS = ("snapshot", SERIALIZABLE)
 
 
 @dataclass(frozen=True, slots=True)
@@ -34,6 +37,8 @@ class QuerySettings:
     staleness_seconds_max: float = limits.READ_STALENESS_SECONDS_MAX
     # Of transactions in read mode that do not say how new it must be.
     read_level: str = READ_LEVELS[0]
+    # Of explicit transactions that do not name one.
+    isolation_level: str = ISOLATION_LEVELS[0]
 
     __setstate__ = set_fields  # the command that starts servers may be of another version
 

@@ -24,6 +24,7 @@ from actors import limits
 from actors.auth.users import Right
 from actors.bookmarks import bookmark_of
 from actors.execution.pending_request import PendingRequest
+from actors.execution.recording import Recording
 from actors.rpc.requests import Op, Request
 from bolt.columns import encode_columns
 from bolt.hydration import unreadable
@@ -335,6 +336,7 @@ class OpenTransaction:
     locked: int = 0  # operations of its write set for which it has taken locks
     answered: bool = False  # its client knows what became of COMMIT, and others see it
     shown: int = 0  # the first version that has what it committed
+    recording: Recording | None = None  # if it is serializable
 
     @property
     def ended(self) -> bool:

@@ -18,6 +18,7 @@ from actors.bookmarks import bookmark_of
 from actors.errors import NotDone, NotLeader, Overloaded
 from actors.gateway import error_texts
 from actors.gateway.bolt_failures import leader_switched, rows_lost
+from actors.gateway.consistency_levels import Access, access_of, checked_access, is_serializable
 from actors.gateway.databases import DATABASES, check_query, checked_database, spoken
 from actors.gateway.parts import (
     SNAPSHOT_KEY,
@@ -26,7 +27,6 @@ from actors.gateway.parts import (
     snapshot_name,
     wants_snapshot,
 )
-from actors.gateway.read_levels import Access, access_of, checked_access
 from actors.gateway.router import Router, Sent, ServerLost
 from actors.gateway.statements import (
     Kind,
@@ -441,6 +441,7 @@ class Queries:
     ) -> Request:
         bookmark, name = _bookmark(extra.get("bookmarks")), transaction_name(extra)
         access = Access(True) if op is Op.BACKUP else self._access(extra)
+        serializable = is_serializable(extra, self._router.isolation_level)
         timeout = extra.get("tx_timeout")
         timeout_ms = timeout if isinstance(timeout, int) and timeout > 0 else 0
         identity = self._router.new_id()
@@ -465,6 +466,7 @@ class Queries:
                 extra, self.notifications if self._tx is None else self._tx.notifications
             ),
             metadata=b"" if access.read else packed_metadata(extra),
+            serializable=serializable and op is Op.BEGIN and not access.read,
         )
 
     def _access(self, extra: dict[str, Any]) -> Access:

@@ -83,3 +83,9 @@ def no_leader_because(silent: Mapping[int, int | None]) -> str:
         return NO_LEADER
     since = [f"{i} (for {s} s)" if s is not None else str(i) for i, s in silent.items()]
     return f"{NO_LEADER} Servers that do not answer: {', '.join(since)}."
+
+
+NOT_SERIALIZABLE = (
+    "The leader runs an older version, which has no serializable transactions. Nothing was done. "
+    "Try again when it is upgraded, or use the isolation level 'snapshot'."
+)

@@ -72,6 +72,7 @@ class Gateway:
             replication_timeout_s=replication_timeout_ms / 1000,
             query_seconds=queries.seconds,
             read_level=queries.read_level,
+            isolation_level=queries.isolation_level,
         )
         self._secret = new_secret()
         self._authenticators = {

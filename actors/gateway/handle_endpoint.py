@@ -14,9 +14,10 @@ from typing import Any
 
 from actors.auth.login_context import ACTING, CLUSTER
 from actors.errors import NotDone, OutcomeUnknown, Overloaded
+from actors.execution.query_settings import SERIALIZABLE
 from actors.gateway import error_texts
+from actors.gateway.consistency_levels import Access, checked_access
 from actors.gateway.handle_statements import register
-from actors.gateway.read_levels import Access, checked_access
 from actors.gateway.replies import gather_raft_info, gather_storage_info
 from actors.gateway.router import Router, ServerLost
 from actors.gateway.statements import (
@@ -67,7 +68,7 @@ class HandleEndpoint:
         return await _answering(lambda: _ACTIONS[what](self, **arguments))
 
     def _access(self, read: bool | str, staleness_ms: int | None) -> Access:
-        """``read``: whether, or how new; see ``read_levels.py``. Raises ``RequestFailed``."""
+        """``read``: whether, or how new (``consistency_levels.py``). Raises ``RequestFailed``."""
         if isinstance(read, str):
             return checked_access(read, staleness_ms)
         if staleness_ms is not None:
@@ -174,6 +175,7 @@ class HandleEndpoint:
             bookmark=bookmark if access.bookmark else 0,
             timeout_ms=timeout_ms,
             name=encoded,
+            serializable=self._router.isolation_level == SERIALIZABLE and not access.read,
         )
         try:
             reply, server, term = await self._router.begin(request)

@@ -159,9 +159,11 @@ class Router:
         replication_timeout_s: float,
         query_seconds: Callable[[int], float] = DEFAULT_QUERIES.seconds,
         read_level: str = DEFAULT_QUERIES.read_level,
+        isolation_level: str = DEFAULT_QUERIES.isolation_level,
     ) -> None:
         self.home = home
         self.read_level = read_level  # of transactions in read mode that name none
+        self.isolation_level = isolation_level  # of explicit transactions that name none
         self.leader = 0
         self.term = 0
         self._term_leader = 0  # who leads in ``term``, or did
@@ -787,6 +789,8 @@ class Router:
         server = self._servers.get(server_id)
         if server is None:
             raise ServerLost
+        if request.serializable and server.introduction.format < formats.SERIALIZABLE_TRANSACTIONS:
+            raise NotLeader(error_texts.NOT_SERIALIZABLE)
         size = len(request.query) + len(request.parameters)
         if self._bytes and self._bytes + size > limits.OUTSTANDING_BYTES_MAX:
             raise Overloaded(

@@ -12,7 +12,7 @@ import click
 
 from actors import limits
 from actors.config import refuse_flag
-from actors.execution.query_settings import READ_LEVELS, QuerySettings
+from actors.execution.query_settings import ISOLATION_LEVELS, READ_LEVELS, QuerySettings
 from actors.launch.flags import flags, read_number, read_path
 
 __all__ = ["check_import_directory", "query_options", "read_query_options"]
@@ -47,6 +47,14 @@ query_options = flags(
         "their server has (local).",
     ),
     click.option(
+        "--isolation_level",
+        type=click.Choice(ISOLATION_LEVELS),
+        default=ISOLATION_LEVELS[0],
+        show_default=True,
+        help="Of explicit transactions that do not name one. COMMIT fails if another transaction "
+        "has changed what this one wrote (snapshot), or what it was told (serializable).",
+    ),
+    click.option(
         "--read_staleness_limit_sec",
         metavar="SECONDS",
         default=str(int(limits.READ_STALENESS_SECONDS_MAX)),
@@ -74,6 +82,7 @@ def read_query_options(
     query_execution_timeout_sec: str,
     query_memory_limit: str,
     read_level: str,
+    isolation_level: str,
     read_staleness_limit_sec: str,
     allow_user_functions: bool,
     import_directory: str | None,
@@ -84,7 +93,13 @@ def read_query_options(
     directory = read_path(import_directory)
     staleness = read_number("--read_staleness_limit_sec", read_staleness_limit_sec, SECONDS_MAX, 0)
     return QuerySettings(
-        seconds, mebibytes << 20, allow_user_functions, directory, staleness, read_level
+        seconds,
+        mebibytes << 20,
+        allow_user_functions,
+        directory,
+        staleness,
+        read_level,
+        isolation_level,
     )
 
 

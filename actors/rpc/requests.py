@@ -202,6 +202,7 @@ class Request:
     staleness_ms_max: int = -1
     # What the client says of a transaction that may write: a PackStream map, for the change log.
     metadata: bytes = b""
+    serializable: bool = False  # BEGIN with write access: see ``execution/recording.py``
 
 
 # Marks in ``Reply.tail``, which only ends a result that is DONE. MORE, PARTIAL: these rows are of a
@@ -237,6 +238,7 @@ _LOGIN = struct.Struct("<Q")
 # notifications the client does not want.
 _READ, _LINEARIZABLE, _HAS_STALENESS, _HAS_CHOICE = 1, 2, 4, 8
 _HAS_METADATA = 16  # last of all: length, 2 bytes, and the map; for servers of format 3
+_SERIALIZABLE = 32
 _STALENESS = struct.Struct("<I")
 _CHOICE = struct.Struct("<H")
 
@@ -256,6 +258,8 @@ def encode_requests(requests: Iterable[Request]) -> bytes:
             access |= _HAS_CHOICE
         if r.metadata:
             access |= _HAS_METADATA
+        if r.serializable:
+            access |= _SERIALIZABLE
         parts.append(
             _REQUEST.pack(
                 r.id,
@@ -355,6 +359,7 @@ def _decode_requests(data: bytes) -> list[Request]:
                 bool(access & _LINEARIZABLE),
                 staleness_ms_max,
                 metadata,
+                access & _SERIALIZABLE != 0,
             )
         )
     return requests

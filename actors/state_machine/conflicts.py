@@ -41,9 +41,13 @@ class ConflictLog:
         while self._batches and self._batches[0][0] <= version:
             self._ids -= self._batches.popleft()[1].size
 
+    def reaches(self, since: int) -> bool:
+        """Whether all batches after ``since`` are known, and none has exchanged the graph."""
+        return since >= self._lost_before
+
     def conflict(self, since: int, footprint: Footprint) -> bool:
         """Whether a batch after ``since`` conflicts with this (or may)."""
-        if since < self._lost_before:
+        if not self.reaches(since):
             return True
         return any(
             footprint.conflicts(theirs) for version, theirs in self._batches if version > since

@@ -307,6 +307,10 @@ class Writer:
             raise transaction_gone(opened)
         self._changes.check_writable()
         write_set = opened.transaction.write_set
+        if opened.recording is not None and self.conflicts.reaches(opened.version):
+            if earlier or opened.version != self._replica.version:
+                return opened.recording.run_again(self._replica.head.fork())
+            return write_set
         footprint = write_set.footprint()
         if self.conflicts.conflict(opened.version, footprint) or any(
             footprint.conflicts(other.footprint()) for other in earlier

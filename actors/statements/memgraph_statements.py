@@ -76,7 +76,10 @@ _REFUSED = {
     r"SHOW\s+(?:LICENSE|METRICS)\s+INFO": "There are no licences, and the address /metrics of each "
     "server has its measurements.",
     r"SHOW\s+ACTIVE\s+USERS\s+INFO": "SHOW TRANSACTIONS shows which clients are at work.",
-    r"SET\s+(?:GLOBAL|SESSION|NEXT)\s+TRANSACTION": "The isolation level is SNAPSHOT ISOLATION.",
+    r"SET\s+(?:GLOBAL|SESSION|NEXT)\s+TRANSACTION": (
+        "A transaction chooses its isolation level by its metadata, rayft.isolation: 'snapshot' or "
+        "'serializable'. The flag --isolation_level sets the default."
+    ),
     r"SET\s+SESSION\s+TRACE": "Write PROFILE before a query to see what it does.",
 }
 _BEGINS = re.compile(

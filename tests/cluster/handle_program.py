@@ -143,6 +143,17 @@ def check_a_conflict_can_be_retried(db: Database) -> None:
     assert db.query("MATCH (n:Contended) RETURN n.x").single()[0] == 1
 
 
+def check_a_serializable_transaction_fails_if_what_it_read_has_changed(db: Database) -> None:
+    def book() -> None:
+        with db.transaction(isolation="serializable") as tx:
+            assert tx.query("MATCH (s:Seat) RETURN count(s)").single()[0] == 0
+            tx.query("CREATE (:Seat)")
+            db.query("CREATE (:Seat)")
+
+    assert expect_error("Neo.TransientError.Transaction.Outdated", book).retryable
+    assert count(db, "Seat") == 1
+
+
 def check_errors(db: Database) -> None:
     error = expect_error("Neo.ClientError.Statement.SyntaxError", lambda: db.query("RETURN ("))
     assert not error.retryable

@@ -206,11 +206,11 @@ class Client:
             rows = _rows(session.run(cast(LiteralString, query), parameters))
             return rows, session.last_bookmarks()
 
-    def explicitly(self, work: Work[T]) -> T:
+    def explicitly(self, work: Work[T], metadata: dict[str, Any] | None = None) -> T:
         """``work`` in an explicit transaction. ``NotDone`` for an error before COMMIT."""
         with self.door().session() as session:
             with _before_commit():
-                transaction = session.begin_transaction()
+                transaction = session.begin_transaction(metadata=metadata)
                 try:
                     result = work(transaction)
                 except BaseException:
@@ -219,19 +219,20 @@ class Client:
             transaction.commit()
             return result
 
-    def managed(self, work: Work[T]) -> T:
+    def managed(self, work: Work[T], metadata: dict[str, Any] | None = None) -> T:
         """``work`` in a transaction that the driver retries. ``NotDone`` if it never got there."""
         with self.door().session() as session:
             try:
-                return session.execute_write(work)
+                return session.execute_write(neo4j.unit_of_work(metadata)(work))
             except IncompleteCommit:
                 raise
             except DriverError as error:
                 raise NotDone from error
 
-    def transactionally(self, work: Work[T]) -> T:
+    def transactionally(self, work: Work[T], metadata: dict[str, Any] | None = None) -> T:
         """Explicitly or managed, by chance."""
-        return self.managed(work) if self.chance.random() < 0.5 else self.explicitly(work)
+        run = self.managed if self.chance.random() < 0.5 else self.explicitly
+        return run(work, metadata)
 
 
 @contextmanager

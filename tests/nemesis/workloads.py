@@ -13,7 +13,7 @@ register   read, write, compare-and-set of one key   register (linearizable), an
            (autocommit and transactions); versions   writes and causality through bookmarks, at
            written and read with bookmarks           any server
 append     several reads of and appends to lists in  append: autocommit is strictly serializable,
-           one transaction or one query              transactions strong snapshot isolation
+           one transaction or one query              transactions as their isolation level says
 bank       transfers, reads of all balances          bank, for leader's and for local reads
 set        unique elements added; reads of all, and  set, and long fork over local reads
            of the newest at any server
@@ -206,6 +206,7 @@ class Append(Workload):
     _PROMISES: ClassVar[dict[str, str]] = {
         "query": "strict-serializable",
         "transaction": "strong-snapshot-isolation",
+        "serializable": "strict-serializable",
     }
 
     def __init__(self) -> None:
@@ -235,11 +236,9 @@ class Append(Workload):
         if kind == "query":
             client.write("query", value, lambda: self._by_query(client, value))
         else:
-            client.write(
-                "transaction",
-                value,
-                lambda: client.transactionally(lambda tx: self._in_transaction(tx, value)),
-            )
+            metadata = {"rayft.isolation": kind} if kind == "serializable" else None
+            work = partial(self._in_transaction, steps=value)
+            client.write(kind, value, lambda: client.transactionally(work, metadata))
 
     @staticmethod
     def _by_query(client: Client, steps: Sequence[tuple[Any, ...]]) -> Any:

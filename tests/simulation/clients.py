@@ -462,7 +462,8 @@ class Clients:
         asked_us = self.world.scheduler.now_us
         found = {name: await self.must(query) for name, query in FINAL.items()}
         oracle.judge(self.history, found)
-        verdicts.judge(self.history, found, asked_us, self.world.scheduler.now_us)
+        now_us, serializable = self.world.scheduler.now_us, self.world.swarm.serializable
+        verdicts.judge(self.history, found, asked_us, now_us, serializable=serializable)
 
 
 _READS: tuple[Callable[[Clients, int], Awaitable[None]], ...] = (

@@ -40,6 +40,7 @@ class SimulatedGateway:
             home,
             self._send,
             replication_timeout_s=world.swarm.replication_timeout_ms / 1000,
+            isolation_level="serializable" if world.swarm.serializable else "snapshot",
         )
         self._door = HandleEndpoint(self.router, lambda: next(numbers))
         self._calls: dict[asyncio.Future[Any], asyncio.Task[Any]] = {}
@@ -60,6 +61,7 @@ class SimulatedGateway:
                 handle=process,
                 directory=identity.directory,
                 cluster_id=identity.cluster_id,
+                format=process.assembly.settings.newest_format,
                 exact_reads=process.exact_reads,
                 witness=process.assembly.is_witness,
             )

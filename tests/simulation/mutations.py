@@ -28,6 +28,7 @@ from typing import Any
 import pytest
 
 from actors.errors import DiskFailure
+from actors.execution import recording
 from actors.raft import follower, leader, quorum
 from actors.raft.core import _PEER_HANDLERS
 from actors.raft.log import RaftLog
@@ -198,6 +199,10 @@ def outcomes_not_in_snapshot(patch: Patch) -> None:
         return replace(meta, outcomes=OutcomeTable().encode().hex()), root
 
     patch.setattr(Replica, "capture", capture_)
+
+
+def rows_not_compared(patch: Patch) -> None:
+    patch.setattr(recording._Rows, "are_first_of", lambda self, batches: True)
 
 
 # ----------------------------------------------------------------- reads
@@ -434,6 +439,11 @@ _ALL = (
         older_snapshot_accepted,
         "a follower installs a snapshot that is behind its commit index",
         "openraft eed681d5, 674e78aa; etcd #18055",
+    ),
+    Mutation(
+        rows_not_compared,
+        "a serializable transaction is committed though it would now read something else",
+        "Adya, 1999: G2, anti-dependency cycles",
     ),
     Mutation(
         outcomes_not_in_snapshot,

@@ -91,6 +91,8 @@ class Swarm:
     upgrades: bool = False
     # The last of the servers is a witness.
     witness: bool = False
+    # Of explicit transactions. Servers of the first format know snapshot isolation alone.
+    serializable: bool = False
 
     @classmethod
     def draw(cls, random: Random) -> Swarm:
@@ -110,7 +112,7 @@ class Swarm:
 
         skew = random.choice((0, 0, 20, 100, 300))
         even = skew <= EVEN_SKEW and not {"clock freeze", "clock jump"}.intersection(faults)
-        return cls(
+        swarm = cls(
             servers=servers,
             gateways=random.choice((1, 2, 2)),
             clients=random.choice((2, 3, 5)),
@@ -144,6 +146,7 @@ class Swarm:
             upgrades=random.random() < UPGRADES,
             read_lease_ms=random.choice((0, election_ms, 2 * election_ms)) if even else 0,
         )
+        return replace(swarm, serializable=not swarm.upgrades and swarm.duration_us % 2 == 0)
 
     @classmethod
     def with_witness(cls, seed: int) -> Swarm:

@@ -24,7 +24,12 @@ SCANNER = 1_000  # the client who read everything at the end
 
 
 def judge(
-    history: Sequence[Operation], found: dict[str, Any], asked_us: int, answered_us: int
+    history: Sequence[Operation],
+    found: dict[str, Any],
+    asked_us: int,
+    answered_us: int,
+    *,
+    serializable: bool,
 ) -> None:
     """Raises ``SimulationFailure`` for the first checker that is not content."""
 
@@ -38,7 +43,8 @@ def judge(
     lists = [_transaction(o) for o in history if o.action == "transaction"]
     for key, items in found["lists"]:
         lists.append(read((("read", key),), (tuple(items),), "txn"))
-    _must_hold("Isolation", check_append(lists, promise="strong-snapshot-isolation"))
+    promise = "strict-serializable" if serializable else "strong-snapshot-isolation"
+    _must_hold("Isolation", check_append(lists, promise=promise))
 
     elements = [o for o in history if o.action == "add"]
     elements.append(read(None, tuple(row[0] for row in found["elements"])))

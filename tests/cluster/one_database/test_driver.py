@@ -121,6 +121,22 @@ def test_of_two_conflicting_transactions_the_second_is_told_to_try_again(
         assert values(one, "MATCH (n:Contended) RETURN n.x") == [[1]]
 
 
+def test_serializable_transactions_that_race_for_the_last_seats(driver: neo4j.Driver) -> None:
+    @neo4j.unit_of_work(metadata={"rayft.isolation": "serializable"})
+    def book(tx: neo4j.ManagedTransaction) -> None:
+        if tx.run("MATCH (s:Seat) RETURN count(s)").single(strict=True)[0] < 5:
+            tx.run("CREATE (:Seat)")
+
+    def work(_: int) -> None:
+        with driver.session(initial_retry_delay=0.01) as session:
+            session.execute_write(book)
+
+    with ThreadPoolExecutor(12) as pool:
+        list(pool.map(work, range(12)))
+    with driver.session() as session:
+        assert count(session, "Seat") == 5
+
+
 def test_managed_transactions_that_conflict_are_all_done_in_the_end(driver: neo4j.Driver) -> None:
     def increment(tx: neo4j.ManagedTransaction) -> None:
         (x,) = tx.run("MATCH (n:Counter) RETURN n.x").single(strict=True)

@@ -16,8 +16,8 @@ from actors import limits
 from actors.errors import NotLeader
 from actors.execution.query_settings import QuerySettings
 from actors.gateway import router
+from actors.gateway.consistency_levels import Access, access_of
 from actors.gateway.handle_endpoint import HandleEndpoint
-from actors.gateway.read_levels import Access, access_of
 from actors.gateway.statements import RequestFailed
 from actors.rpc.introduction import Introduction
 from actors.rpc.requests import ANY_STALENESS, STALE, WRITTEN, Op, Request, Status

@@ -1,4 +1,4 @@
-"""How new a read must be, as its client says it.
+"""How new a read must be, and how isolated a transaction, as its client says it.
 
 Transaction metadata of a Bolt client, or arguments of the Python handle::
 
@@ -6,26 +6,32 @@ Transaction metadata of a Bolt client, or arguments of the Python handle::
                              "bookmark"       at least what the session has seen
                              "local"          whatever the server that is asked has applied
     rayft.max_staleness_ms   how far the server that answers may be behind; -1: as far as it likes
+    rayft.isolation          "snapshot"       COMMIT fails if another one has written the same
+                             "serializable"   COMMIT fails if the client would be told otherwise now
 
-A transaction that has one of them only reads, whatever its access mode. Without them, one in read
-mode has the level that the operator chose (``--read_level``), linearizable if none was, and one in
-write mode is linearizable, because the leader executes it. A bound on staleness alone makes it a
-"bookmark" read.
+A transaction that has one of the first two only reads, whatever its access mode. Without them,
+one in read mode has the level that the operator chose (``--read_level``), linearizable if none was,
+and one in write mode is linearizable, because the leader executes it. A bound on staleness alone
+makes it a "bookmark" read.
+
+The isolation level (by default ``--isolation_level``) matters for explicit transactions that write.
+All others are serializable at either level.
 """
 
 from __future__ import annotations
 
 from typing import Any, NamedTuple
 
-from actors.execution.query_settings import READ_LEVELS
+from actors.execution.query_settings import ISOLATION_LEVELS, READ_LEVELS, SERIALIZABLE
 from actors.gateway.statements import RequestFailed
 from actors.rpc.requests import ANY_STALENESS
 from bolt import status as codes
 
-__all__ = ["Access", "access_of", "checked_access"]
+__all__ = ["Access", "access_of", "checked_access", "is_serializable"]
 
 LEVEL_KEY = "rayft.read"
 STALENESS_KEY = "rayft.max_staleness_ms"
+ISOLATION_KEY = "rayft.isolation"
 
 
 class Access(NamedTuple):
@@ -67,3 +73,16 @@ def checked_access(level: Any, staleness_ms: Any = None) -> Access:
             "Nothing was done.",
         )
     return Access(True, 0 if level == "linearizable" else allowed, level != "local")
+
+
+def is_serializable(extra: dict[str, Any], default: str) -> bool:
+    """From a RUN's or BEGIN's own fields. Raises ``RequestFailed``."""
+    metadata = extra.get("tx_metadata")
+    level = metadata.get(ISOLATION_KEY, default) if isinstance(metadata, dict) else default
+    if level not in ISOLATION_LEVELS:
+        raise RequestFailed(
+            codes.STATEMENT_ARGUMENT_ERROR,
+            f"{ISOLATION_KEY} must be one of {', '.join(ISOLATION_LEVELS)}, not {level!r}. "
+            "Nothing was done.",
+        )
+    return bool(level == SERIALIZABLE)

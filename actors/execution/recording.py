@@ -1,0 +1,223 @@
+"""What a serializable transaction has asked and was told, so that COMMIT can run it again.
+
+A transaction runs on a snapshot. If others have committed since, COMMIT runs its statements once
+more on the newest state, with the same times, random numbers and new ids. If the client would have
+got the same rows and counters, it would have asked the same, so the second run is the transaction
+as if it had run alone at that moment. The writes of that run are committed. Otherwise nothing is.
+
+So whatever a query can depend on is covered, nodes that were not there included, and a change that
+made no difference to the client costs no retry. The price is the time of the second run, in which
+other writes wait.
+"""
+
+from __future__ import annotations
+
+from collections import deque
+from collections.abc import Callable, Iterator
+from dataclasses import dataclass, field
+from hashlib import blake2b
+from random import Random
+from typing import Any
+
+from actors import limits
+from actors.execution.pending_request import PendingRequest
+from actors.rpc.requests import HANDLE_DIALECT
+from bolt.errors import BoltError
+from bolt.records import decode_parameters, encode_records
+from bolt.versions import Dialect
+from graph.cypher.runtime.budget import QueryLimits
+from graph.cypher.temporal.values import Moment
+from graph.engine import Engine, Prepared, Result, Transaction
+from graph.errors import ConflictError, GraphError, LimitError
+from graph.result import Batch
+from graph.storage.store import IdAllocator, Root
+from graph.storage.write_set import Counters, WriteSet
+
+__all__ = ["Recording"]
+
+# What keeping a statement takes besides its text and parameters.
+STATEMENT_BYTES = 1_024
+# Of a statement's text in an error.
+SHOWN_CHARS_MAX = 200
+
+
+class _Rows:
+    """A digest of rows, however they were divided into batches."""
+
+    def __init__(self) -> None:
+        self.count = 0
+        self.are_all = False
+        self.digest = blake2b(digest_size=16)
+
+    def add(self, count: int, columns: list[list[Any]]) -> None:
+        self.count += count
+        self.digest.update(encode_records(columns, count, HANDLE_DIALECT))
+
+    def note(self, batches: Iterator[Batch]) -> Iterator[Batch]:
+        """The same batches; those that are taken are added."""
+        for batch in batches:
+            self.add(*batch)
+            yield batch
+        self.are_all = True
+
+    def are_first_of(self, batches: Iterator[Batch]) -> bool:
+        """Whether these are the first rows there, and the only ones if the end was seen."""
+        other = _Rows()
+        while self.are_all or other.count < self.count:
+            batch = next(batches, None)
+            if batch is None:
+                break
+            count, columns = batch
+            left = self.count - other.count
+            if count > left:
+                if self.are_all:
+                    return False
+                count, columns = left, [column[:left] for column in columns]
+            other.add(count, columns)
+        return (other.count, other.digest.digest()) == (self.count, self.digest.digest())
+
+
+@dataclass(slots=True)
+class _Statement:
+    prepared: Prepared
+    parameters: bytes  # as they came: values take ten times as much
+    dialect: Dialect
+    now: Moment
+    seed: int
+    # What it was given for new nodes and relationships: (first id, how many).
+    nodes: list[tuple[int, int]] = field(default_factory=list)
+    relationships: list[tuple[int, int]] = field(default_factory=list)
+    counters: Counters | None = None
+    rows: _Rows = field(default_factory=_Rows)
+
+
+class _Ids(IdAllocator):
+    """Gives a statement the ids that it had before, as long as it asks for as many; notes them."""
+
+    __slots__ = ("_earlier", "_source", "_statement")
+
+    def __init__(self, source: IdAllocator) -> None:
+        self._source = source
+
+    def begin(self, statement: _Statement) -> None:
+        self._statement = statement
+        self._earlier = deque(statement.nodes), deque(statement.relationships)
+
+    def nodes(self, count: int) -> int:
+        return _take(count, self._earlier[0], self._statement.nodes, self._source.nodes)
+
+    def relationships(self, count: int) -> int:
+        new = self._source.relationships
+        return _take(count, self._earlier[1], self._statement.relationships, new)
+
+
+def _take(
+    count: int,
+    earlier: deque[tuple[int, int]],
+    noted: list[tuple[int, int]],
+    new: Callable[[int], int],
+) -> int:
+    if earlier and earlier[0][1] == count:
+        return earlier.popleft()[0]
+    noted.append((new(count), count))
+    return noted[-1][0]
+
+
+class Recording:
+    """Of one transaction; for one thread at a time.
+
+    Args:
+        now: the time of day.
+        chance: draws a seed for each statement.
+    """
+
+    def __init__(
+        self,
+        engine: Engine,
+        allocator: IdAllocator,
+        query_limits: QueryLimits,
+        now: Callable[[], Moment],
+        chance: Random,
+    ) -> None:
+        self._engine = engine
+        self._ids = _Ids(allocator)
+        self._limits = query_limits
+        self._now = now
+        self._chance = chance
+        self._begun = self._moment = now()
+        self._statements: list[_Statement] = []
+        self._bytes = 0
+
+    def begin(self, root: Root) -> Transaction:
+        """A transaction on ``root``, whose statements are to be given to ``run``."""
+        return Transaction(
+            self._engine,
+            root,
+            self._ids,
+            now=self._begun,
+            random=self._chance,
+            limits=self._limits,
+            explicit=True,
+            clock=lambda: self._moment,
+        )
+
+    def run(self, transaction: Transaction, item: PendingRequest) -> Result:
+        """Run a prepared statement, and keep it. Raises ``GraphError``."""
+        assert item.prepared is not None
+        request = item.request
+        self._bytes += STATEMENT_BYTES + len(request.query) + len(request.parameters)
+        if self._bytes > limits.RECORDING_BYTES_MAX:
+            raise LimitError(
+                "The queries and parameters of a serializable transaction may take "
+                f"{limits.RECORDING_BYTES_MAX >> 20} MiB, each query at least 1 KiB. Nothing of "
+                "the transaction was done. Divide it, or use the isolation level 'snapshot'.",
+                code="Neo.ClientError.General.LimitReached",
+            )
+        seed = self._chance.getrandbits(128)
+        statement = _Statement(item.prepared, request.parameters, item.dialect, self._now(), seed)
+        result = self._run(transaction, statement, item.parameters)
+        statement.counters = result.counters
+        result.pass_through(statement.rows.note)
+        self._statements.append(statement)
+        return result
+
+    def run_again(self, root: Root) -> WriteSet:
+        """All statements on ``root``, which is changed by that; what they write there.
+
+        Raises:
+            ConflictError: the client would have been told something else.
+            LimitError: the time or the memory of the transaction is used up.
+        """
+        transaction = self.begin(root)
+        for number, statement in enumerate(self._statements, 1):
+            raw = statement.parameters
+            try:
+                parameters = decode_parameters(raw, statement.dialect) if raw else {}
+                result = self._run(transaction, statement, parameters)
+                if result.counters != statement.counters:
+                    raise _conflict(number, statement, "make another number of changes")
+                if not statement.rows.are_first_of(result.chunks()):
+                    raise _conflict(number, statement, "return other rows")
+            except (ConflictError, LimitError):
+                raise
+            except (GraphError, BoltError) as error:
+                raise _conflict(number, statement, "fail") from error
+        return transaction.write_set
+
+    def _run(
+        self, transaction: Transaction, statement: _Statement, parameters: dict[str, Any]
+    ) -> Result:
+        self._moment = statement.now
+        self._ids.begin(statement)
+        # One for each: rows of an earlier statement may be read while a later one runs.
+        transaction.random = Random(statement.seed)  # noqa: S311  # for rand(): no secret
+        return transaction.run(statement.prepared, parameters)
+
+
+def _conflict(number: int, statement: _Statement, what: str) -> ConflictError:
+    text = statement.prepared.text
+    shown = text if len(text) <= SHOWN_CHARS_MAX else f"{text[:SHOWN_CHARS_MAX]}..."
+    return ConflictError(
+        f"Another transaction was committed since this one began, and query {number} of this one "
+        f"would now {what}: {shown}\nNothing of it was done; run it again."
+    )
