@@ -24,7 +24,7 @@ format
          the log says how far it is committed (``storage/wal.py``); vector and full-text indexes;
          log entries say when they were proposed, and how far the log is archived;
          rows by columns (``bolt/columns.py``); leases for reads; witnesses; a change log;
-         serializable transactions
+         serializable transactions; a default language
 =======  ===========================================================================================
 
 What travels as a Python object, because it holds handles of actors, is a dataclass whose fields are
@@ -50,6 +50,7 @@ __all__ = [
     "CHANGE_LOG",
     "COLUMNS",
     "COMMITTED_RECORDS",
+    "DEFAULT_LANGUAGE",
     "ELEMENT_IDS",
     "NEWEST",
     "OLDEST",
@@ -89,6 +90,8 @@ TIMED_ENTRIES = 3
 CHANGE_LOG = 3
 # From here on a server knows ``Request.serializable``; one before would overlook it.
 SERIALIZABLE_TRANSACTIONS = 3
+# From here on the log and snapshots may say which version of Cypher is the default.
+DEFAULT_LANGUAGE = 3
 
 
 def require(needed: int, in_force: int, what: str) -> None:

@@ -57,6 +57,7 @@ __all__ = [
     "TRANSACTION_NOT_FOUND",
     "TRANSACTION_TERMINATED",
     "TRANSACTION_TIMED_OUT",
+    "TRANSACTION_TIMED_OUT_BY_CLIENT",
     "UNAUTHORIZED",
     "UNKNOWN_ERROR",
     "gql_failure",
@@ -87,6 +88,7 @@ INVALID_BOOKMARK_MIXTURE = "Neo.ClientError.Transaction.InvalidBookmarkMixture"
 TRANSACTION_NOT_FOUND = "Neo.ClientError.Transaction.TransactionNotFound"
 TRANSACTION_TERMINATED = "Neo.ClientError.Transaction.Terminated"
 TRANSACTION_TIMED_OUT = "Neo.ClientError.Transaction.TransactionTimedOut"
+TRANSACTION_TIMED_OUT_BY_CLIENT = TRANSACTION_TIMED_OUT + "ClientConfiguration"
 OUTDATED = "Neo.TransientError.Transaction.Outdated"
 COMMIT_OUTCOME_UNKNOWN = "Neo.DatabaseError.Transaction.TransactionCommitFailed"
 
@@ -160,6 +162,7 @@ GQL_STATUSES: dict[str, tuple[str, str]] = {
     TRANSACTION_NOT_FOUND: ("25N04", "specified transaction does not exist"),
     TRANSACTION_TERMINATED: ("25N14", "transaction termination client error"),
     TRANSACTION_TIMED_OUT: ("25N14", "transaction termination client error"),
+    TRANSACTION_TIMED_OUT_BY_CLIENT: ("25N14", "transaction termination client error"),
     _CLIENT + "Transaction.TransactionTerminated": ("25N05", "transaction closed"),
     _CLIENT + "Transaction.TransactionMarkedAsFailed": ("25N05", "transaction closed"),
     _CLIENT + "Transaction.ForbiddenDueToTransactionType": (

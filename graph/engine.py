@@ -40,7 +40,7 @@ from graph.cypher.procedures.bulk_procedures import BULK_PROCEDURES
 from graph.cypher.procedures.change_procedures import CHANGE_PROCEDURES
 from graph.cypher.procedures.fulltext_procedures import FULLTEXT_PROCEDURES
 from graph.cypher.procedures.load_csv import LOAD_CSV, NO_FILES
-from graph.cypher.procedures.procedures import BUILT_IN, Procedure, Procedures
+from graph.cypher.procedures.procedures import BUILT_IN, COMPONENTS_25, Procedure, Procedures
 from graph.cypher.procedures.schema_procedures import SCHEMA_PROCEDURES
 from graph.cypher.procedures.schema_show import SHOW_COLUMNS, SHOWN_COLUMNS, show_procedures
 from graph.cypher.procedures.show import procedure_name, show_query
@@ -116,6 +116,7 @@ class Engine:
             **callable_ones,
             **show_procedures(callable_ones),
             **SEARCH_PROCEDURES,
+            COMPONENTS_25.name: COMPONENTS_25,
             **SUMMARIES.procedures,
             LOAD_CSV: load,  # what the clause reads with: see ``cypher/load_csv.py``
         }
@@ -134,6 +135,8 @@ class Engine:
         }
         own = {name: (f.min_args, f.max_args) for name, f in self.user_functions.items()}
         self._functions = {**arities(), **own}
+        # Of Cypher, for statements that name none; empty: both. To be set before the first one.
+        self.default_version = ""
         self._lock = threading.Lock()
         self._texts: OrderedDict[str, Prepared] = OrderedDict()
         self._shapes: OrderedDict[str, Prepared] = OrderedDict()
@@ -186,7 +189,7 @@ class Engine:
         return replace(known, literals=literals, text=text) if literals else known
 
     def _make(self, text: str, literals: Mapping[str, Any]) -> Prepared:
-        statement = parse(text, self.user_functions)
+        statement = parse(text, self.user_functions, self.default_version)
         if "`" + HIDDEN in text:
             _refuse_hidden(statement)
         show: str | None = None

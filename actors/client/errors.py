@@ -33,7 +33,9 @@ class QueryError(RayftError):
 
     def __init__(self, code: str, message: str, outcome: str = "") -> None:
         super().__init__(message)
-        self.code = code
+        # The handle has one code for a timeout, whoever has set it.
+        by_client = code == codes.TRANSACTION_TIMED_OUT_BY_CLIENT
+        self.code = codes.TRANSACTION_TIMED_OUT if by_client else code
         self.message = message
         # One code says that it may have been done, or was done though its rows are lost.
         unknown = code == codes.COMMIT_OUTCOME_UNKNOWN

@@ -29,6 +29,7 @@ from actors.client.handle_result import FIRST_ROWS, Result, Rows, Runner
 from actors.client.parameters import packed
 from actors.errors import RayftError
 from actors.statements.administration import is_statement
+from actors.statements.bare_text import bare
 from actors.statements.change_statements import is_about_changes
 from actors.statements.restore_statements import is_restore
 from actors.statements.user_statements import is_about_users
@@ -190,7 +191,7 @@ class QueryRunner:
         """The options with a name, if the query can have one; whether it may be sent twice."""
         if options.read or options.max_staleness is not None or options.transaction_id is not None:
             return options, True
-        query = text.encode("utf-8", "replace")
+        query = bare(text.encode("utf-8", "replace"))
         if (
             _NAMELESS.search(text)
             or is_statement(query)

@@ -121,6 +121,7 @@ class QueryService:
         new_engine: NewEngine = Engine,
     ) -> None:
         self._functions: Mapping[str, bytes] = {}
+        self.language = 5  # the default version of Cypher
         self._new_engine = new_engine
         self.settings = settings
         self.sessions = Sessions()
@@ -135,10 +136,10 @@ class QueryService:
         self._long = SlowPlans()  # whose requests are not worth running together
         self.engine = self._make_engine()
 
-    def know(self, functions: Mapping[str, bytes]) -> None:
-        """What users have registered by now; statements that are prepared keep what they have."""
-        if functions is not self._functions:
-            self._functions = functions
+    def know(self, functions: Mapping[str, bytes], language: int = 5) -> None:
+        """Users' functions and the default language; prepared statements keep what they have."""
+        if functions is not self._functions or language != self.language:
+            self._functions, self.language = functions, language
             self.engine = self._make_engine()
 
     def learn(self, users: Users, index: int) -> None:
@@ -149,7 +150,10 @@ class QueryService:
             self.activity.end_logins()
 
     def _make_engine(self) -> Engine:
-        return library_engine(self._functions, self.settings, self.surroundings, self._new_engine)
+        engine = library_engine(self._functions, self.settings, self.surroundings, self._new_engine)
+        # Under the default of 5, a query that names no version may use both.
+        engine.default_version = "" if self.language == 5 else str(self.language)
+        return engine
 
     # ----------------------------------------------------------------- replies
 

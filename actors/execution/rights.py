@@ -67,6 +67,8 @@ OPERATIONS: Mapping[Op, Need] = {
     Op.CHANGE_USERS: Right.ADMINISTER,
     Op.OWN_PASSWORD: Whoever.USER,
     Op.CHANGE_LOG: Right.ADMINISTER,
+    Op.SET_LANGUAGE: Right.ADMINISTER,
+    Op.SHOW_LANGUAGE: Whoever.USER,
     Op.READ_PART: Right.READ,  # as RUN
 }
 

@@ -26,6 +26,7 @@ from typing import Any
 from actors.auth.login_context import ACTING
 from actors.gateway.statements import Kind, kind_of
 from actors.logs import rotating_file
+from actors.statements.bare_text import bare
 from actors.statements.change_statements import follow_verb
 from bolt import status as codes
 from bolt.messages import Begin, Commit, Hello, Logoff, Logon, Reset, Rollback, Run
@@ -180,6 +181,11 @@ class Trail:
         """A statement was answered."""
         query = text.encode("utf-8", "surrogatepass")
         kind = kind_of(query)
+        if kind is Kind.COMPOSED:
+            kind = Kind.GRAPH
+        elif kind is not Kind.GRAPH:
+            query = bare(query).lstrip()
+            text = query.decode("utf-8", "replace")
         if kind is Kind.SPOKEN:
             word = text.strip(" \t\r\n;").upper()
             self._inside = word == "BEGIN" and not code

@@ -54,9 +54,14 @@ def rows_lost() -> RequestFailed:
     return RequestFailed(codes.COMMIT_OUTCOME_UNKNOWN, error_texts.ROWS_LOST)
 
 
-def failure_of(error: Exception, *, routed: bool = False) -> Failure:
-    """The answer to a request that ended with ``error``; ``routed``: to a driver that routes."""
+def failure_of(error: Exception, *, routed: bool = False, own_timeout: bool = False) -> Failure:
+    """The answer to a request that ended with ``error``.
+
+    ``routed``: to a driver that routes. ``own_timeout``: its client has set the time limit.
+    """
     code, message = _code_and_message(error)
+    if own_timeout and code == codes.TRANSACTION_TIMED_OUT:
+        code = codes.TRANSACTION_TIMED_OUT_BY_CLIENT
     if routed and isinstance(error, (LeaderGone, NoLeader)):
         code = codes.NOT_A_LEADER
     return Failure(code, message, error.detail if isinstance(error, RequestFailed) else "")

@@ -10,7 +10,7 @@ from __future__ import annotations
 
 import asyncio
 from collections.abc import Callable
-from dataclasses import dataclass, field
+from dataclasses import dataclass, field, replace
 from typing import Any, Protocol
 
 from actors.auth.user_changes import Change
@@ -37,6 +37,7 @@ from actors.gateway.statements import (
     is_known_query,
     kind_of,
     transaction_name,
+    with_tables,
 )
 from actors.gateway.transactions import note_metadata, packed_metadata
 from actors.gateway.user_gateway import change_users
@@ -120,6 +121,7 @@ class Queries:
         self._connection = connection
         self._wire = wire
         self.notifications = 0  # which of them the client does not want, unless a request says so
+        self.has_own_timeout = False  # the newest transaction has less time, by its client's will
         self._tx: _Open | None = None
         self._streams: dict[int, _Stream] = {}  # by qid
 
@@ -168,7 +170,11 @@ class Queries:
             return
         if tx is None:
             note_metadata(self._router, self._number, event.extra)
-        if kind is not Kind.GRAPH and await self._answered(query, event, tx):
+        if kind is Kind.COMPOSED:
+            dialect, given = self._connection.dialect, event.parameters
+            parameters = await with_tables(self._router, query, given, dialect, self._number)
+            event = replace(event, parameters=parameters)
+        elif kind is not Kind.GRAPH and await self._answered(query, event, tx):
             return
         if tx is None:
             op = Op.BACKUP if kind is Kind.BACKUP else Op.RUN
@@ -195,6 +201,7 @@ class Queries:
         except (RequestFailed, Overloaded):
             return None
         self._router.metadata.pop(self._number, None)
+        self.has_own_timeout = False
         request = Request(
             identity,
             Op.RUN,
@@ -444,6 +451,8 @@ class Queries:
         serializable = is_serializable(extra, self._router.isolation_level)
         timeout = extra.get("tx_timeout")
         timeout_ms = timeout if isinstance(timeout, int) and timeout > 0 else 0
+        if not tx:
+            self.has_own_timeout = self._router.shortens_time_limit(timeout_ms)
         identity = self._router.new_id()
         return Request(
             identity,

@@ -349,7 +349,9 @@ class BoltSession(asyncio.Protocol):
 
     def _fail(self, error: Exception) -> str:
         """Returns the failure's code."""
-        failure = failure_of(error, routed=self._requests.routed)
+        failure = failure_of(
+            error, routed=self._requests.routed, own_timeout=self._queries.has_own_timeout
+        )
         self._queries.forget()
         self.write(self._connection.send(failure))
         return failure.code

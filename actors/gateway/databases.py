@@ -19,11 +19,16 @@ import re
 from typing import Any
 
 from actors.gateway.bolt_failures import RequestFailed
-from actors.gateway.router import Router
+from actors.gateway.replies import answer_of
+from actors.gateway.router import Router, ServerLost
+from actors.rpc.requests import Op
 from actors.statements.administration import is_statement
+from actors.statements.bare_text import bare
 from actors.statements.selection import Table
 from actors.statements.user_statements import is_about_users
 from bolt import status as codes
+from graph.cypher.syntax.server_tables import MORE_COLUMNS, SHOWN_COLUMNS
+from graph.errors import GraphError
 
 __all__ = [
     "DATABASES",
@@ -32,6 +37,7 @@ __all__ = [
     "belongs_to_system",
     "check_query",
     "checked_database",
+    "default_language",
     "gather_databases",
     "knows_database",
     "read_databases",
@@ -45,16 +51,7 @@ SYSTEM = "system"
 # all).
 AskedDatabases = tuple[str, tuple[str, ...]]
 
-_COLUMNS = (
-    *("name", "type", "aliases", "access", "address", "role", "writer", "requestedStatus"),
-    *("currentStatus", "statusMessage", "default", "home", "constituents"),
-)
-# Columns that only YIELD gives.
-_MORE = (
-    *("databaseID", "serverID", "currentPrimariesCount", "currentSecondariesCount"),
-    *("requestedPrimariesCount", "requestedSecondariesCount", "creationTime", "lastStartTime"),
-    *("lastStopTime", "store", "lastCommittedTxn", "replicationLag", "defaultLanguage", "options"),
-)
+_COLUMNS, _MORE = SHOWN_COLUMNS["databases"], MORE_COLUMNS["databases"]
 _NAME = r"""`[^`]+`|'[^']*'|"[^"]*"|\$\w+|[\w.-]+"""
 _BEGINS = re.compile(rb"\s*SHOW\s+(?:\w+\s+)?DATABASE", re.IGNORECASE)
 _STATEMENT = re.compile(
@@ -63,7 +60,7 @@ _STATEMENT = re.compile(
     re.IGNORECASE | re.VERBOSE,
 )
 _OF_SYSTEM = re.compile(
-    r"\s*(?:SHOW\b|TERMINATE\s|ALTER\s+DATABASE\b|CALL\s+(?:dbms\.|db\.ping\b|mg\.procedures\b))",
+    rb"\s*(?:SHOW\b|TERMINATE\s|ALTER\s+DATABASE\b|CALL\s+(?:dbms\.|db\.ping\b|mg\.procedures\b))",
     re.IGNORECASE,
 )
 
@@ -75,8 +72,8 @@ def knows_database(name: str) -> bool:
 
 def belongs_to_system(query: str) -> bool:
     """Whether a query asks about servers and databases, and nothing of the graph."""
-    encoded = query.encode()
-    return _OF_SYSTEM.match(query) is not None or is_statement(encoded) or is_about_users(encoded)
+    words = bare(query.encode())
+    return _OF_SYSTEM.match(words) is not None or is_statement(words) or is_about_users(words)
 
 
 def read_databases(query: bytes, values: dict[str, Any]) -> AskedDatabases | None:
@@ -101,14 +98,33 @@ def read_databases(query: bytes, values: dict[str, Any]) -> AskedDatabases | Non
     return rest, tuple(names)
 
 
-def gather_databases(router: Router, names: tuple[str, ...], rest: str = "") -> Table:
+async def default_language(router: Router) -> int | None:
+    """The version of Cypher of statements that name none; None if no server says it in time."""
+    try:
+        version: int = await answer_of(
+            router, router.serving_leader or router.home, Op.SHOW_LANGUAGE
+        )
+    except (ServerLost, TimeoutError):
+        return None
+    except GraphError as error:
+        if error.code != codes.DATABASE_UNAVAILABLE:
+            raise
+        return 5  # an older server, which knows no other
+    return version
+
+
+def gather_databases(
+    router: Router, names: tuple[str, ...], rest: str = "", version: int | None = None
+) -> Table:
     """The databases on each server, or those of them that ``names`` mean.
 
     This is what the gateway knows, and nobody is asked: clients want the answer most when there is
-    no leader. ``rest``: the statement with what follows the names, if something does.
+    no leader. ``rest``: the statement with what follows the names, if something does. ``version``:
+    the default language, if it is known.
     """
     more = re.search(r"\bYIELD\b", rest, re.IGNORECASE) is not None
     fields = [*_COLUMNS, *_MORE] if more else list(_COLUMNS)
+    language = version and f"CYPHER {version}"
     known_servers = sorted({*router.servers(), *router.gateways, *router.silent()})
     servers = [server for server in known_servers if not router.is_witness(server)]  # with a graph
     readable = sum(map(router.may_read, servers))
@@ -122,7 +138,7 @@ def gather_databases(router: Router, names: tuple[str, ...], rest: str = "") -> 
             row += [kind == "standard", kind == "standard", []]
             if more:
                 counts = [readable, len(servers) - readable]
-                row += [None, str(server), *counts, *[None] * 8, "CYPHER 5", {}]
+                row += [None, str(server), *counts, *[None] * 8, language, {}]
             rows.append(row)
     return fields, rows
 
@@ -143,7 +159,6 @@ def _on_server(router: Router, server: int) -> list[Any]:
 # What a request names, and BEGIN, COMMIT and ROLLBACK as queries, which Memgraph's clients send.
 
 _SPOKEN = ("BEGIN", "COMMIT", "ROLLBACK")
-_SPOKEN_CHARS_MAX = 16  # with blanks and a semicolon
 
 
 def spoken(query: str, *, inside: bool) -> str:
@@ -151,9 +166,7 @@ def spoken(query: str, *, inside: bool) -> str:
 
     Raises ``RequestFailed``: it does not fit.
     """
-    if len(query) > _SPOKEN_CHARS_MAX:  # nearly always
-        return ""
-    word = query.strip(" \t\r\n;").upper()
+    word = bare(query.encode()).decode().strip(" \t\r\n;").upper()
     if word not in _SPOKEN:
         return ""
     if inside is (word == "BEGIN"):

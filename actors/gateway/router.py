@@ -360,6 +360,10 @@ class Router:
         """The same, as they were introduced."""
         return [server.introduction for server in self._servers.values()]
 
+    def shortens_time_limit(self, timeout_ms: int) -> bool:
+        """Whether a client that asks for this timeout (0: for none) gets less than others."""
+        return self._query_seconds(timeout_ms) < self._query_seconds(0)
+
     def waiting(self) -> int:
         """Requests that have been sent and not been answered."""
         return len(self._waiting)

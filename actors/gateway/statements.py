@@ -13,7 +13,7 @@ kind. All else is a query of the graph and goes to the router at once.
     RESTORE DATABASE ..., BACKUP LOG                 the leader (``restore_statements.py``)
     STORAGE MODE, FREE MEMORY, CREATE TRIGGER, ...   nobody (``memgraph_statements.py``)
     CALL rayft.handle. ...                           see ``handle_statements.py``
-    CALL tx.setMetaData(...)                         this gateway (``metadata_statement.py``)
+    CALL tx.setMetaData(...), tx.getMetaData()       this gateway (``metadata_statement.py``)
     CREATE USER, SHOW USERS ... and their like       the leader (``user_gateway.py``)
     ALTER DATABASE ..., CALL rayft.follow. ...       the leader (``change_statements.py``)
 
@@ -38,7 +38,7 @@ from actors.auth.user_changes import Change
 from actors.bookmarks import bookmark_of, index_of
 from actors.errors import OLDER, OutcomeUnknown, RayftError
 from actors.gateway.bolt_failures import RequestFailed
-from actors.gateway.databases import gather_databases, read_databases
+from actors.gateway.databases import default_language, gather_databases, read_databases
 from actors.gateway.handle_statements import answer_handle
 from actors.gateway.metadata_statement import answer_metadata
 from actors.gateway.replies import gather_raft_info, gather_storage_info, gather_version
@@ -64,12 +64,19 @@ from actors.statements.administration import (
     is_statement,
     parse_statement,
 )
-from actors.statements.change_statements import is_about_changes, parse_change_statement
+from actors.statements.bare_text import bare, version_of
+from actors.statements.change_statements import (
+    follow_verb,
+    is_about_changes,
+    parse_change_statement,
+)
 from actors.statements.memgraph_statements import answer_memgraph, is_memgraphs
 from actors.statements.restore_statements import is_backup, is_log_backup, is_restore
 from actors.statements.selection import Table, selected, split_selection
+from actors.statements.show_clauses import tables_of
 from actors.statements.user_statements import is_about_users
 from bolt import status as codes
+from bolt.hydration import packer_for
 from bolt.limits import RESULTS
 from bolt.messages import Success
 from bolt.notifications import NO_ROWS, OMITTED, ROWS, ending
@@ -77,6 +84,7 @@ from bolt.packer import Packer
 from bolt.packstream import unpack
 from bolt.records import decode_parameters, encode_message, encode_records
 from bolt.versions import Dialect
+from graph.cypher.syntax.server_tables import parameter_of
 from graph.errors import GraphError
 
 __all__ = [
@@ -96,6 +104,7 @@ __all__ = [
     "kind_of",
     "table_reply",
     "transaction_name",
+    "with_tables",
 ]
 
 _PACKER = Packer()
@@ -110,7 +119,7 @@ _OUTCOMES = {
 }
 _SHOWN = re.compile(
     rb"\s*(?:SHOW\s+(?:(?:RAFT|STORAGE)\s+INFO|VERSION|TRANSACTION|(?:\w+\s+)?DATABASE)"
-    rb"|TERMINATE\s+TRANSACTION|CALL\s+tx\.setMetaData)"
+    rb"|TERMINATE\s+TRANSACTION|CALL\s+tx\.[gs]etMetaData)"
     rb"|CALL rayft\.handle\.",
     re.IGNORECASE,
 )
@@ -119,6 +128,9 @@ _INFORMATION = re.compile(
     rb"(?:\s+ON\s+CURRENT\s+DATABASE)?\s*+;?\s*+\Z",
     re.IGNORECASE,
 )
+# The answer to an ALTER DATABASE that was done.
+_ALTERED: Table = [], []
+_LANGUAGE = re.compile(r"YIELD\s*\*|defaultLanguage", re.IGNORECASE)  # the column may be shown
 _YIELDS = re.compile(r"\bYIELD\b", re.IGNORECASE)
 # Rows that SHOW TRANSACTIONS may make of those of a command before it.
 _COMBINED_MAX = 100_000
@@ -134,6 +146,7 @@ class Kind(Enum):
     """What a client's text is, as far as it matters who answers it."""
 
     GRAPH = auto()  # a query; so is whatever only the engine can refuse
+    COMPOSED = auto()  # a query that needs ``with_tables``
     BACKUP = auto()
     SPOKEN = auto()  # BEGIN, COMMIT or ROLLBACK as a query
     ROUTING = auto()
@@ -153,6 +166,7 @@ _TESTS: tuple[tuple[Kind, Callable[[bytes], Any]], ...] = (
     (Kind.USERS, is_about_users),
     (Kind.CHANGES, is_about_changes),
     (Kind.CLUSTER, is_statement),
+    (Kind.COMPOSED, tables_of),
     (Kind.CLUSTER, _SHOWN.match),
     (Kind.CLUSTER, is_memgraphs),
 )
@@ -171,8 +185,9 @@ def kind_of(query: bytes) -> Kind:
     """What ``query`` is; a text that was a query before is found by one look."""
     if query in _queries:
         return Kind.GRAPH
+    words = bare(query)
     for kind, is_one in _TESTS:
-        if is_one(query):
+        if is_one(words):
             return kind
     if len(query) <= QUERY_BYTES_MAX:
         if len(_queries) >= QUERIES_MAX:
@@ -192,6 +207,7 @@ class _Asked:
     read: bool
     connection: int
     held: list[Change] | None
+    written: bytes  # with the comments and the CYPHER 25 that ``query`` is without
 
     def values(self) -> dict[str, Any]:
         return decode_parameters(self.parameters, self.dialect) if self.parameters else {}
@@ -219,14 +235,34 @@ async def answer_statement(
     answer = _ANSWERS.get(kind)
     if answer is None:
         return None
-    asked = _Asked(query, parameters, dialect, qid >= 0, read, connection, held)
+    asked = _Asked(bare(query), parameters, dialect, qid >= 0, read, connection, held, query)
     try:
         table = await answer(router, asked)
     except GraphError as error:
         raise RequestFailed(error.code, error.message) from None
     if table is None:
         return None
-    return table_reply(table, dialect, qid, changed=kind is Kind.USERS and not table[0])
+    changed = table is _ALTERED or (kind is Kind.USERS and not table[0])
+    return table_reply(table, dialect, qid, changed=changed)
+
+
+async def with_tables(
+    router: Router, query: bytes, parameters: bytes, dialect: Dialect, connection: int
+) -> bytes:
+    """The parameters of a query, and the rows of its SHOW clauses (``show_clauses.py``)."""
+    values = decode_parameters(parameters, dialect) if parameters else {}
+    default = await default_language(router)
+    for what in sorted(tables_of(bare(query))):
+        if what == "databases":
+            fields, rows = gather_databases(router, (), "YIELD", default)
+        else:
+            text, version = query.decode("utf-8", "replace"), int(version_of(query) or default or 5)
+            fields, rows = await gather_transactions(router, (), text, connection, version)
+        values[parameter_of(what)] = [
+            {name: value for name, value in zip(fields, row, strict=True) if value is not None}
+            for row in rows
+        ]
+    return packer_for(dialect).pack(values)
 
 
 async def _restore(router: Router, asked: _Asked) -> Table:
@@ -251,18 +287,20 @@ async def _routing(router: Router, asked: _Asked) -> Table | None:
 
 
 async def _changes(router: Router, asked: _Asked) -> Table:
-    """A change of the change log's settings, or what a followed database sends."""
+    """A change of the database's settings, or what a followed database sends."""
     _check_alone(asked.inside, asked.read)
     text = asked.query.decode("utf-8", "replace")
     wanted = parse_change_statement(text, asked.values(), secrets.randbits(32))
+    if not wanted:
+        return [], []
     request = Request(
         router.new_id(),
-        Op.CHANGE_LOG,
+        Op.SET_LANGUAGE if "version" in wanted else Op.CHANGE_LOG,
         acknowledged=router.acknowledged(),
         parameters=_PACKER.pack(wanted),
     )
     await _done_by_leader(router, request)
-    return [], []
+    return ([], []) if follow_verb(text) else _ALTERED
 
 
 def _check_alone(inside: bool, read: bool) -> None:
@@ -294,9 +332,32 @@ async def _users(router: Router, asked: _Asked) -> Table:
 
 
 async def _cluster(router: Router, asked: _Asked) -> Table | None:
-    return await _gather(
-        router, asked.query, asked.values(), asked.inside, asked.read, asked.connection
-    )
+    """The rows of a statement about the cluster, or of one that ``_SHOWN`` lets through."""
+    query, parameters = asked.query, asked.values()
+    done = answer_memgraph(query) or await answer_handle(router, query, parameters)
+    if done is None:
+        done = await answer_metadata(router, query, parameters, asked.connection)
+    if done is not None:
+        return done
+    commands = read_asked(query)
+    if commands:
+        return await _transactions(router, commands, parameters, asked)
+    databases = read_databases(query, parameters)
+    if databases is not None:
+        rest, names = databases
+        version = await default_language(router) if _LANGUAGE.search(rest) else None
+        return await selected(rest, gather_databases(router, names, rest, version), parameters)
+    query, rest = split_selection(query)
+    if _OUTCOME_BEGINS.match(query):
+        table = await _outcome(router, query, parameters)
+    elif is_statement(query):
+        table = await administer(router, query, inside=asked.inside, read=asked.read)
+    else:
+        match = _INFORMATION.match(query)
+        if match is None:
+            return None  # the engine says what is wrong
+        table = await _INFORMED[match[1].upper()](router)
+    return await selected(rest, table, parameters)
 
 
 _ANSWERS: Mapping[Kind, Callable[[Router, _Asked], Awaitable[Table | None]]] = {
@@ -307,40 +368,6 @@ _ANSWERS: Mapping[Kind, Callable[[Router, _Asked], Awaitable[Table | None]]] = {
     Kind.CLUSTER: _cluster,
     Kind.CHANGES: _changes,
 }
-
-
-async def _gather(
-    router: Router,
-    query: bytes,
-    parameters: dict[str, Any],
-    inside: bool,
-    read: bool,
-    connection: int,
-) -> Table | None:
-    """The rows of a statement about the cluster, or of one that ``_SHOWN`` lets through."""
-    done = answer_memgraph(query) or await answer_handle(router, query, parameters)
-    if done is None:
-        done = await answer_metadata(router, query, parameters, connection)
-    if done is not None:
-        return done
-    asked = read_asked(query)
-    if asked:
-        return await _transactions(router, asked, parameters, connection)
-    databases = read_databases(query, parameters)
-    if databases is not None:
-        rest, names = databases
-        return await selected(rest, gather_databases(router, names, rest), parameters)
-    query, rest = split_selection(query)
-    if _OUTCOME_BEGINS.match(query):
-        table = await _outcome(router, query, parameters)
-    elif is_statement(query):
-        table = await administer(router, query, inside=inside, read=read)
-    else:
-        match = _INFORMATION.match(query)
-        if match is None:
-            return None  # the engine says what is wrong
-        table = await _INFORMED[match[1].upper()](router)
-    return await selected(rest, table, parameters)
 
 
 async def administer(
@@ -432,9 +459,11 @@ async def _outcome(router: Router, query: bytes, values: dict[str, Any]) -> Tabl
 
 
 async def _transactions(
-    router: Router, asked: list[Asked], parameters: dict[str, Any], connection: int
+    router: Router, asked: list[Asked], parameters: dict[str, Any], sent: _Asked
 ) -> Table:
     """What SHOW and TERMINATE TRANSACTIONS give; several commands as one statement."""
+    text = sent.written.decode("utf-8", "replace")
+    version = int(version_of(sent.written) or await default_language(router) or 5)
 
     async def nothing(command: Asked, ids: list[str]) -> Table:
         return (list(TERMINATED) if command.terminate else [*SHOWN, *MEASURED]), []
@@ -442,7 +471,7 @@ async def _transactions(
     async def answer(command: Asked, ids: list[str]) -> Table:
         if command.terminate:
             return await terminate_transactions(router, ids)
-        return await gather_transactions(router, ids, command.text, connection)
+        return await gather_transactions(router, ids, text, sent.connection, version)
 
     if len(asked) > 1 and not all(_YIELDS.search(command.rest) for command in asked):
         raise RequestFailed(

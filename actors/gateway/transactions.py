@@ -3,7 +3,7 @@
 ::
 
     SHOW TRANSACTIONS ['id', ...] [YIELD ... [WHERE ...] [RETURN ...] | WHERE ...]
-    TERMINATE TRANSACTIONS 'id', ... [YIELD ...]       also TRANSACTION; ids may be parameters
+    TERMINATE TRANSACTIONS 'id', ... [YIELD ...]       also TRANSACTION; or a parameter, a list
 
 Several stand one after another if each has YIELD. Those behind see what the ones before yielded:
 SHOW TRANSACTIONS YIELD transactionId AS t WHERE ... TERMINATE TRANSACTIONS t YIELD message.
@@ -34,6 +34,7 @@ from actors.statements.selection import Table
 from bolt.limits import RESULTS
 from bolt.packer import Packer
 from bolt.packstream import unpack
+from graph.cypher.syntax.server_tables import MORE_COLUMNS, SHOWN_COLUMNS
 
 __all__ = [
     "MEASURED",
@@ -47,27 +48,17 @@ __all__ = [
     "terminate_transactions",
 ]
 
-SHOWN = [
-    *("database", "transactionId", "currentQueryId", "connectionId", "clientAddress", "username"),
-    *("currentQuery", "startTime", "status", "elapsedTime", "metaData", "server"),
-]
-# What Neo4j measures besides; null here, for statements that name it.
-MEASURED = [
-    *("cpuTime", "waitTime", "idleTime", "currentQueryElapsedTime", "currentQueryCpuTime"),
-    *("currentQueryWaitTime", "currentQueryIdleTime", "currentQueryAllocatedBytes"),
-    *("estimatedUsedHeapMemory", "allocatedDirectBytes", "activeLockCount", "pageHits"),
-    *("pageFaults", "currentQueryActiveLockCount", "currentQueryPageHits"),
-    *("currentQueryPageFaults",),
-]
+SHOWN, MEASURED = list(SHOWN_COLUMNS["transactions"]), list(MORE_COLUMNS["transactions"])
 _NAME, _STARTED = SHOWN.index("transactionId"), SHOWN.index("startTime")
 TERMINATED = ["transactionId", "username", "message"]
 SILENT = "Transaction not found. Server {} did not answer, and may be running it."
 
 _VALUE = r"""'(?:[^'\\]|\\.)*'|"(?:[^"\\]|\\.)*"|\$\w+|[\w-]+"""
+_VALUES = rf"(?:{_VALUE})(?:\s*,\s*(?:{_VALUE}))*"
 _BEGINS = re.compile(rb"\s*(?:SHOW|TERMINATE)\s+TRANSACTION", re.IGNORECASE)
 _STATEMENT = re.compile(
     rf"""\s*(SHOW|TERMINATE)(\s+)TRANSACTIONS?\b(?!\s+OUTCOME\b)
-         (?:\s*(?!YIELD\b|WHERE\b)((?:{_VALUE})(?:\s*,\s*(?:{_VALUE}))*))?""",
+         (?:\s*(?!YIELD\b|WHERE\b)({_VALUES}|\[\s*{_VALUES}\s*\]))?""",
     re.IGNORECASE | re.DOTALL | re.VERBOSE,
 )
 _NEXT = re.compile(
@@ -86,7 +77,6 @@ class Asked:
     to do with the rows, as a SHOW TRANSACTIONS without ids; empty for nothing.
     """
 
-    text: str
     terminate: bool
     ids: tuple[str, ...]
     rest: str
@@ -123,15 +113,16 @@ def _read(text: str, begin: int, end: int) -> Asked:
         rest = before + head + " " * (match.end() - begin - len(head)) + rest
     else:
         rest = ""
-    return Asked(text, match[1].upper() == "TERMINATE", ids, rest)
+    return Asked(match[1].upper() == "TERMINATE", ids, rest)
 
 
 async def gather_transactions(
-    router: Router, ids: Sequence[str], text: str, connection: int
+    router: Router, ids: Sequence[str], text: str, connection: int, version: int
 ) -> Table:
     """What runs in the whole cluster, or those of it that ``ids`` name, the oldest first.
 
     That includes this statement itself, ``text``, as clients of Neo4j and Memgraph are used to.
+    ``version``: of Cypher. In 5 the time of the start is a string.
     """
     servers = router.servers()
     answers, clients = await asyncio.gather(
@@ -144,6 +135,8 @@ async def gather_transactions(
             row = dict(zip(ROW, values, strict=False))  # an earlier version tells less
             found.append(_shown(row, server, clients))
     found.sort(key=lambda row: str(row[_STARTED]))
+    for values in found if version != 5 else ():
+        values[_STARTED] = DateTime.from_iso_format(values[_STARTED].replace("Z", "+00:00"))
     unknown = [None] * len(MEASURED)
     rows = [row + unknown for row in found if not ids or row[_NAME] in ids]
     return [*SHOWN, *MEASURED], rows

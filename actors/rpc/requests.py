@@ -127,6 +127,10 @@ class Op(IntEnum):
     # a ``Part``. The transaction may be another gateway's.
     READ_PART = 25
     LOG = 26  # committed log entries, from the leader, for an archive (``log_archiving.py``)
+    # The default version of Cypher: for the leader (``engine_changes.py``), and as far as the
+    # server asked knows it.
+    SET_LANGUAGE = 27
+    SHOW_LANGUAGE = 28
 
 
 class Part(NamedTuple):

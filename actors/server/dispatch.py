@@ -37,6 +37,10 @@ from graph.errors import GraphError
 __all__ = ["Dispatcher"]
 
 _PACKER = Packer()
+# For the state machine, and neither queries nor the end of a transaction.
+_COMMANDS = frozenset(
+    (Op.RESTORE, Op.LOG, Op.REGISTER, Op.SET_LANGUAGE, Op.CHANGE_USERS, Op.OWN_PASSWORD)
+)
 
 Run = Callable[[Callable[[], None]], None]
 
@@ -154,7 +158,7 @@ class Dispatcher:
                 self._write(item, writes, replies)
             case Op.BACKUP:
                 local_reads.append(item)
-            case Op.RESTORE | Op.LOG | Op.REGISTER | Op.CHANGE_USERS | Op.OWN_PASSWORD:
+            case op if op in _COMMANDS:
                 self._service.decode(item)
                 self._run_machine(lambda: self._machine.submit_command(item))
             case Op.SHOW_USERS | Op.SHOW_MYSELF:
@@ -168,6 +172,9 @@ class Dispatcher:
                 self._administer(AdminRequest(item.gateway, request, item.deadline))
             case Op.TRANSACTIONS:
                 replies.append((item, self._transactions(request)))
+            case Op.SHOW_LANGUAGE:
+                body = _PACKER.pack(self._service.language)
+                replies.append((item, Reply(request.id, Status.DONE, body=body)))
             case Op.TERMINATE:
                 self._terminate(item)
             case Op.RAFT_INFO | Op.STORAGE_INFO | Op.RESTART:

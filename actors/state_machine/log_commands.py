@@ -22,6 +22,7 @@ A COMMAND entry's payload is, in a versioned binary form of our own::
                               it proposed that, in milliseconds since 1970
     kind 13, log archived:    index u64 up to which an archive has the log, and the time of the last
                               entry there, u64 as in kind 12 (``log_archiving.py``)
+    kind 14, language changed: one transaction's id as in kind 1, u8: the default version of Cypher
 
 A name is what a client calls its transaction (``outcomes.py``); ``done`` 0 says that it has not
 been committed and never will be.
@@ -55,6 +56,7 @@ __all__ = [
     "DigestAsked",
     "FormatRaised",
     "FunctionChanged",
+    "LanguageChanged",
     "LogArchived",
     "Named",
     "RestoreDropped",
@@ -70,6 +72,7 @@ __all__ = [
     "encode_digest",
     "encode_format",
     "encode_function",
+    "encode_language",
     "encode_restore",
     "encode_transactions",
     "encode_users",
@@ -96,6 +99,7 @@ _KIND_FORMAT = 10
 _KIND_USERS = 11
 _KIND_TIMED = 12
 _KIND_ARCHIVED = 13
+_KIND_LANGUAGE = 14
 _TIMED = bytes((VERSION, _KIND_TIMED))  # how a payload with a time begins
 _ABOUT_USERS = bytes((VERSION, _KIND_USERS))
 _TRANSACTIONS = bytes((VERSION, _KIND_TRANSACTIONS)), bytes((VERSION, _KIND_NAMED))
@@ -105,6 +109,7 @@ FIRST_FORMATS = {
     _KIND_FORMAT: 2,
     _KIND_USERS: 2,
     _KIND_ARCHIVED: formats.TIMED_ENTRIES,
+    _KIND_LANGUAGE: formats.DEFAULT_LANGUAGE,
 }
 _HEAD = struct.Struct("<BB")
 _COUNT = struct.Struct("<I")
@@ -203,6 +208,14 @@ class UsersChanged:
 
 
 @dataclass(frozen=True, slots=True)
+class LanguageChanged:
+    """Queries that name no version of Cypher have this one: 5 or 25."""
+
+    version: int
+    transaction: TransactionId
+
+
+@dataclass(frozen=True, slots=True)
 class FormatRaised:
     """All members read ``format``: what it brought may be written from here on."""
 
@@ -225,6 +238,7 @@ Command = (
     | DigestAgreed
     | FunctionChanged
     | UsersChanged
+    | LanguageChanged
     | FormatRaised
     | LogArchived
     | RestoreCommand
@@ -298,6 +312,12 @@ def encode_users(changed: UsersChanged) -> bytes:
     who = changed.transaction
     identity = _ID.pack(who.gateway, who.id, who.acknowledged)
     return _HEAD.pack(VERSION, _KIND_USERS) + identity + changed.change.encode()
+
+
+def encode_language(changed: LanguageChanged) -> bytes:
+    """The database gets a default language."""
+    identity = _ID.pack(*changed.transaction)
+    return _HEAD.pack(VERSION, _KIND_LANGUAGE) + identity + bytes((changed.version,))
 
 
 def decode(payload: bytes, newest: int = formats.NEWEST) -> Command:
@@ -476,6 +496,12 @@ def _decode_users(payload: bytes) -> UsersChanged:
     return UsersChanged(change, transaction)
 
 
+def _decode_language(payload: bytes) -> LanguageChanged:
+    if len(payload) != _HEAD.size + _ID.size + 1 or payload[-1] not in (5, 25):
+        raise CorruptionError("a log entry is damaged: it names no version of Cypher")
+    return LanguageChanged(payload[-1], TransactionId(*_ID.unpack_from(payload, _HEAD.size)))
+
+
 _DECODERS: dict[int, Callable[[bytes], Command]] = {
     _KIND_TRANSACTIONS: _decode_transactions,
     _KIND_CLUSTER: _decode_cluster,
@@ -489,4 +515,5 @@ _DECODERS: dict[int, Callable[[bytes], Command]] = {
     _KIND_USERS: _decode_users,
     _KIND_FORMAT: _decode_format,
     _KIND_ARCHIVED: _decode_archived,
+    _KIND_LANGUAGE: _decode_language,
 }

@@ -36,6 +36,7 @@ from actors.state_machine.log_commands import (
     DigestAsked,
     FormatRaised,
     FunctionChanged,
+    LanguageChanged,
     LogArchived,
     Named,
     RestoreDropped,
@@ -98,6 +99,7 @@ class Replica:
         self.functions: Mapping[str, bytes] = {}
         self.users = Users()
         self.archived = LogArchived(0, 0)
+        self.language = 5  # the default version of Cypher
         self._view: Root | None = None
         self._fragments: list[bytes] = []
 
@@ -184,6 +186,9 @@ class Replica:
             self.outcomes.record([command.transaction], index)
         elif isinstance(command, UsersChanged):
             self.users = self.users.changed(command.change, index)
+            self.outcomes.record([command.transaction], index)
+        elif isinstance(command, LanguageChanged):
+            self.language = command.version
             self.outcomes.record([command.transaction], index)
         elif isinstance(command, RestoreDropped):
             self.restore_parts.clear()
@@ -300,6 +305,7 @@ class Replica:
             log_format=self.format,
             database=self.head.database,
             archived=(self.archived.index, self.archived.time_ms),
+            language=self.language,
         )
         return meta, self.view()
 
@@ -328,6 +334,7 @@ class Replica:
         self.functions = {name: bytes.fromhex(data) for name, data in meta.functions.items()}
         self.users = Users.of(meta.users)
         self.archived = LogArchived(*meta.archived)
+        self.language = meta.language
 
 
 def load_root(stream: Any, saved: Saved | None = None) -> Root:

@@ -35,9 +35,9 @@ from actors.rpc.peer_messages import (
 from actors.rpc.requests import Op, Reply, Status
 from actors.state_machine import log_commands
 from actors.state_machine.divergence import DigestWatch, Divergence
+from actors.state_machine.engine_changes import EngineChanges
 from actors.state_machine.events import NOBODYS_TOKEN, Proposal
 from actors.state_machine.first_statements import FirstStatements
-from actors.state_machine.function_registry import FunctionRegistry
 from actors.state_machine.log_archiving import LogArchiving
 from actors.state_machine.log_commands import DigestAsked, TransactionId
 from actors.state_machine.overload import DISK_NEARLY_FULL, Backlog, DiskWatch, full_text
@@ -166,7 +166,7 @@ class StateMachine:
             clock=self._clock,
             time_of_day=self._time_of_day,
         )
-        self._registrar = FunctionRegistry(replica, service, propose=propose, room=room)
+        self._engine_changes = EngineChanges(replica, service, propose=propose, room=room)
         self._user_registrar = UserRegistry(
             replica, service, propose=propose, room=room, clock=self._clock
         )
@@ -274,7 +274,7 @@ class StateMachine:
 
     def tell_service(self) -> None:
         """What requests depend on besides the graph, as of the entry applied last."""
-        self.service.know(self.replica.functions)
+        self.service.know(self.replica.functions, self.replica.language)
         self.service.learn(self.replica.users, self.replica.applied_index)
 
     def restored(self) -> None:
@@ -313,8 +313,8 @@ class StateMachine:
                 self.submit_restore([item])
             case Op.LOG:
                 self.archiving.submit(item)
-            case Op.REGISTER:
-                self._registrar.submit(item)
+            case Op.REGISTER | Op.SET_LANGUAGE:
+                self._engine_changes.submit(item)
             case Op.CHANGE_USERS | Op.OWN_PASSWORD:
                 self._user_registrar.submit(item)
 

@@ -1,9 +1,10 @@
-"""Statements about the change log, which the leader carries out.
+"""Statements about the database and its change log, which the leader carries out.
 
 ::
 
     ALTER DATABASE neo4j SET OPTION txLogEnrichment 'OFF' | 'DIFF' | 'FULL'       as in Neo4j
     ALTER DATABASE neo4j REMOVE OPTION txLogEnrichment
+    ALTER DATABASE neo4j SET DEFAULT LANGUAGE CYPHER 5 | 25
 
     CALL rayft.follow.begin($source, $replace)     what ``memgraph_ha follow`` sends
     CALL rayft.follow.apply($from, $records)
@@ -25,13 +26,13 @@ __all__ = ["follow_verb", "is_about_changes", "parse_change_statement"]
 _BEGINS = re.compile(rb"\s*(?:ALTER\s+DATABASE\b|CALL\s+rayft\.follow\.)", re.IGNORECASE)
 _NAME = r"(?P<name>`[^`]+`|\$?[\w.-]+)"
 _ALTER = re.compile(
-    rf"""\s*ALTER\s+DATABASE\s+{_NAME}(?:\s+IF\s+EXISTS)?\s+
+    rf"""\s*ALTER\s+DATABASE\s+{_NAME}(?P<if_exists>\s+IF\s+EXISTS)?\s+
          (?:SET\s+OPTION\s+`?txLogEnrichment`?\s+(?P<mode>'\w+'|"\w+"|\$\w+)
-           |REMOVE\s+OPTION\s+`?txLogEnrichment`?)
+           |REMOVE\s+OPTION\s+`?txLogEnrichment`?
+           |SET\s+DEFAULT\s+LANGUAGE\s+CYPHER\s+(?P<version>\d+))
          (?:\s+(?:WAIT(?:\s+\d+(?:\s+SEC(?:OND)?S?)?)?|NOWAIT))?\s*+;?\s*+""",
     re.IGNORECASE | re.VERBOSE,
 )
-_LANGUAGE = re.compile(r"\sSET\s+DEFAULT\s+LANGUAGE\b", re.IGNORECASE)
 _CALL = re.compile(
     r"\s*CALL\s+rayft\.follow\.(begin|apply|end)\s*\(\s*((?:\$\w+\s*+,?\s*+)*)\)\s*+;?\s*+",
     re.IGNORECASE,
@@ -54,8 +55,9 @@ def follow_verb(text: str) -> str:
 
 
 def parse_change_statement(text: str, values: Mapping[str, Any], branch: int) -> dict[str, Any]:
-    """The parameters of the request that it means (``state_machine/change_stream.py``).
+    """The parameters of the request that it means; none if there is nothing to do.
 
+    They are for ``state_machine/change_stream.py``, or, with a version, ``engine_changes.py``.
     ``branch``: a random number below 2**32. Raises ``GraphError``.
     """
     call = _CALL.fullmatch(text)
@@ -63,20 +65,29 @@ def parse_change_statement(text: str, values: Mapping[str, Any], branch: int) ->
         return _called(call[1].lower(), re.findall(r"\$(\w+)", call[2]), values, branch)
     match = _ALTER.fullmatch(text)
     if match is None:
-        if _LANGUAGE.search(text):
-            raise _wrong(
-                "Queries can use both versions of Cypher. Write CYPHER 5 or CYPHER 25 before one "
-                "that needs the rules of that version",
-                "Neo.ClientError.Statement.UnsupportedAdministrationCommand",
-            )
         raise _wrong(
-            "Of databases, the option txLogEnrichment can be changed: ALTER DATABASE neo4j SET "
-            "OPTION txLogEnrichment 'FULL'",
+            "Of databases, the default language and the option txLogEnrichment can be changed: "
+            "ALTER DATABASE neo4j SET DEFAULT LANGUAGE CYPHER 25, ALTER DATABASE neo4j SET OPTION "
+            "txLogEnrichment 'FULL'",
+            codes.STATEMENT_SYNTAX_ERROR,
+        )
+    if match["version"] not in (None, "5", "25"):
+        raise _wrong(
+            f"Invalid Cypher version '{match['version']}': write CYPHER 5 or CYPHER 25",
             codes.STATEMENT_SYNTAX_ERROR,
         )
     name = _value(match["name"].strip("`"), values)
+    if str(name).lower() == "system":
+        raise _wrong(
+            "The database 'system' has no settings of its own: alter 'neo4j'",
+            "Neo.ClientError.Statement.UnsupportedAdministrationCommand",
+        )
     if str(name).lower() not in ("neo4j", "memgraph"):
+        if match["if_exists"]:
+            return {}
         raise _wrong(f"There is no database '{name}' here", codes.DATABASE_NOT_FOUND)
+    if match["version"]:
+        return {"version": int(match["version"])}
     mode = str(_value(match["mode"], values)).upper() if match["mode"] else "OFF"
     if mode not in MODES:
         raise _wrong(f"txLogEnrichment is one of {', '.join(MODES)}, not '{mode}'")

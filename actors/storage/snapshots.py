@@ -63,6 +63,7 @@ class SnapshotMeta:
     log_format: int = formats.OLDEST  # in force behind ``index``
     database: str = ""  # the UUID in element ids
     archived: Sequence[int] = (0, 0)  # ``log_commands.LogArchived``
+    language: int = 5  # the default version of Cypher
 
     def fields(self) -> dict[str, Any]:
         """As the head of a file of ``format``."""
@@ -75,6 +76,8 @@ class SnapshotMeta:
             del found["database"]
         if not any(self.archived):
             found.pop("archived", None)
+        if self.language == 5:
+            found.pop("language", None)
         return found
 
     def decoded_membership(self) -> Membership | None:

@@ -50,7 +50,7 @@ class Session:
         self._step("run")
         return []
 
-    def begin_transaction(self) -> Session:
+    def begin_transaction(self, metadata: object) -> Session:
         self._step("begin")
         return self
 

@@ -350,7 +350,8 @@ class ExpressionParser(PatternParser):
     def _variable(self, at: int) -> Expression:
         name, position = self.values[at], self.starts[at]
         number = NUMBER_NAMES.get(name.upper())
-        if number is None or name in self.number_names or self.tokens.text[position] == "`":
+        hides = name in self.number_names and (self.asked != "25" or self.kinds[at + 1] == "{")
+        if number is None or hides or self.tokens.text[position] == "`":
             return Variable(name, position=position)
         return Literal(number, position=position)
 

@@ -103,7 +103,6 @@ class Parser(ExpressionParser):
 
     # What must run before the clause that was read last: GROUP BY what is not projected, SEARCH.
     _before: Clause | None = None
-    _version = "25"
     # The columns of the query before NEXT, while the one behind it is read.
     _given: Sequence[str] = ()
 
@@ -161,7 +160,7 @@ class Parser(ExpressionParser):
         """
         version = read_options(self)
         if version is not None:
-            self._version = self.asked = version
+            self.asked = version
 
     def use(self) -> None:
         """Step over ``USE name`` if it names the one database.
@@ -254,7 +253,7 @@ class Parser(ExpressionParser):
         clauses: list[Clause] = []
         while (clause := self.clause()) is not None:
             wrote = bool(clauses) and isinstance(clauses[-1], _UPDATING)
-            if wrote and isinstance(clause, _READING) and self._version != "5":
+            if wrote and isinstance(clause, _READING) and self.asked != "5":
                 clauses.append(With(_EVERYTHING, None, position=clause.position))
             if self._before is not None:
                 clauses.append(self._before)
@@ -576,18 +575,23 @@ class Parser(ExpressionParser):
         if self.kinds[self.at] in ("{", "("):
             return self._subquery_call(position, False)
         begin = self.at
-        called = read_merge(self.procedure_call(position))
+        called = read_merge(self._call_of_version(position))
         if not isinstance(called, CallProcedure):
             return called
         *before, last = read_vector_write(self, called, begin)
         self._before = before[0] if before else None
         return last
 
+    def _call_of_version(self, position: int) -> CallProcedure:
+        call = self.procedure_call(position)
+        differs = self.asked == "25" and call.name == "dbms.components"
+        return replace(call, name="@" + call.name) if differs else call
+
     def optional_call(self, position: int) -> Clause:
         """Read what follows OPTIONAL CALL."""
         if self.kinds[self.at] in ("{", "("):
             return self._subquery_call(position, True)
-        call = self.procedure_call(position)
+        call = self._call_of_version(position)
         if not call.yields:
             self.error("OPTIONAL CALL of a procedure needs YIELD with the names of its columns")
         # The same as a subquery that calls it and returns its columns.
@@ -745,13 +749,14 @@ class Parser(ExpressionParser):
         return Foreach(variable, source, tuple(clauses), position=position)
 
 
-def parse(text: str, own_functions: Container[str] = ()) -> Statement:
+def parse(text: str, own_functions: Container[str] = (), version: str = "") -> Statement:
     """The tree of one statement.
 
     :param text: one statement; a semicolon may follow it. At most ``lexer.TEXT_CHARS_MAX``
         characters.
     :param own_functions: names of users' functions, in lower case. They are never taken for forms
         of our own, such as ``project(path)``.
+    :param version: of Cypher, unless the text names one; empty: what either version allows.
     :raises CypherSyntaxError: the text is no statement. The message says what was found and
         what was expected, and shows the place; ``detail`` is the openCypher TCK's name.
 
@@ -761,6 +766,7 @@ def parse(text: str, own_functions: Container[str] = ()) -> Statement:
     try:
         parser = Parser(tokens)
         parser.own_functions = own_functions
+        parser.asked = version
         return parser.statement()
     except RecursionError:
         # The limit on nesting fires long before, unless the caller has used up the stack itself.

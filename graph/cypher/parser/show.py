@@ -22,6 +22,7 @@ types that they allow.
 
 from __future__ import annotations
 
+from dataclasses import replace
 from typing import TYPE_CHECKING, Final, NoReturn
 
 from graph.cypher.parser.lexer import ANY_NAMES
@@ -31,9 +32,11 @@ from graph.cypher.syntax import (
     ListLiteral,
     Literal,
     Mode,
+    Parameter,
     Projection,
     ShowCommand,
 )
+from graph.cypher.syntax.server_tables import CHOSEN_BY, parameter_of
 
 if TYPE_CHECKING:
     from graph.cypher.parser.parser import Parser
@@ -45,6 +48,9 @@ _FOLLOWING: Final = frozenset(
     ("CALL", "CREATE", "FILTER", "LET", "MATCH", "MERGE", "OPTIONAL", "SHOW", "UNWIND", "WITH")
 )
 _WORDS_MAX: Final = 8
+_NAMES_FOLLOW: Final = [
+    [word + plural] for word in ("DATABASE", "SETTING", "TRANSACTION") for plural in ("", "S")
+]
 _SHOWN: Final = {
     "ALIASES FOR DATABASE": "aliases",
     "ALIASES FOR DATABASES": "aliases",
@@ -53,8 +59,6 @@ _SHOWN: Final = {
     "DATABASE": "databases",
     "DATABASES": "databases",
     "ALL DATABASES": "databases",
-    "DEFAULT DATABASE": "databases",
-    "HOME DATABASE": "databases",
     "EDGE_TYPES INFO": "edge types",
     "INDEX INFO": "index info",
     "INSTANCES": "servers",
@@ -80,12 +84,13 @@ _SHOWN: Final = {
     "SERVERS": "servers",
     "STORAGE INFO": "storage info",
     "TRANSACTION OUTCOME": "transaction outcome",
+    "TRANSACTION": "transactions",
     "TRANSACTIONS": "transactions",
     "USERS": "users",
     "VECTOR INDEX INFO": "vector index info",
     "VERSION": "version",
 }
-# What can be a clause of a query: all that the engine answers by itself.
+# What can be a clause of a query, besides ``server_tables.py``.
 _CLAUSES: Final = frozenset(
     [
         *("constraints", "indexes", "procedures", "settings"),
@@ -118,7 +123,7 @@ _RULES: Final = {
 def read_show(parser: Parser, mode: Mode) -> ShowCommand:
     """Read what follows SHOW."""
     what, types = _what(parser)
-    names = _names(parser) if what == "settings" else ()
+    names = _names(parser, what)
     all_columns = False
     position = parser.starts[parser.at]
     yields: tuple[tuple[str, str], ...] | None = None
@@ -146,15 +151,19 @@ def read_show_clause(parser: Parser, position: int) -> CallProcedure:
     """Read SHOW as a clause of a query: ``SHOW INDEXES YIELD name WHERE ...``."""
     begin = parser.at
     what, types = _what(parser)
-    names = _names(parser) if what == "settings" else ()
-    if what not in _CLAUSES and what != CONSTRAINTS_25:
+    names = _names(parser, what)
+    if what not in _CLAUSES and what not in CHOSEN_BY and what != CONSTRAINTS_25:
         parser.error(f"SHOW {what.upper()} cannot be combined with other clauses", at=begin)
     if not parser.accept("YIELD") or parser.kinds[parser.at] == "*":
         _refuse_unnamed(parser, what, parser.kinds[parser.at] == "*")
     yields = parser.yield_items()
     where = parser.expression() if parser.accept("WHERE") else None
     command = ShowCommand(what, Mode.RUN, yields, False, None, where, None, types, names)
-    return shown_rows(command, yields or (), position)
+    call = shown_rows(command, yields or (), position)
+    if what not in CHOSEN_BY:
+        return call
+    rows = Parameter(parameter_of(what), position=position)
+    return replace(call, name=f"@given {what}", arguments=(rows, *(call.arguments or ())))
 
 
 def _refuse_unnamed(parser: Parser, what: str, all_columns: bool) -> NoReturn:
@@ -173,10 +182,15 @@ def shown_rows(
     return CallProcedure(name, arguments, yields, command.where, position=position)
 
 
-def _names(parser: Parser) -> tuple[Expression, ...]:
-    """Read what names the settings to show, if something does: strings, or lists of them."""
-    if parser.kinds[parser.at] in (*_ENDS, "EOF", ";"):
+def _names(parser: Parser, what: str) -> tuple[Expression, ...]:
+    """Read what names the rows to show, if something does: strings, or lists of them."""
+    at, kind = parser.at, parser.kinds[parser.at]
+    if what not in ("settings", *CHOSEN_BY) or kind in (*_ENDS, *_FOLLOWING, "EOF", ";"):
         return ()
+    if what == "databases" and kind in ANY_NAMES:
+        parser.at += 1
+        name = parser.values[at].lower()
+        return (Literal("neo4j" if name == "memgraph" else name),)
     names = [parser.expression()]
     while parser.accept(","):
         names.append(parser.expression())
@@ -193,13 +207,15 @@ def _what(parser: Parser) -> tuple[str, tuple[str, ...]]:
             break
         words.append(word)
         parser.at += 1
-        if words in (["SETTING"], ["SETTINGS"]):
-            break  # what follows names some
+        if words in _NAMES_FOLLOW and parser.values[parser.at].upper() != "OUTCOME":
+            break
     if words[-3:-1] == ["EXECUTABLE", "BY"]:
         if words[0] in ("PROCEDURE", "PROCEDURES"):
             parser.error("SHOW PROCEDURES shows only what the CURRENT USER may call", at=begin)
         del words[-2:]  # every user may call all functions
     text = " ".join(words)
+    if text in ("DEFAULT DATABASE", "HOME DATABASE"):
+        return "databases", ("neo4j",)
     if text in _SHOWN:
         return _SHOWN[text], ()
     if words and words[-1] in ("INDEX", "INDEXES"):

@@ -10,7 +10,7 @@ Small ones give tuples (``run``). One whose result may be long gives chunks of t
 from __future__ import annotations
 
 from collections.abc import Callable, Iterable, Mapping
-from dataclasses import dataclass, field
+from dataclasses import dataclass, field, replace
 from typing import Any
 
 from graph.cypher.analysis.kinds import SUBGRAPH, shown
@@ -20,7 +20,15 @@ from graph.cypher.runtime.semantics import type_name
 from graph.errors import CypherSemanticError, CypherTypeError
 from graph.values.vector import Chunk
 
-__all__ = ["BUILT_IN", "NOT_FOUND", "Call", "Procedure", "Procedures", "find_procedure"]
+__all__ = [
+    "BUILT_IN",
+    "COMPONENTS_25",
+    "NOT_FOUND",
+    "Call",
+    "Procedure",
+    "Procedures",
+    "find_procedure",
+]
 
 NOT_FOUND = "Neo.ClientError.Procedure.ProcedureNotFound"
 # What drivers and tools read to know which dialect is spoken. The Neo4j version whose Cypher and
@@ -201,3 +209,11 @@ def find_procedure(procedures: Procedures, name: str) -> Procedure:
             code=NOT_FOUND,
         )
     return procedure
+
+
+# What ``dbms.components`` is in Cypher 25. Programs for Neo4j 5 expect a single row.
+COMPONENTS_25 = replace(
+    BUILT_IN["dbms.components"],
+    name="@dbms.components",
+    run=lambda root, arguments: [*_components(root, arguments), ("Cypher", ["5", "25"], "")],
+)

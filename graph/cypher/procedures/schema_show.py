@@ -26,6 +26,7 @@ from graph.cypher.procedures.show_functions import (
     user_defined_functions,
 )
 from graph.cypher.procedures.tool_procedures import CONFIGURATION, schema_info
+from graph.cypher.syntax import server_tables
 from graph.storage.index.entries import Index
 from graph.storage.schema import (
     EXISTS,
@@ -161,9 +162,7 @@ def show_procedures(procedures: Procedures) -> dict[str, Procedure]:
             if not chosen:
                 return found
             place = columns.index("type") if "type" in columns else 0
-            wanted = [
-                name for each in chosen for name in (each if isinstance(each, list) else [each])
-            ]
+            wanted = _flat(chosen)
             return [row for row in found if row[place] in wanted]
 
         outputs = tuple((column, "any") for column in columns)
@@ -175,7 +174,27 @@ def show_procedures(procedures: Procedures) -> dict[str, Procedure]:
         ]
 
     found = {f"@show {what}": procedure(what) for what in SHOW_COLUMNS}
+    found |= {f"@given {what}": _given(what) for what in server_tables.CHOSEN_BY}
     return {**found, _LISTING.name: replace(_LISTING, run=memgraph), _FUNCTIONS.name: _FUNCTIONS}
+
+
+def _flat(chosen: Iterable[Any]) -> list[Any]:
+    return [name for each in chosen for name in (each if isinstance(each, list) else [each])]
+
+
+def _given(what: str) -> Procedure:
+    """Behind a clause whose rows come as a parameter."""
+    columns = server_tables.SHOWN_COLUMNS[what] + server_tables.MORE_COLUMNS[what]
+    key = server_tables.CHOSEN_BY[what]
+
+    def run(root: Root, arguments: Row) -> list[Row]:
+        rows, chosen = arguments
+        wanted = _flat(chosen)
+        return [tuple(map(row.get, columns)) for row in rows if not chosen or row[key] in wanted]
+
+    inputs = (("rows", "any"), ("chosen", "any"))
+    outputs = tuple((column, "any") for column in columns)
+    return Procedure(f"@given {what}", inputs, outputs, run, defaults=((),))
 
 
 def _dump(call: Call, arguments: Row) -> Iterator[Chunk]:

@@ -61,7 +61,8 @@ def _checked_name(root: Root, arguments: Row) -> list[Row]:
 def _alone(root: Root, arguments: Row) -> list[Row]:
     """Servers answer the call where it is a whole statement; the engine knows no clients."""
     raise CypherArgumentError(
-        "CALL tx.setMetaData(...) must be a statement by itself, sent over Bolt."
+        "CALL tx.setMetaData(...) or tx.getMetaData() must be a statement by itself, sent over "
+        "Bolt."
     )
 
 
@@ -303,6 +304,13 @@ _ALL = (
         (),
         _alone,
         description="What SHOW TRANSACTIONS shows as metaData of the client's transaction.",
+    ),
+    Procedure(
+        "tx.getMetaData",
+        (),
+        (("metadata", "map"),),
+        _alone,
+        description="The metadata of the client's transaction.",
     ),
     Procedure(
         "schema.node_type_properties",

@@ -330,14 +330,17 @@ def test_a_query_without_end_is_stopped_while_others_go_on(driver: neo4j.Driver)
             session.run("CREATE (:Meanwhile {x: $x})", x=x).consume()
         assert count(session, "Meanwhile") == 5
         assert not stopped.done()
-        assert stopped.result(30) == "Neo.ClientError.Transaction.TransactionTimedOut"
+        assert (
+            stopped.result(30)
+            == "Neo.ClientError.Transaction.TransactionTimedOutClientConfiguration"
+        )
 
 
 def test_a_transaction_has_a_time_limit(driver: neo4j.Driver) -> None:
     with driver.session() as session:
         tx = session.begin_transaction(timeout=1)
         tx.run("CREATE (:Late)").consume()
-        code = "Neo.ClientError.Transaction.TransactionTimedOut"
+        code = "Neo.ClientError.Transaction.TransactionTimedOutClientConfiguration"
         assert code_of(lambda: tx.run(FOR_EVER).consume()) == code
         tx.close()
         assert count(session, "Late") == 0
@@ -346,7 +349,7 @@ def test_a_transaction_has_a_time_limit(driver: neo4j.Driver) -> None:
 def test_a_write_without_end_is_stopped_and_leaves_nothing(driver: neo4j.Driver) -> None:
     query = "UNWIND range(1, 1000000000000) AS x WITH x WHERE x < 0 CREATE (:Never)"
     with driver.session() as session:
-        code = "Neo.ClientError.Transaction.TransactionTimedOut"
+        code = "Neo.ClientError.Transaction.TransactionTimedOutClientConfiguration"
         assert code_of(lambda: session.run(neo4j.Query(query, timeout=1)).consume()) == code
         session.run("CREATE (:Afterwards)").consume()
         assert (count(session, "Never"), count(session, "Afterwards")) == (0, 1)

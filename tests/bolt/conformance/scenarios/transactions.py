@@ -140,7 +140,7 @@ TRANSACTIONS = (
             run(
                 "UNWIND range(1, 1000000000000) AS x WITH x WHERE x < 0 RETURN count(x)",
                 timeout_ms=200,
-                error="Neo.ClientError.Transaction.TransactionTimedOut",
+                error="Neo.ClientError.Transaction.TransactionTimedOutClientConfiguration",
             ),
             begin(timeout_ms=60_000),
             run("RETURN 1", rows=[[1]]),

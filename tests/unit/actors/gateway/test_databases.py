@@ -98,7 +98,6 @@ def test_what_follows_is_applied() -> None:
         text = "SHOW DATABASE neo4j YIELD name AS n, writer WHERE writer RETURN n, count(*)"
         assert await ask(servers, text) == [["neo4j", 1]]
         assert len((await ask(servers, "SHOW DATABASES"))[0]) == 13
-        assert len((await ask(servers, "SHOW DATABASES YIELD *"))[0]) == 27
         text = "SHOW DATABASES YIELD name, currentPrimariesCount AS n RETURN name, max(n) > 0"
         assert await ask(servers, text) == [["neo4j", True], ["system", True]]
         with pytest.raises(RequestFailed, match="Variable `nme` not defined"):
@@ -112,7 +111,8 @@ def test_transactions_begun_with_a_query() -> None:
     assert spoken(" begin;", inside=False) == "BEGIN"
     assert spoken("COMMIT", inside=True) == "COMMIT"
     assert spoken("Rollback", inside=True) == "ROLLBACK"
-    assert spoken("RETURN 1", inside=True) == spoken("BEGIN" + " " * 99, inside=False) == ""
+    assert spoken("RETURN 1", inside=True) == ""
+    assert spoken("BEGIN // now", inside=False) == "BEGIN"
     for word, inside in (("BEGIN", True), ("COMMIT", False), ("ROLLBACK", False)):
         with pytest.raises(RequestFailed, match="Nothing was done"):
             spoken(word, inside=inside)

@@ -131,6 +131,8 @@ def test_numbers_on_the_wire_do_not_change() -> None:
         "CHANGE_LOG": 24,
         "READ_PART": 25,
         "LOG": 26,
+        "SET_LANGUAGE": 27,
+        "SHOW_LANGUAGE": 28,
     }
     assert [status.name for status in Status] == [
         "DONE",

@@ -163,7 +163,7 @@ def test_identifiers_that_are_not_valid() -> None:
 
 def test_other_changes_of_a_database() -> None:
     for change, said in (
-        ("SET DEFAULT LANGUAGE CYPHER 25", "both versions of Cypher"),
+        ("SET DEFAULT LANGUAGE CYPHER 7", "write CYPHER 5 or CYPHER 25"),
         ("SET ACCESS READ ONLY", "txLogEnrichment"),
     ):
         with pytest.raises(GraphError, match=said):

@@ -28,7 +28,7 @@ class FakeService:
         self.sessions = Sessions()
         self.replies: list[Reply] = []
 
-    def know(self, functions: Any) -> None:
+    def know(self, functions, language) -> None:
         pass
 
     def learn(self, users: Any, index: int) -> None:

@@ -1,22 +1,23 @@
-"""Registering users' functions: the leader's side.
+"""Registering users' functions, and setting the default language: the leader's side.
 
-A registration is an entry of its own in the log (``log_commands.FunctionChanged``), so all servers
-take it at one index, it is in snapshots, and a new server gets it with them. It is checked before
-it is proposed: for a name that is taken, for size, and that it can be loaded here.
+Each change is an entry of its own in the log (``FunctionChanged``, ``LanguageChanged``), so all
+servers take it at one index and make a new engine, it is in snapshots, and a new server gets it
+with them. A function is checked before it is proposed: for a name that is taken, for size, and that
+it can be loaded here.
 """
 
 from __future__ import annotations
 
 from collections.abc import Callable
 
-from actors import limits
+from actors import formats, limits
 from actors.execution.engine_factory import FORBIDDEN
 from actors.execution.pending_request import PendingRequest
 from actors.execution.query_service import Executed, QueryService
 from actors.execution.user_code import read_registration
-from actors.rpc.requests import Reply, Status
+from actors.rpc.requests import Op, Reply, Status
 from actors.state_machine import log_commands
-from actors.state_machine.log_commands import FunctionChanged, TransactionId
+from actors.state_machine.log_commands import FunctionChanged, LanguageChanged, TransactionId
 from actors.state_machine.replica import Replica
 from actors.state_machine.restore import Propose
 from bolt import status as codes
@@ -24,10 +25,10 @@ from graph.cypher.functions.registry import reserved_names
 from graph.cypher.procedures.procedures import BUILT_IN
 from graph.errors import GraphError
 
-__all__ = ["FunctionRegistry"]
+__all__ = ["EngineChanges"]
 
 
-class FunctionRegistry:
+class EngineChanges:
     """See the module. Belongs to the state machine's thread; arguments as for ``Restorer``."""
 
     def __init__(
@@ -44,23 +45,31 @@ class FunctionRegistry:
         self._room = room
 
     def submit(self, item: PendingRequest) -> None:
-        """``parameters``: a map of the name and, unless it is to be forgotten, a registration."""
+        """REGISTER or SET_LANGUAGE."""
         request, term = item.request, self._replica.leading_term
         if not term or request.term != term:
             self._service.reply(item, Reply(request.id, Status.NOT_LEADER, request.term))
         elif not self._room():
             self._service.reply(item, Reply(request.id, Status.OVERLOADED))
         else:
-            name, registration = item.parameters["name"], item.parameters["registration"]
             try:
-                self._check(name, registration)
+                payload = self._command(item)
             except (GraphError, ValueError) as error:
                 failure = error if isinstance(error, GraphError) else GraphError(str(error))
                 self._service.reply(item, self._service.failed(item, failure))
                 return
-            identity = TransactionId(item.gateway, request.id, request.acknowledged)
-            changed = FunctionChanged(name, registration, identity)
-            self._propose(log_commands.encode_function(changed), (), [Executed(item)])
+            self._propose(payload, (), [Executed(item)])
+
+    def _command(self, item: PendingRequest) -> bytes:
+        """``parameters``: a version; or a name and, unless it is to be forgotten, a function."""
+        request, given = item.request, item.parameters
+        identity = TransactionId(item.gateway, request.id, request.acknowledged)
+        if request.op is Op.SET_LANGUAGE:
+            formats.require(formats.DEFAULT_LANGUAGE, self._replica.format, "A default language")
+            return log_commands.encode_language(LanguageChanged(given["version"], identity))
+        name, registration = given["name"], given["registration"]
+        self._check(name, registration)
+        return log_commands.encode_function(FunctionChanged(name, registration, identity))
 
     def _check(self, name: str, registration: bytes) -> None:
         if not self._service.settings.user_functions:

@@ -1,0 +1,56 @@
+"""A statement without its comments and the ``CYPHER 25`` or ``USE neo4j`` before it.
+
+Statements that a gateway answers are known by their first words, and have small grammars of their
+own. These read the bare text. It has blanks in place of what is left out, so that an error's caret
+still stands where it should.
+"""
+
+from __future__ import annotations
+
+import re
+
+__all__ = ["bare", "version_of"]
+
+_COMMENT = r"//[^\n\r]*+|/\*(?:[^*]++|\*(?!/))*+\*/"
+_GAP = rf"(?:\s++|{_COMMENT})"
+_OPTION = rf"{_GAP}++\w++{_GAP}*+={_GAP}*+\w++"
+_BEFORE = re.compile(
+    rf"{_GAP}*+(?:CYPHER(?:{_GAP}++(?P<version>5|25)\b)?(?:{_OPTION})*+{_GAP}++)*+"
+    rf"(?:USE{_GAP}++(?:neo4j|memgraph){_GAP}++)?",
+    re.IGNORECASE,
+)
+# What is not closed runs to the end, so that no part is read twice.
+_QUOTED_OR_COMMENT = re.compile(
+    rf"""'(?:[^'\\]++|\\.?)*+'?|"(?:[^"\\]++|\\.?)*+"?|`[^`]*+`?|(?P<comment>{_COMMENT})|/\*.*""",
+    re.DOTALL,
+)
+# Longer texts are queries of the graph, and the engine reads their comments.
+_CHARS_MAX = 16_384
+_NO_LINE_END = re.compile(r"[^\n\r]")
+
+
+def bare(query: bytes) -> bytes:
+    """See the module."""
+    text = query.decode("utf-8", "surrogateescape")
+    before = _before(text)[0]
+    if len(before) > _CHARS_MAX:
+        return query
+    rest = text[len(before) :]
+    if "/" in rest and len(rest) <= _CHARS_MAX:
+        rest = _QUOTED_OR_COMMENT.sub(lambda m: _blank(m[0]) if m["comment"] else m[0], rest)
+    return (_blank(before) + rest).encode("utf-8", "surrogateescape")
+
+
+def version_of(query: bytes) -> str:
+    """The version of Cypher that stands before a statement; empty if none does."""
+    return _before(query.decode("utf-8", "surrogateescape"))["version"] or ""
+
+
+def _before(text: str) -> re.Match[str]:
+    found = _BEFORE.match(text)
+    assert found is not None, "it matches nothing, too"
+    return found
+
+
+def _blank(text: str) -> str:
+    return _NO_LINE_END.sub(" ", text)
