@@ -165,32 +165,29 @@ class _SinglePlanner:
     # ----------------------------------------------------------------- reading
 
     def _match(self, clause: Match) -> None:
-        if not clause.optional and self.scope and seeks_paths_alone(clause, self.scope):
+        if self.scope and seeks_paths_alone(clause, self.scope):
             # The paths are found once, and not again for each row.
-            right, found = plan_pattern(
-                self.context, p.Argument(), clause.patterns, clause.where, {}
-            )
+            right, found = self._matched(p.Argument(), clause, {})
             self.tree = p.Cartesian(self.tree, right, rows=self.tree.rows * right.rows)
             self.scope = {**self.scope, **found}
-            return
+        else:
+            self.tree, self.scope = self._matched(self.tree, clause, self.scope)
+
+    def _matched(self, tree: p.Plan, clause: Match, before: Scope) -> tuple[p.Plan, Scope]:
         if not clause.optional:
-            self.tree, self.scope = plan_pattern(
-                self.context, self.tree, clause.patterns, clause.where, self.scope
-            )
-            return
+            return plan_pattern(self.context, tree, clause.patterns, clause.where, before)
         row = self.context.fresh("row")
         inner, scope = plan_pattern(
-            self.context, p.Argument(), clause.patterns, clause.where, {**self.scope, row: None}
+            self.context, p.Argument(), clause.patterns, clause.where, {**before, row: None}
         )
         del scope[row]
         nulls = tuple(
             (name, int(Kind.OBJECT if kind is None else kind))
             for name, kind in scope.items()
-            if name not in self.scope
+            if name not in before
         )
-        rows = max(self.tree.rows, self.tree.rows * inner.rows)
-        self.tree = p.Optional(self.tree, inner, row, nulls, rows=rows)
-        self.scope = {**scope, **self.scope}
+        rows = max(tree.rows, tree.rows * inner.rows)
+        return p.Optional(tree, inner, row, nulls, rows=rows), {**scope, **before}
 
     def _unwind(self, clause: Unwind) -> None:
         self.tree, source = self.context.lift(self.tree, clause.source, self.scope)

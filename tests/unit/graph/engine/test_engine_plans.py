@@ -127,6 +127,16 @@ def test_paths_that_depend_on_no_row_are_found_once(graph: Graph) -> None:
     assert graph.run(text)[0][0] == 4 * graph.run(text.replace("(x:City) MATCH ", ""))[0][0]
 
 
+@pytest.mark.parametrize("start", [1, -1])
+def test_optional_paths_that_depend_on_no_row_are_found_once(graph, start):
+    paths = f"OPTIONAL MATCH p = SHORTEST 2 (a:User {{id: {start}}})-[:IN]-{{1,2}}(b)"
+    counts = "RETURN count(*), count(p), count(b)"
+    assert "CartesianProduct" in _explained(graph, f"MATCH (x:City) {paths} {counts}")
+    alone = graph.run(f"{paths} {counts}")[0]
+    assert bool(alone[1]) == (start == 1)
+    assert list(graph.run(f"MATCH (x:City) {paths} {counts}")[0]) == [4 * n for n in alone]
+
+
 def test_creates_in_a_row_are_one(graph: Graph) -> None:
     text = " ".join(f"CREATE (n{i}:M {{i: {i}}})" for i in range(500))
     assert _explained(graph, text).count("Create") == 1
