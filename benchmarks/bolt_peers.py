@@ -1,11 +1,12 @@
-"""The same work over Bolt on Rayft and on other databases, one after the other, in one run.
+"""The same work over Bolt on Rayft and on other databases, by turns, in one run.
 
     python benchmarks/bolt_peers.py --peer 'Neo4j=/opt/neo4j/bin/neo4j console' \\
-        --peer 'ArcadeDB=bolt://127.0.0.1:7688' [--warm-up 10] [--seconds 5]
+        --peer 'ArcadeDB=bolt://127.0.0.1:7688' [--warm-up 10] [--rounds 7]
 
-starts three fresh Rayft servers, measures, stops them, and does the same with each peer. A peer is
-an address, or a command that is started and stopped here. ``{port}`` in a command becomes a free
-port; without it the command must listen on 7687. ``name:password@`` in front of either logs on.
+starts three fresh Rayft servers and the peers. Then they take turns, a short round each, because a
+virtual machine's speed changes from minute to minute. A peer is an address, or a command that is
+started and stopped here. ``{port}`` in a command becomes a free port; without it the command must
+listen on 7687. ``name:password@`` in front of either logs on.
 Each database gets 10,000 ``:User`` nodes with an index and 120,000 relationships, most of them to a
 few popular users.
 
@@ -25,11 +26,12 @@ import statistics
 import subprocess
 import sys
 import time
-from collections.abc import Callable, Iterator, Sequence
-from contextlib import contextmanager
+from collections.abc import Callable, Iterator, Mapping, Sequence
+from contextlib import ExitStack, contextmanager
+from itertools import product
 
 from bolt_client import BoltError, Connection, Statement, percentile, run_event_loop
-from load import machine_facts, measure
+from load import Measurement, machine_facts, measure
 from local_cluster import ClusterError, LocalCluster, free_ports
 
 USERS, FRIENDS, BATCH = 10_000, 12, 5_000
@@ -94,24 +96,26 @@ async def fill(address: str, users: int) -> None:
         connection.close()
 
 
-async def figures(addresses: Sequence[str], options: argparse.Namespace) -> Figures:
-    """All of ``WORK`` on one database."""
-    await fill(addresses[0], USERS)
-    for name in WORK if options.warm_up else ():
-        await measure(addresses, max(options.connections), requests_of(name), options.warm_up)
-    found: Figures = {}
-    for name in WORK:
-        for count in options.connections:
-            rounds = [
-                await measure(addresses, count, requests_of(name), options.seconds)
-                for _ in range(options.rounds)
-            ]
-            failed = [code for one in rounds for code in one.failures]
-            if failed:
-                raise BoltError(f"{name}: {failed[0]}")
-            found[name, count] = (
-                statistics.median(one.rate for one in rounds),
-                statistics.median(percentile(one.latencies, 50) for one in rounds),
+async def figures(
+    databases: Mapping[str, Sequence[str]], options: argparse.Namespace
+) -> dict[str, Figures]:
+    """All of ``WORK`` on each database, which is given by its addresses."""
+    for addresses in databases.values():
+        await fill(addresses[0], USERS)
+        for name in WORK if options.warm_up else ():
+            await measure(addresses, max(options.connections), requests_of(name), options.warm_up)
+    found: dict[str, Figures] = {database: {} for database in databases}
+    for name, count in product(WORK, options.connections):
+        rounds: dict[str, list[Measurement]] = {database: [] for database in databases}
+        for _, (database, addresses) in product(range(options.rounds), databases.items()):
+            one = await measure(addresses, count, requests_of(name), options.seconds)
+            if one.failures:
+                raise BoltError(f"{database}, {name}: {next(iter(one.failures))}")
+            rounds[database].append(one)
+        for database, measured in rounds.items():
+            found[database][name, count] = (
+                statistics.median(one.rate for one in measured),
+                statistics.median(percentile(one.latencies, 50) for one in measured),
             )
     return found
 
@@ -189,7 +193,7 @@ def parse(arguments: Sequence[str] | None = None) -> argparse.Namespace:
         metavar="NAME=COMMAND|ADDRESS",
         help="another database: a command that starts it, or bolt://host:port",
     )
-    parser.add_argument("--seconds", type=float, default=5.0, help="length of a round")
+    parser.add_argument("--seconds", type=float, default=1.0, help="length of a round")
     parser.add_argument(
         "--warm-up",
         type=float,
@@ -197,7 +201,7 @@ def parse(arguments: Sequence[str] | None = None) -> argparse.Namespace:
         metavar="SECONDS",
         help="of each kind of work before the first round; those in Java need some 10",
     )
-    parser.add_argument("--rounds", type=int, default=3, help="rounds of which the median counts")
+    parser.add_argument("--rounds", type=int, default=7, help="rounds of which the median counts")
     parser.add_argument("--connections", default="1,64", help="numbers, by commas")
     options = parser.parse_args(arguments)
     try:
@@ -205,6 +209,8 @@ def parse(arguments: Sequence[str] | None = None) -> argparse.Namespace:
         options.peer = dict(peer.split("=", 1) for peer in options.peer)
     except ValueError:
         parser.error("write --connections as 1,64 and --peer as 'Neo4j=bolt://127.0.0.1:7688'")
+    if sum("://" not in peer and "{port}" not in peer for peer in options.peer.values()) > 1:
+        parser.error("all peers run at once: write {port} in their commands, or give addresses")
     return options
 
 
@@ -212,13 +218,12 @@ def main() -> int:
     """Run the benchmark; exit status 1 if a database cannot be measured."""
     options = parse()
     print("\n".join(f"- {fact}" for fact in machine_facts()), flush=True)
-    results: dict[str, Figures] = {}
     try:
-        with LocalCluster() as cluster:
-            results["Rayft, three servers"] = run_event_loop(figures(cluster.addresses, options))
-        for name, peer in options.peer.items():
-            with running(peer) as address:
-                results[name] = run_event_loop(figures([address], options))
+        with ExitStack() as started:
+            databases = {"Rayft, three servers": started.enter_context(LocalCluster()).addresses}
+            for name, peer in options.peer.items():
+                databases[name] = [started.enter_context(running(peer))]
+            results = run_event_loop(figures(databases, options))
     except (BoltError, ClusterError, OSError, ValueError) as error:
         print(f"bolt_peers.py: {error}", file=sys.stderr)
         return 1
