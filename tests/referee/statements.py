@@ -105,7 +105,7 @@ def _through(random: Random) -> str:
     order = random.choice(("a.name", "a.age DESC, a.name", "a.name DESC"))
     kept = random.choice(("LIMIT 3", "SKIP 2", "SKIP 1 LIMIT 2"))
     return (
-        f"{_matched(random)} WITH DISTINCT a ORDER BY {order} {kept}"
+        f"{_matched(random)} WITH DISTINCT a ORDER BY {order}, a.title {kept}"
         f" OPTIONAL MATCH (a)-[:KNOWS]->(f) RETURN {_projection(random)}, count(f) AS friends"
     )
 

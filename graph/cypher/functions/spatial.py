@@ -48,7 +48,7 @@ def point(value: Any) -> Point | None:
     """``point({x:, y: [, z:] | longitude:, latitude: [, height:] [, crs: | srid:]})``."""
     if not isinstance(value, dict):
         raise wrong_type("point", "a Map", value)
-    if any(name in value and value[name] is None for name in ("crs", "srid")):
+    if any(each is None for each in value.values()):
         return None
     geographic = "longitude" in value or "latitude" in value
     names = ("longitude", "latitude") if geographic else ("x", "y")
@@ -57,8 +57,6 @@ def point(value: Any) -> Point | None:
     for name in keys:
         if name not in value:
             raise argument_error("point", f"`{name}` is missing.")
-        if value[name] is None:
-            return None
         if type(value[name]) not in (int, float):
             kind = type_name(value[name])
             raise argument_error("point", f"expected a Number for `{name}` but was {kind}.")

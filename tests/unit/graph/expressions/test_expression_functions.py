@@ -134,6 +134,8 @@ VALUES = [
     ("point({longitude: 1, latitude: 2}).srid", 4326),
     ("point({x: 1, y: 2, z: 3}).crs", "cartesian-3d"),
     ("point({x: 1.0, y: 2.0, srid: null})", N),
+    ("point({x: 1.0, y: 2.0, other: null})", N),
+    ("point({x: 'a', other: null})", N),
     ("point({x: 1, y: null})", N),
     ("point.distance(point({x: 0, y: 0}), point({x: 3, y: 4}))", 5.0),
     ("distance(point({x: 0, y: 0}), point({longitude: 0, latitude: 0}))", N),
