@@ -51,8 +51,9 @@ query_options = flags(
         type=click.Choice(ISOLATION_LEVELS),
         default=ISOLATION_LEVELS[0],
         show_default=True,
-        help="Of explicit transactions that do not name one. COMMIT fails if another transaction "
-        "has changed what this one wrote (snapshot), or what it was told (serializable).",
+        help="Default isolation level of explicit transactions. With snapshot, COMMIT fails if "
+        "another transaction has written the same data. With serializable, it fails if a query "
+        "would now give another result.",
     ),
     click.option(
         "--read_staleness_limit_sec",

@@ -57,7 +57,6 @@ WIRE_VERSION = 3
 _TYPES = PEER_MESSAGE_TYPES
 _NUMBERS = {kind: number for number, kind in enumerate(_TYPES)}
 _TYPES_OF_VERSION_1 = 10
-_CHANGED_SINCE_VERSION_1 = frozenset((TimeoutNow, VoteRequest, Heartbeat, HeartbeatReply))
 
 _HEADER = Struct(">BBQII")
 _PLACE = Struct(">QQ")
@@ -87,9 +86,10 @@ def encode(message: PeerMessage) -> bytes:
         KeyError: not a peer message.
         struct.error: a number does not fit its field; a bug of the sender.
     """
-    kind = type(message)
-    version = _oldest_version(message) if kind in _CHANGED_SINCE_VERSION_1 else 1
-    header = _HEADER.pack(version, _NUMBERS[kind], message.term, message.sender, message.receiver)
+    number = _NUMBERS[type(message)]
+    header = _HEADER.pack(
+        _oldest_version(message), number, message.term, message.sender, message.receiver
+    )
     match message:
         case Append():
             return _encode_append(header, message)

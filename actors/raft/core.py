@@ -149,7 +149,7 @@ class RaftCore:
         goes_on = leadership is not None and (leadership.errands or leadership.handover is not None)
         if leadership is not None:
             leader.prepare(state, leadership)
-        entries = log.take_unwritten() if log.written_index != log.last_index else ()
+        entries = log.take_unwritten()
         committed: tuple[Entry, ...] = ()
         if log.delivered_index < log.commit_index and state.installing is None:
             committed = log.take_committed(config.committed_bytes_max, config.unapplied_bytes_max)

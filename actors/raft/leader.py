@@ -339,7 +339,7 @@ def prepare(state: State, leadership: Leadership) -> None:
         ):
             _send_entries(state, progress, slices)
         if progress.state is _REPLICATE:
-            if log.commit_index > progress.commit_sent < progress.match_index:
+            if progress.commit_sent < min(log.commit_index, progress.match_index):
                 lacking.append(progress)
             continue
         if progress.state is ProgressState.PROBE and not progress.probe_sent:
@@ -358,7 +358,8 @@ def _send_commit(state: State, leadership: Leadership, lacking: list[Progress]) 
     may_wait = leadership.stream_end == state.log.last_index
     leadership.commit_deadline_ms = 0
     for progress in lacking:
-        if may_wait and leadership.stream_start <= progress.commit_sent >= progress.commit_wanted:
+        needed = max(leadership.stream_start, progress.commit_wanted)
+        if may_wait and progress.commit_sent >= needed:
             leadership.commit_deadline_ms = deadline_ms
         else:
             _send_heartbeat(state, progress, 0, answer=False)

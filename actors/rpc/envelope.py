@@ -197,7 +197,7 @@ class Sender:
 
     def seal(self, messages: Sequence[bytes], peer: int = 0) -> bytes:
         """Messages to a peer, in the newest form that it is known to read."""
-        grows = self.newest_format >= _FIRST_FORMAT <= self._formats.get(peer, formats.OLDEST)
+        grows = min(self.newest_format, self._formats.get(peer, formats.OLDEST)) >= _FIRST_FORMAT
         heads = self._own_heads
         head = heads.get(grows)
         if head is None:
