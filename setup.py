@@ -14,10 +14,10 @@ from setuptools import setup
 
 # Each runs for every message of a client, between sockets and threads that are not worth compiling.
 COMPILED = [
-    "bolt/connection.py",
-    "bolt/framing.py",
-    "bolt/packer.py",
-    "bolt/packstream.py",
+    "rayft/bolt/connection.py",
+    "rayft/bolt/framing.py",
+    "rayft/bolt/packer.py",
+    "rayft/bolt/packstream.py",
 ]
 COMPILER = "mypy>=1.11,<2.6"
 

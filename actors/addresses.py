@@ -14,8 +14,8 @@ from __future__ import annotations
 import re
 from dataclasses import dataclass
 
-from actors.config import PORT_MAX, host_key, host_problem
-from actors.raft.membership import Membership
+from rayft.actors.config import PORT_MAX, host_key, host_problem
+from rayft.actors.raft.membership import Membership
 
 __all__ = ["Place", "directories_of", "join_host_port", "parse_address", "write_host_port"]
 

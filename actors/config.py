@@ -27,8 +27,8 @@ from collections.abc import Iterable
 from dataclasses import MISSING, astuple, dataclass, fields
 from typing import Any, NoReturn
 
-from actors.errors import RayftError
-from actors.limits import READ_LEASE_MS, READ_LEASE_MS_MAX
+from rayft.actors.errors import RayftError
+from rayft.actors.limits import READ_LEASE_MS, READ_LEASE_MS_MAX
 
 __all__ = [
     "COMMAND_LINE",

@@ -4,7 +4,7 @@ from __future__ import annotations
 
 import sys
 
-from actors.without_tables import without_tables
+from rayft.actors.without_tables import without_tables
 
 __all__: list[str] = []
 

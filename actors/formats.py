@@ -44,7 +44,7 @@ from dataclasses import MISSING, fields
 from functools import cache
 from typing import Any
 
-from graph.errors import GraphError
+from rayft.graph.errors import GraphError
 
 __all__ = [
     "CHANGE_LOG",

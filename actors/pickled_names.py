@@ -13,45 +13,50 @@ only when it moves.
 from __future__ import annotations
 
 import importlib
+import io
+import pickle
 import sys
 from types import ModuleType
 from typing import Any
 
-__all__ = ["NAMES"]
+__all__ = ["NAMES", "loads"]
 
 # Module in pickles -> class or function -> module that has it.
 NAMES = {
-    "actors.transport": {"Introduction": "actors.rpc.introduction"},
+    "actors.transport": {"Introduction": "rayft.actors.rpc.introduction"},
     # What a command tells the servers and gateways that it starts, maybe on hosts with another
     # version, or where another one was installed meanwhile.
-    "actors.server_actor": {"ServerActor": "actors.server.server_actor"},
-    "actors.gateway_actor": {"GatewayActor": "actors.gateway.gateway_actor"},
-    "actors.assembly": {"ServerSettings": "actors.server.server_settings"},
-    "actors.query_settings": {"QuerySettings": "actors.execution.query_settings"},
-    "actors.bolt_settings": {"BoltSettings": "actors.gateway.bolt_settings"},
+    "actors.server_actor": {"ServerActor": "rayft.actors.server.server_actor"},
+    "actors.gateway_actor": {"GatewayActor": "rayft.actors.gateway.gateway_actor"},
+    "actors.assembly": {"ServerSettings": "rayft.actors.server.server_settings"},
+    "actors.query_settings": {"QuerySettings": "rayft.actors.execution.query_settings"},
+    "actors.bolt_settings": {"BoltSettings": "rayft.actors.gateway.bolt_settings"},
     "actors.authentication_settings": {
-        "AuthenticationSettings": "actors.auth.authentication_settings"
+        "AuthenticationSettings": "rayft.actors.auth.authentication_settings"
     },
     # The task of a graph algorithm, which a process started later runs.
-    "actors.algorithms": {"_run": "actors.execution.algorithms"},
+    "actors.algorithms": {"_run": "rayft.actors.execution.algorithms"},
     # What programs hand to their own Ray tasks, and what users' functions refer to.
     "actors.handle": {
-        "Database": "actors.client.handle",
-        "QueryError": "actors.client.errors",
-        "Record": "actors.client.handle_result",
-        "Result": "actors.client.handle_result",
-        "Transaction": "actors.client.handle",
-        "connect": "actors.client.handle",
+        "Database": "rayft.actors.client.handle",
+        "QueryError": "rayft.actors.client.errors",
+        "Record": "rayft.actors.client.handle_result",
+        "Result": "rayft.actors.client.handle_result",
+        "Transaction": "rayft.actors.client.handle",
+        "connect": "rayft.actors.client.handle",
     },
     "actors.handle_result": {
-        "QueryError": "actors.client.errors",
-        "Record": "actors.client.handle_result",
-        "Result": "actors.client.handle_result",
+        "QueryError": "rayft.actors.client.errors",
+        "Record": "rayft.actors.client.handle_result",
+        "Result": "rayft.actors.client.handle_result",
     },
-    "actors.backup_file": {"BackupHead": "actors.storage.backup_file"},
-    "actors.backup_transfer": {"BackupRefused": "actors.client.backup_transfer"},
-    "graph.number_vectors": {"NumberVector": "graph.values.number_vectors"},
-    "actors.library": {"GraphReader": "actors.execution.engine_factory"},
+    "actors.backup_file": {"BackupHead": "rayft.actors.storage.backup_file"},
+    "actors.backup_transfer": {"BackupRefused": "rayft.actors.client.backup_transfer"},
+    "graph.number_vectors": {"NumberVector": "rayft.graph.values.number_vectors"},
+    "graph.values": dict.fromkeys(
+        ("Node", "NumberVector", "Path", "Relationship"), "rayft.graph.values"
+    ),
+    "actors.library": {"GraphReader": "rayft.actors.execution.engine_factory"},
 }
 
 
@@ -68,5 +73,17 @@ class _Names(ModuleType):
         return getattr(importlib.import_module(self._places[name]), name)
 
 
+sys.modules.setdefault("actors", _Names("actors", {}))
 for _name, _places in NAMES.items():
-    sys.modules.setdefault(_name, _Names(_name, _places))
+    if _name.startswith("actors."):
+        sys.modules.setdefault(_name, _Names(_name, _places))
+
+
+class _Unpickler(pickle.Unpickler):
+    def find_class(self, module: str, name: str) -> Any:
+        return super().find_class(NAMES.get(module, {}).get(name, module), name)
+
+
+def loads(data: bytes) -> Any:
+    """Unpickle what any release has pickled. The data can run code, so it must be trusted."""
+    return _Unpickler(io.BytesIO(data)).load()

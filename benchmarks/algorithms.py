@@ -26,9 +26,9 @@ from neo4j.time import DateTime
 from scipy import sparse
 from scipy.sparse import csgraph
 
-from graph.engine import Engine, QueryLimits, Transaction
-from graph.storage.store import Root
-from graph.storage.write_set import WriteSet
+from rayft.graph.engine import Engine, QueryLimits, Transaction
+from rayft.graph.storage.store import Root
+from rayft.graph.storage.write_set import WriteSet
 
 SIZES = ((10_000, 121_716), (100_000, 1_768_515))
 # Searches of betweenness: one from each node takes half a minute on the small graph.

@@ -20,7 +20,7 @@ sys.path.insert(0, str(Path(__file__).parents[1]))
 
 from neo4j.time import Date, DateTime
 
-from bolt import (
+from rayft.bolt import (
     PROTOCOLS,
     Dialect,
     HandshakeReply,
@@ -30,12 +30,12 @@ from bolt import (
     decode_records,
     encode_records,
 )
-from bolt.framing import frame
-from bolt.limits import AUTHENTICATED
-from bolt.messages import decode_request
-from bolt.packer import pack
-from bolt.packstream import skip, unpack
-from graph.values import Node
+from rayft.bolt.framing import frame
+from rayft.bolt.limits import AUTHENTICATED
+from rayft.bolt.messages import decode_request
+from rayft.bolt.packer import pack
+from rayft.bolt.packstream import skip, unpack
+from rayft.graph.values import Node
 
 ROWS = 1000
 DIALECT = Dialect(element_ids=True, utc=True)

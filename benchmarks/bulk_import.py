@@ -74,7 +74,7 @@ def main() -> None:
             run("neo4j-admin", folder, [*command, "database", "import", "full", "neo4j", *files])
         with LocalCluster() as cluster:
             address = f"--address=bolt://{cluster.addresses[0]}"
-            program = [sys.executable, "-m", "actors.cli", "import", address]
+            program = [sys.executable, "-m", "rayft.actors.cli", "import", address]
             run("memgraph_ha", folder, [*program, *files], cluster.process_id)
             with neo4j.GraphDatabase.driver(f"bolt://{cluster.addresses[0]}") as driver:
                 found = driver.execute_query("MATCH ()-[r]->() RETURN count(r) AS count").records

@@ -19,10 +19,10 @@ sys.path.insert(0, str(Path(__file__).parents[1]))
 
 import numpy as np
 
-from graph.storage.digest import digest, quick_digest
-from graph.storage.store import Root
-from graph.storage.write_set import WriteSet
-from graph.values.vector import Vector
+from rayft.graph.storage.digest import digest, quick_digest
+from rayft.graph.storage.store import Root
+from rayft.graph.storage.write_set import WriteSet
+from rayft.graph.values.vector import Vector
 
 NODES = 100_000
 RELATIONSHIPS = 500_000

@@ -28,9 +28,9 @@ sys.path[:0] = [str(HERE.parent), str(HERE)]
 from engine_workload import QUERIES, SIZES, WRITES, graph, measure  # noqa: E402
 from neo4j.time import DateTime  # noqa: E402
 
-from graph.engine import Engine, Transaction  # noqa: E402
-from graph.storage.store import IdAllocator, Root  # noqa: E402
-from graph.values import Node, Relationship  # noqa: E402
+from rayft.graph.engine import Engine, Transaction  # noqa: E402
+from rayft.graph.storage.store import IdAllocator, Root  # noqa: E402
+from rayft.graph.values import Node, Relationship  # noqa: E402
 
 OURS = "rayft"
 _NOW = DateTime(2024, 1, 1)

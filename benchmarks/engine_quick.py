@@ -17,8 +17,8 @@ sys.path.insert(0, str(Path(__file__).resolve().parent.parent))
 
 from neo4j.time import DateTime
 
-from graph.engine import Engine, Transaction, run_batch
-from graph.storage.store import IdAllocator, Root
+from rayft.graph.engine import Engine, Transaction, run_batch
+from rayft.graph.storage.store import IdAllocator, Root
 
 _NOW = DateTime(2024, 1, 1)
 _RANDOM = Random(2)

@@ -205,7 +205,7 @@ class LocalCluster:
         if program.exists():
             command = [str(program)]
         else:
-            command = [sys.executable, "-c", "from actors.cli.main import main; main()"]
+            command = [sys.executable, "-c", "from rayft.actors.cli.main import main; main()"]
         port = split_address(self.addresses[0])[1]
         command += [f"--port={port}", f"--durability_directory={self.directory}"]
         if self._constants or len(self.addresses) != SERVERS:
@@ -216,7 +216,7 @@ class LocalCluster:
             members.write_text(json.dumps([[server, "127.0.0.1", 7000 + server] for server in ids]))
             command += [f"--raft_config_file={raft}", f"--coordination_config_file={members}"]
         environment = dict(os.environ)
-        if find_spec("actors") is None:  # Rayft is not installed: then this checkout is measured
+        if find_spec("rayft") is None:  # Rayft is not installed: then this checkout is measured
             here = str(Path(__file__).resolve().parent.parent)
             environment["PYTHONPATH"] = os.pathsep.join(
                 filter(None, [here, environment.get("PYTHONPATH")])

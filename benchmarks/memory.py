@@ -22,7 +22,7 @@ sys.path[:0] = [str(HERE.parent), str(HERE)]
 import numpy as np  # noqa: E402
 from engine import Database  # noqa: E402
 
-from graph.storage.snapshot import read_snapshot, write_snapshot  # noqa: E402
+from rayft.graph.storage.snapshot import read_snapshot, write_snapshot  # noqa: E402
 
 _BATCH = 100_000
 _NODES = "UNWIND $rows AS r CREATE (:User {id: r.id, age: r.age})"

@@ -18,8 +18,8 @@ sys.path.insert(0, str(Path(__file__).parents[1]))
 import numpy as np
 from retrieval import DIMENSIONS, NEAREST, VECTOR, Data, resident_mb
 
-from graph.storage.index.neighbours import Space
-from graph.storage.index.search import SPARE
+from rayft.graph.storage.index.neighbours import Space
+from rayft.graph.storage.index.search import SPARE
 
 PARTS = 10
 

@@ -19,15 +19,15 @@ from unittest.mock import patch
 
 import structlog
 
-from actors import limits
-from actors.execution.query_service import QueryService
-from actors.gateway.authentication import Authenticator
-from actors.gateway.bolt_session import BoltSession
-from actors.gateway.router import Router
-from actors.raft.messages import Entry, EntryKind
-from actors.raft.ready import Role, SoftState
-from actors.rpc.introduction import Introduction
-from actors.rpc.requests import (
+from rayft.actors import limits
+from rayft.actors.execution.query_service import QueryService
+from rayft.actors.gateway.authentication import Authenticator
+from rayft.actors.gateway.bolt_session import BoltSession
+from rayft.actors.gateway.router import Router
+from rayft.actors.raft.messages import Entry, EntryKind
+from rayft.actors.raft.ready import Role, SoftState
+from rayft.actors.rpc.introduction import Introduction
+from rayft.actors.rpc.requests import (
     Op,
     Reply,
     Request,
@@ -37,12 +37,12 @@ from actors.rpc.requests import (
     encode_replies,
     encode_requests,
 )
-from actors.server.dispatch import Dispatcher
-from actors.state_machine.events import Proposal
-from actors.state_machine.log_commands import split
-from actors.state_machine.replica import Replica
-from actors.state_machine.state_machine import StateMachine
-from bolt.packer import Packer
+from rayft.actors.server.dispatch import Dispatcher
+from rayft.actors.state_machine.events import Proposal
+from rayft.actors.state_machine.log_commands import split
+from rayft.actors.state_machine.replica import Replica
+from rayft.actors.state_machine.state_machine import StateMachine
+from rayft.bolt.packer import Packer
 
 QUERY = b"CREATE (n:User {id: $id, name: $name})"
 ROUNDS = 40

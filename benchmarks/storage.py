@@ -17,13 +17,13 @@ sys.path.insert(0, str(Path(__file__).parents[1]))
 
 import numpy as np
 
-from graph.storage.digest import digest
-from graph.storage.schema import ConstraintSpec
-from graph.storage.snapshot import read_snapshot, write_snapshot
-from graph.storage.store import IdAllocator, Root
-from graph.storage.write_set import WriteSet
-from graph.storage.write_set_codec import decode, encode
-from graph.values.vector import Vector
+from rayft.graph.storage.digest import digest
+from rayft.graph.storage.schema import ConstraintSpec
+from rayft.graph.storage.snapshot import read_snapshot, write_snapshot
+from rayft.graph.storage.store import IdAllocator, Root
+from rayft.graph.storage.write_set import WriteSet
+from rayft.graph.storage.write_set_codec import decode, encode
+from rayft.graph.values.vector import Vector
 
 NODES = 100_000
 RELATIONSHIPS = 1_200_000

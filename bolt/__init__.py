@@ -1,7 +1,7 @@
 """Bolt, without input or output: bytes in, events out; responses in, bytes out."""
 
-from bolt.connection import ServerConnection
-from bolt.errors import (
+from rayft.bolt.connection import ServerConnection
+from rayft.bolt.errors import (
     BoltError,
     EncodingError,
     LocalProtocolError,
@@ -9,8 +9,8 @@ from bolt.errors import (
     ParameterError,
     RemoteProtocolError,
 )
-from bolt.limits import Limits
-from bolt.messages import (
+from rayft.bolt.limits import Limits
+from rayft.bolt.messages import (
     NEED_DATA,
     PAUSED,
     Begin,
@@ -39,8 +39,8 @@ from bolt.messages import (
     Success,
     Telemetry,
 )
-from bolt.packstream import Structure
-from bolt.records import (
+from rayft.bolt.packstream import Structure
+from rayft.bolt.records import (
     decode_messages,
     decode_parameters,
     decode_records,
@@ -48,8 +48,8 @@ from bolt.records import (
     encode_records,
     unpack_message,
 )
-from bolt.states import States
-from bolt.versions import PREFERENCE, PROTOCOLS, Dialect, Protocol
+from rayft.bolt.states import States
+from rayft.bolt.versions import PREFERENCE, PROTOCOLS, Dialect, Protocol
 
 __all__ = [
     "NEED_DATA",

@@ -31,13 +31,13 @@ import numpy as np
 import numpy.typing as npt
 from neo4j.time import Date
 
-from bolt.errors import PackStreamError
-from bolt.framing import frame
-from bolt.hydration import graph_hook, packer_for
-from bolt.limits import RESULTS
-from bolt.packstream import Structure, unpack
-from bolt.versions import Dialect
-from graph.values.vector import Kind, Vector
+from rayft.bolt.errors import PackStreamError
+from rayft.bolt.framing import frame
+from rayft.bolt.hydration import graph_hook, packer_for
+from rayft.bolt.limits import RESULTS
+from rayft.bolt.packstream import Structure, unpack
+from rayft.bolt.versions import Dialect
+from rayft.graph.values.vector import Kind, Vector
 
 __all__ = [
     "COLUMNS_TAG",

@@ -30,16 +30,16 @@ from collections import deque
 from collections.abc import Sequence
 from dataclasses import replace
 
-from bolt import handshake, status
-from bolt.errors import LocalProtocolError, RemoteProtocolError, RequestError
-from bolt.framing import Deframer
-from bolt.limits import (
+from rayft.bolt import handshake, status
+from rayft.bolt.errors import LocalProtocolError, RemoteProtocolError, RequestError
+from rayft.bolt.framing import Deframer
+from rayft.bolt.limits import (
     AUTHENTICATED,
     QUEUED_MESSAGE_OVERHEAD_BYTES,
     STREAMS_MAX,
     UNAUTHENTICATED,
 )
-from bolt.messages import (
+from rayft.bolt.messages import (
     NEED_DATA,
     PAUSED,
     RESET_BYTES,
@@ -65,9 +65,9 @@ from bolt.messages import (
     decode_request,
     request_tag,
 )
-from bolt.records import encode_message
-from bolt.states import IGNORING, INTERRUPTIBLE, States, Transition, initial, transition
-from bolt.versions import COLUMNS_PATCH, PREFERENCE, PROTOCOLS, Dialect, Protocol
+from rayft.bolt.records import encode_message
+from rayft.bolt.states import IGNORING, INTERRUPTIBLE, States, Transition, initial, transition
+from rayft.bolt.versions import COLUMNS_PATCH, PREFERENCE, PROTOCOLS, Dialect, Protocol
 
 __all__ = ["ServerConnection"]
 

@@ -18,7 +18,7 @@ whoever would carry it out, or, for ``EncodingError``, before the bytes of an an
 
 from __future__ import annotations
 
-from bolt import status
+from rayft.bolt import status
 
 __all__ = [
     "BoltError",

@@ -12,7 +12,7 @@ Source: https://neo4j.com/docs/bolt/current/bolt/message/#chunking.
 
 from __future__ import annotations
 
-from bolt.errors import RemoteProtocolError
+from rayft.bolt.errors import RemoteProtocolError
 
 __all__ = ["CHUNK_BYTES_MAX", "Deframer", "frame"]
 

@@ -20,8 +20,8 @@ from __future__ import annotations
 
 from collections.abc import Sequence
 
-from bolt.errors import RemoteProtocolError
-from bolt.versions import PREFERENCE
+from rayft.bolt.errors import RemoteProtocolError
+from rayft.bolt.versions import PREFERENCE
 
 __all__ = [
     "HANDSHAKE_BYTES",

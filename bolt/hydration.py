@@ -47,13 +47,13 @@ import pytz  # type: ignore[import-untyped]
 from neo4j.spatial import CartesianPoint, Point, WGS84Point
 from neo4j.time import Date, DateTime, Duration, Time
 
-from bolt.errors import EncodingError, ParameterError
-from bolt.packer import FieldsFunction, Packer, pack
-from bolt.packstream import Structure, StructureHook
-from bolt.versions import Dialect
-from graph.values import UUID, Node, NumberVector, Path, Relationship
-from graph.values.element_ids import database_of, node_element_id
-from graph.values.points import checked_coordinates
+from rayft.bolt.errors import EncodingError, ParameterError
+from rayft.bolt.packer import FieldsFunction, Packer, pack
+from rayft.bolt.packstream import Structure, StructureHook
+from rayft.bolt.versions import Dialect
+from rayft.graph.values import UUID, Node, NumberVector, Path, Relationship
+from rayft.graph.values.element_ids import database_of, node_element_id
+from rayft.graph.values.points import checked_coordinates
 
 __all__ = ["graph_hook", "packer_for", "parameter_hook", "unreadable"]
 

@@ -15,10 +15,10 @@ from dataclasses import dataclass, field
 from enum import IntEnum
 from typing import Any, ClassVar
 
-from bolt.errors import PackStreamError, RequestError, UnknownRequestError
-from bolt.limits import Limits
-from bolt.packstream import unpack_message, unpack_run
-from bolt.versions import Protocol
+from rayft.bolt.errors import PackStreamError, RequestError, UnknownRequestError
+from rayft.bolt.limits import Limits
+from rayft.bolt.packstream import unpack_message, unpack_run
+from rayft.bolt.versions import Protocol
 
 __all__ = [
     "NEED_DATA",

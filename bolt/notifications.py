@@ -17,8 +17,8 @@ from __future__ import annotations
 from collections.abc import Mapping
 from typing import Any
 
-from bolt.versions import Dialect
-from graph.notifications import Notification
+from rayft.bolt.versions import Dialect
+from rayft.graph.notifications import Notification
 
 __all__ = ["NO_ROWS", "OMITTED", "ROWS", "chosen", "ending", "wanted"]
 

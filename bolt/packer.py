@@ -15,9 +15,9 @@ from struct import pack as pack_struct
 from typing import Any
 from uuid import UUID
 
-from bolt.errors import EncodingError
-from bolt.limits import PACK_DEPTH_MAX
-from bolt.packstream import Structure
+from rayft.bolt.errors import EncodingError
+from rayft.bolt.limits import PACK_DEPTH_MAX
+from rayft.bolt.packstream import Structure
 
 __all__ = ["FieldsFunction", "PackTable", "Packer", "list_header", "pack"]
 

@@ -29,8 +29,8 @@ from struct import error as StructError
 from typing import Any
 from uuid import UUID
 
-from bolt.errors import CutShortError, PackStreamError
-from bolt.limits import AUTHENTICATED, Limits
+from rayft.bolt.errors import CutShortError, PackStreamError
+from rayft.bolt.limits import AUTHENTICATED, Limits
 
 __all__ = ["Structure", "StructureHook", "skip", "unpack", "unpack_message", "unpack_run"]
 

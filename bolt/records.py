@@ -12,15 +12,15 @@ from collections.abc import Sequence
 from functools import lru_cache
 from typing import Any
 
-from bolt.errors import LocalProtocolError, PackStreamError
-from bolt.framing import Deframer, frame
-from bolt.hydration import graph_hook, packer_for, parameter_hook
-from bolt.limits import AUTHENTICATED, RESULTS, Limits
-from bolt.messages import Failure, Ignored, Record, RequestTag, ResponseTag, Success
-from bolt.packer import list_header, pack
-from bolt.packstream import Structure, unpack
-from bolt.status import gql_failure
-from bolt.versions import Dialect
+from rayft.bolt.errors import LocalProtocolError, PackStreamError
+from rayft.bolt.framing import Deframer, frame
+from rayft.bolt.hydration import graph_hook, packer_for, parameter_hook
+from rayft.bolt.limits import AUTHENTICATED, RESULTS, Limits
+from rayft.bolt.messages import Failure, Ignored, Record, RequestTag, ResponseTag, Success
+from rayft.bolt.packer import list_header, pack
+from rayft.bolt.packstream import Structure, unpack
+from rayft.bolt.status import gql_failure
+from rayft.bolt.versions import Dialect
 
 __all__ = [
     "decode_messages",

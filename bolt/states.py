@@ -37,8 +37,8 @@ from dataclasses import dataclass
 from enum import Enum
 from types import MappingProxyType
 
-from bolt.messages import RequestTag
-from bolt.versions import Protocol
+from rayft.bolt.messages import RequestTag
+from rayft.bolt.versions import Protocol
 
 __all__ = [
     "IGNORING",

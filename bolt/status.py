@@ -26,7 +26,7 @@ from __future__ import annotations
 import re
 from typing import Any
 
-from bolt.gql_errors import MEANINGS, chain
+from rayft.bolt.gql_errors import MEANINGS, chain
 
 __all__ = [
     "AUTHENTICATION_RATE_LIMIT",

@@ -17,21 +17,21 @@ from typing import TYPE_CHECKING, Any
 
 import numpy as np
 
-from graph.cypher.analysis.remarks import notifications_of
-from graph.cypher.operators.base import Execution
-from graph.cypher.operators.writer import SharedWrites, Writer
-from graph.cypher.plan import REQUEST
-from graph.cypher.prepared import Executable, Prepared
-from graph.cypher.runtime.budget import QueryLimits, chunk_bytes
-from graph.cypher.runtime.references import materialise_column, tighten
-from graph.cypher.syntax import Mode
-from graph.cypher.temporal.values import Moment
-from graph.errors import CypherArgumentError, GraphError
-from graph.result import Batch, Result
-from graph.storage.store import IdAllocator, Root
-from graph.storage.write_set import Counters, CreateNodes, CreateRelationships, WriteSet
-from graph.transaction import Transaction, new_execution
-from graph.values.vector import Chunk, IntArray, Kind, Vector
+from rayft.graph.cypher.analysis.remarks import notifications_of
+from rayft.graph.cypher.operators.base import Execution
+from rayft.graph.cypher.operators.writer import SharedWrites, Writer
+from rayft.graph.cypher.plan import REQUEST
+from rayft.graph.cypher.prepared import Executable, Prepared
+from rayft.graph.cypher.runtime.budget import QueryLimits, chunk_bytes
+from rayft.graph.cypher.runtime.references import materialise_column, tighten
+from rayft.graph.cypher.syntax import Mode
+from rayft.graph.cypher.temporal.values import Moment
+from rayft.graph.errors import CypherArgumentError, GraphError
+from rayft.graph.result import Batch, Result
+from rayft.graph.storage.store import IdAllocator, Root
+from rayft.graph.storage.write_set import Counters, CreateNodes, CreateRelationships, WriteSet
+from rayft.graph.transaction import Transaction, new_execution
+from rayft.graph.values.vector import Chunk, IntArray, Kind, Vector
 
 if TYPE_CHECKING:
     from random import Random

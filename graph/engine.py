@@ -22,40 +22,40 @@ from collections.abc import Mapping, Sequence
 from dataclasses import fields, is_dataclass, replace
 from typing import TYPE_CHECKING, Any
 
-from graph.algorithms.procedures import algorithm_procedures
-from graph.batch import BatchOutcome, run_batch
-from graph.cypher.analysis.analysis import Access, Analysed, analyse
-from graph.cypher.analysis.base import ProcedureSignature
-from graph.cypher.apoc.periodic import SUMMARIES, Unfolded, periodic_call, unfold
-from graph.cypher.apoc.procedures import APOC_PROCEDURES
-from graph.cypher.apoc.support.statements import refuse_calls
-from graph.cypher.functions.definition import Functions
-from graph.cypher.functions.registry import arities
-from graph.cypher.memgraph.procedures import MEMGRAPH_PROCEDURES
-from graph.cypher.parser.normalise import normalise
-from graph.cypher.parser.parser import parse
-from graph.cypher.plan import HIDDEN
-from graph.cypher.prepared import Prepared, Shape
-from graph.cypher.procedures.bulk_procedures import BULK_PROCEDURES
-from graph.cypher.procedures.change_procedures import CHANGE_PROCEDURES
-from graph.cypher.procedures.fulltext_procedures import FULLTEXT_PROCEDURES
-from graph.cypher.procedures.load_csv import LOAD_CSV, NO_FILES
-from graph.cypher.procedures.procedures import BUILT_IN, COMPONENTS_25, Procedure, Procedures
-from graph.cypher.procedures.schema_procedures import SCHEMA_PROCEDURES
-from graph.cypher.procedures.schema_show import SHOW_COLUMNS, SHOWN_COLUMNS, show_procedures
-from graph.cypher.procedures.show import procedure_name, show_query
-from graph.cypher.procedures.tool_procedures import TOOL_PROCEDURES
-from graph.cypher.procedures.user_functions import with_user_functions
-from graph.cypher.procedures.vector_procedures import SEARCH_PROCEDURES, VECTOR_PROCEDURES
-from graph.cypher.runtime.budget import QueryLimits
-from graph.cypher.runtime.evaluation import Context
-from graph.cypher.syntax import Mode, Query, ShowCommand
-from graph.cypher.temporal.values import Moment
-from graph.errors import CypherError, CypherSemanticError
-from graph.in_transactions import BatchedStatement, Step, pieces_of
-from graph.result import Result
-from graph.storage.store import Root
-from graph.transaction import Transaction
+from rayft.graph.algorithms.procedures import algorithm_procedures
+from rayft.graph.batch import BatchOutcome, run_batch
+from rayft.graph.cypher.analysis.analysis import Access, Analysed, analyse
+from rayft.graph.cypher.analysis.base import ProcedureSignature
+from rayft.graph.cypher.apoc.periodic import SUMMARIES, Unfolded, periodic_call, unfold
+from rayft.graph.cypher.apoc.procedures import APOC_PROCEDURES
+from rayft.graph.cypher.apoc.support.statements import refuse_calls
+from rayft.graph.cypher.functions.definition import Functions
+from rayft.graph.cypher.functions.registry import arities
+from rayft.graph.cypher.memgraph.procedures import MEMGRAPH_PROCEDURES
+from rayft.graph.cypher.parser.normalise import normalise
+from rayft.graph.cypher.parser.parser import parse
+from rayft.graph.cypher.plan import HIDDEN
+from rayft.graph.cypher.prepared import Prepared, Shape
+from rayft.graph.cypher.procedures.bulk_procedures import BULK_PROCEDURES
+from rayft.graph.cypher.procedures.change_procedures import CHANGE_PROCEDURES
+from rayft.graph.cypher.procedures.fulltext_procedures import FULLTEXT_PROCEDURES
+from rayft.graph.cypher.procedures.load_csv import LOAD_CSV, NO_FILES
+from rayft.graph.cypher.procedures.procedures import BUILT_IN, COMPONENTS_25, Procedure, Procedures
+from rayft.graph.cypher.procedures.schema_procedures import SCHEMA_PROCEDURES
+from rayft.graph.cypher.procedures.schema_show import SHOW_COLUMNS, SHOWN_COLUMNS, show_procedures
+from rayft.graph.cypher.procedures.show import procedure_name, show_query
+from rayft.graph.cypher.procedures.tool_procedures import TOOL_PROCEDURES
+from rayft.graph.cypher.procedures.user_functions import with_user_functions
+from rayft.graph.cypher.procedures.vector_procedures import SEARCH_PROCEDURES, VECTOR_PROCEDURES
+from rayft.graph.cypher.runtime.budget import QueryLimits
+from rayft.graph.cypher.runtime.evaluation import Context
+from rayft.graph.cypher.syntax import Mode, Query, ShowCommand
+from rayft.graph.cypher.temporal.values import Moment
+from rayft.graph.errors import CypherError, CypherSemanticError
+from rayft.graph.in_transactions import BatchedStatement, Step, pieces_of
+from rayft.graph.result import Result
+from rayft.graph.storage.store import Root
+from rayft.graph.transaction import Transaction
 
 if TYPE_CHECKING:
     from random import Random

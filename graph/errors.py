@@ -17,12 +17,12 @@
     └── CorruptionError              damaged bytes: write set or snapshot image
 
 Every error of this tree says that the statement was *not done*. Unknown outcomes exist only
-where there is a network, so they are a matter of ``actors.errors``.
+where there is a network, so they are a matter of ``rayft.actors.errors``.
 """
 
 from __future__ import annotations
 
-from graph.limits import WRITE_SET_BYTES_MAX
+from rayft.graph.limits import WRITE_SET_BYTES_MAX
 
 __all__ = [
     "ConflictError",

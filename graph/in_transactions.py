@@ -19,25 +19,31 @@ from collections.abc import Callable, Iterator, Mapping
 from dataclasses import asdict, dataclass, replace
 from typing import TYPE_CHECKING, Any
 
-from graph.cypher.analysis.remarks import notifications_of
-from graph.cypher.apoc.periodic import STATISTICS, statistics_of_batches
-from graph.cypher.compiler import compile_plan
-from graph.cypher.expressions.expressions import compile_expression
-from graph.cypher.operators.base import ONE_ROW, Execution, concat_chunks
-from graph.cypher.planner.statistics import statistics_of
-from graph.cypher.prepared import Executable, Prepared, Shape
-from graph.cypher.rules.batches import Piece, cut, plan_pieces
-from graph.cypher.rules.steps import one_step, writes
-from graph.cypher.runtime.budget import TERMINATED, TIMED_OUT, Budget, QueryLimits, chunk_bytes
-from graph.cypher.runtime.evaluation import Context, Scope, missing_parameter
-from graph.cypher.syntax import Expression, InTransactions, Mode, Query
-from graph.cypher.temporal.values import Moment
-from graph.errors import CypherArgumentError, GraphError
-from graph.notifications import Notification
-from graph.result import Result
-from graph.storage.store import Root
-from graph.storage.write_set import Counters
-from graph.values.vector import Chunk, Kind, Vector
+from rayft.graph.cypher.analysis.remarks import notifications_of
+from rayft.graph.cypher.apoc.periodic import STATISTICS, statistics_of_batches
+from rayft.graph.cypher.compiler import compile_plan
+from rayft.graph.cypher.expressions.expressions import compile_expression
+from rayft.graph.cypher.operators.base import ONE_ROW, Execution, concat_chunks
+from rayft.graph.cypher.planner.statistics import statistics_of
+from rayft.graph.cypher.prepared import Executable, Prepared, Shape
+from rayft.graph.cypher.rules.batches import Piece, cut, plan_pieces
+from rayft.graph.cypher.rules.steps import one_step, writes
+from rayft.graph.cypher.runtime.budget import (
+    TERMINATED,
+    TIMED_OUT,
+    Budget,
+    QueryLimits,
+    chunk_bytes,
+)
+from rayft.graph.cypher.runtime.evaluation import Context, Scope, missing_parameter
+from rayft.graph.cypher.syntax import Expression, InTransactions, Mode, Query
+from rayft.graph.cypher.temporal.values import Moment
+from rayft.graph.errors import CypherArgumentError, GraphError
+from rayft.graph.notifications import Notification
+from rayft.graph.result import Result
+from rayft.graph.storage.store import Root
+from rayft.graph.storage.write_set import Counters
+from rayft.graph.values.vector import Chunk, Kind, Vector
 
 if TYPE_CHECKING:
     from random import Random

@@ -3,7 +3,7 @@ has, an old way of writing.
 
 A notification is no error: the answer is right. ``code``, ``title``, ``category`` and the rest are
 Neo4j's, because programs filter by them; see https://neo4j.com/docs/status-codes/current/. How they
-travel is Bolt's affair, and where they come from that of ``graph.cypher.analysis.remarks``.
+travel is Bolt's affair, and where they come from that of ``rayft.graph.cypher.analysis.remarks``.
 """
 
 from __future__ import annotations

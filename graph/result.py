@@ -5,13 +5,13 @@ from __future__ import annotations
 from collections.abc import Callable, Iterator, Sequence
 from typing import Any
 
-from graph.notifications import Notification
-from graph.storage.write_set import Counters
-from graph.values.vector import Vector
+from rayft.graph.notifications import Notification
+from rayft.graph.storage.write_set import Counters
+from rayft.graph.values.vector import Vector
 
 __all__ = ["Batch", "Result", "VectorBatch", "statistics_map"]
 
-# Row count and, for each field, that many Python values (``graph.values``).
+# Row count and, for each field, that many Python values (``rayft.graph.values``).
 Batch = tuple[int, list[list[Any]]]
 # The same, with columns of plain values as the engine has them.
 VectorBatch = tuple[int, Sequence[Vector | list[Any]]]

@@ -11,29 +11,29 @@ import weakref
 from collections.abc import Callable, Iterator, Mapping
 from typing import TYPE_CHECKING, Any
 
-from graph.cypher.analysis.remarks import notifications_of
-from graph.cypher.explain import describe
-from graph.cypher.operators.base import ONE_ROW, Execution
-from graph.cypher.operators.parts import divisible_scan
-from graph.cypher.operators.profile import Profile, ProfiledBudget
-from graph.cypher.operators.writer import Writer
-from graph.cypher.plan_text import plan_text
-from graph.cypher.prepared import Executable, Prepared
-from graph.cypher.procedures.schema_commands import evaluated_options, schema_write_set
-from graph.cypher.runtime.budget import Budget, QueryLimits, chunk_bytes
-from graph.cypher.runtime.deleted_relationships import DeletedRelationships
-from graph.cypher.runtime.evaluation import Context, missing_parameter
-from graph.cypher.runtime.references import materialise_column
-from graph.cypher.syntax import Mode, SchemaCommand
-from graph.cypher.temporal.values import Moment
-from graph.errors import CypherArgumentError, GraphError
-from graph.in_transactions import BatchedStatement
-from graph.notifications import NO_DIMENSIONS, no_effect
-from graph.result import Batch, Result, VectorBatch
-from graph.storage.schema import VECTOR
-from graph.storage.store import IdAllocator, Root
-from graph.storage.write_set import Counters, WriteSet
-from graph.values.vector import Chunk, Kind
+from rayft.graph.cypher.analysis.remarks import notifications_of
+from rayft.graph.cypher.explain import describe
+from rayft.graph.cypher.operators.base import ONE_ROW, Execution
+from rayft.graph.cypher.operators.parts import divisible_scan
+from rayft.graph.cypher.operators.profile import Profile, ProfiledBudget
+from rayft.graph.cypher.operators.writer import Writer
+from rayft.graph.cypher.plan_text import plan_text
+from rayft.graph.cypher.prepared import Executable, Prepared
+from rayft.graph.cypher.procedures.schema_commands import evaluated_options, schema_write_set
+from rayft.graph.cypher.runtime.budget import Budget, QueryLimits, chunk_bytes
+from rayft.graph.cypher.runtime.deleted_relationships import DeletedRelationships
+from rayft.graph.cypher.runtime.evaluation import Context, missing_parameter
+from rayft.graph.cypher.runtime.references import materialise_column
+from rayft.graph.cypher.syntax import Mode, SchemaCommand
+from rayft.graph.cypher.temporal.values import Moment
+from rayft.graph.errors import CypherArgumentError, GraphError
+from rayft.graph.in_transactions import BatchedStatement
+from rayft.graph.notifications import NO_DIMENSIONS, no_effect
+from rayft.graph.result import Batch, Result, VectorBatch
+from rayft.graph.storage.schema import VECTOR
+from rayft.graph.storage.store import IdAllocator, Root
+from rayft.graph.storage.write_set import Counters, WriteSet
+from rayft.graph.values.vector import Chunk, Kind
 
 if TYPE_CHECKING:
     from random import Random

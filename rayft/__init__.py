@@ -1,22 +1,29 @@
-"""Rayft, a highly available property-graph database on Ray: ``db = rayft.connect(...)``."""
+"""Rayft, a highly available property-graph database on Ray: ``db = rayft.connect(...)``.
 
-from actors.client.public_names import (
-    ConfigurationError,
-    Database,
-    MissingPackageError,
-    Node,
-    NotReachable,
-    ParameterError,
-    Path,
-    QueryError,
-    RayftError,
-    Record,
-    Relationship,
-    Result,
-    ResultError,
-    Transaction,
-    connect,
-)
+The public names are loaded at their first use. Servers and commands import this package, too, on
+their way to ``rayft.actors``, and would otherwise load the whole client at each start.
+"""
+
+from typing import TYPE_CHECKING
+
+if TYPE_CHECKING:
+    from rayft.actors.client.public_names import (
+        ConfigurationError,
+        Database,
+        MissingPackageError,
+        Node,
+        NotReachable,
+        ParameterError,
+        Path,
+        QueryError,
+        RayftError,
+        Record,
+        Relationship,
+        Result,
+        ResultError,
+        Transaction,
+        connect,
+    )
 
 __all__ = [
     "ConfigurationError",
@@ -35,3 +42,18 @@ __all__ = [
     "Transaction",
     "connect",
 ]
+
+
+def __dir__() -> list[str]:
+    return sorted({*globals(), *__all__})
+
+
+if not TYPE_CHECKING:  # a type checker would accept any name
+
+    def __getattr__(name: str) -> object:
+        if name not in __all__:
+            raise AttributeError(f"module 'rayft' has no attribute {name!r}")
+        from rayft.actors.client import public_names
+
+        globals().update({public: getattr(public_names, public) for public in __all__})
+        return globals()[name]

@@ -4,7 +4,8 @@ from __future__ import annotations
 
 from dataclasses import dataclass, field
 
-from actors.formats import set_fields
+import rayft.actors.pickled_names  # noqa: F401
+from rayft.actors.formats import set_fields
 
 __all__ = ["NO_AUTHENTICATION", "AuthenticationSettings"]
 

@@ -11,7 +11,7 @@ from __future__ import annotations
 from contextvars import ContextVar
 from dataclasses import dataclass
 
-from actors.auth import users
+from rayft.actors.auth import users
 
 __all__ = ["ACTING", "CLUSTER", "NOBODY", "Login"]
 

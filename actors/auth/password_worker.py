@@ -8,7 +8,7 @@ from __future__ import annotations
 import asyncio
 from concurrent.futures import ThreadPoolExecutor
 
-from actors.auth import passwords
+from rayft.actors.auth import passwords
 
 __all__ = ["hash_aside", "matches_aside"]
 

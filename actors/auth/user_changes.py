@@ -14,10 +14,10 @@ from collections.abc import Callable, Iterable, Mapping
 from dataclasses import asdict, dataclass, replace
 from typing import Any, TypeAlias
 
-from actors.auth.passwords import is_hash
-from actors.auth.users import ROLES, USERS_MAX, User, UserChange, Users, name_problem
-from bolt import status as codes
-from graph.errors import GraphError
+from rayft.actors.auth.passwords import is_hash
+from rayft.actors.auth.users import ROLES, USERS_MAX, User, UserChange, Users, name_problem
+from rayft.bolt import status as codes
+from rayft.graph.errors import GraphError
 
 __all__ = [
     "AlterUser",

@@ -21,7 +21,7 @@ from dataclasses import dataclass, field, fields, replace
 from enum import Enum, auto
 from typing import Any
 
-from actors.auth.passwords import is_hash
+from rayft.actors.auth.passwords import is_hash
 
 __all__ = [
     "CLUSTER",

@@ -1,5 +1,5 @@
 """The ``memgraph_ha`` command and its subcommands."""
 
-from actors.cli.main import main
+from rayft.actors.cli.main import main
 
 __all__ = ["main"]

@@ -1,5 +1,5 @@
 """``python -m actors.cli``: the same as ``memgraph_ha``. Crontabs of earlier releases call it."""
 
-from actors.cli import main
+from rayft.actors.cli import main
 
 main()

@@ -18,8 +18,8 @@ from typing import Any
 import click
 from neo4j.exceptions import DriverError, Neo4jError
 
-from actors.cli.cluster_status import ClusterStatus, rows_without_leader, status_of
-from actors.cli.command_client import (
+from rayft.actors.cli.cluster_status import ClusterStatus, rows_without_leader, status_of
+from rayft.actors.cli.command_client import (
     Failed,
     HostPort,
     NotNow,
@@ -27,11 +27,11 @@ from actors.cli.command_client import (
     address_option,
     connected,
 )
-from actors.cli.rolling_restart import NotHealthy, restart_servers
-from actors.cli.subcommand import NOT_DONE_STATUS, run_subcommand
-from actors.config import SERVER_ID_MAX
-from actors.errors import OLDER
-from actors.statements.administration import (
+from rayft.actors.cli.rolling_restart import NotHealthy, restart_servers
+from rayft.actors.cli.subcommand import NOT_DONE_STATUS, run_subcommand
+from rayft.actors.config import SERVER_ID_MAX
+from rayft.actors.errors import OLDER
+from rayft.actors.statements.administration import (
     SERVER_COLUMNS,
     AddServer,
     DemoteServer,
@@ -45,7 +45,7 @@ from actors.statements.administration import (
     TransferTo,
     parse_statement,
 )
-from bolt import status as codes
+from rayft.bolt import status as codes
 
 __all__ = [
     "add_server",

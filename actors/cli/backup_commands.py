@@ -22,12 +22,12 @@ from neo4j.exceptions import DriverError, Neo4jError
 from rich.console import Console
 from rich.progress import BarColumn, DownloadColumn, Progress, TransferSpeedColumn
 
-from actors.bookmarks import bookmark_of
-from actors.cli.backup_schedule import BackupMetrics, Duration, Schedule
-from actors.cli.command_client import Failed, HostPort, Unknown, address_option, connected
-from actors.cli.subcommand import NOT_DONE_STATUS, run_subcommand
-from actors.client.backup_places import is_url, local_copy, place_of
-from actors.client.backup_transfer import (
+from rayft.actors.bookmarks import bookmark_of
+from rayft.actors.cli.backup_schedule import BackupMetrics, Duration, Schedule
+from rayft.actors.cli.command_client import Failed, HostPort, Unknown, address_option, connected
+from rayft.actors.cli.subcommand import NOT_DONE_STATUS, run_subcommand
+from rayft.actors.client.backup_places import is_url, local_copy, place_of
+from rayft.actors.client.backup_transfer import (
     BackupRefused,
     ShowProgress,
     inspect_backup,
@@ -36,8 +36,8 @@ from actors.client.backup_transfer import (
     send_backup,
     verify_backup,
 )
-from actors.client.log_archive import AnswerOfLog, LogArchiver
-from actors.client.point_in_time import (
+from rayft.actors.client.log_archive import AnswerOfLog, LogArchiver
+from rayft.actors.client.point_in_time import (
     moment_of,
     plan_restore,
     read_chains,
@@ -45,8 +45,8 @@ from actors.client.point_in_time import (
     spans_text,
     write_graph,
 )
-from actors.storage.backup_file import BackupHead
-from bolt import status as codes
+from rayft.actors.storage.backup_file import BackupHead
+from rayft.bolt import status as codes
 
 __all__ = ["backup", "restore"]
 

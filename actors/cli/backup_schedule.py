@@ -16,11 +16,11 @@ from typing import Any
 import click
 from prometheus_client import CollectorRegistry, Counter, Gauge, start_http_server
 
-from actors.addresses import parse_address
-from actors.client.backup_places import BackupPlace, made_at, name_at
-from actors.client.backup_transfer import BackupRefused
-from actors.client.log_archive import LogArchiver
-from actors.storage.backup_file import BackupHead
+from rayft.actors.addresses import parse_address
+from rayft.actors.client.backup_places import BackupPlace, made_at, name_at
+from rayft.actors.client.backup_transfer import BackupRefused
+from rayft.actors.client.log_archive import LogArchiver
+from rayft.actors.storage.backup_file import BackupHead
 
 __all__ = ["BackupMetrics", "Duration", "Schedule"]
 

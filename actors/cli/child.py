@@ -1,6 +1,6 @@
 """``memgraph_ha`` as the child of a program that embeds it: it ends when the program does.
 
-    python -m actors.cli.child PARENT_PROCESS_ID FLAG...
+    python -m rayft.actors.cli.child PARENT_PROCESS_ID FLAG...
 
 The end of a parent shows in the child's parent id, whichever way it ended, and whichever of its
 threads had started the child.
@@ -14,7 +14,7 @@ import sys
 import threading
 import time
 
-from actors.cli.main import main
+from rayft.actors.cli.main import main
 
 __all__: list[str] = []
 

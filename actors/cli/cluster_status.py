@@ -10,7 +10,7 @@ from dataclasses import asdict, dataclass
 from types import MappingProxyType
 from typing import Any
 
-from actors.statements.administration import OPEN_NOTE
+from rayft.actors.statements.administration import OPEN_NOTE
 
 __all__ = ["ClusterStatus", "ServerStatus", "rows_without_leader", "status_of"]
 

@@ -16,10 +16,10 @@ import click
 import neo4j
 from neo4j.exceptions import AuthError, DriverError, Neo4jError
 
-from actors.addresses import join_host_port, parse_address
-from actors.cli.subcommand import NOT_DONE_STATUS
-from actors.config import ConfigurationError, read_text
-from actors.launch.flags import flags
+from rayft.actors.addresses import join_host_port, parse_address
+from rayft.actors.cli.subcommand import NOT_DONE_STATUS
+from rayft.actors.config import ConfigurationError, read_text
+from rayft.actors.launch.flags import flags
 
 __all__ = [
     "ClusterAddress",

@@ -15,17 +15,17 @@ from typing import IO, Any, Final
 import click
 from neo4j.exceptions import DriverError, Neo4jError
 
-from actors.cli.command_client import Failed, cluster_option, connected
-from actors.cli.rows_bar import rows_bar
-from actors.cli.subcommand import run_subcommand
-from actors.transfer.cypher_writer import CypherWriter
-from actors.transfer.entities import FileProblem, GraphWriter
-from actors.transfer.exporter import GraphReader, one_state
-from actors.transfer.graphml import GraphMLWriter
-from actors.transfer.json_lines import JsonLinesWriter
-from actors.transfer.row_files import write_rows
-from actors.transfer.tables.csv_writer import SCHEMA_FILE, CsvWriter
-from actors.transfer.tables.parquet_files import ParquetWriter
+from rayft.actors.cli.command_client import Failed, cluster_option, connected
+from rayft.actors.cli.rows_bar import rows_bar
+from rayft.actors.cli.subcommand import run_subcommand
+from rayft.actors.transfer.cypher_writer import CypherWriter
+from rayft.actors.transfer.entities import FileProblem, GraphWriter
+from rayft.actors.transfer.exporter import GraphReader, one_state
+from rayft.actors.transfer.graphml import GraphMLWriter
+from rayft.actors.transfer.json_lines import JsonLinesWriter
+from rayft.actors.transfer.row_files import write_rows
+from rayft.actors.transfer.tables.csv_writer import SCHEMA_FILE, CsvWriter
+from rayft.actors.transfer.tables.parquet_files import ParquetWriter
 
 __all__ = ["export"]
 

@@ -35,10 +35,10 @@ from typing import Any
 
 import yaml
 
-from actors.cli.host_facts import HostFacts, differences
-from actors.cli.host_probe import is_of_this_host
-from actors.cli.subcommand import NOT_DONE_STATUS
-from actors.errors import RayftError
+from rayft.actors.cli.host_facts import HostFacts, differences
+from rayft.actors.cli.host_probe import is_of_this_host
+from rayft.actors.cli.subcommand import NOT_DONE_STATUS
+from rayft.actors.errors import RayftError
 
 __all__ = [
     "BOOTSTRAP",
@@ -224,7 +224,7 @@ def _last_words(lines: Sequence[str]) -> str:
 
 def start_workers(arguments: Sequence[str]) -> int:
     """``memgraph_ha start-workers [FILE]``; 0 if all hosts serve, else 1."""
-    from actors.cli.cloud import worker_addresses
+    from rayft.actors.cli.cloud import worker_addresses
 
     try:
         launch = Launch.read(_file(arguments), lambda found: worker_addresses(found, print))
@@ -326,7 +326,7 @@ def stop_workers_in_background(log: Path) -> None:
         return  # it once was
     with log.open("ab") as output:
         subprocess.Popen(
-            [sys.executable, "-m", "actors.cli", "stop-workers"],
+            [sys.executable, "-m", "rayft.actors.cli", "stop-workers"],
             stdin=subprocess.DEVNULL,
             stdout=output,
             stderr=output,

@@ -12,18 +12,18 @@ from typing import Any, Final
 import click
 from neo4j.exceptions import DriverError, Neo4jError
 
-from actors.cli.command_client import Failed, cluster_option, connected
-from actors.cli.rows_bar import rows_bar
-from actors.cli.subcommand import NOT_DONE_STATUS, run_subcommand
-from actors.transfer.cluster import Cluster, ImportStopped
-from actors.transfer.entities import FileProblem, Notes
-from actors.transfer.files import Files, find_files, name_of
-from actors.transfer.importer import Importer, Report
-from actors.transfer.script_runner import ScriptRunner
-from actors.transfer.tables.csv_source import Mapping
-from actors.transfer.typed_text import Reading
-from actors.transfer.unfinished import forget_all, undo_all, unfinished
-from graph.cypher.procedures.procedures import NOT_FOUND as PROCEDURE_NOT_FOUND
+from rayft.actors.cli.command_client import Failed, cluster_option, connected
+from rayft.actors.cli.rows_bar import rows_bar
+from rayft.actors.cli.subcommand import NOT_DONE_STATUS, run_subcommand
+from rayft.actors.transfer.cluster import Cluster, ImportStopped
+from rayft.actors.transfer.entities import FileProblem, Notes
+from rayft.actors.transfer.files import Files, find_files, name_of
+from rayft.actors.transfer.importer import Importer, Report
+from rayft.actors.transfer.script_runner import ScriptRunner
+from rayft.actors.transfer.tables.csv_source import Mapping
+from rayft.actors.transfer.typed_text import Reading
+from rayft.actors.transfer.unfinished import forget_all, undo_all, unfinished
+from rayft.graph.cypher.procedures.procedures import NOT_FOUND as PROCEDURE_NOT_FOUND
 
 __all__ = ["import_files"]
 

@@ -11,8 +11,8 @@ from pathlib import Path
 
 import click
 
-from actors.cli.subcommand import run_subcommand
-from actors.config import (
+from rayft.actors.cli.subcommand import run_subcommand
+from rayft.actors.config import (
     ConfigurationError,
     Coordination,
     is_loopback,

@@ -22,16 +22,16 @@ from functools import partial
 from math import inf
 from typing import TYPE_CHECKING, Any, NoReturn
 
-from actors.config import is_loopback
-from actors.errors import DirectoryRefused, RayftError
-from actors.launch.leftovers import end_descendants
-from actors.launch.options import BAD_CONFIGURATION_STATUS, LaunchPlan, check, parse
-from actors.launch.prctl import adopt_orphans
-from actors.launch.preflight import check_host
-from actors.without_tables import without_tables
+from rayft.actors.config import is_loopback
+from rayft.actors.errors import DirectoryRefused, RayftError
+from rayft.actors.launch.leftovers import end_descendants
+from rayft.actors.launch.options import BAD_CONFIGURATION_STATUS, LaunchPlan, check, parse
+from rayft.actors.launch.prctl import adopt_orphans
+from rayft.actors.launch.preflight import check_host
+from rayft.actors.without_tables import without_tables
 
 if TYPE_CHECKING:
-    from actors.launch.ray_node import RayNode
+    from rayft.actors.launch.ray_node import RayNode
 
 __all__ = ["main"]
 
@@ -49,30 +49,30 @@ STARTED_ANEW = "RAYFT_STARTED_ANEW"  # in the environment of a command that took
 # First word -> "module:function"; the function gets the arguments after the word, and its value is
 # the exit status.
 SUBCOMMANDS: dict[str, str] = {
-    "shell": "actors.cli.shell.command:shell",
-    "export": "actors.cli.export_command:export",
-    "import": "actors.cli.import_command:import_files",
-    "status": "actors.cli.administration_commands:status",
-    "ping": "actors.cli.ping_command:ping",
-    "servers": "actors.cli.administration_commands:servers",
-    "add-server": "actors.cli.administration_commands:add_server",
-    "remove-server": "actors.cli.administration_commands:remove_server",
-    "replace-server": "actors.cli.administration_commands:replace_server",
-    "promote-server": "actors.cli.administration_commands:promote_server",
-    "demote-server": "actors.cli.administration_commands:demote_server",
-    "restart": "actors.cli.administration_commands:restart",
-    "transfer-leadership": "actors.cli.administration_commands:transfer_leadership",
-    "check": "actors.cli.host_check:check",
-    "config": "actors.cli.launcher_file:config",
-    "start": "actors.cli.daemon:start",
-    "stop": "actors.cli.daemon:stop",
-    "keep": "actors.cli.daemon:keep",
-    "start-workers": "actors.cli.hosts:start_workers",
-    "stop-workers": "actors.cli.hosts:stop_workers",
-    "recover": "actors.cli.recovery_command:recover",
-    "backup": "actors.cli.backup_commands:backup",
-    "restore": "actors.cli.backup_commands:restore",
-    "follow": "actors.cli.follow_command:follow",
+    "shell": "rayft.actors.cli.shell.command:shell",
+    "export": "rayft.actors.cli.export_command:export",
+    "import": "rayft.actors.cli.import_command:import_files",
+    "status": "rayft.actors.cli.administration_commands:status",
+    "ping": "rayft.actors.cli.ping_command:ping",
+    "servers": "rayft.actors.cli.administration_commands:servers",
+    "add-server": "rayft.actors.cli.administration_commands:add_server",
+    "remove-server": "rayft.actors.cli.administration_commands:remove_server",
+    "replace-server": "rayft.actors.cli.administration_commands:replace_server",
+    "promote-server": "rayft.actors.cli.administration_commands:promote_server",
+    "demote-server": "rayft.actors.cli.administration_commands:demote_server",
+    "restart": "rayft.actors.cli.administration_commands:restart",
+    "transfer-leadership": "rayft.actors.cli.administration_commands:transfer_leadership",
+    "check": "rayft.actors.cli.host_check:check",
+    "config": "rayft.actors.cli.launcher_file:config",
+    "start": "rayft.actors.cli.daemon:start",
+    "stop": "rayft.actors.cli.daemon:stop",
+    "keep": "rayft.actors.cli.daemon:keep",
+    "start-workers": "rayft.actors.cli.hosts:start_workers",
+    "stop-workers": "rayft.actors.cli.hosts:stop_workers",
+    "recover": "rayft.actors.cli.recovery_command:recover",
+    "backup": "rayft.actors.cli.backup_commands:backup",
+    "restore": "rayft.actors.cli.backup_commands:restore",
+    "follow": "rayft.actors.cli.follow_command:follow",
 }
 
 
@@ -185,7 +185,7 @@ class Life:
 
 def launch(plan: LaunchPlan, life: Life) -> End:
     """Start everything in the plan, stay until ``life.stopped`` is set, and stop it again."""
-    from actors.launch import ray_node
+    from rayft.actors.launch import ray_node
 
     stopped = life.stopped
     node: ray_node.RayNode | None = None
@@ -255,7 +255,7 @@ def _patience_with_head(plan: LaunchPlan) -> float:
     A server that has never met its cluster needs the head to find it, and so do servers of one
     machine, which have no port for other hosts.
     """
-    from actors.storage.data_directory import DataDirectory
+    from rayft.actors.storage.data_directory import DataDirectory
 
     server = plan.servers[0]
     identity = DataDirectory.inspect(server.directory, server.member.server_id)
@@ -275,9 +275,9 @@ def _only_head(plan: LaunchPlan) -> bool:
 
 def _supervise(plan: LaunchPlan, nodes: dict[int, str], life: Life, node: RayNode | None) -> End:
     """Run the servers until ``life.stopped`` is set or none is left."""
-    from actors.launch import ray_node
-    from actors.launch.head_watch import HeadWatch
-    from actors.launch.supervisor import Supervisor
+    from rayft.actors.launch import ray_node
+    from rayft.actors.launch.head_watch import HeadWatch
+    from rayft.actors.launch.supervisor import Supervisor
 
     local = set(nodes.values()) == {ray_node.this_node()}
     ground = partial(getattr, node, "alive") if node is not None else lambda: True
@@ -334,7 +334,7 @@ def _inspect_directories(plan: LaunchPlan) -> None:
     """Refuse wrong directories before anything is started (those on this host)."""
     if plan.mode == "all" and not all(is_loopback(s.member.host) for s in plan.servers):
         return
-    from actors.storage.data_directory import DataDirectory, removed_text
+    from rayft.actors.storage.data_directory import DataDirectory, removed_text
 
     for server in plan.servers:
         DataDirectory.inspect(server.directory, server.member.server_id)
@@ -345,7 +345,7 @@ def _inspect_directories(plan: LaunchPlan) -> None:
 
 
 def _is_removed(plan: LaunchPlan) -> bool:
-    from actors.storage.data_directory import DataDirectory
+    from rayft.actors.storage.data_directory import DataDirectory
 
     server = plan.servers[0]
     identity = DataDirectory.inspect(server.directory, server.member.server_id)

@@ -14,8 +14,8 @@ import click
 import neo4j
 from neo4j.exceptions import DriverError, Neo4jError
 
-from actors.cli.command_client import Failed, address_option, connected
-from actors.cli.subcommand import NOT_DONE_STATUS, run_subcommand
+from rayft.actors.cli.command_client import Failed, address_option, connected
+from rayft.actors.cli.subcommand import NOT_DONE_STATUS, run_subcommand
 
 __all__ = ["ping"]
 

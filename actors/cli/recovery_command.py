@@ -13,11 +13,11 @@ from pathlib import Path
 
 import click
 
-from actors.addresses import Place
-from actors.cli.subcommand import run_subcommand
-from actors.errors import DirectoryRefused, DiskFailure
-from actors.state_machine.recovery import Findings, Recovery
-from graph.errors import CorruptionError
+from rayft.actors.addresses import Place
+from rayft.actors.cli.subcommand import run_subcommand
+from rayft.actors.errors import DirectoryRefused, DiskFailure
+from rayft.actors.state_machine.recovery import Findings, Recovery
+from rayft.graph.errors import CorruptionError
 
 __all__ = ["recover"]
 

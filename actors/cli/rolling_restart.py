@@ -16,7 +16,7 @@ import time
 from collections.abc import Callable, Mapping, Sequence
 from typing import Any, Protocol
 
-from actors.statements.administration import OPEN_NOTE
+from rayft.actors.statements.administration import OPEN_NOTE
 
 __all__ = ["ClusterPort", "NotHealthy", "restart_servers"]
 

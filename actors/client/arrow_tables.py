@@ -33,9 +33,9 @@ from typing import Any
 from neo4j.spatial import Point
 from neo4j.time import Date, DateTime, Duration, Time
 
-from actors.client.extras import needed
-from bolt.columns import ColumnKind, WireColumn
-from graph.values import UUID, Node, NumberVector, Path, Relationship
+from rayft.actors.client.extras import needed
+from rayft.bolt.columns import ColumnKind, WireColumn
+from rayft.graph.values import UUID, Node, NumberVector, Path, Relationship
 
 __all__ = ["ArrowColumns"]
 

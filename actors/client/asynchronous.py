@@ -14,7 +14,7 @@ from collections.abc import Callable
 from concurrent.futures import ThreadPoolExecutor
 from typing import TypeVar
 
-from actors.client.query_runner import WORK, Work
+from rayft.actors.client.query_runner import WORK, Work
 
 __all__ = ["Aside"]
 

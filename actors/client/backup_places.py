@@ -17,15 +17,15 @@ from datetime import UTC, datetime
 from pathlib import Path
 from typing import Any, Protocol
 
-from actors.client.backup_transfer import (
+from rayft.actors.client.backup_transfer import (
     FILE_MODE,
     BackupRefused,
     ShowProgress,
     inspect_file,
     receive_backup,
 )
-from actors.storage.backup_file import BackupHead
-from actors.storage.disk import sync, sync_directory
+from rayft.actors.storage.backup_file import BackupHead
+from rayft.actors.storage.disk import sync, sync_directory
 
 __all__ = [
     "BackupPlace",

@@ -13,13 +13,13 @@ from contextlib import contextmanager
 from pathlib import Path
 from typing import Any, BinaryIO
 
-from actors import limits
-from actors.errors import RayftError
-from actors.storage.backup_file import MAGIC, BackupHead, read_backup, read_backup_head
-from actors.storage.disk import sync, sync_directory
-from actors.storage.snapshot_file import FileReader
-from graph.errors import CorruptionError
-from graph.storage.store import Root
+from rayft.actors import limits
+from rayft.actors.errors import RayftError
+from rayft.actors.storage.backup_file import MAGIC, BackupHead, read_backup, read_backup_head
+from rayft.actors.storage.disk import sync, sync_directory
+from rayft.actors.storage.snapshot_file import FileReader
+from rayft.graph.errors import CorruptionError
+from rayft.graph.storage.store import Root
 
 __all__ = [
     "BackupRefused",
@@ -40,8 +40,6 @@ RunStep = Callable[[str, dict[str, Any]], list[list[Any]]]  # (statement, parame
 
 class BackupRefused(RayftError):
     """The file cannot be used, or not be written; nothing was changed."""
-
-    __module__ = "actors.backup_transfer"  # for ever: see pickled_names.py
 
 
 def receive_backup(

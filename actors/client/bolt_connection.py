@@ -20,14 +20,14 @@ from collections.abc import Callable, Mapping
 from dataclasses import dataclass, field
 from typing import Any
 
-from bolt.columns import COLUMNS_TAG
-from bolt.framing import Deframer
-from bolt.handshake import MAGIC
-from bolt.limits import RESULTS
-from bolt.messages import Failure, RequestTag, ResponseTag, Success
-from bolt.packer import Packer
-from bolt.records import encode_request, unpack_message
-from bolt.versions import COLUMNS_PATCH, PROTOCOLS, Dialect
+from rayft.bolt.columns import COLUMNS_TAG
+from rayft.bolt.framing import Deframer
+from rayft.bolt.handshake import MAGIC
+from rayft.bolt.limits import RESULTS
+from rayft.bolt.messages import Failure, RequestTag, ResponseTag, Success
+from rayft.bolt.packer import Packer
+from rayft.bolt.records import encode_request, unpack_message
+from rayft.bolt.versions import COLUMNS_PATCH, PROTOCOLS, Dialect
 
 __all__ = ["BoltConnection", "ConnectionLost", "Endpoint", "NotBolt", "Refused"]
 

@@ -18,8 +18,8 @@ import time
 from collections.abc import AsyncIterator, Callable, Iterator, Mapping, Sequence
 from typing import Any
 
-from actors.client.errors import QueryError
-from actors.client.handle_result import Record, Result, Runner
+from rayft.actors.client.errors import QueryError
+from rayft.actors.client.handle_result import Record, Result, Runner
 
 __all__ = ["Changes"]
 

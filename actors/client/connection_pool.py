@@ -12,11 +12,11 @@ from collections.abc import Callable
 from dataclasses import replace
 from typing import Any
 
-from actors.addresses import parse_address
-from actors.client.bolt_connection import BoltConnection, ConnectionLost, Endpoint, Refused
-from actors.client.discovery import AnyOf, Fixed, Place, refused
-from actors.client.errors import NotReachable
-from actors.errors import RayftError
+from rayft.actors.addresses import parse_address
+from rayft.actors.client.bolt_connection import BoltConnection, ConnectionLost, Endpoint, Refused
+from rayft.actors.client.discovery import AnyOf, Fixed, Place, refused
+from rayft.actors.client.errors import NotReachable
+from rayft.actors.errors import RayftError
 
 __all__ = ["ConnectionPool"]
 

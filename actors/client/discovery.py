@@ -13,12 +13,18 @@ from dataclasses import dataclass, field
 from typing import Any, Protocol
 from urllib.parse import urlsplit
 
-from actors.addresses import parse_address
-from actors.client.bolt_connection import BoltConnection, ConnectionLost, Endpoint, NotBolt, Refused
-from actors.client.errors import NotReachable, QueryError
-from actors.rpc import ray_registry
-from actors.rpc.local_sockets import found_sockets, port_of, private_directory
-from bolt import status as codes
+from rayft.actors.addresses import parse_address
+from rayft.actors.client.bolt_connection import (
+    BoltConnection,
+    ConnectionLost,
+    Endpoint,
+    NotBolt,
+    Refused,
+)
+from rayft.actors.client.errors import NotReachable, QueryError
+from rayft.actors.rpc import ray_registry
+from rayft.actors.rpc.local_sockets import found_sockets, port_of, private_directory
+from rayft.bolt import status as codes
 
 __all__ = ["ADDRESS_VARIABLE", "AnyOf", "Fixed", "HostPlace", "Place", "find", "secret_endpoint"]
 

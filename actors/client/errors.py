@@ -15,9 +15,9 @@ from __future__ import annotations
 
 from typing import Any
 
-from actors.errors import RayftError
-from bolt import status as codes
-from bolt.status import retryable
+from rayft.actors.errors import RayftError
+from rayft.bolt import status as codes
+from rayft.bolt.status import retryable
 
 __all__ = ["NotReachable", "QueryError", "ResultError"]
 
@@ -28,8 +28,6 @@ class QueryError(RayftError):
     ``retryable`` says that it was certainly not done and may succeed when it is run again;
     ``outcome`` is ``"not done"`` or ``"unknown"``.
     """
-
-    __module__ = "actors.handle_result"  # for ever: see pickled_names.py
 
     def __init__(self, code: str, message: str, outcome: str = "") -> None:
         super().__init__(message)

@@ -5,7 +5,7 @@ from __future__ import annotations
 from importlib import import_module
 from typing import Any
 
-from actors.errors import RayftError
+from rayft.actors.errors import RayftError
 
 __all__ = ["MissingPackageError", "needed"]
 

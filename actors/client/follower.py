@@ -25,9 +25,9 @@ from typing import Any, Final
 import neo4j
 from neo4j.exceptions import DriverError, Neo4jError
 
-from actors.client.backup_transfer import receive_backup, send_backup
-from bolt.limits import AUTHENTICATED
-from graph.cypher.procedures.change_procedures import INVALID
+from rayft.actors.client.backup_transfer import receive_backup, send_backup
+from rayft.bolt.limits import AUTHENTICATED
+from rayft.graph.cypher.procedures.change_procedures import INVALID
 
 __all__ = ["RETRY_SECONDS", "Followed", "Follower", "NotFollowing", "is_passing"]
 

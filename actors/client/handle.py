@@ -26,17 +26,17 @@ from functools import partial
 from pathlib import Path
 from typing import TYPE_CHECKING, Any, Concatenate, ParamSpec, TypeVar
 
-from actors.client.asynchronous import Aside
-from actors.client.backup_transfer import receive_backup, send_backup
-from actors.client.bolt_connection import Endpoint
-from actors.client.changes import Changes
-from actors.client.connection_pool import ConnectionPool
-from actors.client.discovery import HostPlace, Place, find, secret_endpoint
-from actors.client.errors import QueryError
-from actors.client.handle_result import Record, Result
-from actors.client.query_runner import Options, QueryRunner, Session
-from actors.errors import RayftError
-from actors.statements.administration import (
+from rayft.actors.client.asynchronous import Aside
+from rayft.actors.client.backup_transfer import receive_backup, send_backup
+from rayft.actors.client.bolt_connection import Endpoint
+from rayft.actors.client.changes import Changes
+from rayft.actors.client.connection_pool import ConnectionPool
+from rayft.actors.client.discovery import HostPlace, Place, find, secret_endpoint
+from rayft.actors.client.errors import QueryError
+from rayft.actors.client.handle_result import Record, Result
+from rayft.actors.client.query_runner import Options, QueryRunner, Session
+from rayft.actors.errors import RayftError
+from rayft.actors.statements.administration import (
     AddServer,
     DemoteServer,
     PromoteServer,
@@ -46,7 +46,7 @@ from actors.statements.administration import (
     Statement,
     TransferTo,
 )
-from actors.storage.backup_file import BackupHead
+from rayft.actors.storage.backup_file import BackupHead
 
 if TYPE_CHECKING:
     import ray.data
@@ -68,8 +68,6 @@ class Transaction:
     of the leader, raises ``QueryError`` with ``retryable``: run the whole block again, or let
     ``Database.execute_write`` do that.
     """
-
-    __module__ = "actors.handle"  # for ever: see pickled_names.py
 
     _runner: QueryRunner
     _options: Options
@@ -122,8 +120,6 @@ class Database:
     It can be sent to Ray's tasks and actors, which then have a handle of their own. Each method has
     a twin for ``await``, whose name begins with ``a``: ``await db.aquery("RETURN 1")``.
     """
-
-    __module__ = "actors.handle"  # for ever: see pickled_names.py
 
     _pool: ConnectionPool
     _aside: Aside
@@ -254,7 +250,7 @@ class Database:
 
         Raises ``MissingPackageError`` without Ray Data: ``pip install 'rayft[data]'``.
         """
-        from actors.client.ray_datasets import read_dataset
+        from rayft.actors.client.ray_datasets import read_dataset
 
         values = {**(parameters or {}), **more}
         dataset: ray.data.Dataset = read_dataset(self, text, values, override_num_blocks, timeout)
@@ -286,7 +282,7 @@ class Database:
         If it raises, a part may have been written. Raises ``MissingPackageError`` without Ray Data:
         ``pip install 'rayft[data]'``.
         """
-        from actors.client.ray_datasets import write_dataset
+        from rayft.actors.client.ray_datasets import write_dataset
 
         write_dataset(self, dataset, statement, {**(parameters or {}), **more}, concurrency)
 
@@ -368,7 +364,7 @@ class Database:
         Raises:
             ValueError: it cannot be called from Cypher. QueryError: it was not registered.
         """
-        from actors.execution.user_code import make_registration
+        from rayft.actors.execution.user_code import make_registration
 
         name, registration = make_registration(function, name, columns)
         self._register(name, registration)
@@ -658,10 +654,7 @@ def connect(
         return Database._made(ConnectionPool(place, connection))
     if address is not None:
         raise TypeError("connect takes an address or a directory, not both")
-    from actors.launch.embedded import EmbeddedDatabase
+    from rayft.actors.launch.embedded import EmbeddedDatabase
 
     embedded = EmbeddedDatabase(directory, port, allow_user_functions)
     return Database._made(ConnectionPool(HostPlace(embedded.name)), embedded)
-
-
-connect.__module__ = "actors.handle"  # for ever: see pickled_names.py

@@ -14,13 +14,13 @@ from collections import deque
 from collections.abc import AsyncIterator, Callable, Iterator, Mapping, Sequence
 from typing import TYPE_CHECKING, Any, Protocol, TypeVar
 
-from actors.client.bolt_connection import BoltConnection, has_rows, is_columns
-from actors.client.errors import ResultError
-from actors.client.extras import needed
-from bolt.columns import decode_columns, row_count
-from bolt.hydration import graph_hook
-from bolt.limits import RESULTS
-from bolt.packstream import StructureHook, unpack
+from rayft.actors.client.bolt_connection import BoltConnection, has_rows, is_columns
+from rayft.actors.client.errors import ResultError
+from rayft.actors.client.extras import needed
+from rayft.bolt.columns import decode_columns, row_count
+from rayft.bolt.hydration import graph_hook
+from rayft.bolt.limits import RESULTS
+from rayft.bolt.packstream import StructureHook, unpack
 
 if TYPE_CHECKING:
     import networkx
@@ -40,8 +40,6 @@ T = TypeVar("T")
 
 class Record(Sequence[Any]):
     """One row: by position, by name (``record["name"]``), or as a dictionary (``data()``)."""
-
-    __module__ = "actors.handle_result"  # for ever: see pickled_names.py
 
     __slots__ = ("_fields", "_values")
 
@@ -228,8 +226,6 @@ class Result:
     ``fields`` has the names of the columns.
     """
 
-    __module__ = "actors.handle_result"  # for ever: see pickled_names.py
-
     fields: list[str]
     _rows: Rows
     _runner: Runner
@@ -314,7 +310,7 @@ class Result:
 
         There is one table at least. A column may have other types in later ones, if its values do.
         """
-        from actors.client.arrow_tables import ArrowColumns
+        from rayft.actors.client.arrow_tables import ArrowColumns
 
         columns = ArrowColumns(self.fields)
         given = False
@@ -348,7 +344,7 @@ class Result:
         Keys are ids. Properties are attributes, and so are a node's ``labels`` and a relationship's
         ``type``; a property of that name gets an underscore: ``type_``.
         """
-        from actors.client.networkx_graphs import networkx_graph
+        from rayft.actors.client.networkx_graphs import networkx_graph
 
         needed("networkx")
         return networkx_graph(value for record in self for value in record)

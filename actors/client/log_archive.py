@@ -18,12 +18,12 @@ from collections.abc import Callable
 from dataclasses import dataclass, replace
 from datetime import UTC, datetime, timedelta
 
-from actors.client.backup_places import BackupPlace, log_name_at, made_at
-from actors.client.backup_transfer import BackupRefused
-from actors.raft.messages import Entry, EntryKind
-from actors.state_machine.committed_entries import Commands
-from actors.storage.backup_file import BackupHead
-from actors.storage.log_file import (
+from rayft.actors.client.backup_places import BackupPlace, log_name_at, made_at
+from rayft.actors.client.backup_transfer import BackupRefused
+from rayft.actors.raft.messages import Entry, EntryKind
+from rayft.actors.state_machine.committed_entries import Commands
+from rayft.actors.storage.backup_file import BackupHead
+from rayft.actors.storage.log_file import (
     LogHead,
     decode_entries,
     encode_entries,
@@ -31,7 +31,7 @@ from actors.storage.log_file import (
     read_log_head,
     write_log_file,
 )
-from graph.errors import CorruptionError
+from rayft.graph.errors import CorruptionError
 
 __all__ = ["HEAD_BYTES_MAX", "AnswerOfLog", "AskLog", "LogArchiver"]
 

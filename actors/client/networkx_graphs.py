@@ -5,8 +5,8 @@ from __future__ import annotations
 from collections.abc import Iterable, Mapping
 from typing import Any
 
-from actors.client.extras import needed
-from graph.values import Node, Path, Relationship
+from rayft.actors.client.extras import needed
+from rayft.graph.values import Node, Path, Relationship
 
 __all__ = ["networkx_graph"]
 

@@ -19,10 +19,10 @@ from typing import Any
 from neo4j.spatial import Point
 from neo4j.time import Date, DateTime, Duration, Time
 
-from actors.errors import RayftError
-from bolt.errors import EncodingError
-from bolt.hydration import packer_for
-from bolt.versions import Dialect
+from rayft.actors.errors import RayftError
+from rayft.bolt.errors import EncodingError
+from rayft.bolt.hydration import packer_for
+from rayft.bolt.versions import Dialect
 
 __all__ = ["ParameterError", "packed"]
 

@@ -20,19 +20,19 @@ from itertools import takewhile
 from typing import BinaryIO
 from zoneinfo import ZoneInfo, ZoneInfoNotFoundError
 
-from actors.client.backup_places import BackupPlace
-from actors.client.backup_transfer import BackupRefused
-from actors.client.log_archive import HEAD_BYTES_MAX
-from actors.raft.messages import Entry
-from actors.state_machine.committed_entries import Commands
-from actors.state_machine.replica import Replica
-from actors.storage.backup_file import MAGIC, BackupHead
-from actors.storage.log_file import LogHead, read_log_file, read_log_head
-from actors.storage.snapshot_file import file_pieces
-from graph.errors import CorruptionError
-from graph.storage.digest import digest
-from graph.storage.snapshot import write_snapshot
-from graph.storage.store import Root
+from rayft.actors.client.backup_places import BackupPlace
+from rayft.actors.client.backup_transfer import BackupRefused
+from rayft.actors.client.log_archive import HEAD_BYTES_MAX
+from rayft.actors.raft.messages import Entry
+from rayft.actors.state_machine.committed_entries import Commands
+from rayft.actors.state_machine.replica import Replica
+from rayft.actors.storage.backup_file import MAGIC, BackupHead
+from rayft.actors.storage.log_file import LogHead, read_log_file, read_log_head
+from rayft.actors.storage.snapshot_file import file_pieces
+from rayft.graph.errors import CorruptionError
+from rayft.graph.storage.digest import digest
+from rayft.graph.storage.snapshot import write_snapshot
+from rayft.graph.storage.store import Root
 
 __all__ = [
     "Chain",

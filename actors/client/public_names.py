@@ -7,14 +7,14 @@ defined. Every release has these names; what only servers send one another is in
 
 from __future__ import annotations
 
-from actors.client.errors import NotReachable, QueryError, ResultError
-from actors.client.extras import MissingPackageError
-from actors.client.handle import Database, Transaction, connect
-from actors.client.handle_result import Record, Result
-from actors.client.parameters import ParameterError
-from actors.config import ConfigurationError
-from actors.errors import RayftError
-from graph.values import Node, Path, Relationship
+from rayft.actors.client.errors import NotReachable, QueryError, ResultError
+from rayft.actors.client.extras import MissingPackageError
+from rayft.actors.client.handle import Database, Transaction, connect
+from rayft.actors.client.handle_result import Record, Result
+from rayft.actors.client.parameters import ParameterError
+from rayft.actors.config import ConfigurationError
+from rayft.actors.errors import RayftError
+from rayft.graph.values import Node, Path, Relationship
 
 __all__ = [
     "ConfigurationError",

@@ -21,19 +21,19 @@ from contextvars import ContextVar
 from math import isinf
 from typing import Any, NamedTuple, NoReturn
 
-from actors.bookmarks import bookmark_of, index_of
-from actors.client.bolt_connection import BoltConnection, ConnectionLost, Refused
-from actors.client.connection_pool import ConnectionPool
-from actors.client.errors import NotReachable, QueryError
-from actors.client.handle_result import FIRST_ROWS, Result, Rows, Runner
-from actors.client.parameters import packed
-from actors.errors import RayftError
-from actors.statements.administration import is_statement
-from actors.statements.bare_text import bare
-from actors.statements.change_statements import is_about_changes
-from actors.statements.restore_statements import is_restore
-from actors.statements.user_statements import is_about_users
-from bolt import status as codes
+from rayft.actors.bookmarks import bookmark_of, index_of
+from rayft.actors.client.bolt_connection import BoltConnection, ConnectionLost, Refused
+from rayft.actors.client.connection_pool import ConnectionPool
+from rayft.actors.client.errors import NotReachable, QueryError
+from rayft.actors.client.handle_result import FIRST_ROWS, Result, Rows, Runner
+from rayft.actors.client.parameters import packed
+from rayft.actors.errors import RayftError
+from rayft.actors.statements.administration import is_statement
+from rayft.actors.statements.bare_text import bare
+from rayft.actors.statements.change_statements import is_about_changes
+from rayft.actors.statements.restore_statements import is_restore
+from rayft.actors.statements.user_statements import is_about_users
+from rayft.bolt import status as codes
 
 __all__ = ["WORK", "Options", "QueryRunner", "Session", "Work"]
 

@@ -18,12 +18,12 @@ import weakref
 from collections.abc import Iterable, Iterator, Mapping
 from typing import TYPE_CHECKING, Any
 
-from actors.client.extras import needed
-from actors.client.query_runner import Options, QueryRunner, Session
-from actors.errors import RayftError
+from rayft.actors.client.extras import needed
+from rayft.actors.client.query_runner import Options, QueryRunner, Session
+from rayft.actors.errors import RayftError
 
 if TYPE_CHECKING:
-    from actors.client.handle import Database
+    from rayft.actors.client.handle import Database
 
 __all__ = ["QueryDatasource", "StatementDatasink", "read_dataset", "write_dataset"]
 

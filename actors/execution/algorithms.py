@@ -27,10 +27,11 @@ import structlog
 from ray.exceptions import RayError
 from ray.util.scheduling_strategies import NodeAffinitySchedulingStrategy
 
-from actors import limits
-from graph.algorithms.catalogue import Job, run_here
-from graph.cypher.runtime.budget import Budget, QueryLimits
-from graph.errors import GraphError, LimitError
+import rayft.actors.pickled_names  # noqa: F401
+from rayft.actors import limits
+from rayft.graph.algorithms.catalogue import Job, run_here
+from rayft.graph.cypher.runtime.budget import Budget, QueryLimits
+from rayft.graph.errors import GraphError, LimitError
 
 __all__ = ["TaskRunner"]
 

@@ -20,15 +20,15 @@ from collections.abc import Iterator
 from dataclasses import asdict
 from typing import Any
 
-from actors import limits
-from actors.execution.query_service import PendingRequest, QueryService
-from actors.rpc.requests import Reply
-from actors.storage.backup_file import MAGIC, BackupHead
-from actors.storage.snapshot_file import file_pieces
-from graph.errors import GraphError
-from graph.storage.digest import digest
-from graph.storage.snapshot import write_snapshot
-from graph.storage.store import Root
+from rayft.actors import limits
+from rayft.actors.execution.query_service import PendingRequest, QueryService
+from rayft.actors.rpc.requests import Reply
+from rayft.actors.storage.backup_file import MAGIC, BackupHead
+from rayft.actors.storage.snapshot_file import file_pieces
+from rayft.graph.errors import GraphError
+from rayft.graph.storage.digest import digest
+from rayft.graph.storage.snapshot import write_snapshot
+from rayft.graph.storage.store import Root
 
 __all__ = ["Backups"]
 

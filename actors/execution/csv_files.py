@@ -20,8 +20,8 @@ from collections.abc import Iterable, Iterator
 from typing import IO, NoReturn
 from urllib.parse import unquote
 
-from graph.cypher.procedures.load_csv import CsvForm, CsvLines
-from graph.errors import GraphError
+from rayft.graph.cypher.procedures.load_csv import CsvForm, CsvLines
+from rayft.graph.errors import GraphError
 
 __all__ = ["ImportFolder"]
 
@@ -36,7 +36,7 @@ csv.field_size_limit(FIELD_CHARS_MAX)
 
 
 class ImportFolder:
-    """See the module. ``lines`` is a ``graph.cypher.procedures.load_csv.CsvSource``."""
+    """See the module. ``lines`` is a ``rayft.graph.cypher.procedures.load_csv.CsvSource``."""
 
     def __init__(self, folder: str) -> None:
         self._folder = folder

@@ -13,18 +13,22 @@ import traceback
 from collections.abc import Callable, Iterator, Mapping
 from typing import Any
 
-from actors.execution.csv_files import ImportFolder
-from actors.execution.query_settings import QuerySettings
-from actors.execution.user_code import Registration, read_registration
-from actors.execution.watchdog import Watchdog
-from graph.cypher.functions.definition import Function, Functions
-from graph.cypher.procedures.load_csv import NO_FILES, load_csv
-from graph.cypher.procedures.procedures import Procedure, Procedures
-from graph.cypher.procedures.user_functions import describe_function, user_function, user_procedure
-from graph.cypher.runtime.budget import Budget, QueryLimits
-from graph.engine import Engine, Transaction
-from graph.errors import GraphError
-from graph.storage.store import Root
+from rayft.actors.execution.csv_files import ImportFolder
+from rayft.actors.execution.query_settings import QuerySettings
+from rayft.actors.execution.user_code import Registration, read_registration
+from rayft.actors.execution.watchdog import Watchdog
+from rayft.graph.cypher.functions.definition import Function, Functions
+from rayft.graph.cypher.procedures.load_csv import NO_FILES, load_csv
+from rayft.graph.cypher.procedures.procedures import Procedure, Procedures
+from rayft.graph.cypher.procedures.user_functions import (
+    describe_function,
+    user_function,
+    user_procedure,
+)
+from rayft.graph.cypher.runtime.budget import Budget, QueryLimits
+from rayft.graph.engine import Engine, Transaction
+from rayft.graph.errors import GraphError
+from rayft.graph.storage.store import Root
 
 __all__ = ["FORBIDDEN", "GraphReader", "NewEngine", "library_engine"]
 
@@ -42,8 +46,6 @@ _END = object()
 
 class GraphReader:
     """What a procedure may see of the graph: queries that read, over the state it was called on."""
-
-    __module__ = "actors.library"  # for ever: see pickled_names.py
 
     __slots__ = ("_run",)
 

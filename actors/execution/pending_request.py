@@ -7,10 +7,10 @@ from dataclasses import dataclass, field
 from enum import IntEnum
 from typing import Any
 
-from actors.rpc.requests import DIALECTS, Reply, Request
-from bolt.versions import Dialect
-from graph.engine import Prepared, Result
-from graph.storage.store import Root
+from rayft.actors.rpc.requests import DIALECTS, Reply, Request
+from rayft.bolt.versions import Dialect
+from rayft.graph.engine import Prepared, Result
+from rayft.graph.storage.store import Root
 
 __all__ = ["PendingRequest", "Stage"]
 

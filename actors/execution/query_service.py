@@ -17,39 +17,39 @@ from typing import Any
 
 import structlog
 
-from actors import limits
-from actors.auth.users import Users
-from actors.bookmarks import bookmark_of
-from actors.execution.engine_factory import NewEngine, library_engine
-from actors.execution.pending_request import PendingRequest, Stage
-from actors.execution.query_settings import DEFAULT_QUERIES, QuerySettings
-from actors.execution.recording import Recording
-from actors.execution.rights import Guard, rights_for
-from actors.execution.running_transactions import RunningTransactions
-from actors.execution.sessions import (
+from rayft.actors import limits
+from rayft.actors.auth.users import Users
+from rayft.actors.bookmarks import bookmark_of
+from rayft.actors.execution.engine_factory import NewEngine, library_engine
+from rayft.actors.execution.pending_request import PendingRequest, Stage
+from rayft.actors.execution.query_settings import DEFAULT_QUERIES, QuerySettings
+from rayft.actors.execution.recording import Recording
+from rayft.actors.execution.rights import Guard, rights_for
+from rayft.actors.execution.running_transactions import RunningTransactions
+from rayft.actors.execution.sessions import (
     OF_VALUES,
     Cursor,
     HeldResult,
     OpenTransaction,
     Sessions,
 )
-from actors.execution.write_locks import Held, WriteLocks
-from actors.rpc.requests import WRITTEN, Op, Part, Reply, Status
-from bolt.errors import BoltError
-from bolt.messages import Success
-from bolt.notifications import NO_ROWS, OMITTED, ending
-from bolt.records import decode_parameters, encode_message
-from bolt.status import COMMIT_OUTCOME_UNKNOWN, TRANSACTION_TERMINATED, TRANSACTION_TIMED_OUT
-from bolt.versions import Dialect
-from graph.cypher.runtime.budget import TERMINATED, QueryLimits
-from graph.cypher.temporal.values import Moment, date_time_of
-from graph.engine import Engine, Result, Transaction, run_batch
-from graph.errors import (
+from rayft.actors.execution.write_locks import Held, WriteLocks
+from rayft.actors.rpc.requests import WRITTEN, Op, Part, Reply, Status
+from rayft.bolt.errors import BoltError
+from rayft.bolt.messages import Success
+from rayft.bolt.notifications import NO_ROWS, OMITTED, ending
+from rayft.bolt.records import decode_parameters, encode_message
+from rayft.bolt.status import COMMIT_OUTCOME_UNKNOWN, TRANSACTION_TERMINATED, TRANSACTION_TIMED_OUT
+from rayft.bolt.versions import Dialect
+from rayft.graph.cypher.runtime.budget import TERMINATED, QueryLimits
+from rayft.graph.cypher.temporal.values import Moment, date_time_of
+from rayft.graph.engine import Engine, Result, Transaction, run_batch
+from rayft.graph.errors import (
     CypherError,
     GraphError,
     LimitError,
 )
-from graph.storage.store import IdAllocator, Root
+from rayft.graph.storage.store import IdAllocator, Root
 
 __all__ = ["Executed", "PendingRequest", "QueryService"]
 

@@ -7,8 +7,9 @@ from __future__ import annotations
 
 from dataclasses import dataclass
 
-from actors import limits
-from actors.formats import set_fields
+import rayft.actors.pickled_names  # noqa: F401
+from rayft.actors import limits
+from rayft.actors.formats import set_fields
 
 __all__ = ["DEFAULT_QUERIES", "ISOLATION_LEVELS", "READ_LEVELS", "SERIALIZABLE", "QuerySettings"]
 

@@ -19,19 +19,19 @@ from hashlib import blake2b
 from random import Random
 from typing import Any
 
-from actors import limits
-from actors.execution.pending_request import PendingRequest
-from actors.rpc.requests import HANDLE_DIALECT
-from bolt.errors import BoltError
-from bolt.records import decode_parameters, encode_records
-from bolt.versions import Dialect
-from graph.cypher.runtime.budget import QueryLimits
-from graph.cypher.temporal.values import Moment
-from graph.engine import Engine, Prepared, Result, Transaction
-from graph.errors import ConflictError, GraphError, LimitError
-from graph.result import Batch
-from graph.storage.store import IdAllocator, Root
-from graph.storage.write_set import Counters, WriteSet
+from rayft.actors import limits
+from rayft.actors.execution.pending_request import PendingRequest
+from rayft.actors.rpc.requests import HANDLE_DIALECT
+from rayft.bolt.errors import BoltError
+from rayft.bolt.records import decode_parameters, encode_records
+from rayft.bolt.versions import Dialect
+from rayft.graph.cypher.runtime.budget import QueryLimits
+from rayft.graph.cypher.temporal.values import Moment
+from rayft.graph.engine import Engine, Prepared, Result, Transaction
+from rayft.graph.errors import ConflictError, GraphError, LimitError
+from rayft.graph.result import Batch
+from rayft.graph.storage.store import IdAllocator, Root
+from rayft.graph.storage.write_set import Counters, WriteSet
 
 __all__ = ["Recording"]
 

@@ -16,16 +16,16 @@ from collections.abc import Iterable, Mapping
 from enum import Enum, auto
 from typing import TypeAlias
 
-from actors.auth.users import CLUSTER, NOBODY, Right, User, Users
-from actors.errors import NotLeader
-from actors.rpc.requests import Op, Request
-from bolt import status as codes
-from graph.cypher.apoc.support.statements import SCHEMA_CALLS
-from graph.cypher.procedures.change_procedures import ADMIN_CALLS
-from graph.cypher.procedures.load_csv import LOAD_CSV
-from graph.cypher.syntax import Mode
-from graph.engine import Prepared
-from graph.errors import GraphError
+from rayft.actors.auth.users import CLUSTER, NOBODY, Right, User, Users
+from rayft.actors.errors import NotLeader
+from rayft.actors.rpc.requests import Op, Request
+from rayft.bolt import status as codes
+from rayft.graph.cypher.apoc.support.statements import SCHEMA_CALLS
+from rayft.graph.cypher.procedures.change_procedures import ADMIN_CALLS
+from rayft.graph.cypher.procedures.load_csv import LOAD_CSV
+from rayft.graph.cypher.syntax import Mode
+from rayft.graph.engine import Prepared
+from rayft.graph.errors import GraphError
 
 __all__ = ["OPERATIONS", "Guard", "Whoever", "rights_for"]
 

@@ -17,11 +17,11 @@ from typing import Any
 
 from neo4j.time import Duration
 
-from actors.execution.pending_request import PendingRequest, Stage
-from actors.execution.rights import Guard
-from actors.execution.sessions import OpenTransaction, Owner, Sessions
-from actors.rpc.requests import Request
-from graph.cypher.temporal.values import Moment, date_time_of
+from rayft.actors.execution.pending_request import PendingRequest, Stage
+from rayft.actors.execution.rights import Guard
+from rayft.actors.execution.sessions import OpenTransaction, Owner, Sessions
+from rayft.actors.rpc.requests import Request
+from rayft.graph.cypher.temporal.values import Moment, date_time_of
 
 __all__ = ["ROW", "RunningTransactions", "Target", "outcome", "transaction_name"]
 

@@ -20,24 +20,24 @@ from functools import lru_cache
 from operator import attrgetter
 from typing import Any
 
-from actors import limits
-from actors.auth.users import Right
-from actors.bookmarks import bookmark_of
-from actors.execution.pending_request import PendingRequest
-from actors.execution.recording import Recording
-from actors.rpc.requests import Op, Request
-from bolt.columns import encode_columns
-from bolt.hydration import unreadable
-from bolt.messages import Success
-from bolt.notifications import NO_ROWS, OMITTED, ROWS, ending, wanted
-from bolt.records import encode_message, encode_records
-from bolt.versions import Dialect
-from graph.engine import Result, Transaction
-from graph.errors import CypherArgumentError, CypherTypeError, GraphError
-from graph.notifications import UNKNOWN_TYPE, Notification
-from graph.result import statistics_map
-from graph.storage.write_set import Counters
-from graph.values.vector import Vector
+from rayft.actors import limits
+from rayft.actors.auth.users import Right
+from rayft.actors.bookmarks import bookmark_of
+from rayft.actors.execution.pending_request import PendingRequest
+from rayft.actors.execution.recording import Recording
+from rayft.actors.rpc.requests import Op, Request
+from rayft.bolt.columns import encode_columns
+from rayft.bolt.hydration import unreadable
+from rayft.bolt.messages import Success
+from rayft.bolt.notifications import NO_ROWS, OMITTED, ROWS, ending, wanted
+from rayft.bolt.records import encode_message, encode_records
+from rayft.bolt.versions import Dialect
+from rayft.graph.engine import Result, Transaction
+from rayft.graph.errors import CypherArgumentError, CypherTypeError, GraphError
+from rayft.graph.notifications import UNKNOWN_TYPE, Notification
+from rayft.graph.result import statistics_map
+from rayft.graph.storage.write_set import Counters
+from rayft.graph.values.vector import Vector
 
 __all__ = ["OF_VALUES", "Cursor", "HeldResult", "OpenTransaction", "Owner", "Sessions"]
 

@@ -21,10 +21,11 @@ from typing import Any, get_type_hints
 
 import cloudpickle
 
-from bolt.limits import RESULTS
-from bolt.packer import Packer
-from bolt.packstream import unpack
-from graph.errors import GraphError
+from rayft.actors import pickled_names
+from rayft.bolt.limits import RESULTS
+from rayft.bolt.packer import Packer
+from rayft.bolt.packstream import unpack
+from rayft.graph.errors import GraphError
 
 __all__ = ["READER", "Registration", "check_name", "make_registration", "read_registration"]
 
@@ -63,7 +64,7 @@ class Registration:
                 f"{_PYTHON}: register it again from a program that runs {_PYTHON}."
             )
         try:
-            function: Callable[..., Any] = cloudpickle.loads(self.code)
+            function: Callable[..., Any] = pickled_names.loads(self.code)
         except Exception as error:  # most of all a module that is not installed here
             raise GraphError(
                 f"`{self.name}` cannot be loaded on this server: {type(error).__name__}: {error}"

@@ -16,10 +16,10 @@ from __future__ import annotations
 import threading
 from collections.abc import Callable, Hashable, Sequence
 
-from actors import limits
-from actors.execution.pending_request import PendingRequest
-from actors.execution.query_service import QueryService
-from graph.storage.store import Root
+from rayft.actors import limits
+from rayft.actors.execution.pending_request import PendingRequest
+from rayft.actors.execution.query_service import QueryService
+from rayft.graph.storage.store import Root
 
 __all__ = ["WaitingReads"]
 

@@ -10,10 +10,10 @@ from __future__ import annotations
 import threading
 from typing import TYPE_CHECKING
 
-from graph.storage.write_set import Footprint, WriteSet
+from rayft.graph.storage.write_set import Footprint, WriteSet
 
 if TYPE_CHECKING:
-    from actors.execution.sessions import OpenTransaction
+    from rayft.actors.execution.sessions import OpenTransaction
 
 __all__ = ["Held", "WriteLocks"]
 

@@ -23,16 +23,16 @@ from datetime import UTC, datetime
 from pathlib import Path
 from typing import Any
 
-from actors.auth.login_context import ACTING
-from actors.gateway.statements import Kind, kind_of
-from actors.logs import rotating_file
-from actors.statements.bare_text import bare, mode_of
-from actors.statements.change_statements import follow_verb
-from actors.statements.user_statements import asks_for_hashes
-from bolt import status as codes
-from bolt.messages import Begin, Commit, Hello, Logoff, Logon, Reset, Rollback, Run
-from graph.cypher.parser.lexer import tokenize
-from graph.errors import CypherError
+from rayft.actors.auth.login_context import ACTING
+from rayft.actors.gateway.statements import Kind, kind_of
+from rayft.actors.logs import rotating_file
+from rayft.actors.statements.bare_text import bare, mode_of
+from rayft.actors.statements.change_statements import follow_verb
+from rayft.actors.statements.user_statements import asks_for_hashes
+from rayft.bolt import status as codes
+from rayft.bolt.messages import Begin, Commit, Hello, Logoff, Logon, Reset, Rollback, Run
+from rayft.graph.cypher.parser.lexer import tokenize
+from rayft.graph.errors import CypherError
 
 __all__ = ["AuditLog", "Trail", "open_audit_log", "statement_kind", "statement_text"]
 

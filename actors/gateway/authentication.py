@@ -29,23 +29,23 @@ from typing import Any
 
 import structlog
 
-from actors import limits
-from actors.auth.authentication_settings import NO_AUTHENTICATION, AuthenticationSettings
-from actors.auth.login_context import ACTING, CLUSTER, Login
-from actors.auth.password_worker import matches_aside
-from actors.auth.passwords import NO_PASSWORD, PASSWORD_BYTES_MAX
-from actors.auth.user_changes import FirstAdministrator, change_record
-from actors.errors import NotDone, NotLeader, OutcomeUnknown, Overloaded
-from actors.gateway.connections.admission import neighbourhood
-from actors.gateway.replies import answer_of_any
-from actors.gateway.router import Router, ServerLost
-from actors.gateway.statements import RequestFailed
-from actors.rpc.requests import Op, Request, Status
-from bolt import status as codes
-from bolt.limits import RESULTS
-from bolt.packer import Packer
-from bolt.packstream import unpack
-from graph.errors import GraphError
+from rayft.actors import limits
+from rayft.actors.auth.authentication_settings import NO_AUTHENTICATION, AuthenticationSettings
+from rayft.actors.auth.login_context import ACTING, CLUSTER, Login
+from rayft.actors.auth.password_worker import matches_aside
+from rayft.actors.auth.passwords import NO_PASSWORD, PASSWORD_BYTES_MAX
+from rayft.actors.auth.user_changes import FirstAdministrator, change_record
+from rayft.actors.errors import NotDone, NotLeader, OutcomeUnknown, Overloaded
+from rayft.actors.gateway.connections.admission import neighbourhood
+from rayft.actors.gateway.replies import answer_of_any
+from rayft.actors.gateway.router import Router, ServerLost
+from rayft.actors.gateway.statements import RequestFailed
+from rayft.actors.rpc.requests import Op, Request, Status
+from rayft.bolt import status as codes
+from rayft.bolt.limits import RESULTS
+from rayft.bolt.packer import Packer
+from rayft.bolt.packstream import unpack
+from rayft.graph.errors import GraphError
 
 __all__ = ["NOT_NEEDED", "NO_ADMINISTRATOR", "Authenticator", "LoginFailures", "LoginRefused"]
 

@@ -14,12 +14,12 @@ from typing import Any
 
 import structlog
 
-from actors.errors import NoLeader, NotDone, OutcomeUnknown, Overloaded, RayftError
-from actors.gateway import error_texts
-from bolt import status as codes
-from bolt.errors import BoltError
-from bolt.messages import Commit, Discard, Failure, Ignored, Pull, Run
-from graph.errors import GraphError
+from rayft.actors.errors import NoLeader, NotDone, OutcomeUnknown, Overloaded, RayftError
+from rayft.actors.gateway import error_texts
+from rayft.bolt import status as codes
+from rayft.bolt.errors import BoltError
+from rayft.bolt.messages import Commit, Discard, Failure, Ignored, Pull, Run
+from rayft.graph.errors import GraphError
 
 __all__ = ["RequestFailed", "failure_of", "interrupted", "leader_switched", "rows_lost"]
 

@@ -13,21 +13,26 @@ from collections.abc import Callable
 from dataclasses import dataclass, field, replace
 from typing import Any, Protocol
 
-from actors.bookmarks import bookmark_of
-from actors.errors import NotDone, NotLeader, Overloaded
-from actors.gateway import error_texts
-from actors.gateway.bolt_failures import leader_switched, rows_lost
-from actors.gateway.consistency_levels import Access, access_of, checked_access, is_serializable
-from actors.gateway.databases import DATABASES, check_query, checked_database, spoken
-from actors.gateway.parts import (
+from rayft.actors.bookmarks import bookmark_of
+from rayft.actors.errors import NotDone, NotLeader, Overloaded
+from rayft.actors.gateway import error_texts
+from rayft.actors.gateway.bolt_failures import leader_switched, rows_lost
+from rayft.actors.gateway.consistency_levels import (
+    Access,
+    access_of,
+    checked_access,
+    is_serializable,
+)
+from rayft.actors.gateway.databases import DATABASES, check_query, checked_database, spoken
+from rayft.actors.gateway.parts import (
     SNAPSHOT_KEY,
     AskedPart,
     asked_part,
     snapshot_name,
     wants_snapshot,
 )
-from actors.gateway.router import Router, Sent, ServerLost
-from actors.gateway.statements import (
+from rayft.actors.gateway.router import Router, Sent, ServerLost
+from rayft.actors.gateway.statements import (
     Kind,
     RequestFailed,
     answer_statement,
@@ -38,12 +43,12 @@ from actors.gateway.statements import (
     transaction_name,
     with_tables,
 )
-from actors.gateway.transactions import note_metadata, packed_metadata
-from actors.gateway.user_gateway import Held
-from actors.rpc.requests import WRITTEN, Op, Reply, Request, Status, dialect_number
-from bolt import status as codes
-from bolt.connection import ServerConnection
-from bolt.messages import (
+from rayft.actors.gateway.transactions import note_metadata, packed_metadata
+from rayft.actors.gateway.user_gateway import Held
+from rayft.actors.rpc.requests import WRITTEN, Op, Reply, Request, Status, dialect_number
+from rayft.bolt import status as codes
+from rayft.bolt.connection import ServerConnection
+from rayft.bolt.messages import (
     Begin,
     Commit,
     Discard,
@@ -54,7 +59,7 @@ from bolt.messages import (
     Run,
     Success,
 )
-from bolt.notifications import chosen
+from rayft.bolt.notifications import chosen
 
 __all__ = ["Queries", "Wire"]
 

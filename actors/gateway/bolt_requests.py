@@ -9,16 +9,16 @@ from __future__ import annotations
 from collections.abc import Awaitable, Callable
 from typing import Any
 
-from actors import limits
-from actors.auth.login_context import ACTING, NOBODY
-from actors.gateway.authentication import Authenticator
-from actors.gateway.bolt_failures import RequestFailed
-from actors.gateway.bolt_queries import Queries, Wire
-from actors.gateway.databases import checked_database
-from actors.gateway.router import Router
-from actors.gateway.routing import home_routing_table, routing_table
-from bolt.connection import ServerConnection
-from bolt.messages import (
+from rayft.actors import limits
+from rayft.actors.auth.login_context import ACTING, NOBODY
+from rayft.actors.gateway.authentication import Authenticator
+from rayft.actors.gateway.bolt_failures import RequestFailed
+from rayft.actors.gateway.bolt_queries import Queries, Wire
+from rayft.actors.gateway.databases import checked_database
+from rayft.actors.gateway.router import Router
+from rayft.actors.gateway.routing import home_routing_table, routing_table
+from rayft.bolt.connection import ServerConnection
+from rayft.bolt.messages import (
     Begin,
     Commit,
     Discard,
@@ -33,7 +33,7 @@ from bolt.messages import (
     Run,
     Telemetry,
 )
-from bolt.notifications import chosen
+from rayft.bolt.notifications import chosen
 
 __all__ = ["AGENT", "NEO4J_VERSION", "Requests"]
 

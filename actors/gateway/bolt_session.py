@@ -20,21 +20,21 @@ from typing import Any, cast
 
 import structlog
 
-from actors import limits
-from actors.addresses import join_host_port
-from actors.auth.login_context import ACTING, NOBODY
-from actors.errors import Overloaded
-from actors.gateway.audit import AuditLog, Trail
-from actors.gateway.authentication import Authenticator
-from actors.gateway.bolt_failures import failure_of, interrupted
-from actors.gateway.bolt_requests import Requests
-from actors.gateway.connections.admission import Visitor
-from actors.gateway.router import Router, Sent
-from actors.rpc.requests import Status
-from bolt import status as codes
-from bolt.connection import ServerConnection
-from bolt.errors import RemoteProtocolError
-from bolt.messages import (
+from rayft.actors import limits
+from rayft.actors.addresses import join_host_port
+from rayft.actors.auth.login_context import ACTING, NOBODY
+from rayft.actors.errors import Overloaded
+from rayft.actors.gateway.audit import AuditLog, Trail
+from rayft.actors.gateway.authentication import Authenticator
+from rayft.actors.gateway.bolt_failures import failure_of, interrupted
+from rayft.actors.gateway.bolt_requests import Requests
+from rayft.actors.gateway.connections.admission import Visitor
+from rayft.actors.gateway.router import Router, Sent
+from rayft.actors.rpc.requests import Status
+from rayft.bolt import status as codes
+from rayft.bolt.connection import ServerConnection
+from rayft.bolt.errors import RemoteProtocolError
+from rayft.bolt.messages import (
     NEED_DATA,
     ConnectionClosed,
     Goodbye,
@@ -46,7 +46,7 @@ from bolt.messages import (
     Logon,
     Run,
 )
-from bolt.states import INTERRUPTIBLE
+from rayft.bolt.states import INTERRUPTIBLE
 
 __all__ = ["BoltSession"]
 

@@ -7,9 +7,10 @@ from __future__ import annotations
 
 from dataclasses import dataclass
 
-from actors import limits
-from actors.auth.authentication_settings import NO_AUTHENTICATION, AuthenticationSettings
-from actors.formats import set_fields
+import rayft.actors.pickled_names  # noqa: F401
+from rayft.actors import limits
+from rayft.actors.auth.authentication_settings import NO_AUTHENTICATION, AuthenticationSettings
+from rayft.actors.formats import set_fields
 
 __all__ = ["CERT_FLAG", "DEFAULT_BOLT", "KEY_FLAG", "BoltSettings"]
 

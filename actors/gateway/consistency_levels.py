@@ -22,10 +22,10 @@ from __future__ import annotations
 
 from typing import Any, NamedTuple
 
-from actors.execution.query_settings import ISOLATION_LEVELS, READ_LEVELS, SERIALIZABLE
-from actors.gateway.statements import RequestFailed
-from actors.rpc.requests import ANY_STALENESS
-from bolt import status as codes
+from rayft.actors.execution.query_settings import ISOLATION_LEVELS, READ_LEVELS, SERIALIZABLE
+from rayft.actors.gateway.statements import RequestFailed
+from rayft.actors.rpc.requests import ANY_STALENESS
+from rayft.bolt import status as codes
 
 __all__ = ["Access", "access_of", "checked_access", "is_serializable"]
 

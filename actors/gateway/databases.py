@@ -18,17 +18,17 @@ from __future__ import annotations
 import re
 from typing import Any
 
-from actors.gateway.bolt_failures import RequestFailed
-from actors.gateway.replies import answer_of
-from actors.gateway.router import Router, ServerLost
-from actors.rpc.requests import Op
-from actors.statements.administration import is_statement
-from actors.statements.bare_text import bare
-from actors.statements.selection import Table
-from actors.statements.user_statements import is_about_users
-from bolt import status as codes
-from graph.cypher.syntax.server_tables import MORE_COLUMNS, SHOWN_COLUMNS
-from graph.errors import GraphError
+from rayft.actors.gateway.bolt_failures import RequestFailed
+from rayft.actors.gateway.replies import answer_of
+from rayft.actors.gateway.router import Router, ServerLost
+from rayft.actors.rpc.requests import Op
+from rayft.actors.statements.administration import is_statement
+from rayft.actors.statements.bare_text import bare
+from rayft.actors.statements.selection import Table
+from rayft.actors.statements.user_statements import is_about_users
+from rayft.bolt import status as codes
+from rayft.graph.cypher.syntax.server_tables import MORE_COLUMNS, SHOWN_COLUMNS
+from rayft.graph.errors import GraphError
 
 __all__ = [
     "DATABASES",

@@ -18,30 +18,30 @@ from typing import TYPE_CHECKING, Any
 import structlog
 from ray.exceptions import ActorUnavailableError
 
-from actors import driver_alone, limits  # noqa: F401  # the first: before the driver
-from actors.addresses import parse_address, write_host_port
-from actors.config import ConfigurationError, is_loopback
-from actors.execution.query_settings import QuerySettings
-from actors.gateway.audit import AuditLog, Trail, open_audit_log
-from actors.gateway.bolt_session import BoltSession
-from actors.gateway.bolt_settings import BoltSettings
-from actors.gateway.connections.admission import Admission, Visitor, descriptors_for
-from actors.gateway.connections.listener import Listener, has_body, is_http
-from actors.gateway.connections.pages import Pages
-from actors.gateway.handle_access import Door, HandleAuthenticator, HandleListener, new_secret
-from actors.gateway.handle_endpoint import HandleEndpoint
-from actors.gateway.metrics import Metrics
-from actors.gateway.router import Router
-from actors.gateway.server_channel import ServerChannel
-from actors.logs import configure_logs
-from actors.oom_score import take_oom_score_of_parent
-from actors.rpc.introduction import Introduction
-from actors.rpc.ray_registry import Entry, uses_tls
-from actors.rpc.requests import decode_replies
-from actors.rpc.transport import LOOK_AGAIN_SECONDS
+from rayft.actors import driver_alone, limits  # noqa: F401  # the first: before the driver
+from rayft.actors.addresses import parse_address, write_host_port
+from rayft.actors.config import ConfigurationError, is_loopback
+from rayft.actors.execution.query_settings import QuerySettings
+from rayft.actors.gateway.audit import AuditLog, Trail, open_audit_log
+from rayft.actors.gateway.bolt_session import BoltSession
+from rayft.actors.gateway.bolt_settings import BoltSettings
+from rayft.actors.gateway.connections.admission import Admission, Visitor, descriptors_for
+from rayft.actors.gateway.connections.listener import Listener, has_body, is_http
+from rayft.actors.gateway.connections.pages import Pages
+from rayft.actors.gateway.handle_access import Door, HandleAuthenticator, HandleListener, new_secret
+from rayft.actors.gateway.handle_endpoint import HandleEndpoint
+from rayft.actors.gateway.metrics import Metrics
+from rayft.actors.gateway.router import Router
+from rayft.actors.gateway.server_channel import ServerChannel
+from rayft.actors.logs import configure_logs
+from rayft.actors.oom_score import take_oom_score_of_parent
+from rayft.actors.rpc.introduction import Introduction
+from rayft.actors.rpc.ray_registry import Entry, uses_tls
+from rayft.actors.rpc.requests import decode_replies
+from rayft.actors.rpc.transport import LOOK_AGAIN_SECONDS
 
 if TYPE_CHECKING:
-    from actors.gateway.http.query_api import QueryApi
+    from rayft.actors.gateway.http.query_api import QueryApi
 
 __all__ = ["Gateway"]
 
@@ -316,10 +316,10 @@ class Gateway:
             return new_session()
         # Many gateways never see a browser, or anybody else who speaks HTTP.
         if has_body(first):
-            from actors.gateway.http.exchange import Exchange
+            from rayft.actors.gateway.http.exchange import Exchange
 
             return Exchange(visitor, encrypted, self._query_api.answer)
-        from actors.gateway.connections.websocket import WebSocket
+        from rayft.actors.gateway.connections.websocket import WebSocket
 
         return WebSocket(
             new_session,
@@ -333,8 +333,8 @@ class Gateway:
 
     @cached_property
     def _query_api(self) -> QueryApi:
-        from actors.gateway.http.origins import Origins
-        from actors.gateway.http.query_api import QueryApi
+        from rayft.actors.gateway.http.origins import Origins
+        from rayft.actors.gateway.http.query_api import QueryApi
 
         def new_session(visitor: Visitor) -> BoltSession:
             return self._new_session(visitor, self._authenticator, has_socket=False)

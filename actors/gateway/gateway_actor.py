@@ -18,10 +18,11 @@ import ray
 import structlog
 from ray.util import get_node_ip_address
 
-from actors.execution.query_settings import DEFAULT_QUERIES, QuerySettings
-from actors.gateway.bolt_settings import DEFAULT_BOLT, BoltSettings
-from actors.rpc.introduction import Introduction
-from actors.rpc.ray_registry import Entry, publish
+import rayft.actors.pickled_names  # noqa: F401
+from rayft.actors.execution.query_settings import DEFAULT_QUERIES, QuerySettings
+from rayft.actors.gateway.bolt_settings import DEFAULT_BOLT, BoltSettings
+from rayft.actors.rpc.introduction import Introduction
+from rayft.actors.rpc.ray_registry import Entry, publish
 
 __all__ = ["GatewayActor"]
 
@@ -42,7 +43,7 @@ class GatewayActor:
         queries: QuerySettings = DEFAULT_QUERIES,
         bolt: BoltSettings = DEFAULT_BOLT,
     ) -> None:
-        from actors.gateway.gateway import Gateway
+        from rayft.actors.gateway.gateway import Gateway
 
         self._stopping = threading.Event()
         self._loop = _new_event_loop()

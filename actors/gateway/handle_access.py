@@ -24,15 +24,15 @@ from typing import Any
 
 import structlog
 
-from actors.auth.authentication_settings import AuthenticationSettings
-from actors.auth.login_context import CLUSTER, Login
-from actors.gateway.authentication import Authenticator
-from actors.gateway.connections.admission import Admission, Visitor
-from actors.gateway.handle_statements import TRUSTED
-from actors.gateway.router import Router
-from actors.gateway.statements import RequestFailed
-from actors.rpc.local_sockets import socket_path
-from bolt import status as codes
+from rayft.actors.auth.authentication_settings import AuthenticationSettings
+from rayft.actors.auth.login_context import CLUSTER, Login
+from rayft.actors.gateway.authentication import Authenticator
+from rayft.actors.gateway.connections.admission import Admission, Visitor
+from rayft.actors.gateway.handle_statements import TRUSTED
+from rayft.actors.gateway.router import Router
+from rayft.actors.gateway.statements import RequestFailed
+from rayft.actors.rpc.local_sockets import socket_path
+from rayft.bolt import status as codes
 
 __all__ = ["SECRET_SCHEME", "Door", "HandleAuthenticator", "HandleListener", "new_secret"]
 

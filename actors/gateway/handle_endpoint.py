@@ -12,15 +12,15 @@ from __future__ import annotations
 from collections.abc import Awaitable, Callable
 from typing import Any
 
-from actors.auth.login_context import ACTING, CLUSTER
-from actors.errors import NotDone, OutcomeUnknown, Overloaded
-from actors.execution.query_settings import SERIALIZABLE
-from actors.gateway import error_texts
-from actors.gateway.consistency_levels import Access, checked_access
-from actors.gateway.handle_statements import register
-from actors.gateway.replies import gather_raft_info, gather_storage_info
-from actors.gateway.router import Router, ServerLost
-from actors.gateway.statements import (
+from rayft.actors.auth.login_context import ACTING, CLUSTER
+from rayft.actors.errors import NotDone, OutcomeUnknown, Overloaded
+from rayft.actors.execution.query_settings import SERIALIZABLE
+from rayft.actors.gateway import error_texts
+from rayft.actors.gateway.consistency_levels import Access, checked_access
+from rayft.actors.gateway.handle_statements import register
+from rayft.actors.gateway.replies import gather_raft_info, gather_storage_info
+from rayft.actors.gateway.router import Router, ServerLost
+from rayft.actors.gateway.statements import (
     RequestFailed,
     administer,
     answer_statement,
@@ -29,7 +29,7 @@ from actors.gateway.statements import (
     gather_outcome,
     gather_restore,
 )
-from actors.rpc.requests import (
+from rayft.actors.rpc.requests import (
     HANDLE_DIALECT,
     WRITTEN,
     Op,
@@ -38,7 +38,7 @@ from actors.rpc.requests import (
     Status,
     dialect_number,
 )
-from bolt import status as codes
+from rayft.bolt import status as codes
 
 __all__ = ["HandleEndpoint"]
 

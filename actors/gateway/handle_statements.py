@@ -17,15 +17,15 @@ import re
 from contextvars import ContextVar
 from typing import Any
 
-from actors.gateway.replies import answer_of
-from actors.gateway.router import Router, ServerLost
-from actors.gateway.user_gateway import catch_up
-from actors.rpc.introduction import Introduction
-from actors.rpc.requests import Op, Reply, Request, Status
-from actors.statements.selection import Table
-from bolt import status as codes
-from bolt.packer import Packer
-from graph.errors import GraphError
+from rayft.actors.gateway.replies import answer_of
+from rayft.actors.gateway.router import Router, ServerLost
+from rayft.actors.gateway.user_gateway import catch_up
+from rayft.actors.rpc.introduction import Introduction
+from rayft.actors.rpc.requests import Op, Reply, Request, Status
+from rayft.actors.statements.selection import Table
+from rayft.bolt import status as codes
+from rayft.bolt.packer import Packer
+from rayft.graph.errors import GraphError
 
 __all__ = ["TRUSTED", "answer_handle", "register"]
 

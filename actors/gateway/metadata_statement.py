@@ -13,11 +13,11 @@ from typing import Any
 
 from neo4j.time import DateTime
 
-from actors.gateway.router import Router
-from actors.gateway.transactions import note_metadata
-from actors.statements.selection import Table
-from bolt.limits import RESULTS
-from bolt.packstream import unpack
+from rayft.actors.gateway.router import Router
+from rayft.actors.gateway.transactions import note_metadata
+from rayft.actors.statements.selection import Table
+from rayft.bolt.limits import RESULTS
+from rayft.bolt.packstream import unpack
 
 __all__ = ["answer_metadata"]
 
@@ -46,10 +46,10 @@ def _run(query: str, parameters: dict[str, Any], data: list[Any]) -> Table | Non
 
     It brings the engine into the gateway, so it is for a thread other than the event loop's.
     """
-    from graph.cypher.procedures.procedures import Procedure
-    from graph.cypher.syntax import CallProcedure, Query, Return, With
-    from graph.engine import Engine, Transaction
-    from graph.storage.store import Root
+    from rayft.graph.cypher.procedures.procedures import Procedure
+    from rayft.graph.cypher.syntax import CallProcedure, Query, Return, With
+    from rayft.graph.engine import Engine, Transaction
+    from rayft.graph.storage.store import Root
 
     def note(root: Any, arguments: tuple[Any, ...]) -> list[tuple[Any, ...]]:
         data.append(arguments[0])

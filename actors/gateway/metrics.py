@@ -17,12 +17,12 @@ from prometheus_client import CollectorRegistry, Gauge, generate_latest
 from prometheus_client.core import HistogramMetricFamily
 from prometheus_client.registry import Collector
 
-from actors.errors import RayftError
-from actors.gateway.replies import answer_of
-from actors.gateway.router import Router, ServerLost
-from actors.gateway.statements import AdministrationFailed, gather_administration
-from actors.limits import INFORMATION_SECONDS_MAX
-from actors.rpc.requests import Op
+from rayft.actors.errors import RayftError
+from rayft.actors.gateway.replies import answer_of
+from rayft.actors.gateway.router import Router, ServerLost
+from rayft.actors.gateway.statements import AdministrationFailed, gather_administration
+from rayft.actors.limits import INFORMATION_SECONDS_MAX
+from rayft.actors.rpc.requests import Op
 
 __all__ = ["Metrics"]
 

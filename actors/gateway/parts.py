@@ -14,9 +14,9 @@ from __future__ import annotations
 
 from typing import Any, NamedTuple
 
-from actors.gateway.statements import RequestFailed
-from actors.rpc.requests import Part
-from bolt import status as codes
+from rayft.actors.gateway.statements import RequestFailed
+from rayft.actors.rpc.requests import Part
+from rayft.bolt import status as codes
 
 __all__ = ["SNAPSHOT_KEY", "AskedPart", "asked_part", "snapshot_name", "wants_snapshot"]
 

@@ -5,15 +5,15 @@ from __future__ import annotations
 import asyncio
 from typing import Any
 
-from actors import limits
-from actors.errors import NotDone
-from actors.formats import installed_version
-from actors.gateway.router import Router, ServerLost
-from actors.rpc.requests import Op, Reply, Request, Status
-from actors.statements.selection import Table
-from bolt.limits import RESULTS
-from bolt.packstream import unpack
-from graph.errors import GraphError
+from rayft.actors import limits
+from rayft.actors.errors import NotDone
+from rayft.actors.formats import installed_version
+from rayft.actors.gateway.router import Router, ServerLost
+from rayft.actors.rpc.requests import Op, Reply, Request, Status
+from rayft.actors.statements.selection import Table
+from rayft.bolt.limits import RESULTS
+from rayft.bolt.packstream import unpack
+from rayft.graph.errors import GraphError
 
 __all__ = [
     "answer_of",

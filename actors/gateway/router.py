@@ -29,15 +29,15 @@ from dataclasses import dataclass, field
 from functools import partial
 from math import ceil, inf
 
-from actors import formats, limits
-from actors.auth.login_context import ACTING
-from actors.errors import NoLeader, NotLeader, OutcomeUnknown, Overloaded
-from actors.execution.query_settings import DEFAULT_QUERIES
-from actors.gateway import error_texts
-from actors.raft.ready import Role
-from actors.rpc.introduction import Introduction
-from actors.rpc.request_batcher import RequestBatcher
-from actors.rpc.requests import STALE, Op, Reply, Request, Status, readable_dialect
+from rayft.actors import formats, limits
+from rayft.actors.auth.login_context import ACTING
+from rayft.actors.errors import NoLeader, NotLeader, OutcomeUnknown, Overloaded
+from rayft.actors.execution.query_settings import DEFAULT_QUERIES
+from rayft.actors.gateway import error_texts
+from rayft.actors.raft.ready import Role
+from rayft.actors.rpc.introduction import Introduction
+from rayft.actors.rpc.request_batcher import RequestBatcher
+from rayft.actors.rpc.requests import STALE, Op, Reply, Request, Status, readable_dialect
 
 __all__ = ["Router", "Sent", "ServerLost"]
 

@@ -27,11 +27,11 @@ import re
 from collections.abc import Mapping
 from typing import Any
 
-from actors.gateway.databases import DATABASES, checked_database
-from actors.gateway.router import Router
-from actors.statements.selection import Table
-from bolt.records import decode_parameters
-from bolt.versions import Dialect
+from rayft.actors.gateway.databases import DATABASES, checked_database
+from rayft.actors.gateway.router import Router
+from rayft.actors.statements.selection import Table
+from rayft.bolt.records import decode_parameters
+from rayft.bolt.versions import Dialect
 
 __all__ = ["called_routing_table", "home_routing_table", "is_routing_call", "routing_table"]
 

@@ -15,14 +15,14 @@ from typing import Any
 
 import structlog
 
-from actors.rpc.connection import (
+from rayft.actors.rpc.connection import (
     CONNECT_SECONDS_MAX,
     dialing_context,
     is_tls_wanted,
     target_of,
     tune,
 )
-from actors.rpc.frames import (
+from rayft.actors.rpc.frames import (
     ANSWER_BYTES,
     Caller,
     FrameReader,
@@ -31,8 +31,8 @@ from actors.rpc.frames import (
     Kind,
     encode_frame,
 )
-from actors.rpc.introduction import Introduction
-from actors.rpc.message_order import Sender
+from rayft.actors.rpc.introduction import Introduction
+from rayft.actors.rpc.message_order import Sender
 
 __all__ = ["ServerChannel"]
 

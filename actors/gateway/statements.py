@@ -34,16 +34,16 @@ from enum import Enum, auto
 from itertools import chain
 from typing import Any
 
-from actors.bookmarks import bookmark_of, index_of
-from actors.errors import OLDER, OutcomeUnknown, RayftError
-from actors.gateway.bolt_failures import RequestFailed
-from actors.gateway.databases import default_language, gather_databases, read_databases
-from actors.gateway.handle_statements import answer_handle
-from actors.gateway.metadata_statement import answer_metadata
-from actors.gateway.replies import gather_raft_info, gather_storage_info, gather_version
-from actors.gateway.router import Router, ServerLost
-from actors.gateway.routing import called_routing_table, is_routing_call
-from actors.gateway.transactions import (
+from rayft.actors.bookmarks import bookmark_of, index_of
+from rayft.actors.errors import OLDER, OutcomeUnknown, RayftError
+from rayft.actors.gateway.bolt_failures import RequestFailed
+from rayft.actors.gateway.databases import default_language, gather_databases, read_databases
+from rayft.actors.gateway.handle_statements import answer_handle
+from rayft.actors.gateway.metadata_statement import answer_metadata
+from rayft.actors.gateway.replies import gather_raft_info, gather_storage_info, gather_version
+from rayft.actors.gateway.router import Router, ServerLost
+from rayft.actors.gateway.routing import called_routing_table, is_routing_call
+from rayft.actors.gateway.transactions import (
     MEASURED,
     SHOWN,
     TERMINATED,
@@ -52,40 +52,40 @@ from actors.gateway.transactions import (
     read_asked,
     terminate_transactions,
 )
-from actors.gateway.user_gateway import Held, gather_about_users
-from actors.limits import INFORMATION_SECONDS_MAX
-from actors.rpc.requests import Op, Reply, Request, Status, dialect_number
-from actors.state_machine.outcomes import NAME_BYTES_MAX
-from actors.statements.administration import (
+from rayft.actors.gateway.user_gateway import Held, gather_about_users
+from rayft.actors.limits import INFORMATION_SECONDS_MAX
+from rayft.actors.rpc.requests import Op, Reply, Request, Status, dialect_number
+from rayft.actors.state_machine.outcomes import NAME_BYTES_MAX
+from rayft.actors.statements.administration import (
     RestartServer,
     ShowServers,
     StatementError,
     is_statement,
     parse_statement,
 )
-from actors.statements.bare_text import bare, mode_of, version_of
-from actors.statements.change_statements import (
+from rayft.actors.statements.bare_text import bare, mode_of, version_of
+from rayft.actors.statements.change_statements import (
     follow_verb,
     is_about_changes,
     parse_change_statement,
 )
-from actors.statements.command_plans import plan_summary
-from actors.statements.memgraph_statements import answer_memgraph, is_memgraphs
-from actors.statements.restore_statements import is_backup, is_log_backup, is_restore
-from actors.statements.selection import Table, selected, split_selection
-from actors.statements.show_clauses import tables_of
-from actors.statements.user_statements import is_about_users
-from bolt import status as codes
-from bolt.hydration import packer_for
-from bolt.limits import RESULTS
-from bolt.messages import Success
-from bolt.notifications import NO_ROWS, OMITTED, ROWS, ending
-from bolt.packer import Packer
-from bolt.packstream import unpack
-from bolt.records import decode_parameters, encode_message, encode_records
-from bolt.versions import Dialect
-from graph.cypher.syntax.server_tables import parameter_of
-from graph.errors import GraphError
+from rayft.actors.statements.command_plans import plan_summary
+from rayft.actors.statements.memgraph_statements import answer_memgraph, is_memgraphs
+from rayft.actors.statements.restore_statements import is_backup, is_log_backup, is_restore
+from rayft.actors.statements.selection import Table, selected, split_selection
+from rayft.actors.statements.show_clauses import tables_of
+from rayft.actors.statements.user_statements import is_about_users
+from rayft.bolt import status as codes
+from rayft.bolt.hydration import packer_for
+from rayft.bolt.limits import RESULTS
+from rayft.bolt.messages import Success
+from rayft.bolt.notifications import NO_ROWS, OMITTED, ROWS, ending
+from rayft.bolt.packer import Packer
+from rayft.bolt.packstream import unpack
+from rayft.bolt.records import decode_parameters, encode_message, encode_records
+from rayft.bolt.versions import Dialect
+from rayft.graph.cypher.syntax.server_tables import parameter_of
+from rayft.graph.errors import GraphError
 
 __all__ = [
     "NAME_KEY",

@@ -24,17 +24,17 @@ from typing import Any
 
 from neo4j.time import DateTime, Duration
 
-from actors import limits
-from actors.auth.login_context import ACTING
-from actors.execution.running_transactions import ENDED, NOT_FOUND, ROW, transaction_name
-from actors.gateway.replies import answer_of
-from actors.gateway.router import Router, ServerLost
-from actors.rpc.requests import Op
-from actors.statements.selection import Table
-from bolt.limits import RESULTS
-from bolt.packer import Packer
-from bolt.packstream import unpack
-from graph.cypher.syntax.server_tables import MORE_COLUMNS, SHOWN_COLUMNS
+from rayft.actors import limits
+from rayft.actors.auth.login_context import ACTING
+from rayft.actors.execution.running_transactions import ENDED, NOT_FOUND, ROW, transaction_name
+from rayft.actors.gateway.replies import answer_of
+from rayft.actors.gateway.router import Router, ServerLost
+from rayft.actors.rpc.requests import Op
+from rayft.actors.statements.selection import Table
+from rayft.bolt.limits import RESULTS
+from rayft.bolt.packer import Packer
+from rayft.bolt.packstream import unpack
+from rayft.graph.cypher.syntax.server_tables import MORE_COLUMNS, SHOWN_COLUMNS
 
 __all__ = [
     "MEASURED",

@@ -12,11 +12,11 @@ from collections.abc import Awaitable, Callable, Mapping, Sequence
 from functools import partial
 from typing import Any
 
-from actors import limits
-from actors.auth.login_context import ACTING, CLUSTER, Login
-from actors.auth.password_worker import hash_aside, matches_aside
-from actors.auth.passwords import PASSWORD_BYTES_MAX, is_allowed, is_own_hash
-from actors.auth.user_changes import (
+from rayft.actors import limits
+from rayft.actors.auth.login_context import ACTING, CLUSTER, Login
+from rayft.actors.auth.password_worker import hash_aside, matches_aside
+from rayft.actors.auth.passwords import PASSWORD_BYTES_MAX, is_allowed, is_own_hash
+from rayft.actors.auth.user_changes import (
     AlterUser,
     Change,
     CreateUser,
@@ -24,17 +24,17 @@ from actors.auth.user_changes import (
     change_record,
     refused,
 )
-from actors.auth.users import ROLES, Right
-from actors.errors import OLDER
-from actors.gateway.replies import answer_of_any, check_reply
-from actors.gateway.router import Router, ServerLost
-from actors.rpc.requests import Op, Request
-from actors.statements.selection import Table
-from actors.statements.user_statements import Asked, Shown, parse_about_users
-from bolt import status as codes
-from bolt.packer import Packer
-from graph.cypher.literals import quoted_name
-from graph.errors import GraphError
+from rayft.actors.auth.users import ROLES, Right
+from rayft.actors.errors import OLDER
+from rayft.actors.gateway.replies import answer_of_any, check_reply
+from rayft.actors.gateway.router import Router, ServerLost
+from rayft.actors.rpc.requests import Op, Request
+from rayft.actors.statements.selection import Table
+from rayft.actors.statements.user_statements import Asked, Shown, parse_about_users
+from rayft.bolt import status as codes
+from rayft.bolt.packer import Packer
+from rayft.graph.cypher.literals import quoted_name
+from rayft.graph.errors import GraphError
 
 __all__ = ["Held", "catch_up", "change_users", "gather_about_users"]
 

@@ -13,12 +13,12 @@ from collections.abc import Mapping
 
 import click
 
-from actors.auth.authentication_settings import AuthenticationSettings
-from actors.auth.passwords import PASSWORD_BYTES_MAX, hash_password, is_allowed
-from actors.auth.users import name_problem
-from actors.config import ConfigurationError, is_loopback, read_text, refuse_flag
-from actors.gateway.bolt_settings import BoltSettings
-from actors.launch.flags import flags
+from rayft.actors.auth.authentication_settings import AuthenticationSettings
+from rayft.actors.auth.passwords import PASSWORD_BYTES_MAX, hash_password, is_allowed
+from rayft.actors.auth.users import name_problem
+from rayft.actors.config import ConfigurationError, is_loopback, read_text, refuse_flag
+from rayft.actors.gateway.bolt_settings import BoltSettings
+from rayft.actors.launch.flags import flags
 
 __all__ = [
     "access_warnings",

@@ -13,10 +13,10 @@ from typing import TYPE_CHECKING, Any
 
 import click
 
-from actors.config import PORT_MAX, Coordination, refuse_flag
+from rayft.actors.config import PORT_MAX, Coordination, refuse_flag
 
 if TYPE_CHECKING:
-    from actors.launch.options import ServerPlan
+    from rayft.actors.launch.options import ServerPlan
 
 __all__ = ["channel_option", "channel_port", "with_channel_ports"]
 
@@ -51,7 +51,7 @@ def with_channel_ports(
 
     ``chosen``: by the flag, for the one server there is then; ``machine``: names that of a host.
 
-    Raises :class:`~actors.config.ConfigurationError`: that port cannot be used.
+    Raises :class:`~rayft.actors.config.ConfigurationError`: that port cannot be used.
     """
     if coordination.all_loopback:
         return tuple(servers)

@@ -18,10 +18,10 @@ import ray
 import structlog
 from ray.exceptions import RayError
 
-from actors.addresses import parse_address, write_host_port
-from actors.launch.channel_ports import channel_port
-from actors.rpc.bridge import RemoteActor, as_seen_from_afar
-from actors.rpc.introduction import Introduction
+from rayft.actors.addresses import parse_address, write_host_port
+from rayft.actors.launch.channel_ports import channel_port
+from rayft.actors.rpc.bridge import RemoteActor, as_seen_from_afar
+from rayft.actors.rpc.introduction import Introduction
 
 __all__ = ["Discovery"]
 

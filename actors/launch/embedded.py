@@ -15,11 +15,11 @@ import sys
 import time
 from pathlib import Path
 
-from actors.config import ConfigurationError
-from actors.errors import RayftError
-from actors.launch.options import LaunchPlan, parse, plan_launch
-from actors.rpc.local_sockets import database_name
-from actors.storage.data_directory import DataDirectory
+from rayft.actors.config import ConfigurationError
+from rayft.actors.errors import RayftError
+from rayft.actors.launch.options import LaunchPlan, parse, plan_launch
+from rayft.actors.rpc.local_sockets import database_name
+from rayft.actors.storage.data_directory import DataDirectory
 
 __all__ = ["EmbeddedDatabase"]
 
@@ -52,7 +52,7 @@ class EmbeddedDatabase:
         log = root / LOG
         with log.open("wb") as output:
             self._process = subprocess.Popen(  # noqa: S603  # our own argument list, no shell
-                [sys.executable, "-P", "-m", "actors.cli.child", str(self._owner), *flags],
+                [sys.executable, "-P", "-m", "rayft.actors.cli.child", str(self._owner), *flags],
                 env=_environment(),
                 stdin=subprocess.DEVNULL,
                 stdout=output,

@@ -17,8 +17,8 @@ import sys
 from pathlib import Path
 from typing import Any
 
-from actors.launch.quiet_agent import ADDRESS, PORT
-from actors.launch.worker_forks import can_fork_workers, socket_path
+from rayft.actors.launch.quiet_agent import ADDRESS, PORT
+from rayft.actors.launch.worker_forks import can_fork_workers, socket_path
 
 __all__ = ["leave_out_dashboard", "with_quiet_agent"]
 

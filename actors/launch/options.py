@@ -35,8 +35,8 @@ from typing import Any, Literal, NoReturn
 
 import click
 
-from actors.addresses import join_host_port
-from actors.config import (
+from rayft.actors.addresses import join_host_port
+from rayft.actors.config import (
     PORT_MAX,
     SEED_RAFT,
     ConfigurationError,
@@ -52,25 +52,25 @@ from actors.config import (
     refuse_flag,
     shown,
 )
-from actors.errors import DirectoryRefused
-from actors.execution.query_settings import DEFAULT_QUERIES, QuerySettings
-from actors.formats import installed_version
-from actors.gateway.bolt_settings import DEFAULT_BOLT, BoltSettings
-from actors.launch.authentication_options import (
+from rayft.actors.errors import DirectoryRefused
+from rayft.actors.execution.query_settings import DEFAULT_QUERIES, QuerySettings
+from rayft.actors.formats import installed_version
+from rayft.actors.gateway.bolt_settings import DEFAULT_BOLT, BoltSettings
+from rayft.actors.launch.authentication_options import (
     access_warnings,
     authentication_options,
     check_access,
     read_authentication_options,
 )
-from actors.launch.bolt_options import bolt_options, bolt_warnings, read_bolt_options
-from actors.launch.channel_ports import channel_option, channel_port, with_channel_ports
-from actors.launch.flags import read_directory, read_file
-from actors.launch.query_options import (
+from rayft.actors.launch.bolt_options import bolt_options, bolt_warnings, read_bolt_options
+from rayft.actors.launch.channel_ports import channel_option, channel_port, with_channel_ports
+from rayft.actors.launch.flags import read_directory, read_file
+from rayft.actors.launch.query_options import (
     check_import_directory,
     query_options,
     read_query_options,
 )
-from actors.storage.data_directory import DataDirectory
+from rayft.actors.storage.data_directory import DataDirectory
 
 __all__ = [
     "BAD_CONFIGURATION_STATUS",
@@ -448,7 +448,7 @@ def plan_launch(options: Options) -> LaunchPlan:
     """Read the files that ``options`` names and decide what is started, where and with which data.
 
     Reads, and writes nothing. Raises :class:`ConfigurationError`, or
-    :class:`~actors.errors.DirectoryRefused` for a directory that is none of ours.
+    :class:`~rayft.actors.errors.DirectoryRefused` for a directory that is none of ours.
     """
     options.validate()
     mode, coordination, raft = _cluster(options)

@@ -10,10 +10,10 @@ import os
 import socket
 import time
 
-from actors.config import host_key, is_loopback
-from actors.errors import DirectoryRefused, RayftError
-from actors.launch.options import LaunchPlan
-from actors.storage.data_directory import DataDirectory
+from rayft.actors.config import host_key, is_loopback
+from rayft.actors.errors import DirectoryRefused, RayftError
+from rayft.actors.launch.options import LaunchPlan
+from rayft.actors.storage.data_directory import DataDirectory
 
 __all__ = ["check_host"]
 

@@ -10,10 +10,10 @@ import os
 
 import click
 
-from actors import limits
-from actors.config import refuse_flag
-from actors.execution.query_settings import ISOLATION_LEVELS, READ_LEVELS, QuerySettings
-from actors.launch.flags import flags, read_number, read_path
+from rayft.actors import limits
+from rayft.actors.config import refuse_flag
+from rayft.actors.execution.query_settings import ISOLATION_LEVELS, READ_LEVELS, QuerySettings
+from rayft.actors.launch.flags import flags, read_number, read_path
 
 __all__ = ["check_import_directory", "query_options", "read_query_options"]
 

@@ -71,7 +71,7 @@ def wait_until_asked(session: str, node: str, *command: str) -> None:
 
 def serve(session: str, node: str) -> None:
     """Until the node ends."""
-    from actors.launch.worker_forks import Forks, can_fork_workers, socket_path
+    from rayft.actors.launch.worker_forks import Forks, can_fork_workers, socket_path
 
     parent = os.getppid()
     forks = None
@@ -100,5 +100,5 @@ if __name__ == "__main__":
         wait_until_asked(*sys.argv[2:])
         sys.exit()
     # The package that this file belongs to, whatever lies in the directory of the user's program.
-    sys.path[0] = str(Path(__file__).parents[2])
+    sys.path[0] = str(Path(__file__).parents[3])
     serve(*sys.argv[1:])

@@ -31,13 +31,13 @@ from math import inf
 from pathlib import Path
 from typing import Any
 
-from actors.addresses import write_host_port
-from actors.config import Member, is_loopback
-from actors.errors import RayftError
-from actors.launch.former_nodes import sign_off_former_nodes
-from actors.launch.lean_ray import leave_out_dashboard
-from actors.launch.prctl import end_with_parent
-from actors.launch.ray_token import choose_token, choose_token_for_embedded, keep_token
+from rayft.actors.addresses import write_host_port
+from rayft.actors.config import Member, is_loopback
+from rayft.actors.errors import RayftError
+from rayft.actors.launch.former_nodes import sign_off_former_nodes
+from rayft.actors.launch.lean_ray import leave_out_dashboard
+from rayft.actors.launch.prctl import end_with_parent
+from rayft.actors.launch.ray_token import choose_token, choose_token_for_embedded, keep_token
 
 __all__ = [
     "NAMESPACE",
@@ -376,7 +376,7 @@ def _command(member: Member, head: Member, temporary: Path, mark: str) -> list[s
     command = [
         sys.executable,
         "-m",
-        "actors.launch.lean_ray",  # Ray's own command
+        "rayft.actors.launch.lean_ray",  # Ray's own command
         "start",
         "--block",
         "--disable-usage-stats",

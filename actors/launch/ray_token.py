@@ -15,7 +15,7 @@ import os
 import secrets
 from pathlib import Path
 
-from actors.errors import RayftError
+from rayft.actors.errors import RayftError
 
 __all__ = ["NAME", "choose_token", "choose_token_for_embedded", "keep_token", "put_token_back"]
 

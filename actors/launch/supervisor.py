@@ -28,19 +28,19 @@ import structlog
 from ray.exceptions import RayError
 from ray.util.scheduling_strategies import NodeAffinitySchedulingStrategy
 
-from actors.addresses import parse_address, write_host_port
-from actors.config import is_loopback
-from actors.errors import RayftError, ServerRemoved
-from actors.gateway.gateway_actor import GatewayActor
-from actors.launch import ray_node
-from actors.launch.discovery import Discovery
-from actors.launch.head_watch import HeadWatch
-from actors.launch.options import LaunchPlan, ServerPlan
-from actors.launch.readiness import wait_until_applied
-from actors.rpc.introduction import Introduction
-from actors.server.server_actor import ServerActor
-from actors.server.server_settings import ServerSettings
-from actors.storage.data_directory import DataDirectory
+from rayft.actors.addresses import parse_address, write_host_port
+from rayft.actors.config import is_loopback
+from rayft.actors.errors import RayftError, ServerRemoved
+from rayft.actors.gateway.gateway_actor import GatewayActor
+from rayft.actors.launch import ray_node
+from rayft.actors.launch.discovery import Discovery
+from rayft.actors.launch.head_watch import HeadWatch
+from rayft.actors.launch.options import LaunchPlan, ServerPlan
+from rayft.actors.launch.readiness import wait_until_applied
+from rayft.actors.rpc.introduction import Introduction
+from rayft.actors.server.server_actor import ServerActor
+from rayft.actors.server.server_settings import ServerSettings
+from rayft.actors.storage.data_directory import DataDirectory
 
 __all__ = ["Supervisor"]
 

@@ -35,10 +35,10 @@ RAY_THAT_FORKS = (2, 61)  # the first that was tried so
 
 PREPARED = (
     "ray._private.workers.default_worker",
-    "actors.server.server_actor",
-    "actors.server.server_process",
-    "actors.gateway.gateway_actor",
-    "actors.gateway.gateway",
+    "rayft.actors.server.server_actor",
+    "rayft.actors.server.server_process",
+    "rayft.actors.gateway.gateway_actor",
+    "rayft.actors.gateway.gateway",
 )
 WAITING_MAX = 128
 REQUEST_SECONDS_MAX = 5.0

@@ -18,9 +18,9 @@ from __future__ import annotations
 
 from collections.abc import Iterable
 
-from actors.raft import handover
-from actors.raft.config import VOTERS_MAX
-from actors.raft.membership import (
+from rayft.actors.raft import handover
+from rayft.actors.raft.config import VOTERS_MAX
+from rayft.actors.raft.membership import (
     ADDRESS_BYTES_MAX,
     MEMBERS_MAX,
     SERVER_ID_MAX,
@@ -28,7 +28,7 @@ from actors.raft.membership import (
     MemberRole,
     Membership,
 )
-from actors.raft.messages import (
+from rayft.actors.raft.messages import (
     AddMember,
     ChangeMembership,
     Entry,
@@ -38,10 +38,10 @@ from actors.raft.messages import (
     SetAddress,
     SetRole,
 )
-from actors.raft.progress import Progress
-from actors.raft.quorum import majority
-from actors.raft.ready import ProgressState, Proposed, RefusalReason, Refused
-from actors.raft.state import Leadership, State
+from rayft.actors.raft.progress import Progress
+from rayft.actors.raft.quorum import majority
+from rayft.actors.raft.ready import ProgressState, Proposed, RefusalReason, Refused
+from rayft.actors.raft.state import Leadership, State
 
 __all__ = ["drive", "forget_removed", "handle_change", "is_live", "sync_members"]
 

@@ -29,8 +29,8 @@ from collections.abc import Callable
 from struct import Struct
 from typing import Any
 
-from actors.raft.errors import CodecError
-from actors.raft.messages import (
+from rayft.actors.raft.errors import CodecError
+from rayft.actors.raft.messages import (
     PEER_MESSAGE_TYPES,
     Append,
     AppendReply,

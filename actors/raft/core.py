@@ -17,11 +17,11 @@ from __future__ import annotations
 from collections.abc import Callable
 from typing import Any
 
-from actors.raft import changes, election, follower, handover, leader, lease, transfers
-from actors.raft.config import CoreConfig, Randomness
-from actors.raft.log import RaftLog
-from actors.raft.membership import Membership
-from actors.raft.messages import (
+from rayft.actors.raft import changes, election, follower, handover, leader, lease, transfers
+from rayft.actors.raft.config import CoreConfig, Randomness
+from rayft.actors.raft.log import RaftLog
+from rayft.actors.raft.membership import Membership
+from rayft.actors.raft.messages import (
     PEER_MESSAGE_TYPES,
     Append,
     AppendReply,
@@ -52,9 +52,9 @@ from actors.raft.messages import (
     VoteReply,
     VoteRequest,
 )
-from actors.raft.ready import Ready, Restored, Role, SnapshotMark, Status
-from actors.raft.state import State
-from actors.raft.validation import is_possible
+from rayft.actors.raft.ready import Ready, Restored, Role, SnapshotMark, Status
+from rayft.actors.raft.state import State
+from rayft.actors.raft.validation import is_possible
 
 __all__ = ["RaftCore"]
 

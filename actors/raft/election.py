@@ -11,17 +11,17 @@ candidate may know a newer membership than they do (dissertation, 4.2.2).
 
 from __future__ import annotations
 
-from actors.raft import follower, leader, lease
-from actors.raft.messages import (
+from rayft.actors.raft import follower, leader, lease
+from rayft.actors.raft.messages import (
     PreVoteReply,
     PreVoteRequest,
     TimeoutNow,
     VoteReply,
     VoteRequest,
 )
-from actors.raft.quorum import VoteResult, vote_result
-from actors.raft.ready import HardState, Role
-from actors.raft.state import State
+from rayft.actors.raft.quorum import VoteResult, vote_result
+from rayft.actors.raft.ready import HardState, Role
+from rayft.actors.raft.state import State
 
 __all__ = [
     "UNAPPLIED_MAX",

@@ -6,9 +6,9 @@ leader. Answers that promise something, and refusals as well, wait for the disk.
 
 from __future__ import annotations
 
-from actors.raft import lease
-from actors.raft.log import RaftLog
-from actors.raft.messages import (
+from rayft.actors.raft import lease
+from rayft.actors.raft.log import RaftLog
+from rayft.actors.raft.messages import (
     Append,
     AppendReply,
     Entry,
@@ -19,8 +19,8 @@ from actors.raft.messages import (
     SnapshotReply,
     SnapshotRestored,
 )
-from actors.raft.ready import Role, SnapshotMark
-from actors.raft.state import Receiving, State
+from rayft.actors.raft.ready import Role, SnapshotMark
+from rayft.actors.raft.state import Receiving, State
 
 __all__ = [
     "answer_old_leader",

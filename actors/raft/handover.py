@@ -17,11 +17,11 @@ its successor, and at the end of the time-out in any case.
 
 from __future__ import annotations
 
-from actors.raft import lease
-from actors.raft.messages import TimeoutNow, TransferLeadership
-from actors.raft.progress import Progress
-from actors.raft.ready import ProgressState, RefusalReason, Refused
-from actors.raft.state import Handover, Leadership, State
+from rayft.actors.raft import lease
+from rayft.actors.raft.messages import TimeoutNow, TransferLeadership
+from rayft.actors.raft.progress import Progress
+from rayft.actors.raft.ready import ProgressState, RefusalReason, Refused
+from rayft.actors.raft.state import Handover, Leadership, State
 
 __all__ = ["expire", "handle_transfer", "leave", "proceed", "relinquish", "repeat"]
 

@@ -6,13 +6,13 @@ read the whole log and are for tests and for simulation.
 
 from __future__ import annotations
 
-from actors.raft.core import RaftCore
-from actors.raft.log import ENTRY_OVERHEAD_BYTES, RaftLog
-from actors.raft.membership import Membership
-from actors.raft.messages import EntryKind
-from actors.raft.progress import Progress
-from actors.raft.ready import ProgressState, Role
-from actors.raft.state import Leadership, State
+from rayft.actors.raft.core import RaftCore
+from rayft.actors.raft.log import ENTRY_OVERHEAD_BYTES, RaftLog
+from rayft.actors.raft.membership import Membership
+from rayft.actors.raft.messages import EntryKind
+from rayft.actors.raft.progress import Progress
+from rayft.actors.raft.ready import ProgressState, Role
+from rayft.actors.raft.state import Leadership, State
 
 __all__ = ["check"]
 

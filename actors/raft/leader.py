@@ -9,9 +9,9 @@ from __future__ import annotations
 from collections.abc import Callable
 from operator import attrgetter
 
-from actors.raft import changes, handover, lease, transfers
-from actors.raft.log import ENTRY_OVERHEAD_BYTES, UNKNOWN_TERM
-from actors.raft.messages import (
+from rayft.actors.raft import changes, handover, lease, transfers
+from rayft.actors.raft.log import ENTRY_OVERHEAD_BYTES, UNKNOWN_TERM
+from rayft.actors.raft.messages import (
     Append,
     AppendReply,
     Entry,
@@ -22,9 +22,9 @@ from actors.raft.messages import (
     Propose,
     ReadIndex,
 )
-from actors.raft.progress import Progress
-from actors.raft.quorum import majority_value
-from actors.raft.ready import (
+from rayft.actors.raft.progress import Progress
+from rayft.actors.raft.quorum import majority_value
+from rayft.actors.raft.ready import (
     ProgressState,
     Proposed,
     ReadReady,
@@ -32,7 +32,7 @@ from actors.raft.ready import (
     Refused,
     Role,
 )
-from actors.raft.state import Leadership, State
+from rayft.actors.raft.state import Leadership, State
 
 __all__ = [
     "advance_commit",

@@ -19,9 +19,9 @@ Two things could break a promise, and do not:
 
 from __future__ import annotations
 
-from actors.raft.messages import HeartbeatReply
-from actors.raft.progress import Progress
-from actors.raft.state import Leadership, State
+from rayft.actors.raft.messages import HeartbeatReply
+from rayft.actors.raft.progress import Progress
+from rayft.actors.raft.state import Leadership, State
 
 __all__ = [
     "begin_promise",

@@ -27,10 +27,10 @@ from bisect import bisect_right
 from collections.abc import Sequence
 from typing import NamedTuple
 
-from actors.raft.errors import CodecError
-from actors.raft.membership import Membership
-from actors.raft.messages import Entry, EntryKind
-from actors.raft.ready import Restored, SnapshotMark
+from rayft.actors.raft.errors import CodecError
+from rayft.actors.raft.membership import Membership
+from rayft.actors.raft.messages import Entry, EntryKind
+from rayft.actors.raft.ready import Restored, SnapshotMark
 
 __all__ = ["ENTRY_OVERHEAD_BYTES", "UNKNOWN_TERM", "Configuration", "RaftLog"]
 

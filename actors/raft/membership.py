@@ -25,8 +25,8 @@ from dataclasses import dataclass, field, replace
 from enum import IntEnum
 from struct import Struct
 
-from actors.raft.config import VOTERS_MAX
-from actors.raft.errors import CodecError
+from rayft.actors.raft.config import VOTERS_MAX
+from rayft.actors.raft.errors import CodecError
 
 __all__ = [
     "ADDRESS_BYTES_MAX",

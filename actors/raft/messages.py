@@ -17,7 +17,7 @@ from dataclasses import dataclass
 from enum import IntEnum
 from typing import NamedTuple, TypeAlias
 
-from actors.raft.membership import MemberRole, Membership
+from rayft.actors.raft.membership import MemberRole, Membership
 
 __all__ = [
     "PEER_MESSAGE_TYPES",

@@ -9,7 +9,7 @@ from __future__ import annotations
 
 from collections import deque
 
-from actors.raft.ready import HardState
+from rayft.actors.raft.ready import HardState
 
 __all__ = ["Persistence"]
 

@@ -12,8 +12,8 @@ from __future__ import annotations
 
 from collections import deque
 
-from actors.raft.config import CoreConfig
-from actors.raft.ready import ProgressState, ProgressStatus, SnapshotMark
+from rayft.actors.raft.config import CoreConfig
+from rayft.actors.raft.ready import ProgressState, ProgressStatus, SnapshotMark
 
 __all__ = ["Progress", "Transfer"]
 

@@ -13,7 +13,7 @@ from __future__ import annotations
 
 from collections import deque
 
-from actors.raft.ready import ReadReady
+from rayft.actors.raft.ready import ReadReady
 
 __all__ = ["ReadQueue"]
 

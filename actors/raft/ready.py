@@ -22,8 +22,8 @@ from dataclasses import dataclass, fields
 from enum import IntEnum
 from typing import NamedTuple
 
-from actors.raft.membership import Membership
-from actors.raft.messages import Entry, PeerMessage, SnapshotChunk
+from rayft.actors.raft.membership import Membership
+from rayft.actors.raft.messages import Entry, PeerMessage, SnapshotChunk
 
 __all__ = [
     "HardState",

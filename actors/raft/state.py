@@ -7,14 +7,14 @@ lists until the next Ready takes them.
 
 from __future__ import annotations
 
-from actors.raft.config import CoreConfig, Randomness
-from actors.raft.log import Configuration, RaftLog
-from actors.raft.membership import Membership
-from actors.raft.messages import PeerMessage, SnapshotChunk
-from actors.raft.persistence import Persistence
-from actors.raft.progress import Progress
-from actors.raft.reads import ReadQueue
-from actors.raft.ready import (
+from rayft.actors.raft.config import CoreConfig, Randomness
+from rayft.actors.raft.log import Configuration, RaftLog
+from rayft.actors.raft.membership import Membership
+from rayft.actors.raft.messages import PeerMessage, SnapshotChunk
+from rayft.actors.raft.persistence import Persistence
+from rayft.actors.raft.progress import Progress
+from rayft.actors.raft.reads import ReadQueue
+from rayft.actors.raft.ready import (
     HardState,
     Proposed,
     ReadReady,

@@ -10,10 +10,10 @@ has it; else the newest one begins at offset 0.
 
 from __future__ import annotations
 
-from actors.raft.messages import SnapshotChunk, SnapshotChunkRead, SnapshotReply
-from actors.raft.progress import Progress, Transfer
-from actors.raft.ready import ProgressState, SnapshotMark, SnapshotWanted
-from actors.raft.state import State
+from rayft.actors.raft.messages import SnapshotChunk, SnapshotChunkRead, SnapshotReply
+from rayft.actors.raft.progress import Progress, Transfer
+from rayft.actors.raft.ready import ProgressState, SnapshotMark, SnapshotWanted
+from rayft.actors.raft.state import State
 
 __all__ = ["expire", "handle_chunk_read", "handle_snapshot_reply", "proceed"]
 

@@ -6,9 +6,9 @@ counted before any other code sees it, so that the assertions behind it mean a b
 
 from __future__ import annotations
 
-from actors.raft.errors import CodecError
-from actors.raft.membership import Membership
-from actors.raft.messages import (
+from rayft.actors.raft.errors import CodecError
+from rayft.actors.raft.membership import Membership
+from rayft.actors.raft.messages import (
     Append,
     AppendReply,
     EntryKind,

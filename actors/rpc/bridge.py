@@ -32,10 +32,10 @@ from typing import Any
 import structlog
 from ray.exceptions import ActorDiedError, ActorUnavailableError, RayError
 
-from actors.rpc.connection import Connection
-from actors.rpc.dial import dial
-from actors.rpc.frames import Caller, FrameReader, Greeting, Kind, encode_frame
-from actors.rpc.introduction import Introduction
+from rayft.actors.rpc.connection import Connection
+from rayft.actors.rpc.dial import dial
+from rayft.actors.rpc.frames import Caller, FrameReader, Greeting, Kind, encode_frame
+from rayft.actors.rpc.introduction import Introduction
 
 __all__ = ["RemoteActor", "Switchboard", "as_seen_from_afar", "bridge_secret"]
 

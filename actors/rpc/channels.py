@@ -23,8 +23,8 @@ from typing import Protocol
 
 import structlog
 
-from actors.addresses import write_host_port
-from actors.rpc.connection import (
+from rayft.actors.addresses import write_host_port
+from rayft.actors.rpc.connection import (
     HAS_UNIX_SOCKETS,
     Connection,
     Encryption,
@@ -32,8 +32,8 @@ from actors.rpc.connection import (
     is_tls_wanted,
     tune,
 )
-from actors.rpc.dial import dial
-from actors.rpc.frames import (
+from rayft.actors.rpc.dial import dial
+from rayft.actors.rpc.frames import (
     CONFIRMATION_BYTES,
     GREETING_BYTES,
     SECRET_BYTES,
@@ -45,9 +45,9 @@ from actors.rpc.frames import (
     Kind,
     encode_frame,
 )
-from actors.rpc.message_order import Unacknowledged
-from actors.rpc.receiver_threads import receive_all
-from actors.rpc.requests import Reply, encode_replies, lost_replies
+from rayft.actors.rpc.message_order import Unacknowledged
+from rayft.actors.rpc.receiver_threads import receive_all
+from rayft.actors.rpc.requests import Reply, encode_replies, lost_replies
 
 __all__ = ["Channels", "Mailbox"]
 

@@ -27,8 +27,8 @@ from collections import deque
 from functools import cache
 from pathlib import Path
 
-from actors.addresses import parse_address
-from actors.rpc.frames import HandshakeError
+from rayft.actors.addresses import parse_address
+from rayft.actors.rpc.frames import HandshakeError
 
 __all__ = [
     "CONNECT_SECONDS_MAX",

@@ -7,8 +7,8 @@ from collections.abc import Sequence
 
 import structlog
 
-from actors.rpc.connection import Connection, Encryption, is_tls_wanted, open_socket
-from actors.rpc.frames import ANSWER_BYTES, Greeting, HandshakeError
+from rayft.actors.rpc.connection import Connection, Encryption, is_tls_wanted, open_socket
+from rayft.actors.rpc.frames import ANSWER_BYTES, Greeting, HandshakeError
 
 __all__ = ["dial"]
 

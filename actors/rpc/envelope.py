@@ -31,7 +31,7 @@ from __future__ import annotations
 import struct
 from collections.abc import Callable, Iterable, Mapping, Sequence
 
-from actors import formats
+from rayft.actors import formats
 
 __all__ = ["Sender", "lost_directory_text"]
 

@@ -9,7 +9,8 @@ from collections.abc import Mapping
 from dataclasses import dataclass, field, fields
 from typing import Any
 
-from actors import formats
+import rayft.actors.pickled_names  # noqa: F401
+from rayft.actors import formats
 
 __all__ = ["Introduction"]
 

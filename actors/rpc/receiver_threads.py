@@ -21,7 +21,7 @@ import threading
 from collections.abc import Callable
 from typing import Protocol
 
-from actors.rpc.connection import Connection
+from rayft.actors.rpc.connection import Connection
 
 __all__ = ["Work", "leave_to_receiver", "receive_all"]
 

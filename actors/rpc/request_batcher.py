@@ -9,8 +9,8 @@ from __future__ import annotations
 import asyncio
 from collections.abc import Callable, Iterator
 
-from actors import limits
-from actors.rpc.requests import MESSAGE_BYTES_MAX, Request, encode_requests
+from rayft.actors import limits
+from rayft.actors.rpc.requests import MESSAGE_BYTES_MAX, Request, encode_requests
 
 __all__ = ["RequestBatcher"]
 

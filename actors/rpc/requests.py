@@ -19,9 +19,9 @@ from dataclasses import dataclass
 from enum import IntEnum
 from typing import NamedTuple
 
-from actors.auth.users import CLUSTER
-from actors.formats import COLUMNS
-from bolt.versions import PROTOCOLS, Dialect
+from rayft.actors.auth.users import CLUSTER
+from rayft.actors.formats import COLUMNS
+from rayft.bolt.versions import PROTOCOLS, Dialect
 
 __all__ = [
     "ANY_STALENESS",

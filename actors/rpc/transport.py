@@ -23,9 +23,9 @@ from typing import Any
 import structlog
 from ray.exceptions import ActorUnavailableError, RayError
 
-from actors.rpc.channels import Channels
-from actors.rpc.introduction import Introduction
-from actors.rpc.requests import Reply, encode_replies, lost_replies
+from rayft.actors.rpc.channels import Channels
+from rayft.actors.rpc.introduction import Introduction
+from rayft.actors.rpc.requests import Reply, encode_replies, lost_replies
 
 __all__ = ["FOREIGN", "LOST", "OUTDATED", "REMOVED", "Transport"]
 

@@ -29,12 +29,12 @@ from dataclasses import dataclass, field
 
 import structlog
 
-from actors import formats
-from actors.addresses import Place
-from actors.formats import installed_version
-from actors.raft.core import RaftCore
-from actors.raft.membership import MemberRole, Membership
-from actors.raft.messages import (
+from rayft.actors import formats
+from rayft.actors.addresses import Place
+from rayft.actors.formats import installed_version
+from rayft.actors.raft.core import RaftCore
+from rayft.actors.raft.membership import MemberRole, Membership
+from rayft.actors.raft.messages import (
     AddMember,
     ChangeMembership,
     MembershipChange,
@@ -45,13 +45,13 @@ from actors.raft.messages import (
     SetRole,
     TransferLeadership,
 )
-from actors.raft.ready import RefusalReason, Role
-from actors.rpc.peer_messages import Connected, KindWanted, Note
-from actors.rpc.requests import Reply, Request, Status
-from actors.server.administration_table import PeerRecord, refusal_text, server_rows
-from actors.server.preferred_leader import PreferredLeader
-from actors.state_machine.events import FIRST_TOKEN, NOBODYS_TOKEN
-from actors.statements.administration import (
+from rayft.actors.raft.ready import RefusalReason, Role
+from rayft.actors.rpc.peer_messages import Connected, KindWanted, Note
+from rayft.actors.rpc.requests import Reply, Request, Status
+from rayft.actors.server.administration_table import PeerRecord, refusal_text, server_rows
+from rayft.actors.server.preferred_leader import PreferredLeader
+from rayft.actors.state_machine.events import FIRST_TOKEN, NOBODYS_TOKEN
+from rayft.actors.statements.administration import (
     AddServer,
     DemoteServer,
     PromoteServer,
@@ -63,9 +63,9 @@ from actors.statements.administration import (
     TransferTo,
     parse_statement,
 )
-from bolt import status as codes
-from bolt.packer import Packer
-from graph.errors import GraphError
+from rayft.bolt import status as codes
+from rayft.bolt.packer import Packer
+from rayft.graph.errors import GraphError
 
 __all__ = [
     "AdminRequest",

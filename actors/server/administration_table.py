@@ -9,12 +9,12 @@ from collections.abc import Mapping, Sequence
 from dataclasses import dataclass, field
 from typing import Any
 
-from actors.addresses import Place
-from actors.raft.core import RaftCore
-from actors.raft.election import UNAPPLIED_MAX
-from actors.raft.membership import MemberEntry, MemberRole
-from actors.raft.ready import ProgressState, ProgressStatus, RefusalReason
-from actors.statements.administration import (
+from rayft.actors.addresses import Place
+from rayft.actors.raft.core import RaftCore
+from rayft.actors.raft.election import UNAPPLIED_MAX
+from rayft.actors.raft.membership import MemberEntry, MemberRole
+from rayft.actors.raft.ready import ProgressState, ProgressStatus, RefusalReason
+from rayft.actors.statements.administration import (
     OPEN_NOTE,
     SERVER_COLUMNS,
     AddServer,
@@ -24,7 +24,7 @@ from actors.statements.administration import (
     ReplaceServer,
     Statement,
 )
-from bolt import status as codes
+from rayft.bolt import status as codes
 
 __all__ = ["PeerRecord", "refusal_text", "server_rows"]
 

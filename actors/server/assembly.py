@@ -20,40 +20,40 @@ from typing import Any, Protocol
 
 import structlog
 
-from actors import formats, limits
-from actors.addresses import Place
-from actors.errors import DAMAGED, DirectoryRefused, Restart
-from actors.execution.engine_factory import NewEngine
-from actors.execution.query_service import QueryService
-from actors.raft.config import CoreConfig, Randomness
-from actors.raft.core import RaftCore
-from actors.raft.membership import Membership
-from actors.raft.messages import Applied
-from actors.raft.ready import Restored, Role, SnapshotMark
-from actors.rpc.envelope import Sender
-from actors.rpc.peer_messages import Connected, ImageWanted, SendNote
-from actors.rpc.requests import Reply, Request
-from actors.server.administration_server import Administrator
-from actors.server.dispatch import Dispatcher
-from actors.server.event_loop import FromPeer, RaftServer
-from actors.server.preferred_leader import PreferredLeader
-from actors.server.server_settings import ServerSettings
-from actors.server.threads import LogThread, MachineThread, start_thread
-from actors.server.worker import NewWorker, Worker
-from actors.state_machine.divergence import DigestWatch, Divergence
-from actors.state_machine.log_only import LogOnlyReplica
-from actors.state_machine.quarantine import QuarantinedMachine, open_case, resume
-from actors.state_machine.reading import Reading
-from actors.state_machine.replica import Replica
-from actors.state_machine.state_machine import StateMachine
-from actors.state_machine.witness import WitnessMachine, WitnessReplica
-from actors.storage.data_directory import Identity
-from actors.storage.disk import Disk
-from actors.storage.neighbour_files import NeighbourFiles
-from actors.storage.snapshots import SnapshotMeta, SnapshotStore
-from actors.storage.wal import WriteAheadLog
-from graph.cypher.temporal.values import Moment, date_time_of
-from graph.engine import Engine
+from rayft.actors import formats, limits
+from rayft.actors.addresses import Place
+from rayft.actors.errors import DAMAGED, DirectoryRefused, Restart
+from rayft.actors.execution.engine_factory import NewEngine
+from rayft.actors.execution.query_service import QueryService
+from rayft.actors.raft.config import CoreConfig, Randomness
+from rayft.actors.raft.core import RaftCore
+from rayft.actors.raft.membership import Membership
+from rayft.actors.raft.messages import Applied
+from rayft.actors.raft.ready import Restored, Role, SnapshotMark
+from rayft.actors.rpc.envelope import Sender
+from rayft.actors.rpc.peer_messages import Connected, ImageWanted, SendNote
+from rayft.actors.rpc.requests import Reply, Request
+from rayft.actors.server.administration_server import Administrator
+from rayft.actors.server.dispatch import Dispatcher
+from rayft.actors.server.event_loop import FromPeer, RaftServer
+from rayft.actors.server.preferred_leader import PreferredLeader
+from rayft.actors.server.server_settings import ServerSettings
+from rayft.actors.server.threads import LogThread, MachineThread, start_thread
+from rayft.actors.server.worker import NewWorker, Worker
+from rayft.actors.state_machine.divergence import DigestWatch, Divergence
+from rayft.actors.state_machine.log_only import LogOnlyReplica
+from rayft.actors.state_machine.quarantine import QuarantinedMachine, open_case, resume
+from rayft.actors.state_machine.reading import Reading
+from rayft.actors.state_machine.replica import Replica
+from rayft.actors.state_machine.state_machine import StateMachine
+from rayft.actors.state_machine.witness import WitnessMachine, WitnessReplica
+from rayft.actors.storage.data_directory import Identity
+from rayft.actors.storage.disk import Disk
+from rayft.actors.storage.neighbour_files import NeighbourFiles
+from rayft.actors.storage.snapshots import SnapshotMeta, SnapshotStore
+from rayft.actors.storage.wal import WriteAheadLog
+from rayft.graph.cypher.temporal.values import Moment, date_time_of
+from rayft.graph.engine import Engine
 
 __all__ = ["Assembly", "Directory", "Inbox", "Links", "Surroundings"]
 

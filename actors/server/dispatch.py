@@ -17,22 +17,22 @@ import time
 from collections.abc import Callable, Sequence
 from dataclasses import replace
 
-from actors.errors import OLDER, NotLeader
-from actors.execution.pending_request import PendingRequest
-from actors.execution.query_service import ACCESS_MODE, QueryService, terminated
-from actors.execution.running_transactions import outcome
-from actors.rpc.requests import Op, Reply, Request, Status
-from actors.server.administration_server import AdminRequest
-from actors.state_machine.batches import Batches
-from actors.state_machine.first_statements import FirstStatements
-from actors.state_machine.state_machine import StateMachine
-from actors.state_machine.user_registry import identity_reply, users_reply
-from bolt import status as codes
-from bolt.limits import RESULTS
-from bolt.packer import Packer
-from bolt.packstream import unpack
-from graph.cypher.syntax import Mode
-from graph.errors import GraphError
+from rayft.actors.errors import OLDER, NotLeader
+from rayft.actors.execution.pending_request import PendingRequest
+from rayft.actors.execution.query_service import ACCESS_MODE, QueryService, terminated
+from rayft.actors.execution.running_transactions import outcome
+from rayft.actors.rpc.requests import Op, Reply, Request, Status
+from rayft.actors.server.administration_server import AdminRequest
+from rayft.actors.state_machine.batches import Batches
+from rayft.actors.state_machine.first_statements import FirstStatements
+from rayft.actors.state_machine.state_machine import StateMachine
+from rayft.actors.state_machine.user_registry import identity_reply, users_reply
+from rayft.bolt import status as codes
+from rayft.bolt.limits import RESULTS
+from rayft.bolt.packer import Packer
+from rayft.bolt.packstream import unpack
+from rayft.graph.cypher.syntax import Mode
+from rayft.graph.errors import GraphError
 
 __all__ = ["Dispatcher"]
 

@@ -19,11 +19,11 @@ from collections.abc import Callable, Sequence
 from dataclasses import dataclass, replace
 from typing import Protocol
 
-from actors import formats
-from actors.addresses import directories_of
-from actors.raft import codec
-from actors.raft.core import RaftCore
-from actors.raft.messages import (
+from rayft.actors import formats
+from rayft.actors.addresses import directories_of
+from rayft.actors.raft import codec
+from rayft.actors.raft.core import RaftCore
+from rayft.actors.raft.messages import (
     Applied,
     Entry,
     PeerDown,
@@ -40,7 +40,7 @@ from actors.raft.messages import (
     Tick,
     Unreachable,
 )
-from actors.raft.ready import (
+from rayft.actors.raft.ready import (
     HardState,
     Ready,
     RefusalReason,
@@ -49,8 +49,8 @@ from actors.raft.ready import (
     SnapshotWanted,
     SoftState,
 )
-from actors.rpc import envelope
-from actors.rpc.peer_messages import (
+from rayft.actors.rpc import envelope
+from rayft.actors.rpc.peer_messages import (
     Connected,
     FreshnessAsked,
     FreshnessTold,
@@ -61,7 +61,7 @@ from actors.rpc.peer_messages import (
     encode_note,
     is_note,
 )
-from actors.server.administration_server import (
+from rayft.actors.server.administration_server import (
     Administrator,
     AdministratorEvent,
     AdminRequest,
@@ -70,8 +70,8 @@ from actors.server.administration_server import (
     PeerMet,
     PeerRefused,
 )
-from actors.state_machine.committed_entries import EntriesAsked, find_entries
-from actors.state_machine.events import FIRST_TOKEN, Proposal, ReadRequest
+from rayft.actors.state_machine.committed_entries import EntriesAsked, find_entries
+from rayft.actors.state_machine.events import FIRST_TOKEN, Proposal, ReadRequest
 
 __all__ = ["FromPeer", "Log", "Machine", "Network", "RaftServer"]
 

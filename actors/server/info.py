@@ -6,13 +6,13 @@ import resource
 import sys
 from typing import Any
 
-from actors.raft.core import RaftCore
-from actors.raft.ready import Role
-from actors.rpc.requests import Reply, Request, Status
-from actors.state_machine.log_only import LogOnlyReplica
-from actors.state_machine.replica import Replica
-from actors.storage.data_directory import DataDirectory
-from bolt.packer import Packer
+from rayft.actors.raft.core import RaftCore
+from rayft.actors.raft.ready import Role
+from rayft.actors.rpc.requests import Reply, Request, Status
+from rayft.actors.state_machine.log_only import LogOnlyReplica
+from rayft.actors.state_machine.replica import Replica
+from rayft.actors.storage.data_directory import DataDirectory
+from rayft.bolt.packer import Packer
 
 _PACKER = Packer()
 

@@ -12,11 +12,11 @@ from collections.abc import Callable, Sequence
 
 import structlog
 
-from actors.raft.messages import Tick, Unreachable
-from actors.rpc.message_order import Receiver
-from actors.rpc.requests import Reply, decode_requests
-from actors.server.assembly import Assembly, Links
-from actors.server.event_loop import FromPeer
+from rayft.actors.raft.messages import Tick, Unreachable
+from rayft.actors.rpc.message_order import Receiver
+from rayft.actors.rpc.requests import Reply, decode_requests
+from rayft.actors.server.assembly import Assembly, Links
+from rayft.actors.server.event_loop import FromPeer
 
 __all__ = ["ServerMailbox"]
 

@@ -12,10 +12,10 @@ from __future__ import annotations
 
 from collections.abc import Callable, Mapping
 
-from actors.raft.core import RaftCore
-from actors.raft.election import UNAPPLIED_MAX
-from actors.raft.ready import ProgressState
-from actors.server.administration_table import PeerRecord
+from rayft.actors.raft.core import RaftCore
+from rayft.actors.raft.election import UNAPPLIED_MAX
+from rayft.actors.raft.ready import ProgressState
+from rayft.actors.server.administration_table import PeerRecord
 
 __all__ = ["PreferredLeader"]
 

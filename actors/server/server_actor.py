@@ -24,8 +24,9 @@ from typing import Any
 
 import ray
 
-from actors.rpc.introduction import Introduction
-from actors.server.server_settings import ServerSettings
+import rayft.actors.pickled_names  # noqa: F401
+from rayft.actors.rpc.introduction import Introduction
+from rayft.actors.server.server_settings import ServerSettings
 
 __all__ = ["ServerActor"]
 
@@ -36,7 +37,7 @@ class ServerActor:
     __module__ = "actors.server_actor"  # for ever: see pickled_names.py
 
     def __init__(self, settings: ServerSettings) -> None:
-        from actors.server.server_process import ServerProcess
+        from rayft.actors.server.server_process import ServerProcess
 
         self._process = ServerProcess(settings)
 

@@ -20,36 +20,36 @@ from typing import Any
 import ray
 import structlog
 
-from actors import driver_alone, limits  # noqa: F401  # the first: before the driver
-from actors.addresses import Place
-from actors.errors import DirectoryRefused, DiskFailure, Outdated, Restart, ServerRemoved
-from actors.execution.algorithms import TaskRunner
-from actors.execution.engine_factory import NewEngine
-from actors.formats import installed_version, outdated_text
-from actors.logs import configure_logs
-from actors.oom_score import take_oom_score_of_parent
-from actors.raft.messages import PeerDown, TransferLeadership, Unreachable
-from actors.raft.ready import Role
-from actors.rpc.bridge import Switchboard, bridge_secret
-from actors.rpc.channels import Channels
-from actors.rpc.envelope import lost_directory_text
-from actors.rpc.introduction import Introduction
-from actors.rpc.requests import Op, Reply, Request
-from actors.rpc.transport import FOREIGN, LOST, OUTDATED, REMOVED, Transport
-from actors.server.administration_server import GatewayGone, GatewayMet, PeerMet, PeerRefused
-from actors.server.assembly import Assembly, Inbox, Surroundings
-from actors.server.info import raft_info, restarting, storage_info
-from actors.server.mailbox import ServerMailbox
-from actors.server.server_loop import ServerLoop
-from actors.server.server_settings import ServerSettings
-from actors.server.threads import Readers
-from actors.server.timer import Timer
-from actors.state_machine.events import NOBODYS_TOKEN
-from actors.storage.data_directory import DataDirectory, removed_text
-from actors.storage.neighbour_files import NeighbourFiles
-from graph.algorithms.procedures import algorithm_procedures
-from graph.engine import Engine
-from graph.errors import CorruptionError
+from rayft.actors import driver_alone, limits  # noqa: F401  # the first: before the driver
+from rayft.actors.addresses import Place
+from rayft.actors.errors import DirectoryRefused, DiskFailure, Outdated, Restart, ServerRemoved
+from rayft.actors.execution.algorithms import TaskRunner
+from rayft.actors.execution.engine_factory import NewEngine
+from rayft.actors.formats import installed_version, outdated_text
+from rayft.actors.logs import configure_logs
+from rayft.actors.oom_score import take_oom_score_of_parent
+from rayft.actors.raft.messages import PeerDown, TransferLeadership, Unreachable
+from rayft.actors.raft.ready import Role
+from rayft.actors.rpc.bridge import Switchboard, bridge_secret
+from rayft.actors.rpc.channels import Channels
+from rayft.actors.rpc.envelope import lost_directory_text
+from rayft.actors.rpc.introduction import Introduction
+from rayft.actors.rpc.requests import Op, Reply, Request
+from rayft.actors.rpc.transport import FOREIGN, LOST, OUTDATED, REMOVED, Transport
+from rayft.actors.server.administration_server import GatewayGone, GatewayMet, PeerMet, PeerRefused
+from rayft.actors.server.assembly import Assembly, Inbox, Surroundings
+from rayft.actors.server.info import raft_info, restarting, storage_info
+from rayft.actors.server.mailbox import ServerMailbox
+from rayft.actors.server.server_loop import ServerLoop
+from rayft.actors.server.server_settings import ServerSettings
+from rayft.actors.server.threads import Readers
+from rayft.actors.server.timer import Timer
+from rayft.actors.state_machine.events import NOBODYS_TOKEN
+from rayft.actors.storage.data_directory import DataDirectory, removed_text
+from rayft.actors.storage.neighbour_files import NeighbourFiles
+from rayft.graph.algorithms.procedures import algorithm_procedures
+from rayft.graph.engine import Engine
+from rayft.graph.errors import CorruptionError
 
 __all__ = ["ServerProcess"]
 

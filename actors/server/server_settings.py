@@ -4,8 +4,9 @@ from __future__ import annotations
 
 from dataclasses import dataclass
 
-from actors import formats, limits
-from actors.execution.query_settings import DEFAULT_QUERIES, QuerySettings
+import rayft.actors.pickled_names  # noqa: F401
+from rayft.actors import formats, limits
+from rayft.actors.execution.query_settings import DEFAULT_QUERIES, QuerySettings
 
 __all__ = ["ServerSettings"]
 

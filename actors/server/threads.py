@@ -15,10 +15,10 @@ from typing import Any
 
 import structlog
 
-from actors import limits
-from actors.errors import DirectoryRefused
-from actors.raft.errors import CodecError
-from actors.raft.messages import (
+from rayft.actors import limits
+from rayft.actors.errors import DirectoryRefused
+from rayft.actors.raft.errors import CodecError
+from rayft.actors.raft.messages import (
     Entry,
     Persisted,
     SnapshotChunk,
@@ -27,19 +27,25 @@ from actors.raft.messages import (
     SnapshotRestored,
     SnapshotSaved,
 )
-from actors.raft.ready import HardState, RefusalReason, SnapshotMark, SnapshotWanted, SoftState
-from actors.rpc.peer_messages import ImageChunk, ImageWanted, Note, SendNote
-from actors.server.worker import NewWorker, Task, Worker
-from actors.state_machine.state_machine import StateMachine
-from actors.state_machine.witness import WitnessMachine
-from actors.storage.compaction import Compaction
-from actors.storage.neighbour_files import NeighbourFiles
-from actors.storage.snapshots import SnapshotMeta, SnapshotStore, mark_of
-from actors.storage.wal import WriteAheadLog
-from graph.errors import CorruptionError
-from graph.storage.index.vectors import VectorIndex
-from graph.storage.snapshot import write_snapshot
-from graph.storage.store import Root
+from rayft.actors.raft.ready import (
+    HardState,
+    RefusalReason,
+    SnapshotMark,
+    SnapshotWanted,
+    SoftState,
+)
+from rayft.actors.rpc.peer_messages import ImageChunk, ImageWanted, Note, SendNote
+from rayft.actors.server.worker import NewWorker, Task, Worker
+from rayft.actors.state_machine.state_machine import StateMachine
+from rayft.actors.state_machine.witness import WitnessMachine
+from rayft.actors.storage.compaction import Compaction
+from rayft.actors.storage.neighbour_files import NeighbourFiles
+from rayft.actors.storage.snapshots import SnapshotMeta, SnapshotStore, mark_of
+from rayft.actors.storage.wal import WriteAheadLog
+from rayft.graph.errors import CorruptionError
+from rayft.graph.storage.index.vectors import VectorIndex
+from rayft.graph.storage.snapshot import write_snapshot
+from rayft.graph.storage.store import Root
 
 __all__ = ["LogThread", "MachineThread", "Readers", "start_thread"]
 

@@ -16,7 +16,7 @@ from collections.abc import Callable
 from math import inf
 from typing import Protocol
 
-from actors.rpc.receiver_threads import leave_to_receiver
+from rayft.actors.rpc.receiver_threads import leave_to_receiver
 
 __all__ = ["PUT_OFF_SECONDS", "NewWorker", "Task", "Tasks", "Worker"]
 

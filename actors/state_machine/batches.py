@@ -23,15 +23,15 @@ from __future__ import annotations
 from collections.abc import Callable
 from dataclasses import dataclass
 
-from actors.execution.pending_request import PendingRequest, Stage
-from actors.execution.query_service import QueryService, describe, terminated
-from actors.execution.running_transactions import transaction_name
-from actors.rpc.requests import WRITTEN, Reply, Status
-from actors.state_machine.state_machine import StateMachine
-from bolt.status import COMMIT_OUTCOME_UNKNOWN
-from graph.engine import BatchedStatement, Step, Transaction
-from graph.errors import GraphError
-from graph.storage.store import Root
+from rayft.actors.execution.pending_request import PendingRequest, Stage
+from rayft.actors.execution.query_service import QueryService, describe, terminated
+from rayft.actors.execution.running_transactions import transaction_name
+from rayft.actors.rpc.requests import WRITTEN, Reply, Status
+from rayft.actors.state_machine.state_machine import StateMachine
+from rayft.bolt.status import COMMIT_OUTCOME_UNKNOWN
+from rayft.graph.engine import BatchedStatement, Step, Transaction
+from rayft.graph.errors import GraphError
+from rayft.graph.storage.store import Root
 
 __all__ = ["Batches"]
 

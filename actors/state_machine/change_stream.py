@@ -16,21 +16,21 @@ from collections.abc import Callable
 from datetime import timedelta
 from typing import Any
 
-from actors import formats
-from actors.execution.pending_request import PendingRequest
-from actors.execution.query_service import QueryService
-from actors.rpc.requests import DIALECTS, Request
-from actors.state_machine.replica import Replica
-from bolt.errors import BoltError
-from bolt.records import decode_parameters
-from graph.cypher.procedures.change_procedures import identifier, metadata_list
-from graph.cypher.temporal.values import date_time_of
-from graph.errors import CorruptionError, GraphError
-from graph.storage.changes.change_capture import captured
-from graph.storage.changes.change_log import OFF, LogSettings
-from graph.storage.store import Root
-from graph.storage.write_set import WriteSet
-from graph.storage.write_set_codec import decode, encode
+from rayft.actors import formats
+from rayft.actors.execution.pending_request import PendingRequest
+from rayft.actors.execution.query_service import QueryService
+from rayft.actors.rpc.requests import DIALECTS, Request
+from rayft.actors.state_machine.replica import Replica
+from rayft.bolt.errors import BoltError
+from rayft.bolt.records import decode_parameters
+from rayft.graph.cypher.procedures.change_procedures import identifier, metadata_list
+from rayft.graph.cypher.temporal.values import date_time_of
+from rayft.graph.errors import CorruptionError, GraphError
+from rayft.graph.storage.changes.change_capture import captured
+from rayft.graph.storage.changes.change_log import OFF, LogSettings
+from rayft.graph.storage.store import Root
+from rayft.graph.storage.write_set import WriteSet
+from rayft.graph.storage.write_set_codec import decode, encode
 
 __all__ = ["ChangeStream", "WriteSets"]
 

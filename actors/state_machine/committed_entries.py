@@ -15,9 +15,9 @@ from __future__ import annotations
 from collections.abc import Callable, Iterable, Iterator
 from dataclasses import dataclass
 
-from actors.raft.log import RaftLog
-from actors.raft.messages import Entry, EntryKind
-from actors.state_machine import log_commands
+from rayft.actors.raft.log import RaftLog
+from rayft.actors.raft.messages import Entry, EntryKind
+from rayft.actors.state_machine import log_commands
 
 __all__ = ["Command", "Commands", "EntriesAsked", "EntriesFound", "find_entries"]
 

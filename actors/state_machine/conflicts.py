@@ -7,8 +7,8 @@ from __future__ import annotations
 
 from collections import deque
 
-from actors import limits
-from graph.storage.write_set import Footprint
+from rayft.actors import limits
+from rayft.graph.storage.write_set import Footprint
 
 __all__ = ["ConflictLog"]
 

@@ -29,11 +29,11 @@ from dataclasses import dataclass
 
 import structlog
 
-from actors import limits
-from actors.rpc.peer_messages import DigestFound
-from actors.state_machine.log_commands import DigestAgreed
-from graph.storage.digest import quick_digest
-from graph.storage.store import Root
+from rayft.actors import limits
+from rayft.actors.rpc.peer_messages import DigestFound
+from rayft.actors.state_machine.log_commands import DigestAgreed
+from rayft.graph.storage.digest import quick_digest
+from rayft.graph.storage.store import Root
 
 __all__ = ["DigestWatch", "Divergence"]
 

@@ -10,20 +10,20 @@ from __future__ import annotations
 
 from collections.abc import Callable
 
-from actors import formats, limits
-from actors.execution.engine_factory import FORBIDDEN
-from actors.execution.pending_request import PendingRequest
-from actors.execution.query_service import Executed, QueryService
-from actors.execution.user_code import read_registration
-from actors.rpc.requests import Op, Reply, Status
-from actors.state_machine import log_commands
-from actors.state_machine.log_commands import FunctionChanged, LanguageChanged, TransactionId
-from actors.state_machine.replica import Replica
-from actors.state_machine.restore import Propose
-from bolt import status as codes
-from graph.cypher.functions.reserved import RESERVED_NAMES
-from graph.cypher.procedures.procedures import BUILT_IN
-from graph.errors import GraphError
+from rayft.actors import formats, limits
+from rayft.actors.execution.engine_factory import FORBIDDEN
+from rayft.actors.execution.pending_request import PendingRequest
+from rayft.actors.execution.query_service import Executed, QueryService
+from rayft.actors.execution.user_code import read_registration
+from rayft.actors.rpc.requests import Op, Reply, Status
+from rayft.actors.state_machine import log_commands
+from rayft.actors.state_machine.log_commands import FunctionChanged, LanguageChanged, TransactionId
+from rayft.actors.state_machine.replica import Replica
+from rayft.actors.state_machine.restore import Propose
+from rayft.bolt import status as codes
+from rayft.graph.cypher.functions.reserved import RESERVED_NAMES
+from rayft.graph.cypher.procedures.procedures import BUILT_IN
+from rayft.graph.errors import GraphError
 
 __all__ = ["EngineChanges"]
 

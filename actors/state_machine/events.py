@@ -8,7 +8,7 @@ from __future__ import annotations
 
 from dataclasses import dataclass
 
-from actors.raft.messages import EntryKind
+from rayft.actors.raft.messages import EntryKind
 
 __all__ = ["FIRST_TOKEN", "NOBODYS_TOKEN", "Proposal", "ReadRequest"]
 

@@ -12,12 +12,12 @@ from __future__ import annotations
 from collections.abc import Callable
 from dataclasses import dataclass
 
-from actors import limits
-from actors.execution.pending_request import PendingRequest
-from actors.execution.query_service import QueryService, transaction_gone
-from actors.execution.sessions import OpenTransaction
-from actors.execution.write_locks import Held
-from actors.state_machine.replica import Replica
+from rayft.actors import limits
+from rayft.actors.execution.pending_request import PendingRequest
+from rayft.actors.execution.query_service import QueryService, transaction_gone
+from rayft.actors.execution.sessions import OpenTransaction
+from rayft.actors.execution.write_locks import Held
+from rayft.actors.state_machine.replica import Replica
 
 __all__ = ["FirstStatements"]
 

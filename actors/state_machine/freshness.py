@@ -19,7 +19,7 @@ from collections.abc import Callable
 from math import inf
 from typing import NamedTuple
 
-from actors.rpc.peer_messages import FreshnessAsked, FreshnessTold
+from rayft.actors.rpc.peer_messages import FreshnessAsked, FreshnessTold
 
 __all__ = ["Freshness"]
 

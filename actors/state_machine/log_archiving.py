@@ -13,20 +13,20 @@ from collections.abc import Callable, Iterator
 from datetime import UTC, datetime
 from typing import Any
 
-from actors.execution.pending_request import PendingRequest
-from actors.execution.query_service import QueryService
-from actors.formats import TIMED_ENTRIES, require
-from actors.raft.messages import Entry, EntryKind
-from actors.rpc.requests import Reply, Status
-from actors.state_machine import log_commands
-from actors.state_machine.committed_entries import EntriesAsked, EntriesFound
-from actors.state_machine.log_commands import LogArchived
-from actors.state_machine.replica import Replica
-from actors.state_machine.restore import Propose
-from actors.storage.log_file import encode_entries
-from bolt import status as codes
-from bolt.packer import Packer
-from graph.errors import GraphError
+from rayft.actors.execution.pending_request import PendingRequest
+from rayft.actors.execution.query_service import QueryService
+from rayft.actors.formats import TIMED_ENTRIES, require
+from rayft.actors.raft.messages import Entry, EntryKind
+from rayft.actors.rpc.requests import Reply, Status
+from rayft.actors.state_machine import log_commands
+from rayft.actors.state_machine.committed_entries import EntriesAsked, EntriesFound
+from rayft.actors.state_machine.log_commands import LogArchived
+from rayft.actors.state_machine.replica import Replica
+from rayft.actors.state_machine.restore import Propose
+from rayft.actors.storage.log_file import encode_entries
+from rayft.bolt import status as codes
+from rayft.bolt.packer import Packer
+from rayft.graph.errors import GraphError
 
 __all__ = ["LogArchiving"]
 

@@ -41,10 +41,10 @@ from dataclasses import dataclass
 from itertools import starmap
 from typing import NamedTuple
 
-from actors import formats
-from actors.auth.users import UserChange
-from actors.raft.messages import EntryKind
-from graph.errors import CorruptionError
+from rayft.actors import formats
+from rayft.actors.auth.users import UserChange
+from rayft.actors.raft.messages import EntryKind
+from rayft.graph.errors import CorruptionError
 
 __all__ = [
     "DIGEST_ASKED",

@@ -12,17 +12,17 @@ from typing import Any
 
 import structlog
 
-from actors.errors import DirectoryRefused
-from actors.execution.query_service import PendingRequest
-from actors.raft.messages import Entry, EntryKind
-from actors.raft.ready import RefusalReason, SoftState
-from actors.rpc.peer_messages import ImageChunk, ImageWanted, SendNote
-from actors.rpc.requests import Reply, Status
-from actors.state_machine.replica import Replica, Speculation
-from actors.state_machine.state_machine import StateMachine
-from actors.storage.disk import Disk
-from actors.storage.snapshots import SnapshotMeta, SnapshotStore
-from graph.storage.store import Root
+from rayft.actors.errors import DirectoryRefused
+from rayft.actors.execution.query_service import PendingRequest
+from rayft.actors.raft.messages import Entry, EntryKind
+from rayft.actors.raft.ready import RefusalReason, SoftState
+from rayft.actors.rpc.peer_messages import ImageChunk, ImageWanted, SendNote
+from rayft.actors.rpc.requests import Reply, Status
+from rayft.actors.state_machine.replica import Replica, Speculation
+from rayft.actors.state_machine.state_machine import StateMachine
+from rayft.actors.storage.disk import Disk
+from rayft.actors.storage.snapshots import SnapshotMeta, SnapshotStore
+from rayft.graph.storage.store import Root
 
 __all__ = ["LogOnlyMachine", "LogOnlyReplica", "SnapshotFetch"]
 

@@ -6,13 +6,13 @@ is not in the replicated table by now was never committed, and never will be.
 
 from __future__ import annotations
 
-from actors.bookmarks import bookmark_of
-from actors.execution.pending_request import PendingRequest
-from actors.execution.query_service import QueryService, empty_success, lost_between_batches
-from actors.rpc.requests import Reply, Status
-from actors.state_machine.replica import Replica
-from bolt.notifications import OMITTED, ending
-from graph.errors import GraphError
+from rayft.actors.bookmarks import bookmark_of
+from rayft.actors.execution.pending_request import PendingRequest
+from rayft.actors.execution.query_service import QueryService, empty_success, lost_between_batches
+from rayft.actors.rpc.requests import Reply, Status
+from rayft.actors.state_machine.replica import Replica
+from rayft.bolt.notifications import OMITTED, ending
+from rayft.graph.errors import GraphError
 
 __all__ = ["outcome_reply"]
 

@@ -23,7 +23,7 @@ from collections.abc import Iterable
 from dataclasses import dataclass, field
 from itertools import chain, takewhile
 
-from actors.state_machine.log_commands import Named, TransactionId
+from rayft.actors.state_machine.log_commands import Named, TransactionId
 
 __all__ = [
     "GATEWAYS_MAX",

@@ -20,9 +20,9 @@ from dataclasses import dataclass
 
 import structlog
 
-from actors import limits
-from actors.execution.query_service import PendingRequest
-from actors.rpc.peer_messages import DiskRoom
+from rayft.actors import limits
+from rayft.actors.execution.query_service import PendingRequest
+from rayft.actors.rpc.peer_messages import DiskRoom
 
 __all__ = ["DISK_NEARLY_FULL", "Backlog", "DiskWatch", "full_text"]
 

@@ -27,14 +27,14 @@ from collections.abc import Sequence
 from dataclasses import asdict, dataclass, replace
 from typing import NoReturn
 
-from actors.errors import DAMAGED, DirectoryRefused, Restart
-from actors.raft.membership import Membership
-from actors.raft.messages import Entry
-from actors.rpc.peer_messages import ImageChunk, Note
-from actors.state_machine.divergence import Divergence
-from actors.state_machine.log_only import LogOnlyMachine, SnapshotFetch
-from actors.storage.disk import Disk
-from actors.storage.snapshots import SnapshotStore, mark_of
+from rayft.actors.errors import DAMAGED, DirectoryRefused, Restart
+from rayft.actors.raft.membership import Membership
+from rayft.actors.raft.messages import Entry
+from rayft.actors.rpc.peer_messages import ImageChunk, Note
+from rayft.actors.state_machine.divergence import Divergence
+from rayft.actors.state_machine.log_only import LogOnlyMachine, SnapshotFetch
+from rayft.actors.storage.disk import Disk
+from rayft.actors.storage.snapshots import SnapshotStore, mark_of
 
 __all__ = ["Case", "QuarantinedMachine", "is_open_case", "open_case", "resume"]
 

@@ -26,19 +26,19 @@ from itertools import count
 from math import inf
 from typing import Any
 
-from actors import limits
-from actors.execution.backup import Backups
-from actors.execution.pending_request import PendingRequest
-from actors.execution.query_service import QueryService
-from actors.execution.waiting_reads import WaitingReads
-from actors.raft.ready import SoftState
-from actors.rpc.peer_messages import FreshnessAsked, FreshnessTold, SendNote
-from actors.rpc.requests import ANY_STALENESS, STALE, Op, Reply, Status
-from actors.state_machine.events import ReadRequest
-from actors.state_machine.freshness import Freshness
-from actors.state_machine.outcome_reply import outcome_reply
-from actors.state_machine.replica import Replica
-from graph.errors import GraphError
+from rayft.actors import limits
+from rayft.actors.execution.backup import Backups
+from rayft.actors.execution.pending_request import PendingRequest
+from rayft.actors.execution.query_service import QueryService
+from rayft.actors.execution.waiting_reads import WaitingReads
+from rayft.actors.raft.ready import SoftState
+from rayft.actors.rpc.peer_messages import FreshnessAsked, FreshnessTold, SendNote
+from rayft.actors.rpc.requests import ANY_STALENESS, STALE, Op, Reply, Status
+from rayft.actors.state_machine.events import ReadRequest
+from rayft.actors.state_machine.freshness import Freshness
+from rayft.actors.state_machine.outcome_reply import outcome_reply
+from rayft.actors.state_machine.replica import Replica
+from rayft.graph.errors import GraphError
 
 __all__ = ["Reading"]
 

@@ -24,17 +24,17 @@ import secrets
 from dataclasses import asdict, dataclass, replace
 from pathlib import Path
 
-from actors.errors import DirectoryRefused
-from actors.raft.membership import MemberEntry, MemberRole, Membership
-from actors.raft.messages import Entry, EntryKind
-from actors.raft.ready import HardState, Restored, SnapshotMark
-from actors.state_machine.quarantine import is_open_case
-from actors.state_machine.replica import Replica, load_root
-from actors.storage.data_directory import FORMAT_VERSION, DataDirectory, Identity
-from actors.storage.disk import FileDisk
-from actors.storage.snapshots import SnapshotStore
-from actors.storage.wal import Recovered, WriteAheadLog
-from graph.storage.snapshot import write_snapshot
+from rayft.actors.errors import DirectoryRefused
+from rayft.actors.raft.membership import MemberEntry, MemberRole, Membership
+from rayft.actors.raft.messages import Entry, EntryKind
+from rayft.actors.raft.ready import HardState, Restored, SnapshotMark
+from rayft.actors.state_machine.quarantine import is_open_case
+from rayft.actors.state_machine.replica import Replica, load_root
+from rayft.actors.storage.data_directory import FORMAT_VERSION, DataDirectory, Identity
+from rayft.actors.storage.disk import FileDisk
+from rayft.actors.storage.snapshots import SnapshotStore
+from rayft.actors.storage.wal import Recovered, WriteAheadLog
+from rayft.graph.storage.snapshot import write_snapshot
 
 __all__ = ["RECOVERING", "Findings", "Recovery"]
 

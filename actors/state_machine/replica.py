@@ -24,12 +24,12 @@ from dataclasses import dataclass, field
 from typing import Any
 from uuid import UUID
 
-from actors import formats
-from actors.auth.users import Users
-from actors.errors import Outdated
-from actors.raft.messages import Entry, EntryKind
-from actors.state_machine import log_commands
-from actors.state_machine.log_commands import (
+from rayft.actors import formats
+from rayft.actors.auth.users import Users
+from rayft.actors.errors import Outdated
+from rayft.actors.raft.messages import Entry, EntryKind
+from rayft.actors.state_machine import log_commands
+from rayft.actors.state_machine.log_commands import (
     ClusterNamed,
     Command,
     DigestAgreed,
@@ -46,15 +46,15 @@ from actors.state_machine.log_commands import (
     Transactions,
     UsersChanged,
 )
-from actors.state_machine.outcomes import OutcomeTable
-from actors.state_machine.restore_parts import RestoreParts
-from actors.storage.backup_file import load_backup
-from actors.storage.snapshots import FORMATS, SnapshotMeta
-from graph.errors import CorruptionError
-from graph.storage.index.upkeep import Saved
-from graph.storage.snapshot import read_snapshot
-from graph.storage.store import IdAllocator, Root
-from graph.storage.write_set_codec import decode as decode_write_set
+from rayft.actors.state_machine.outcomes import OutcomeTable
+from rayft.actors.state_machine.restore_parts import RestoreParts
+from rayft.actors.storage.backup_file import load_backup
+from rayft.actors.storage.snapshots import FORMATS, SnapshotMeta
+from rayft.graph.errors import CorruptionError
+from rayft.graph.storage.index.upkeep import Saved
+from rayft.graph.storage.snapshot import read_snapshot
+from rayft.graph.storage.store import IdAllocator, Root
+from rayft.graph.storage.write_set_codec import decode as decode_write_set
 
 __all__ = ["Replica", "Speculation"]
 

@@ -28,33 +28,33 @@ from typing import Protocol
 
 import structlog
 
-from actors import limits
-from actors.execution.query_service import Executed, PendingRequest, QueryService
-from actors.formats import CHANGE_LOG, SEARCHED_INDEXES, require
-from actors.rpc.requests import Reply, Status
-from actors.state_machine import log_commands
-from actors.state_machine.conflicts import ConflictLog
-from actors.state_machine.log_commands import (
+from rayft.actors import limits
+from rayft.actors.execution.query_service import Executed, PendingRequest, QueryService
+from rayft.actors.formats import CHANGE_LOG, SEARCHED_INDEXES, require
+from rayft.actors.rpc.requests import Reply, Status
+from rayft.actors.state_machine import log_commands
+from rayft.actors.state_machine.conflicts import ConflictLog
+from rayft.actors.state_machine.log_commands import (
     RestoreDropped,
     RestoreEnded,
     RestorePart,
     TransactionId,
 )
-from actors.state_machine.replica import Replica
-from actors.statements.restore_statements import (
+from rayft.actors.state_machine.replica import Replica
+from rayft.actors.statements.restore_statements import (
     BeginRestore,
     CancelRestore,
     EndRestore,
     PartOfRestore,
     parse_restore,
 )
-from actors.storage.backup_file import load_backup
-from bolt import status as codes
-from bolt.packer import Packer
-from graph.errors import CorruptionError, GraphError
-from graph.storage.changes.change_log import ChangeLog
-from graph.storage.schema import SEARCHED
-from graph.storage.store import Root
+from rayft.actors.storage.backup_file import load_backup
+from rayft.bolt import status as codes
+from rayft.bolt.packer import Packer
+from rayft.graph.errors import CorruptionError, GraphError
+from rayft.graph.storage.changes.change_log import ChangeLog
+from rayft.graph.storage.schema import SEARCHED
+from rayft.graph.storage.store import Root
 
 __all__ = ["Restorer"]
 

@@ -2,8 +2,8 @@
 
 from __future__ import annotations
 
-from actors.state_machine.log_commands import RestorePart
-from graph.errors import CorruptionError
+from rayft.actors.state_machine.log_commands import RestorePart
+from rayft.graph.errors import CorruptionError
 
 __all__ = ["RestoreParts"]
 

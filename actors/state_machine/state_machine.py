@@ -19,12 +19,12 @@ from typing import Any, NoReturn
 
 import structlog
 
-from actors import formats, limits
-from actors.errors import Diverged
-from actors.execution.query_service import Executed, PendingRequest, QueryService
-from actors.raft.messages import Entry, EntryKind, TransferLeadership
-from actors.raft.ready import RefusalReason, Role, SoftState
-from actors.rpc.peer_messages import (
+from rayft.actors import formats, limits
+from rayft.actors.errors import Diverged
+from rayft.actors.execution.query_service import Executed, PendingRequest, QueryService
+from rayft.actors.raft.messages import Entry, EntryKind, TransferLeadership
+from rayft.actors.raft.ready import RefusalReason, Role, SoftState
+from rayft.actors.rpc.peer_messages import (
     DigestFound,
     DiskRoom,
     FreshnessTold,
@@ -32,21 +32,21 @@ from actors.rpc.peer_messages import (
     Note,
     SendNote,
 )
-from actors.rpc.requests import Op, Reply, Status
-from actors.state_machine import log_commands
-from actors.state_machine.divergence import DigestWatch, Divergence
-from actors.state_machine.engine_changes import EngineChanges
-from actors.state_machine.events import NOBODYS_TOKEN, Proposal
-from actors.state_machine.first_statements import FirstStatements
-from actors.state_machine.log_archiving import LogArchiving
-from actors.state_machine.log_commands import DigestAsked, TransactionId
-from actors.state_machine.overload import DISK_NEARLY_FULL, Backlog, DiskWatch, full_text
-from actors.state_machine.reading import Reading
-from actors.state_machine.replica import Replica, Speculation
-from actors.state_machine.restore import Restorer
-from actors.state_machine.user_registry import UserRegistry
-from actors.state_machine.writer import Writer
-from graph.errors import CorruptionError, GraphError
+from rayft.actors.rpc.requests import Op, Reply, Status
+from rayft.actors.state_machine import log_commands
+from rayft.actors.state_machine.divergence import DigestWatch, Divergence
+from rayft.actors.state_machine.engine_changes import EngineChanges
+from rayft.actors.state_machine.events import NOBODYS_TOKEN, Proposal
+from rayft.actors.state_machine.first_statements import FirstStatements
+from rayft.actors.state_machine.log_archiving import LogArchiving
+from rayft.actors.state_machine.log_commands import DigestAsked, TransactionId
+from rayft.actors.state_machine.overload import DISK_NEARLY_FULL, Backlog, DiskWatch, full_text
+from rayft.actors.state_machine.reading import Reading
+from rayft.actors.state_machine.replica import Replica, Speculation
+from rayft.actors.state_machine.restore import Restorer
+from rayft.actors.state_machine.user_registry import UserRegistry
+from rayft.actors.state_machine.writer import Writer
+from rayft.graph.errors import CorruptionError, GraphError
 
 __all__ = ["StateMachine"]
 

@@ -16,18 +16,18 @@ from collections import deque
 from collections.abc import Callable
 from typing import Any
 
-from actors.auth.user_changes import OwnPassword, change_from, decide
-from actors.auth.users import User
-from actors.execution.pending_request import PendingRequest
-from actors.execution.query_service import Executed, QueryService
-from actors.formats import require
-from actors.rpc.requests import Op, Reply, Status
-from actors.state_machine import log_commands
-from actors.state_machine.log_commands import TransactionId, UsersChanged
-from actors.state_machine.replica import Replica
-from actors.state_machine.restore import Propose
-from bolt.packer import Packer
-from graph.errors import GraphError
+from rayft.actors.auth.user_changes import OwnPassword, change_from, decide
+from rayft.actors.auth.users import User
+from rayft.actors.execution.pending_request import PendingRequest
+from rayft.actors.execution.query_service import Executed, QueryService
+from rayft.actors.formats import require
+from rayft.actors.rpc.requests import Op, Reply, Status
+from rayft.actors.state_machine import log_commands
+from rayft.actors.state_machine.log_commands import TransactionId, UsersChanged
+from rayft.actors.state_machine.replica import Replica
+from rayft.actors.state_machine.restore import Propose
+from rayft.bolt.packer import Packer
+from rayft.graph.errors import GraphError
 
 __all__ = ["UserRegistry", "identity_reply", "users_reply"]
 

@@ -15,15 +15,15 @@ from typing import Any
 
 import structlog
 
-from actors.raft.messages import Entry, EntryKind
-from actors.raft.ready import RefusalReason, Role, SoftState
-from actors.rpc.peer_messages import DiskRoom, ImageChunk, ImageWanted, Note, SendNote
-from actors.state_machine import log_commands
-from actors.state_machine.log_commands import ClusterNamed, FormatRaised
-from actors.state_machine.log_only import LogOnlyMachine, LogOnlyReplica, SnapshotFetch
-from actors.state_machine.replica import Speculation
-from actors.storage.disk import Disk
-from actors.storage.snapshots import SnapshotMeta, SnapshotStore, mark_of
+from rayft.actors.raft.messages import Entry, EntryKind
+from rayft.actors.raft.ready import RefusalReason, Role, SoftState
+from rayft.actors.rpc.peer_messages import DiskRoom, ImageChunk, ImageWanted, Note, SendNote
+from rayft.actors.state_machine import log_commands
+from rayft.actors.state_machine.log_commands import ClusterNamed, FormatRaised
+from rayft.actors.state_machine.log_only import LogOnlyMachine, LogOnlyReplica, SnapshotFetch
+from rayft.actors.state_machine.replica import Speculation
+from rayft.actors.storage.disk import Disk
+from rayft.actors.storage.snapshots import SnapshotMeta, SnapshotStore, mark_of
 
 __all__ = ["WitnessMachine", "WitnessReplica"]
 

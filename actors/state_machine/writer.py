@@ -15,9 +15,9 @@ from collections.abc import Callable, Iterable
 from dataclasses import dataclass, field
 from typing import Any
 
-from actors import limits
-from actors.execution.pending_request import PendingRequest, Stage
-from actors.execution.query_service import (
+from rayft.actors import limits
+from rayft.actors.execution.pending_request import PendingRequest, Stage
+from rayft.actors.execution.query_service import (
     Executed,
     QueryService,
     internal_error,
@@ -25,16 +25,16 @@ from actors.execution.query_service import (
     timed_out,
     transaction_gone,
 )
-from actors.execution.sessions import OpenTransaction
-from actors.formats import SEARCHED_INDEXES, require
-from actors.rpc.requests import Op, Reply, Request, Status
-from actors.state_machine import log_commands
-from actors.state_machine.change_stream import ChangeStream
-from actors.state_machine.conflicts import ConflictLog
-from actors.state_machine.log_commands import Named, TransactionId
-from actors.state_machine.replica import Replica
-from graph.engine import run_batch
-from graph.errors import (
+from rayft.actors.execution.sessions import OpenTransaction
+from rayft.actors.formats import SEARCHED_INDEXES, require
+from rayft.actors.rpc.requests import Op, Reply, Request, Status
+from rayft.actors.state_machine import log_commands
+from rayft.actors.state_machine.change_stream import ChangeStream
+from rayft.actors.state_machine.conflicts import ConflictLog
+from rayft.actors.state_machine.log_commands import Named, TransactionId
+from rayft.actors.state_machine.replica import Replica
+from rayft.graph.engine import run_batch
+from rayft.graph.errors import (
     ConflictError,
     ConnectedNodeError,
     ConstraintError,
@@ -42,10 +42,10 @@ from graph.errors import (
     LimitError,
     RequiredPropertyError,
 )
-from graph.storage.write_set import WriteSet
-from graph.storage.write_set_codec import encode as encode_write_set
-from graph.values import UUID
-from graph.values.number_vectors import NumberVector
+from rayft.graph.storage.write_set import WriteSet
+from rayft.graph.storage.write_set_codec import encode as encode_write_set
+from rayft.graph.values import UUID
+from rayft.graph.values.number_vectors import NumberVector
 
 __all__ = ["NEVER", "Batch", "Effect", "Writer"]
 

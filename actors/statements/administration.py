@@ -32,8 +32,8 @@ from collections.abc import Callable
 from dataclasses import dataclass
 from typing import NoReturn, TypeAlias
 
-from actors.addresses import join_host_port, parse_address
-from actors.config import SERVER_ID_MAX
+from rayft.actors.addresses import join_host_port, parse_address
+from rayft.actors.config import SERVER_ID_MAX
 
 __all__ = [
     "OPEN_NOTE",

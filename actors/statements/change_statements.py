@@ -17,9 +17,9 @@ import re
 from collections.abc import Mapping
 from typing import Any
 
-from bolt import status as codes
-from graph.errors import GraphError
-from graph.storage.changes.change_log import MODES
+from rayft.bolt import status as codes
+from rayft.graph.errors import GraphError
+from rayft.graph.storage.changes.change_log import MODES
 
 __all__ = ["follow_verb", "is_about_changes", "parse_change_statement"]
 

@@ -5,8 +5,8 @@ from __future__ import annotations
 import re
 from typing import Any
 
-from actors.statements.selection import Table
-from graph.cypher.plan_text import plan_text
+from rayft.actors.statements.selection import Table
+from rayft.graph.cypher.plan_text import plan_text
 
 __all__ = ["plan_summary"]
 

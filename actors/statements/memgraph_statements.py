@@ -9,9 +9,9 @@ from __future__ import annotations
 
 import re
 
-from actors.statements.selection import Table
-from bolt import status as codes
-from graph.errors import GraphError
+from rayft.actors.statements.selection import Table
+from rayft.bolt import status as codes
+from rayft.graph.errors import GraphError
 
 __all__ = ["answer_memgraph", "is_memgraphs"]
 

@@ -24,9 +24,9 @@ from collections.abc import Mapping
 from dataclasses import dataclass
 from typing import Any, TypeAlias
 
-from actors import limits
-from bolt import status as codes
-from graph.errors import GraphError
+from rayft.actors import limits
+from rayft.bolt import status as codes
+from rayft.graph.errors import GraphError
 
 __all__ = [
     "BeginRestore",

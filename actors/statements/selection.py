@@ -58,8 +58,8 @@ def select(
 
     It brings the engine into the gateway, so it is for a thread other than the event loop's.
     """
-    from graph.engine import Engine
-    from graph.storage.store import Root
+    from rayft.graph.engine import Engine
+    from rayft.graph.storage.store import Root
 
     engine = Engine()
     fields, rows = table

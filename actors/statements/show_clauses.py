@@ -11,8 +11,8 @@ from __future__ import annotations
 import re
 from itertools import pairwise
 
-from graph.cypher.parser.lexer import tokenize
-from graph.errors import CypherError
+from rayft.graph.cypher.parser.lexer import tokenize
+from rayft.graph.errors import CypherError
 
 __all__ = ["tables_of"]
 

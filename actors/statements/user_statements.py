@@ -30,7 +30,7 @@ from collections.abc import Callable, Mapping
 from dataclasses import dataclass, field, replace
 from typing import Any, NoReturn
 
-from actors.auth.user_changes import (
+from rayft.actors.auth.user_changes import (
     AlterUser,
     Change,
     CreateUser,
@@ -40,9 +40,9 @@ from actors.auth.user_changes import (
     RenameUser,
     RevokeRoles,
 )
-from bolt import status as codes
-from graph.cypher.parser.lexer import ANY_NAMES, tokenize, unescape_string
-from graph.errors import CypherError, GraphError
+from rayft.bolt import status as codes
+from rayft.graph.cypher.parser.lexer import ANY_NAMES, tokenize, unescape_string
+from rayft.graph.errors import CypherError, GraphError
 
 __all__ = ["Asked", "Shown", "asks_for_hashes", "is_about_users", "parse_about_users"]
 

@@ -9,11 +9,11 @@ from collections.abc import Sequence
 from dataclasses import dataclass
 from uuid import UUID
 
-from actors.storage.snapshot_file import FileReader, read_parts, typed_head
-from graph.errors import CorruptionError
-from graph.storage.digest import digest
-from graph.storage.snapshot import read_snapshot
-from graph.storage.store import Root
+from rayft.actors.storage.snapshot_file import FileReader, read_parts, typed_head
+from rayft.graph.errors import CorruptionError
+from rayft.graph.storage.digest import digest
+from rayft.graph.storage.snapshot import read_snapshot
+from rayft.graph.storage.store import Root
 
 __all__ = ["MAGIC", "BackupHead", "load_backup", "read_backup", "read_backup_head"]
 
@@ -23,13 +23,11 @@ FORMAT_VERSION = 1
 
 @dataclass(frozen=True, slots=True)
 class BackupHead:
-    """What a backup is of. ``digest`` is that of the graph (``graph.storage.digest``),
+    """What a backup is of. ``digest`` is that of the graph (``rayft.graph.storage.digest``),
     hexadecimal.
 
     ``cluster_id``: where the graph began; its element ids have the same digits.
     """
-
-    __module__ = "actors.backup_file"  # for ever: see pickled_names.py
 
     cluster_id: str
     index: int

@@ -25,9 +25,9 @@ from __future__ import annotations
 from collections import deque
 from collections.abc import Sequence
 
-from actors import limits
-from actors.raft.log import ENTRY_OVERHEAD_BYTES
-from actors.raft.messages import Entry
+from rayft.actors import limits
+from rayft.actors.raft.log import ENTRY_OVERHEAD_BYTES
+from rayft.actors.raft.messages import Entry
 
 __all__ = ["Compaction"]
 

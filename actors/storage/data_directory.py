@@ -35,8 +35,8 @@ from dataclasses import asdict, dataclass, field, replace
 from pathlib import Path
 from typing import Any
 
-from actors.errors import DAMAGED, DirectoryRefused, ServerRemoved
-from actors.storage.disk import FileDisk, make_directories
+from rayft.actors.errors import DAMAGED, DirectoryRefused, ServerRemoved
+from rayft.actors.storage.disk import FileDisk, make_directories
 
 __all__ = [
     "FORMAT_VERSION",

@@ -14,7 +14,7 @@ import sys
 from pathlib import Path
 from typing import Protocol
 
-from actors.errors import DiskFailure
+from rayft.actors.errors import DiskFailure
 
 __all__ = ["AppendFile", "Disk", "FileDisk", "make_directories", "sync", "sync_directory"]
 

@@ -13,15 +13,15 @@ import zlib
 from collections.abc import Iterable, Iterator
 from dataclasses import asdict, dataclass
 
-from actors.raft.messages import Entry, EntryKind
-from actors.storage.snapshot_file import (
+from rayft.actors.raft.messages import Entry, EntryKind
+from rayft.actors.storage.snapshot_file import (
     SECTION_BYTES_MAX,
     FileReader,
     file_pieces,
     read_parts,
     typed_head,
 )
-from graph.errors import CorruptionError
+from rayft.graph.errors import CorruptionError
 
 __all__ = [
     "LogHead",

@@ -25,13 +25,13 @@ import numpy as np
 import structlog
 import voyager
 
-from actors import limits
-from actors.storage.disk import DIRECTORY_MODE, FILE_MODE
-from actors.storage.snapshot_file import FileReader, file_pieces
-from graph.errors import CorruptionError
-from graph.storage.index.neighbours import SavedNeighbours, Space
-from graph.storage.index.vectors import VectorIndex
-from graph.storage.schema import IndexInfo
+from rayft.actors import limits
+from rayft.actors.storage.disk import DIRECTORY_MODE, FILE_MODE
+from rayft.actors.storage.snapshot_file import FileReader, file_pieces
+from rayft.graph.errors import CorruptionError
+from rayft.graph.storage.index.neighbours import SavedNeighbours, Space
+from rayft.graph.storage.index.vectors import VectorIndex
+from rayft.graph.storage.schema import IndexInfo
 
 __all__ = ["NeighbourFiles"]
 

@@ -20,7 +20,7 @@ from collections.abc import Callable, Iterable, Iterator, Mapping, Sequence
 from dataclasses import fields
 from typing import Any, TypeVar
 
-from graph.errors import CorruptionError
+from rayft.graph.errors import CorruptionError
 
 __all__ = [
     "HEAD_BYTES_MAX",

@@ -23,12 +23,12 @@ from dataclasses import asdict, dataclass, field
 from functools import partial
 from typing import Any
 
-from actors import formats, limits
-from actors.errors import DAMAGED, DirectoryRefused, DiskFailure
-from actors.raft.membership import Membership
-from actors.storage.disk import AppendFile, Disk
-from actors.storage.snapshot_file import FileReader, file_pieces
-from graph.errors import CorruptionError
+from rayft.actors import formats, limits
+from rayft.actors.errors import DAMAGED, DirectoryRefused, DiskFailure
+from rayft.actors.raft.membership import Membership
+from rayft.actors.storage.disk import AppendFile, Disk
+from rayft.actors.storage.snapshot_file import FileReader, file_pieces
+from rayft.graph.errors import CorruptionError
 
 __all__ = ["FORMATS", "FORMAT_VERSION", "SnapshotMeta", "SnapshotStore", "mark_of"]
 
@@ -53,7 +53,7 @@ class SnapshotMeta:
     index: int
     term: int
     cluster_id: str
-    outcomes: str  # actors.state_machine.outcomes.OutcomeTable, hexadecimal
+    outcomes: str  # rayft.actors.state_machine.outcomes.OutcomeTable, hexadecimal
     format: int = FORMAT_VERSION
     # actors.raft.membership.Membership as of ``index``, hexadecimal; "" if no entry held one yet.
     membership: str = ""

@@ -40,10 +40,10 @@ import zlib
 from collections.abc import Sequence
 from dataclasses import dataclass, field
 
-from actors.errors import DAMAGED, DirectoryRefused
-from actors.raft.messages import Entry, EntryKind
-from actors.raft.ready import HardState, SnapshotMark
-from actors.storage.disk import AppendFile, Disk
+from rayft.actors.errors import DAMAGED, DirectoryRefused
+from rayft.actors.raft.messages import Entry, EntryKind
+from rayft.actors.raft.ready import HardState, SnapshotMark
+from rayft.actors.storage.disk import AppendFile, Disk
 
 __all__ = ["SEGMENT_BYTES_MAX", "Recovered", "WriteAheadLog"]
 

@@ -10,9 +10,9 @@ from typing import Any, Final, Protocol
 import numpy as np
 import numpy.typing as npt
 
-from actors.transfer.entities import NodeRow, Origin, RelationshipRow, Skipped
-from graph.storage.write_set import CreateNodes, CreateRelationships, Operation, WriteSet
-from graph.values.vector import IntArray, Vector
+from rayft.actors.transfer.entities import NodeRow, Origin, RelationshipRow, Skipped
+from rayft.graph.storage.write_set import CreateNodes, CreateRelationships, Operation, WriteSet
+from rayft.graph.values.vector import IntArray, Vector
 
 __all__ = ["Batch", "Keys", "Source", "batches_of"]
 

@@ -9,7 +9,7 @@ from typing import Any, Final, TypeVar
 import neo4j
 from neo4j.exceptions import DriverError, Neo4jError
 
-from bolt import status as codes
+from rayft.bolt import status as codes
 
 __all__ = ["Cluster", "ImportStopped"]
 

@@ -15,9 +15,9 @@ from neo4j.graph import Node, Path, Relationship
 from neo4j.spatial import Point
 from neo4j.time import Date, DateTime, Duration, Time
 
-from actors.transfer.driver_values import is_vector, vector_type
-from graph.cypher.literals import CONTROLS, cypher_name, point_text
-from graph.cypher.temporal.values import temporal_text
+from rayft.actors.transfer.driver_values import is_vector, vector_type
+from rayft.graph.cypher.literals import CONTROLS, cypher_name, point_text
+from rayft.graph.cypher.temporal.values import temporal_text
 
 __all__ = ["shown"]
 

@@ -5,10 +5,10 @@ from __future__ import annotations
 from collections.abc import Iterable, Mapping, Sequence
 from typing import IO, Any
 
-from actors.transfer.driver_values import own_value
-from actors.transfer.entities import FileProblem
-from graph.cypher.graph_script import GraphScript
-from graph.errors import LimitError
+from rayft.actors.transfer.driver_values import own_value
+from rayft.actors.transfer.entities import FileProblem
+from rayft.graph.cypher.graph_script import GraphScript
+from rayft.graph.errors import LimitError
 
 __all__ = ["CypherWriter"]
 

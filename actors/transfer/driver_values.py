@@ -5,7 +5,7 @@ from __future__ import annotations
 from collections.abc import Mapping
 from typing import Any, Final
 
-from graph.values.number_vectors import COORDINATE_TYPES, NumberVector
+from rayft.graph.values.number_vectors import COORDINATE_TYPES, NumberVector
 
 __all__ = ["is_vector", "own_value", "vector_type"]
 

@@ -12,7 +12,7 @@ from typing import Any, Final
 
 import neo4j
 
-from actors.transfer.entities import GraphWriter
+from rayft.actors.transfer.entities import GraphWriter
 
 __all__ = ["GraphReader", "one_state"]
 

@@ -8,12 +8,12 @@ from collections.abc import Iterable, Sequence
 from pathlib import Path
 from typing import Final
 
-from actors.transfer.entities import FileProblem, Notes
-from actors.transfer.graphml import GraphMLSource
-from actors.transfer.json_lines import JsonLinesSource
-from actors.transfer.tables.csv_source import CsvSource, Mapping
-from actors.transfer.tables.csv_writer import HEADER_END, SCHEMA_FILE
-from actors.transfer.tables.parquet_files import ParquetSource
+from rayft.actors.transfer.entities import FileProblem, Notes
+from rayft.actors.transfer.graphml import GraphMLSource
+from rayft.actors.transfer.json_lines import JsonLinesSource
+from rayft.actors.transfer.tables.csv_source import CsvSource, Mapping
+from rayft.actors.transfer.tables.csv_writer import HEADER_END, SCHEMA_FILE
+from rayft.actors.transfer.tables.parquet_files import ParquetSource
 
 __all__ = ["Files", "find_files", "name_of"]
 

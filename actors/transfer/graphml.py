@@ -16,17 +16,17 @@ from typing import IO, Any, Final
 from xml.parsers import expat
 from xml.sax.saxutils import escape, quoteattr
 
-from actors.transfer.batches import Batch, batches_of
-from actors.transfer.entities import (
+from rayft.actors.transfer.batches import Batch, batches_of
+from rayft.actors.transfer.entities import (
     FileProblem,
     NodeRow,
     Origin,
     RelationshipRow,
     Skipped,
 )
-from actors.transfer.text_files import open_bytes
-from actors.transfer.typed_lists import list_text
-from actors.transfer.typed_text import (
+from rayft.actors.transfer.text_files import open_bytes
+from rayft.actors.transfer.typed_lists import list_text
+from rayft.actors.transfer.typed_text import (
     DEFAULT_READING,
     parse_list,
     parse_scalar,

@@ -19,9 +19,9 @@ from typing import Any, Final
 import numpy as np
 import numpy.typing as npt
 
-from actors.transfer.batches import Keys
-from graph.storage.write_set_codec import joined_utf8
-from graph.values.vector import BoolArray, IntArray
+from rayft.actors.transfer.batches import Keys
+from rayft.graph.storage.write_set_codec import joined_utf8
+from rayft.graph.values.vector import BoolArray, IntArray
 
 __all__ = ["NOWHERE", "IdTable"]
 

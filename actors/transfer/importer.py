@@ -25,14 +25,14 @@ from uuid import uuid4
 import numpy as np
 from neo4j.exceptions import Neo4jError
 
-from actors.transfer.batches import Batch, Keys, Source
-from actors.transfer.cluster import Cluster, ImportStopped
-from actors.transfer.entities import Skipped
-from actors.transfer.id_table import NOWHERE, IdTable
-from actors.transfer.unfinished import forget
-from graph.cypher.procedures.bulk_procedures import CREATE_ROWS
-from graph.errors import GraphError
-from graph.storage.write_set_codec import encode
+from rayft.actors.transfer.batches import Batch, Keys, Source
+from rayft.actors.transfer.cluster import Cluster, ImportStopped
+from rayft.actors.transfer.entities import Skipped
+from rayft.actors.transfer.id_table import NOWHERE, IdTable
+from rayft.actors.transfer.unfinished import forget
+from rayft.graph.cypher.procedures.bulk_procedures import CREATE_ROWS
+from rayft.graph.errors import GraphError
+from rayft.graph.storage.write_set_codec import encode
 
 __all__ = ["Importer", "Report"]
 

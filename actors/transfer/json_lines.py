@@ -12,17 +12,23 @@ from collections.abc import Iterator, Mapping, Sequence
 from pathlib import Path
 from typing import IO, Any, Final
 
-from actors.transfer.batches import Batch, batches_of
-from actors.transfer.entities import (
+from rayft.actors.transfer.batches import Batch, batches_of
+from rayft.actors.transfer.entities import (
     FileProblem,
     NodeRow,
     Origin,
     RelationshipRow,
     Skipped,
 )
-from actors.transfer.text_files import TextFile
-from actors.transfer.typed_lists import member_texts
-from actors.transfer.typed_text import DEFAULT_READING, parse_list, parse_scalar, text_of, type_of
+from rayft.actors.transfer.text_files import TextFile
+from rayft.actors.transfer.typed_lists import member_texts
+from rayft.actors.transfer.typed_text import (
+    DEFAULT_READING,
+    parse_list,
+    parse_scalar,
+    text_of,
+    type_of,
+)
 
 __all__ = ["JsonLinesSource", "JsonLinesWriter"]
 

@@ -13,8 +13,8 @@ from typing import Any
 from neo4j.graph import Node, Path, Relationship
 from neo4j.spatial import Point
 
-from actors.transfer.cypher_text import shown
-from actors.transfer.driver_values import is_vector
+from rayft.actors.transfer.cypher_text import shown
+from rayft.actors.transfer.driver_values import is_vector
 
 __all__ = ["json_value"]
 

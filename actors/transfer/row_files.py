@@ -8,10 +8,10 @@ from collections.abc import Iterable, Sequence
 from pathlib import Path
 from typing import IO, Any
 
-from actors.transfer.entities import FileProblem
-from actors.transfer.json_values import json_value
-from actors.transfer.tables.parquet_files import write_parquet_rows
-from actors.transfer.tables.spreadsheets import csv_lines
+from rayft.actors.transfer.entities import FileProblem
+from rayft.actors.transfer.json_values import json_value
+from rayft.actors.transfer.tables.parquet_files import write_parquet_rows
+from rayft.actors.transfer.tables.spreadsheets import csv_lines
 
 __all__ = ["write_rows"]
 

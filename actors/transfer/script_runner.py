@@ -18,11 +18,11 @@ from uuid import uuid4
 
 from neo4j.exceptions import Neo4jError
 
-from actors.transfer.cluster import Cluster, ImportStopped
-from actors.transfer.entities import FileProblem
-from actors.transfer.text_files import TextFile
-from actors.transfer.unfinished import forget
-from graph.cypher.parser.scripts import ScriptStatement, split_script
+from rayft.actors.transfer.cluster import Cluster, ImportStopped
+from rayft.actors.transfer.entities import FileProblem
+from rayft.actors.transfer.text_files import TextFile
+from rayft.actors.transfer.unfinished import forget
+from rayft.graph.cypher.parser.scripts import ScriptStatement, split_script
 
 __all__ = ["ScriptRunner"]
 

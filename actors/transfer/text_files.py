@@ -12,7 +12,7 @@ import io
 from pathlib import Path
 from typing import IO, Final, cast
 
-from actors.transfer.entities import FileProblem
+from rayft.actors.transfer.entities import FileProblem
 
 __all__ = ["TextFile", "open_bytes"]
 

@@ -6,9 +6,9 @@ import json
 from collections.abc import Iterable
 from typing import Any, Final
 
-from actors.transfer.driver_values import is_vector
-from actors.transfer.entities import FileProblem
-from actors.transfer.typed_text import text_of, type_of
+from rayft.actors.transfer.driver_values import is_vector
+from rayft.actors.transfer.entities import FileProblem
+from rayft.actors.transfer.typed_text import text_of, type_of
 
 __all__ = ["DELIMITER", "list_text", "member_texts"]
 

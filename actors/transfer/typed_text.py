@@ -18,13 +18,13 @@ from uuid import UUID
 from neo4j.spatial import Point
 from neo4j.time import Date, DateTime, Duration, Time
 
-from actors.transfer.driver_values import is_vector, vector_type
-from graph.cypher.functions import temporal_parse
-from graph.cypher.functions.spatial import point
-from graph.cypher.literals import point_text, temporal_function
-from graph.cypher.temporal.values import temporal_text
-from graph.errors import GraphError
-from graph.values.number_vectors import COORDINATE_TYPES, NumberVector
+from rayft.actors.transfer.driver_values import is_vector, vector_type
+from rayft.graph.cypher.functions import temporal_parse
+from rayft.graph.cypher.functions.spatial import point
+from rayft.graph.cypher.literals import point_text, temporal_function
+from rayft.graph.cypher.temporal.values import temporal_text
+from rayft.graph.errors import GraphError
+from rayft.graph.values.number_vectors import COORDINATE_TYPES, NumberVector
 
 __all__ = [
     "DEFAULT_READING",

@@ -4,7 +4,7 @@ from __future__ import annotations
 
 from typing import Final
 
-from actors.transfer.cluster import Cluster
+from rayft.actors.transfer.cluster import Cluster
 
 __all__ = ["forget", "forget_all", "undo_all", "unfinished"]
 

@@ -11,10 +11,10 @@ from collections.abc import Callable, Mapping
 from dataclasses import dataclass
 from typing import Any
 
-from graph.algorithms import communities, components, neighbourhoods, paths, ranking
-from graph.algorithms.options import Option
-from graph.algorithms.projection import BOTH, IN, OUT, Graph
-from graph.cypher.runtime.budget import Budget
+from rayft.graph.algorithms import communities, components, neighbourhoods, paths, ranking
+from rayft.graph.algorithms.options import Option
+from rayft.graph.algorithms.projection import BOTH, IN, OUT, Graph
+from rayft.graph.cypher.runtime.budget import Budget
 
 __all__ = ["ALGORITHMS", "Algorithm", "Job", "Runner", "run_here"]
 

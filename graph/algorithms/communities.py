@@ -18,10 +18,10 @@ from typing import Any, NamedTuple
 import numpy as np
 import numpy.typing as npt
 
-from graph.algorithms.components import numbered
-from graph.algorithms.projection import BOTH, FloatArray, Graph, PositionArray
-from graph.cypher.runtime.budget import Budget
-from graph.errors import CypherArgumentError
+from rayft.graph.algorithms.components import numbered
+from rayft.graph.algorithms.projection import BOTH, FloatArray, Graph, PositionArray
+from rayft.graph.cypher.runtime.budget import Budget
+from rayft.graph.errors import CypherArgumentError
 
 __all__ = ["label_propagation", "louvain", "modularity"]
 

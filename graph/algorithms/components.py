@@ -13,10 +13,10 @@ from typing import Any
 import numpy as np
 import numpy.typing as npt
 
-from graph.algorithms.projection import BOTH, IN, OUT, Graph, PositionArray, Rows
-from graph.cypher.runtime.budget import Budget
-from graph.errors import CypherArgumentError
-from graph.storage.distinct import distinct
+from rayft.graph.algorithms.projection import BOTH, IN, OUT, Graph, PositionArray, Rows
+from rayft.graph.cypher.runtime.budget import Budget
+from rayft.graph.errors import CypherArgumentError
+from rayft.graph.storage.distinct import distinct
 
 __all__ = ["core_numbers", "numbered", "strong", "topological_order", "weak"]
 
@@ -97,7 +97,7 @@ def core_numbers(
 
 
 def _neighbours(rows: Rows, nodes: npt.NDArray[Any]) -> PositionArray:
-    from graph.storage.adjacency import spans
+    from rayft.graph.storage.adjacency import spans
 
     starts = rows.starts[nodes].astype(np.int64)
     return rows.neighbours[spans(starts, rows.starts[nodes + 1] - starts)]

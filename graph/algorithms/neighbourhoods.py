@@ -16,10 +16,10 @@ from typing import Any
 import numpy as np
 import numpy.typing as npt
 
-from graph.algorithms.projection import BOTH, FloatArray, Graph
-from graph.cypher.runtime.budget import Budget
-from graph.errors import CypherArgumentError
-from graph.storage.adjacency import spans
+from rayft.graph.algorithms.projection import BOTH, FloatArray, Graph
+from rayft.graph.cypher.runtime.budget import Budget
+from rayft.graph.errors import CypherArgumentError
+from rayft.graph.storage.adjacency import spans
 
 __all__ = ["METRICS", "similarity", "triangles"]
 

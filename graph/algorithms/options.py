@@ -15,9 +15,9 @@ from typing import Any
 import numpy as np
 import numpy.typing as npt
 
-from graph.algorithms.projection import Graph
-from graph.cypher.runtime.references import NodeRef, RelationshipRef
-from graph.errors import CypherArgumentError, CypherTypeError
+from rayft.graph.algorithms.projection import Graph
+from rayft.graph.cypher.runtime.references import NodeRef, RelationshipRef
+from rayft.graph.errors import CypherArgumentError, CypherTypeError
 
 __all__ = ["Option", "positions_of", "read_options"]
 

@@ -16,11 +16,11 @@ from typing import Any, NamedTuple
 import numpy as np
 import numpy.typing as npt
 
-from graph.algorithms.projection import BOTH, IN, OUT, FloatArray, Graph
-from graph.cypher.runtime.budget import Budget
-from graph.errors import CypherArgumentError
-from graph.storage.distinct import distinct
-from graph.values.vector import IntArray
+from rayft.graph.algorithms.projection import BOTH, IN, OUT, FloatArray, Graph
+from rayft.graph.cypher.runtime.budget import Budget
+from rayft.graph.errors import CypherArgumentError
+from rayft.graph.storage.distinct import distinct
+from rayft.graph.values.vector import IntArray
 
 __all__ = ["Paths", "breadth_first", "depth_first", "shortest_paths"]
 

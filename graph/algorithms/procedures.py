@@ -14,15 +14,15 @@ from typing import Any
 
 import numpy as np
 
-from graph.algorithms.catalogue import ALGORITHMS, Algorithm, Columns, Job, Runner, run_here
-from graph.algorithms.options import positions_of, read_options
-from graph.algorithms.paths import Paths
-from graph.algorithms.projection import Graph, project
-from graph.algorithms.vectors import vector_procedures
-from graph.cypher.analysis.kinds import SUBGRAPH
-from graph.cypher.procedures.procedures import Call, Procedure
-from graph.cypher.runtime.references import PathRef
-from graph.values.vector import CHUNK_ROWS, Chunk, Kind, Vector
+from rayft.graph.algorithms.catalogue import ALGORITHMS, Algorithm, Columns, Job, Runner, run_here
+from rayft.graph.algorithms.options import positions_of, read_options
+from rayft.graph.algorithms.paths import Paths
+from rayft.graph.algorithms.projection import Graph, project
+from rayft.graph.algorithms.vectors import vector_procedures
+from rayft.graph.cypher.analysis.kinds import SUBGRAPH
+from rayft.graph.cypher.procedures.procedures import Call, Procedure
+from rayft.graph.cypher.runtime.references import PathRef
+from rayft.graph.values.vector import CHUNK_ROWS, Chunk, Kind, Vector
 
 __all__ = ["algorithm_procedures"]
 

@@ -20,10 +20,10 @@ from typing import Any, NamedTuple
 import numpy as np
 import numpy.typing as npt
 
-from graph.cypher.runtime.budget import Budget
-from graph.errors import CypherArgumentError, CypherTypeError, LimitError
-from graph.storage.distinct import distinct
-from graph.values.vector import IntArray, Kind, Vector
+from rayft.graph.cypher.runtime.budget import Budget
+from rayft.graph.errors import CypherArgumentError, CypherTypeError, LimitError
+from rayft.graph.storage.distinct import distinct
+from rayft.graph.values.vector import IntArray, Kind, Vector
 
 __all__ = ["BOTH", "IN", "OUT", "FloatArray", "Graph", "PositionArray", "Rows", "project"]
 

@@ -20,11 +20,11 @@ from typing import Any
 import numpy as np
 import numpy.typing as npt
 
-from graph.algorithms.projection import BOTH, IN, OUT, FloatArray, Graph, Rows
-from graph.cypher.runtime.budget import Budget
-from graph.errors import CypherArgumentError
-from graph.storage.adjacency import spans
-from graph.storage.distinct import distinct
+from rayft.graph.algorithms.projection import BOTH, IN, OUT, FloatArray, Graph, Rows
+from rayft.graph.cypher.runtime.budget import Budget
+from rayft.graph.errors import CypherArgumentError
+from rayft.graph.storage.adjacency import spans
+from rayft.graph.storage.distinct import distinct
 
 __all__ = ["betweenness", "closeness", "degree", "pagerank"]
 

@@ -11,11 +11,11 @@ from typing import Any
 
 import numpy as np
 
-from graph.algorithms.projection import FloatArray, project
-from graph.cypher.procedures.procedures import Call, Procedure
-from graph.cypher.runtime.references import NodeRef
-from graph.errors import CypherArgumentError, CypherTypeError
-from graph.values.vector import Chunk, IntArray, Kind, Vector
+from rayft.graph.algorithms.projection import FloatArray, project
+from rayft.graph.cypher.procedures.procedures import Call, Procedure
+from rayft.graph.cypher.runtime.references import NodeRef
+from rayft.graph.errors import CypherArgumentError, CypherTypeError
+from rayft.graph.values.vector import Chunk, IntArray, Kind, Vector
 
 __all__ = ["vector_procedures"]
 

@@ -13,12 +13,12 @@ from collections.abc import Mapping
 from dataclasses import fields
 from typing import Any
 
-from graph.cypher import plan as p
-from graph.cypher import syntax as s
-from graph.cypher.compiler import walk
-from graph.cypher.operators.profile import Measured, Profile
-from graph.cypher.plan_text import plan_text
-from graph.cypher.procedures.load_csv import LOAD_CSV
+from rayft.graph.cypher import plan as p
+from rayft.graph.cypher import syntax as s
+from rayft.graph.cypher.compiler import walk
+from rayft.graph.cypher.operators.profile import Measured, Profile
+from rayft.graph.cypher.plan_text import plan_text
+from rayft.graph.cypher.procedures.load_csv import LOAD_CSV
 
 __all__ = ["describe", "shown"]
 

@@ -10,9 +10,9 @@ from typing import Any, Final
 from neo4j.spatial import Point
 from neo4j.time import Date, DateTime, Duration, Time
 
-from graph.cypher.temporal.values import temporal_text
-from graph.values import UUID
-from graph.values.number_vectors import NumberVector
+from rayft.graph.cypher.temporal.values import temporal_text
+from rayft.graph.values import UUID
+from rayft.graph.values.number_vectors import NumberVector
 
 __all__ = [
     "CONTROLS",

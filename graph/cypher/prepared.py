@@ -17,24 +17,24 @@ from collections.abc import Callable, Hashable, Mapping
 from dataclasses import dataclass, field
 from typing import Any
 
-from graph.cypher.analysis.analysis import Analysed
-from graph.cypher.analysis.remarks import multiplies
-from graph.cypher.compiler import compile_plan
-from graph.cypher.functions.definition import Functions
-from graph.cypher.operators.base import ONE_ROW, Operator
-from graph.cypher.plan import Plan
-from graph.cypher.planner.planner import plan_query
-from graph.cypher.planner.statistics import graph_magnitude, schema_key, statistics_of
-from graph.cypher.procedures.procedures import Procedures
-from graph.cypher.rules import rewrite_plan
-from graph.cypher.rules.batching import batchable
-from graph.cypher.rules.steps import one_step
-from graph.cypher.runtime.evaluation import Context
-from graph.cypher.syntax import Mode, Query, SchemaCommand
-from graph.errors import CypherSemanticError
-from graph.storage.schema import Schema
-from graph.storage.store import Root
-from graph.values.vector import Chunk
+from rayft.graph.cypher.analysis.analysis import Analysed
+from rayft.graph.cypher.analysis.remarks import multiplies
+from rayft.graph.cypher.compiler import compile_plan
+from rayft.graph.cypher.functions.definition import Functions
+from rayft.graph.cypher.operators.base import ONE_ROW, Operator
+from rayft.graph.cypher.plan import Plan
+from rayft.graph.cypher.planner.planner import plan_query
+from rayft.graph.cypher.planner.statistics import graph_magnitude, schema_key, statistics_of
+from rayft.graph.cypher.procedures.procedures import Procedures
+from rayft.graph.cypher.rules import rewrite_plan
+from rayft.graph.cypher.rules.batching import batchable
+from rayft.graph.cypher.rules.steps import one_step
+from rayft.graph.cypher.runtime.evaluation import Context
+from rayft.graph.cypher.syntax import Mode, Query, SchemaCommand
+from rayft.graph.errors import CypherSemanticError
+from rayft.graph.storage.schema import Schema
+from rayft.graph.storage.store import Root
+from rayft.graph.values.vector import Chunk
 
 __all__ = ["Executable", "Prepared", "Shape"]
 

@@ -30,8 +30,8 @@ from typing import Any
 import numpy as np
 import numpy.typing as npt
 
-from graph.storage.chunked import CHUNK_BITS, CHUNK_IDS, CHUNK_MASK, Epoch, pieces
-from graph.values.vector import BoolArray, IntArray
+from rayft.graph.storage.chunked import CHUNK_BITS, CHUNK_IDS, CHUNK_MASK, Epoch, pieces
+from rayft.graph.values.vector import BoolArray, IntArray
 
 __all__ = ["Adjacency", "Alive", "Edges", "spans"]
 

@@ -12,18 +12,23 @@ from typing import Any
 
 import numpy as np
 
-from graph.storage.chunked import pieces
-from graph.storage.columns import Column
-from graph.storage.constraints import check_free, check_required
-from graph.storage.distinct import distinct
-from graph.storage.index.entries import Index
-from graph.storage.index.reads import IndexReads
-from graph.storage.index.upkeep import entries_of_one, index_created, index_existing, sweep_indexes
-from graph.storage.keys import Key
-from graph.storage.schema import RELATIONSHIP
-from graph.storage.schema_changes import apply_schema
-from graph.storage.validate import check_new_id, dangling, validate
-from graph.storage.write_set import (
+from rayft.graph.storage.chunked import pieces
+from rayft.graph.storage.columns import Column
+from rayft.graph.storage.constraints import check_free, check_required
+from rayft.graph.storage.distinct import distinct
+from rayft.graph.storage.index.entries import Index
+from rayft.graph.storage.index.reads import IndexReads
+from rayft.graph.storage.index.upkeep import (
+    entries_of_one,
+    index_created,
+    index_existing,
+    sweep_indexes,
+)
+from rayft.graph.storage.keys import Key
+from rayft.graph.storage.schema import RELATIONSHIP
+from rayft.graph.storage.schema_changes import apply_schema
+from rayft.graph.storage.validate import check_new_id, dangling, validate
+from rayft.graph.storage.write_set import (
     AddLabel,
     Counters,
     CreateNodes,
@@ -35,7 +40,7 @@ from graph.storage.write_set import (
     SetRelationshipProperty,
     WriteSet,
 )
-from graph.values.vector import BoolArray, IntArray, Vector
+from rayft.graph.values.vector import BoolArray, IntArray, Vector
 
 __all__ = ["apply"]
 

@@ -8,8 +8,8 @@ from __future__ import annotations
 
 import numpy as np
 
-from graph.storage.chunked import CHUNK_BITS, CHUNK_MASK, Chunked, Epoch, Layout, Piece
-from graph.values.vector import BoolArray, IntArray
+from rayft.graph.storage.chunked import CHUNK_BITS, CHUNK_MASK, Chunked, Epoch, Layout, Piece
+from rayft.graph.values.vector import BoolArray, IntArray
 
 __all__ = ["Bitmap"]
 

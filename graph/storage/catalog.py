@@ -9,8 +9,8 @@ from __future__ import annotations
 
 from collections.abc import Iterable
 
-from graph.errors import LimitError
-from graph.limits import CATALOG_NAMES_MAX
+from rayft.graph.errors import LimitError
+from rayft.graph.limits import CATALOG_NAMES_MAX
 
 __all__ = ["Names"]
 

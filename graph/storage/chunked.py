@@ -30,7 +30,7 @@ from typing import Any, NamedTuple
 import numpy as np
 import numpy.typing as npt
 
-from graph.values.vector import IntArray
+from rayft.graph.values.vector import IntArray
 
 __all__ = ["CHUNK_BITS", "CHUNK_IDS", "CHUNK_MASK", "Chunk", "Chunked", "Epoch", "Piece", "pieces"]
 

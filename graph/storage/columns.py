@@ -28,10 +28,18 @@ from typing import Any
 import numpy as np
 import numpy.typing as npt
 
-from graph.storage.chunked import CHUNK_BITS, CHUNK_MASK, Chunked, Epoch, Layout, Piece, pieces
-from graph.storage.layers import SLICE_KEYS, Layers
-from graph.storage.value_codes import Coded, ValueCodes, chunk_codes, member_counts
-from graph.values.vector import BoolArray, IntArray, Kind, Vector
+from rayft.graph.storage.chunked import (
+    CHUNK_BITS,
+    CHUNK_MASK,
+    Chunked,
+    Epoch,
+    Layout,
+    Piece,
+    pieces,
+)
+from rayft.graph.storage.layers import SLICE_KEYS, Layers
+from rayft.graph.storage.value_codes import Coded, ValueCodes, chunk_codes, member_counts
+from rayft.graph.values.vector import BoolArray, IntArray, Kind, Vector
 
 __all__ = [
     "BOOLEAN",

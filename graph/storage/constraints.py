@@ -19,16 +19,16 @@ from typing import Any
 
 import numpy as np
 
-from graph.errors import ConstraintError, RequiredPropertyError
-from graph.storage.distinct import among, distinct
-from graph.storage.index.entries import Index, complete
-from graph.storage.index.reads import IndexReads
-from graph.storage.index.upkeep import created_keys
-from graph.storage.keys import Key
-from graph.storage.outcome import outcome
-from graph.storage.property_types import first_of_other_type, shown_value, type_of
-from graph.storage.schema import NODE, TYPE, ConstraintInfo, IndexInfo
-from graph.storage.write_set import (
+from rayft.graph.errors import ConstraintError, RequiredPropertyError
+from rayft.graph.storage.distinct import among, distinct
+from rayft.graph.storage.index.entries import Index, complete
+from rayft.graph.storage.index.reads import IndexReads
+from rayft.graph.storage.index.upkeep import created_keys
+from rayft.graph.storage.keys import Key
+from rayft.graph.storage.outcome import outcome
+from rayft.graph.storage.property_types import first_of_other_type, shown_value, type_of
+from rayft.graph.storage.schema import NODE, TYPE, ConstraintInfo, IndexInfo
+from rayft.graph.storage.write_set import (
     CreateNodes,
     CreateRelationships,
     DeleteNodes,
@@ -37,7 +37,7 @@ from graph.storage.write_set import (
     SetRelationshipProperty,
     WriteSet,
 )
-from graph.values.vector import IntArray, Kind, Vector
+from rayft.graph.values.vector import IntArray, Kind, Vector
 
 __all__ = ["check_free", "check_required", "check_unique", "check_values"]
 

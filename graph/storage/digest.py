@@ -27,13 +27,13 @@ from typing import Protocol
 
 import numpy as np
 
-from graph.storage.bitmaps import Bitmap
-from graph.storage.chunked import Arrays, Chunk, Chunked
-from graph.storage.columns import OBJECT, STRING, TAGS, Column
-from graph.storage.reads import Reads
-from graph.storage.relationships import DEAD
-from graph.storage.schema import SEARCHED
-from graph.storage.value_codec import write_value
+from rayft.graph.storage.bitmaps import Bitmap
+from rayft.graph.storage.chunked import Arrays, Chunk, Chunked
+from rayft.graph.storage.columns import OBJECT, STRING, TAGS, Column
+from rayft.graph.storage.reads import Reads
+from rayft.graph.storage.relationships import DEAD
+from rayft.graph.storage.schema import SEARCHED
+from rayft.graph.storage.value_codec import write_value
 
 __all__ = ["DIGEST_BYTES", "SCRUB_TURNS", "digest", "quick_digest"]
 

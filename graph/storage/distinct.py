@@ -13,7 +13,7 @@ from typing import Any, TypeVar
 import numpy as np
 import numpy.typing as npt
 
-from graph.values.vector import BoolArray, IntArray
+from rayft.graph.values.vector import BoolArray, IntArray
 
 __all__ = ["among", "common", "disjoint", "distinct", "last_places", "without"]
 

@@ -4,7 +4,7 @@
 exactly if Cypher's ``=`` says they are equal: 1 and 1.0 are one key, true and 1 are not, NaN has
 no key since it equals nothing, lists compare element by element, and zoned values are equal if
 they are the same moment in the same zone (``graph.cypher.temporal.values`` knows what that is;
-``graph.cypher.runtime.semantics`` builds ``=`` on the same functions). Indexes and uniqueness
+``rayft.graph.cypher.runtime.semantics`` builds ``=`` on the same functions). Indexes and uniqueness
 constraints rest on it.
 
 Never let ``neo4j.time`` compare, hash or print a value with a ``zoneinfo`` zone: it hands itself to
@@ -21,13 +21,13 @@ import numpy as np
 from neo4j.spatial import Point
 from neo4j.time import Date, DateTime, Duration, Time
 
-from graph.cypher.temporal.values import epoch_nanos, offset_seconds, time_key, zone_name
-from graph.cypher.temporal.wide_dates import refuse_wide
-from graph.errors import CypherArgumentError, CypherTypeError, LimitError
-from graph.limits import LIST_LENGTH_MAX, VALUE_BYTES_MAX
-from graph.storage.property_types import type_of
-from graph.values import UUID, NumberVector
-from graph.values.vector import Kind, Vector
+from rayft.graph.cypher.temporal.values import epoch_nanos, offset_seconds, time_key, zone_name
+from rayft.graph.cypher.temporal.wide_dates import refuse_wide
+from rayft.graph.errors import CypherArgumentError, CypherTypeError, LimitError
+from rayft.graph.limits import LIST_LENGTH_MAX, VALUE_BYTES_MAX
+from rayft.graph.storage.property_types import type_of
+from rayft.graph.values import UUID, NumberVector
+from rayft.graph.values.vector import Kind, Vector
 
 __all__ = ["INT64_MAX", "INT64_MIN", "Key", "key_of", "keys_of", "property_value", "tuple_key"]
 

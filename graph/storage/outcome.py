@@ -13,10 +13,10 @@ from typing import Any
 import numpy as np
 import numpy.typing as npt
 
-from graph.storage.distinct import distinct
-from graph.storage.index.reads import IndexReads
-from graph.storage.schema import NODE, ConstraintInfo, IndexInfo
-from graph.storage.write_set import (
+from rayft.graph.storage.distinct import distinct
+from rayft.graph.storage.index.reads import IndexReads
+from rayft.graph.storage.schema import NODE, ConstraintInfo, IndexInfo
+from rayft.graph.storage.write_set import (
     AddLabel,
     CreateNodes,
     CreateRelationships,
@@ -28,7 +28,7 @@ from graph.storage.write_set import (
     SetRelationshipProperty,
     WriteSet,
 )
-from graph.values.vector import BoolArray, IntArray, Kind, Vector
+from rayft.graph.values.vector import BoolArray, IntArray, Kind, Vector
 
 __all__ = ["Outcome", "outcome"]
 

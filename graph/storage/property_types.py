@@ -12,10 +12,10 @@ from typing import Any
 from neo4j.spatial import Point
 from neo4j.time import Date, DateTime, Duration, Time
 
-from graph.cypher.temporal.values import temporal_text
-from graph.errors import SchemaError
-from graph.values import UUID, NumberVector
-from graph.values.vector import Kind, Vector
+from rayft.graph.cypher.temporal.values import temporal_text
+from rayft.graph.errors import SchemaError
+from rayft.graph.values import UUID, NumberVector
+from rayft.graph.values.vector import Kind, Vector
 
 __all__ = ["first_of_other_type", "joined_types", "shown_value", "type_of"]
 

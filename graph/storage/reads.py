@@ -12,14 +12,14 @@ from typing import Any
 
 import numpy as np
 
-from graph.errors import GraphError
-from graph.storage.adjacency import Adjacency, Edges
-from graph.storage.columns import Column
-from graph.storage.state import State
-from graph.storage.value_codes import Coded
-from graph.values import Node, Relationship
-from graph.values.element_ids import relationship_element_id
-from graph.values.vector import BoolArray, IntArray, Kind, Vector
+from rayft.graph.errors import GraphError
+from rayft.graph.storage.adjacency import Adjacency, Edges
+from rayft.graph.storage.columns import Column
+from rayft.graph.storage.state import State
+from rayft.graph.storage.value_codes import Coded
+from rayft.graph.values import Node, Relationship
+from rayft.graph.values.element_ids import relationship_element_id
+from rayft.graph.values.vector import BoolArray, IntArray, Kind, Vector
 
 __all__ = ["Reads"]
 

@@ -33,10 +33,10 @@ from collections.abc import Iterable
 from dataclasses import dataclass
 from typing import TYPE_CHECKING, Any, NamedTuple
 
-from graph.errors import SchemaError
+from rayft.graph.errors import SchemaError
 
 if TYPE_CHECKING:
-    from graph.storage.index.entries import Index
+    from rayft.graph.storage.index.entries import Index
 
 __all__ = [
     "EVERY",

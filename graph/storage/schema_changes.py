@@ -13,20 +13,20 @@ from __future__ import annotations
 
 import numpy as np
 
-from graph.errors import (
+from rayft.graph.errors import (
     ConstraintError,
     GraphError,
     LimitError,
     RequiredPropertyError,
     SchemaError,
 )
-from graph.limits import INDEX_PROPERTIES_MAX, INDEXES_MAX
-from graph.storage.constraints import check_values
-from graph.storage.index.entries import Index, complete
-from graph.storage.index.reads import IndexReads
-from graph.storage.index.upkeep import build_index
-from graph.storage.property_types import joined_types, shown_value
-from graph.storage.schema import (
+from rayft.graph.limits import INDEX_PROPERTIES_MAX, INDEXES_MAX
+from rayft.graph.storage.constraints import check_values
+from rayft.graph.storage.index.entries import Index, complete
+from rayft.graph.storage.index.reads import IndexReads
+from rayft.graph.storage.index.upkeep import build_index
+from rayft.graph.storage.property_types import joined_types, shown_value
+from rayft.graph.storage.schema import (
     EXISTS,
     FULLTEXT,
     KEY,
@@ -47,7 +47,7 @@ from graph.storage.schema import (
     Schema,
     shown,
 )
-from graph.storage.write_set import (
+from rayft.graph.storage.write_set import (
     Counters,
     CreateConstraint,
     CreateIndex,

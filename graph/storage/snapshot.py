@@ -41,17 +41,17 @@ import numpy as np
 import numpy.typing as npt
 import zstandard
 
-from graph.errors import CorruptionError
-from graph.limits import CATALOG_NAMES_MAX, ID_MAX, INDEXES_MAX, SNAPSHOT_SECTION_BYTES_MAX
-from graph.storage.bitmaps import Bitmap
-from graph.storage.changes.change_log import ChangeLog, log_parts, with_part
-from graph.storage.chunked import CHUNK_BITS, CHUNK_IDS, Chunked
-from graph.storage.columns import NULL, OBJECT, STRING, TAGS, Column
-from graph.storage.distinct import distinct
-from graph.storage.index.entries import Index
-from graph.storage.index.upkeep import Saved, build_index
-from graph.storage.relationships import DEAD
-from graph.storage.schema import (
+from rayft.graph.errors import CorruptionError
+from rayft.graph.limits import CATALOG_NAMES_MAX, ID_MAX, INDEXES_MAX, SNAPSHOT_SECTION_BYTES_MAX
+from rayft.graph.storage.bitmaps import Bitmap
+from rayft.graph.storage.changes.change_log import ChangeLog, log_parts, with_part
+from rayft.graph.storage.chunked import CHUNK_BITS, CHUNK_IDS, Chunked
+from rayft.graph.storage.columns import NULL, OBJECT, STRING, TAGS, Column
+from rayft.graph.storage.distinct import distinct
+from rayft.graph.storage.index.entries import Index
+from rayft.graph.storage.index.upkeep import Saved, build_index
+from rayft.graph.storage.relationships import DEAD
+from rayft.graph.storage.schema import (
     LABEL,
     NODE,
     RANGE,
@@ -61,9 +61,9 @@ from graph.storage.schema import (
     IndexInfo,
     Schema,
 )
-from graph.storage.store import Root
-from graph.storage.write_set_codec import Reader, write_options, write_vector
-from graph.values.vector import IntArray, Kind, Vector
+from rayft.graph.storage.store import Root
+from rayft.graph.storage.write_set_codec import Reader, write_options, write_vector
+from rayft.graph.values.vector import IntArray, Kind, Vector
 
 __all__ = ["VERSION", "read_snapshot", "write_snapshot"]
 

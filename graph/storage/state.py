@@ -10,14 +10,14 @@ from __future__ import annotations
 
 from typing import Self
 
-from graph.storage.adjacency import Adjacency
-from graph.storage.bitmaps import Bitmap
-from graph.storage.catalog import Names
-from graph.storage.changes.change_log import ChangeLog
-from graph.storage.chunked import Epoch
-from graph.storage.columns import Column
-from graph.storage.relationships import RelationshipTable
-from graph.storage.schema import Schema
+from rayft.graph.storage.adjacency import Adjacency
+from rayft.graph.storage.bitmaps import Bitmap
+from rayft.graph.storage.catalog import Names
+from rayft.graph.storage.changes.change_log import ChangeLog
+from rayft.graph.storage.chunked import Epoch
+from rayft.graph.storage.columns import Column
+from rayft.graph.storage.relationships import RelationshipTable
+from rayft.graph.storage.schema import Schema
 
 __all__ = ["State"]
 

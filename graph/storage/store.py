@@ -19,11 +19,11 @@ from __future__ import annotations
 
 import threading
 
-from graph.storage.apply import apply
-from graph.storage.constraints import check_required
-from graph.storage.index.reads import IndexReads
-from graph.storage.validate import check_connected
-from graph.storage.write_set import Counters, WriteSet
+from rayft.graph.storage.apply import apply
+from rayft.graph.storage.constraints import check_required
+from rayft.graph.storage.index.reads import IndexReads
+from rayft.graph.storage.validate import check_connected
+from rayft.graph.storage.write_set import Counters, WriteSet
 
 __all__ = ["IdAllocator", "Root"]
 

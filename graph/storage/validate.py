@@ -14,15 +14,15 @@ from collections.abc import Sequence
 
 import numpy as np
 
-from graph.errors import ConflictError, ConnectedNodeError, GraphError
-from graph.limits import ID_MAX
-from graph.storage.bitmaps import Bitmap
-from graph.storage.constraints import check_required, check_unique
-from graph.storage.distinct import among, distinct
-from graph.storage.index.reads import IndexReads
-from graph.storage.relationships import RelationshipTable
-from graph.storage.schema import NODE, RELATIONSHIP, Guarded
-from graph.storage.write_set import (
+from rayft.graph.errors import ConflictError, ConnectedNodeError, GraphError
+from rayft.graph.limits import ID_MAX
+from rayft.graph.storage.bitmaps import Bitmap
+from rayft.graph.storage.constraints import check_required, check_unique
+from rayft.graph.storage.distinct import among, distinct
+from rayft.graph.storage.index.reads import IndexReads
+from rayft.graph.storage.relationships import RelationshipTable
+from rayft.graph.storage.schema import NODE, RELATIONSHIP, Guarded
+from rayft.graph.storage.write_set import (
     AddLabel,
     CreateNodes,
     CreateRelationships,
@@ -34,7 +34,7 @@ from graph.storage.write_set import (
     SetRelationshipProperty,
     WriteSet,
 )
-from graph.values.vector import IntArray
+from rayft.graph.values.vector import IntArray
 
 __all__ = ["check_connected", "check_new_id", "dangling", "validate"]
 

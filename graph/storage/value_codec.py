@@ -44,9 +44,9 @@ import pytz  # type: ignore[import-untyped]
 from neo4j.spatial import CartesianPoint, Point, WGS84Point
 from neo4j.time import Date, DateTime, Duration, Time
 
-from graph.cypher.temporal.values import named_zone, offset_seconds
-from graph.errors import CorruptionError, CypherArgumentError, CypherTypeError
-from graph.values import UUID, NumberVector
+from rayft.graph.cypher.temporal.values import named_zone, offset_seconds
+from rayft.graph.errors import CorruptionError, CypherArgumentError, CypherTypeError
+from rayft.graph.values import UUID, NumberVector
 
 __all__ = ["decode_value", "encode_value", "read_value", "write_value"]
 

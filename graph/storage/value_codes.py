@@ -20,7 +20,7 @@ from typing import Any
 import numpy as np
 import numpy.typing as npt
 
-from graph.values.vector import IntArray, Vector
+from rayft.graph.values.vector import IntArray, Vector
 
 __all__ = ["Coded", "ValueCodes", "chunk_codes", "member_counts"]
 

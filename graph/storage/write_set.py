@@ -18,12 +18,12 @@ from typing import Any, NamedTuple
 import numpy as np
 import numpy.typing as npt
 
-from graph.errors import CypherArgumentError, GraphError, LimitError
-from graph.limits import NAME_BYTES_MAX, OPERATION_ROWS_MAX, WRITE_SET_OPERATIONS_MAX
-from graph.storage.distinct import among, disjoint, distinct, without
-from graph.storage.keys import property_value
-from graph.storage.schema import LOOKUP, SEARCHED, ConstraintSpec, IndexSpec
-from graph.values.vector import IntArray, Kind, Vector
+from rayft.graph.errors import CypherArgumentError, GraphError, LimitError
+from rayft.graph.limits import NAME_BYTES_MAX, OPERATION_ROWS_MAX, WRITE_SET_OPERATIONS_MAX
+from rayft.graph.storage.distinct import among, disjoint, distinct, without
+from rayft.graph.storage.keys import property_value
+from rayft.graph.storage.schema import LOOKUP, SEARCHED, ConstraintSpec, IndexSpec
+from rayft.graph.values.vector import IntArray, Kind, Vector
 
 __all__ = [
     "AddLabel",

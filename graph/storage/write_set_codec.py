@@ -25,9 +25,9 @@ from typing import Any
 import numpy as np
 import numpy.typing as npt
 
-from graph.errors import CorruptionError, LimitError, write_set_too_large
-from graph.limits import OPERATION_ROWS_MAX, WRITE_SET_BYTES_MAX, WRITE_SET_OPERATIONS_MAX
-from graph.storage.schema import (
+from rayft.graph.errors import CorruptionError, LimitError, write_set_too_large
+from rayft.graph.limits import OPERATION_ROWS_MAX, WRITE_SET_BYTES_MAX, WRITE_SET_OPERATIONS_MAX
+from rayft.graph.storage.schema import (
     LABEL,
     NODE,
     RANGE,
@@ -37,8 +37,8 @@ from graph.storage.schema import (
     IndexSpec,
     Options,
 )
-from graph.storage.value_codec import read_value, write_value
-from graph.storage.write_set import (
+from rayft.graph.storage.value_codec import read_value, write_value
+from rayft.graph.storage.write_set import (
     AddLabel,
     CreateConstraint,
     CreateIndex,
@@ -54,7 +54,7 @@ from graph.storage.write_set import (
     SetRelationshipProperty,
     WriteSet,
 )
-from graph.values.vector import BoolArray, IntArray, Kind, Vector
+from rayft.graph.values.vector import BoolArray, IntArray, Kind, Vector
 
 __all__ = [
     "VERSION",

@@ -1,5 +1,5 @@
 """Values of the graph: nodes, relationships, paths, and columns of values."""
 
-from graph.values.values import UUID, Node, NumberVector, Path, Relationship, Value
+from rayft.graph.values.values import UUID, Node, NumberVector, Path, Relationship, Value
 
 __all__ = ["UUID", "Node", "NumberVector", "Path", "Relationship", "Value"]

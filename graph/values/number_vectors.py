@@ -32,8 +32,6 @@ NORMS: Final = ("EUCLIDEAN", "MANHATTAN")
 class NumberVector:
     """A value of type VECTOR. Immutable."""
 
-    __module__ = "graph.values"  # in pickles, whichever file this is
-
     # No __getitem__ and no __iter__: NumPy must take it for one value and not for a sequence.
     __slots__ = ("data", "kind")
 

@@ -13,8 +13,8 @@ from dataclasses import dataclass
 from typing import Any
 from uuid import UUID
 
-from graph.values.element_ids import node_element_id, relationship_element_id
-from graph.values.number_vectors import NumberVector
+from rayft.graph.values.element_ids import node_element_id, relationship_element_id
+from rayft.graph.values.number_vectors import NumberVector
 
 __all__ = ["UUID", "Node", "NumberVector", "Path", "Relationship", "Value"]
 
@@ -72,7 +72,7 @@ class Node(_Entity):
     ``database`` is the UUID of the graph that it is in, as text.
     """
 
-    __module__ = "graph.values"  # in pickles, whichever file this is
+    __module__ = "rayft"  # in pickles, whichever file this is
 
     id: int
     labels: tuple[str, ...]
@@ -97,7 +97,7 @@ class Relationship(_Entity):
     ``database`` is the UUID of the graph that it is in, as text.
     """
 
-    __module__ = "graph.values"  # in pickles, whichever file this is
+    __module__ = "rayft"  # in pickles, whichever file this is
 
     id: int
     type: str
@@ -124,7 +124,7 @@ class Path:
     Relationship ``i`` joins node ``i`` and node ``i + 1``, in either direction.
     """
 
-    __module__ = "graph.values"  # in pickles, whichever file this is
+    __module__ = "rayft"  # in pickles, whichever file this is
 
     nodes: tuple[Node, ...]
     relationships: tuple[Relationship, ...]

@@ -24,13 +24,13 @@ from typing import Any
 
 import numpy as np
 
-from graph.errors import RequiredPropertyError
-from graph.storage.constraints import check_values
-from graph.storage.index.entries import complete
-from graph.storage.keys import Key
-from graph.storage.schema import TEXT
-from graph.storage.store import Root
-from graph.values.vector import IntArray
+from rayft.graph.errors import RequiredPropertyError
+from rayft.graph.storage.constraints import check_values
+from rayft.graph.storage.index.entries import complete
+from rayft.graph.storage.keys import Key
+from rayft.graph.storage.schema import TEXT
+from rayft.graph.storage.store import Root
+from rayft.graph.values.vector import IntArray
 from tests.checkers.history import Verdict, verdict
 
 __all__ = ["check_integrity"]

@@ -17,7 +17,7 @@ from collections import Counter, defaultdict
 from collections.abc import Callable, Mapping, Sequence
 from typing import Any
 
-from graph.storage.keys import Key, tuple_key
+from rayft.graph.storage.keys import Key, tuple_key
 from tests.checkers.history import Verdict, verdict
 
 __all__ = ["Run", "check_integrity_by_queries"]

@@ -10,8 +10,8 @@ import numpy as np
 import pytest
 from neo4j.time import DateTime
 
-from graph.engine import Engine, Transaction
-from graph.storage.store import IdAllocator, Root
+from rayft.graph.engine import Engine, Transaction
+from rayft.graph.storage.store import IdAllocator, Root
 from tests.checkers.integrity import check_integrity
 from tests.checkers.integrity_queries import Run, check_integrity_by_queries
 

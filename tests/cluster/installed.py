@@ -48,7 +48,7 @@ def _build(source: Path) -> Path:
         whole = ROOT / name
         if whole.is_dir():
             ignored = shutil.ignore_patterns("__pycache__")
-            shutil.copytree(whole, source / name, ignore=ignored)
+            shutil.copytree(whole, source / name, symlinks=True, ignore=ignored)
         else:
             shutil.copy(whole, source)
     _pip(["wheel", "--no-deps", "--wheel-dir", str(source / "dist"), str(source)])

@@ -38,7 +38,7 @@ sys.path[:0] = [str(ROOT / "benchmarks")]
 
 from local_cluster import free_ports, kill_server, server_pid  # noqa: E402
 
-from actors.launch.prctl import end_with_parent  # noqa: E402
+from rayft.actors.launch.prctl import end_with_parent  # noqa: E402
 
 __all__ = [
     "SERVERS",
@@ -116,7 +116,7 @@ class Place:
         of the place (so that what comes of this command can be told from what comes of others).
         """
         script = Path(sys.executable).parent / "memgraph_ha"
-        program = [str(script)] if script.exists() else [sys.executable, "-m", "actors.cli"]
+        program = [str(script)] if script.exists() else [sys.executable, "-m", "rayft.actors.cli"]
         directory = f"--durability_directory={data or self.data}"
         return self.run_program([*program, *flags, directory], folder)
 
@@ -326,7 +326,7 @@ class Servers:
         restarted = SERVERS if server is None else (server,)
         before = {server: self.pid(server) for server in restarted}
         which = "--rolling" if server is None else str(server)
-        program = [sys.executable, "-m", "actors.cli", "restart", which]
+        program = [sys.executable, "-m", "rayft.actors.cli", "restart", which]
         asked = self.place.run_program([*program, f"--address={self.address(1)}"])
         assert asked.wait(len(restarted) * START_SECONDS) == 0, asked.output
         assert asked.lines[-1].startswith("Restarted: "), asked.output

@@ -72,7 +72,7 @@ def spoil(server: Any) -> bool:
 
 
 def found(server: Any) -> tuple[int, str, str]:
-    from graph.storage.digest import digest
+    from rayft.graph.storage.digest import digest
 
     machine = server._assembly.machine
     replica = machine.replica

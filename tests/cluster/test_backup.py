@@ -21,9 +21,14 @@ import pytest
 from neo4j.exceptions import DriverError, Neo4jError, TransientError
 from running import SERVERS, Cluster, Command, Place, eventually, values
 
-from actors import limits
-from actors.client.backup_transfer import inspect_backup, receive_backup, send_backup, verify_backup
-from actors.storage.backup_file import BackupHead
+from rayft.actors import limits
+from rayft.actors.client.backup_transfer import (
+    inspect_backup,
+    receive_backup,
+    send_backup,
+    verify_backup,
+)
+from rayft.actors.storage.backup_file import BackupHead
 
 pytestmark = pytest.mark.cluster
 
@@ -97,7 +102,7 @@ def run_command(cluster: Cluster, *arguments: str) -> tuple[int, str]:
 
 def begin_command(cluster: Cluster, *arguments: str) -> Command:
     script = Path(sys.executable).parent / "memgraph_ha"
-    program = [str(script)] if script.exists() else [sys.executable, "-m", "actors.cli"]
+    program = [str(script)] if script.exists() else [sys.executable, "-m", "rayft.actors.cli"]
     return cluster.place.run_program([*program, *arguments])
 
 

@@ -11,7 +11,7 @@ from pathlib import Path
 import pytest
 from running import SERVERS, START_SECONDS, Cluster, Place, eventually, free_ports
 
-from actors.storage.data_directory import DataDirectory
+from rayft.actors.storage.data_directory import DataDirectory
 
 pytestmark = pytest.mark.cluster
 
@@ -102,7 +102,7 @@ def test_a_signal_in_the_middle_of_the_start_is_obeyed(place: Place, whole_group
 def test_a_user_without_a_home(place: Place) -> None:
     """As in containers, and with DynamicUser of systemd."""
     flags = [f"--port={free_ports(3)}", f"--durability_directory={place.data}"]
-    program = ["env", "HOME=/dev/null", sys.executable, "-m", "actors.cli", *flags]
+    program = ["env", "HOME=/dev/null", sys.executable, "-m", "rayft.actors.cli", *flags]
     command = place.run_program(program)
     command.wait_for("^ready: ")
     assert command.stop() == 0

@@ -60,7 +60,9 @@ class Installation(Place):
 
     def run(self, *flags: str, data: Path | None = None, folder: str = "") -> Command:
         directory = f"--durability_directory={data or self.data}"
-        return self.run_program([sys.executable, "-m", "actors.cli", *flags, directory], folder)
+        return self.run_program(
+            [sys.executable, "-m", "rayft.actors.cli", *flags, directory], folder
+        )
 
 
 class Load:

@@ -26,8 +26,8 @@ from running import (
     write_configuration,
 )
 
-from actors.limits import DISK_FREE_BYTES_MIN
-from actors.storage.disk import FileDisk
+from rayft.actors.limits import DISK_FREE_BYTES_MIN
+from rayft.actors.storage.disk import FileDisk
 
 pytestmark = pytest.mark.cluster
 
@@ -174,7 +174,15 @@ def test_two_of_three_died_and_the_last_one_goes_on(place: Place) -> None:
 
 def _recover(place: Place, directory: Path, answer: str) -> subprocess.CompletedProcess[str]:
     return subprocess.run(
-        [sys.executable, "-m", "actors.cli", "recover", str(directory), "--yes-lose-data", answer],
+        [
+            sys.executable,
+            "-m",
+            "rayft.actors.cli",
+            "recover",
+            str(directory),
+            "--yes-lose-data",
+            answer,
+        ],
         cwd=place.path,
         env=place.environment(),
         capture_output=True,

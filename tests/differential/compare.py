@@ -19,15 +19,15 @@ from unittest.mock import patch
 
 from neo4j.time import DateTime
 
-from graph.cypher import prepared
-from graph.cypher.planner.context import Statistics
-from graph.cypher.planner.statistics import statistics_of
-from graph.engine import Engine, QueryLimits, Transaction
-from graph.errors import GraphError
-from graph.storage.digest import digest
-from graph.storage.store import IdAllocator, Root
-from graph.storage.write_set_codec import decode, encode
-from graph.values import Node, Path, Relationship
+from rayft.graph.cypher import prepared
+from rayft.graph.cypher.planner.context import Statistics
+from rayft.graph.cypher.planner.statistics import statistics_of
+from rayft.graph.engine import Engine, QueryLimits, Transaction
+from rayft.graph.errors import GraphError
+from rayft.graph.storage.digest import digest
+from rayft.graph.storage.store import IdAllocator, Root
+from rayft.graph.storage.write_set_codec import decode, encode
+from rayft.graph.values import Node, Path, Relationship
 from tests.differential.queries import Maker
 
 __all__ = ["Difference", "check_seed", "random_graph"]

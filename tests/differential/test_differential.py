@@ -4,9 +4,9 @@ from __future__ import annotations
 
 import pytest
 
-from graph.cypher import prepared
-from graph.cypher.plan import Filter, Plan
-from graph.cypher.rules.walk import bottom_up
+from rayft.graph.cypher import prepared
+from rayft.graph.cypher.plan import Filter, Plan
+from rayft.graph.cypher.rules.walk import bottom_up
 from tests.differential.compare import Difference, check_seed
 
 

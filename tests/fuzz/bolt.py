@@ -29,21 +29,21 @@ from typing import Any
 import structlog
 from structlog.testing import capture_logs
 
-from actors import limits
-from actors.auth.authentication_settings import NO_AUTHENTICATION
-from actors.gateway.authentication import Authenticator
-from actors.gateway.bolt_session import BoltSession
-from actors.gateway.connections.admission import Admission, Visitor
-from actors.gateway.connections.listener import is_http
-from actors.gateway.connections.pages import Pages
-from actors.gateway.connections.websocket import WebSocket
-from actors.gateway.metrics import Metrics
-from actors.gateway.router import Router
-from actors.rpc.introduction import Introduction
-from actors.rpc.requests import DIALECTS, Op, decode_replies, decode_requests
-from bolt.errors import ParameterError, RemoteProtocolError
-from bolt.framing import Deframer
-from bolt.records import decode_parameters
+from rayft.actors import limits
+from rayft.actors.auth.authentication_settings import NO_AUTHENTICATION
+from rayft.actors.gateway.authentication import Authenticator
+from rayft.actors.gateway.bolt_session import BoltSession
+from rayft.actors.gateway.connections.admission import Admission, Visitor
+from rayft.actors.gateway.connections.listener import is_http
+from rayft.actors.gateway.connections.pages import Pages
+from rayft.actors.gateway.connections.websocket import WebSocket
+from rayft.actors.gateway.metrics import Metrics
+from rayft.actors.gateway.router import Router
+from rayft.actors.rpc.introduction import Introduction
+from rayft.actors.rpc.requests import DIALECTS, Op, decode_replies, decode_requests
+from rayft.bolt.errors import ParameterError, RemoteProtocolError
+from rayft.bolt.framing import Deframer
+from rayft.bolt.records import decode_parameters
 from tests.fuzz.conversations import conversation
 from tests.gateway.pretending import PretendingServer
 

@@ -17,9 +17,9 @@ from typing import Any
 
 from neo4j.time import DateTime
 
-from graph.engine import Engine, QueryLimits, Transaction
-from graph.errors import CypherError, GraphError
-from graph.storage.store import IdAllocator, Root
+from rayft.graph.engine import Engine, QueryLimits, Transaction
+from rayft.graph.errors import CypherError, GraphError
+from rayft.graph.storage.store import IdAllocator, Root
 from tests.fuzz.mutations import spoiled
 from tests.fuzz.seeds import GRAPH, LITERALS
 

@@ -16,8 +16,8 @@ from neo4j.spatial import CartesianPoint, WGS84Point
 from neo4j.time import Date, DateTime, Duration, Time
 from websockets.frames import Frame, Opcode
 
-from bolt.hydration import packer_for
-from bolt.versions import Dialect
+from rayft.bolt.hydration import packer_for
+from rayft.bolt.versions import Dialect
 
 __all__ = ["conversation"]
 

@@ -5,7 +5,7 @@ from __future__ import annotations
 from pathlib import Path
 from random import Random
 
-from graph.cypher.functions.registry import descriptions
+from rayft.graph.cypher.functions.registry import descriptions
 
 __all__ = ["GRAPH", "LITERALS", "SEEDS", "VALUES", "random_call", "random_operation"]
 

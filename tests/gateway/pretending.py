@@ -12,7 +12,7 @@ from collections.abc import Callable
 from types import SimpleNamespace
 from typing import Any
 
-from actors.rpc.requests import (
+from rayft.actors.rpc.requests import (
     DIALECTS,
     Op,
     Reply,
@@ -21,9 +21,9 @@ from actors.rpc.requests import (
     decode_requests,
     encode_replies,
 )
-from bolt.messages import Success
-from bolt.packer import Packer
-from bolt.records import encode_message, encode_records
+from rayft.bolt.messages import Success
+from rayft.bolt.packer import Packer
+from rayft.bolt.records import encode_message, encode_records
 
 __all__ = ["PretendingServer"]
 

@@ -19,13 +19,13 @@ from typing import Any
 
 import uvloop
 
-from actors import limits
-from actors.auth import passwords
-from actors.auth.authentication_settings import AuthenticationSettings
-from actors.execution.query_settings import DEFAULT_QUERIES
-from actors.gateway.bolt_settings import BoltSettings
-from actors.gateway.gateway import Gateway
-from actors.rpc.introduction import Introduction
+from rayft.actors import limits
+from rayft.actors.auth import passwords
+from rayft.actors.auth.authentication_settings import AuthenticationSettings
+from rayft.actors.execution.query_settings import DEFAULT_QUERIES
+from rayft.actors.gateway.bolt_settings import BoltSettings
+from rayft.actors.gateway.gateway import Gateway
+from rayft.actors.rpc.introduction import Introduction
 from tests.gateway.pretending import PretendingServer
 
 

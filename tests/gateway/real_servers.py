@@ -12,9 +12,9 @@ from pathlib import Path
 from types import SimpleNamespace
 from typing import Any
 
-from actors.gateway.gateway import Gateway
-from actors.rpc.introduction import Introduction
-from actors.rpc.requests import Reply, decode_requests, encode_replies
+from rayft.actors.gateway.gateway import Gateway
+from rayft.actors.rpc.introduction import Introduction
+from rayft.actors.rpc.requests import Reply, decode_requests, encode_replies
 
 sys.path.insert(0, str(Path(__file__).parents[1] / "unit" / "actors"))
 from little_cluster import LittleCluster, Server

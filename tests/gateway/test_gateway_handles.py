@@ -8,7 +8,7 @@ from pathlib import Path
 import pytest
 
 import rayft
-from actors.rpc import local_sockets
+from rayft.actors.rpc import local_sockets
 from tests.gateway.running import GatewayProcess
 
 

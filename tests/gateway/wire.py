@@ -5,7 +5,7 @@ from __future__ import annotations
 import socket
 from typing import Any
 
-from bolt.packer import Packer
+from rayft.bolt.packer import Packer
 
 __all__ = [
     "BEGIN",

@@ -5,11 +5,11 @@ from __future__ import annotations
 from collections.abc import Iterable, Sequence
 from typing import Any, TypeVar
 
-from actors.raft import invariants
-from actors.raft.config import CoreConfig
-from actors.raft.core import RaftCore
-from actors.raft.membership import Membership
-from actors.raft.messages import (
+from rayft.actors.raft import invariants
+from rayft.actors.raft.config import CoreConfig
+from rayft.actors.raft.core import RaftCore
+from rayft.actors.raft.membership import Membership
+from rayft.actors.raft.messages import (
     Append,
     AppendReply,
     Applied,
@@ -27,7 +27,7 @@ from actors.raft.messages import (
     VoteReply,
     VoteRequest,
 )
-from actors.raft.ready import HardState, Ready, RefusalReason, Restored, Role, SnapshotMark
+from rayft.actors.raft.ready import HardState, Ready, RefusalReason, Restored, Role, SnapshotMark
 
 NO_MARK = SnapshotMark(0, 0)
 M = TypeVar("M")

@@ -23,11 +23,11 @@ from typing import Any
 from harness_members import SERVERS_MAX, MembershipChecks, draw_request
 from harness_world import Faults, Machine, Server
 
-from actors.raft import codec, invariants
-from actors.raft.config import CoreConfig
-from actors.raft.core import RaftCore
-from actors.raft.membership import MemberRole, Membership
-from actors.raft.messages import (
+from rayft.actors.raft import codec, invariants
+from rayft.actors.raft.config import CoreConfig
+from rayft.actors.raft.core import RaftCore
+from rayft.actors.raft.membership import MemberRole, Membership
+from rayft.actors.raft.messages import (
     AddMember,
     AppendReply,
     Applied,
@@ -49,8 +49,8 @@ from actors.raft.messages import (
     VoteReply,
     VoteRequest,
 )
-from actors.raft.quorum import majority
-from actors.raft.ready import HardState, Ready, Role, SnapshotMark, SnapshotWanted, SoftState
+from rayft.actors.raft.quorum import majority
+from rayft.actors.raft.ready import HardState, Ready, Role, SnapshotMark, SnapshotWanted, SoftState
 
 __all__ = ["Cluster", "Faults"]
 

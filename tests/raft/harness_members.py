@@ -13,10 +13,10 @@ from bisect import bisect_right
 from itertools import combinations
 from random import Random
 
-from actors.raft.core import RaftCore
-from actors.raft.log import Configuration
-from actors.raft.membership import MemberRole, Membership
-from actors.raft.messages import (
+from rayft.actors.raft.core import RaftCore
+from rayft.actors.raft.log import Configuration
+from rayft.actors.raft.membership import MemberRole, Membership
+from rayft.actors.raft.messages import (
     AddMember,
     ChangeMembership,
     MembershipChange,
@@ -25,8 +25,8 @@ from actors.raft.messages import (
     SetRole,
     TransferLeadership,
 )
-from actors.raft.quorum import majority
-from actors.raft.ready import Role
+from rayft.actors.raft.quorum import majority
+from rayft.actors.raft.ready import Role
 
 MEMBERS_MAX = 7
 SERVERS_MAX = 12

@@ -8,11 +8,11 @@ from dataclasses import dataclass, field
 from math import ceil
 from random import Random
 
-from actors.raft.config import CoreConfig
-from actors.raft.core import RaftCore
-from actors.raft.membership import Membership
-from actors.raft.messages import Entry, EntryKind
-from actors.raft.ready import HardState, Ready, Restored, SnapshotMark
+from rayft.actors.raft.config import CoreConfig
+from rayft.actors.raft.core import RaftCore
+from rayft.actors.raft.membership import Membership
+from rayft.actors.raft.messages import Entry, EntryKind
+from rayft.actors.raft.ready import HardState, Ready, Restored, SnapshotMark
 
 # Leases bear clocks of which one runs a quarter faster than another (``lease.py``).
 PACES = (0.9, 1.0, 1.1)

@@ -29,9 +29,9 @@ from typing import Any
 import script_text as text
 from script_world import Disk, ScriptError, Server, World
 
-from actors.raft.config import CoreConfig
-from actors.raft.membership import MemberRole
-from actors.raft.messages import (
+from rayft.actors.raft.config import CoreConfig
+from rayft.actors.raft.membership import MemberRole
+from rayft.actors.raft.messages import (
     AddMember,
     ChangeMembership,
     Entry,
@@ -48,7 +48,7 @@ from actors.raft.messages import (
     TransferLeadership,
     Unreachable,
 )
-from actors.raft.ready import HardState, SnapshotMark
+from rayft.actors.raft.ready import HardState, SnapshotMark
 
 _DEFAULTS: dict[str, Any] = {
     "election_timeout_min_ms": 100,

@@ -4,9 +4,9 @@ from __future__ import annotations
 
 from collections.abc import Sequence
 
-from actors.raft.core import RaftCore
-from actors.raft.membership import MemberEntry, MemberRole, Membership
-from actors.raft.messages import (
+from rayft.actors.raft.core import RaftCore
+from rayft.actors.raft.membership import MemberEntry, MemberRole, Membership
+from rayft.actors.raft.messages import (
     Append,
     AppendReply,
     Entry,
@@ -22,7 +22,14 @@ from actors.raft.messages import (
     VoteReply,
     VoteRequest,
 )
-from actors.raft.ready import ProgressState, ProgressStatus, Ready, Role, SnapshotMark, SoftState
+from rayft.actors.raft.ready import (
+    ProgressState,
+    ProgressStatus,
+    Ready,
+    Role,
+    SnapshotMark,
+    SoftState,
+)
 
 # More entries than this are shown as the first, the last and how many.
 _ENTRIES_SHOWN_MAX = 6

@@ -18,11 +18,11 @@ from dataclasses import dataclass, field, replace
 
 import script_text as text
 
-from actors.raft import codec, invariants
-from actors.raft.config import CoreConfig
-from actors.raft.core import RaftCore
-from actors.raft.membership import Membership
-from actors.raft.messages import (
+from rayft.actors.raft import codec, invariants
+from rayft.actors.raft.config import CoreConfig
+from rayft.actors.raft.core import RaftCore
+from rayft.actors.raft.membership import Membership
+from rayft.actors.raft.messages import (
     Applied,
     Entry,
     EntryKind,
@@ -35,7 +35,7 @@ from actors.raft.messages import (
     SnapshotSaved,
     Tick,
 )
-from actors.raft.ready import (
+from rayft.actors.raft.ready import (
     HardState,
     Ready,
     Restored,

@@ -7,8 +7,8 @@ from bench import entries
 from hypothesis import given, settings
 from hypothesis import strategies as st
 
-from actors.raft.codec import WIRE_VERSION, CodecError, decode, encode
-from actors.raft.messages import (
+from rayft.actors.raft.codec import WIRE_VERSION, CodecError, decode, encode
+from rayft.actors.raft.messages import (
     PEER_MESSAGE_TYPES,
     Append,
     AppendReply,

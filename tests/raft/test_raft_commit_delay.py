@@ -1,6 +1,6 @@
 """When followers are told that entries are committed."""
 
-from actors.raft.messages import Append, EntryKind, Heartbeat, Propose, ReadIndex, Tick
+from rayft.actors.raft.messages import Append, EntryKind, Heartbeat, Propose, ReadIndex, Tick
 from tests.raft.bench import acknowledge, command, leader, step
 
 STREAM = Propose(1, ((EntryKind.COMMAND, b"x"),), more_follows=True)

@@ -5,7 +5,7 @@ from __future__ import annotations
 import pytest
 from bench import append, candidate, elect, entries, leader, make, step
 
-from actors.raft.messages import (
+from rayft.actors.raft.messages import (
     AppendReply,
     Heartbeat,
     HeartbeatReply,
@@ -16,7 +16,7 @@ from actors.raft.messages import (
     VoteReply,
     VoteRequest,
 )
-from actors.raft.ready import Role
+from rayft.actors.raft.ready import Role
 
 
 def test_a_pre_candidate_changes_neither_term_nor_vote_and_writes_nothing() -> None:

@@ -5,8 +5,8 @@ from __future__ import annotations
 import pytest
 from bench import acknowledge, append, candidate, elect, entries, make, settle, step, terms_of
 
-from actors.raft.core import RaftCore
-from actors.raft.messages import (
+from rayft.actors.raft.core import RaftCore
+from rayft.actors.raft.messages import (
     Append,
     AppendReply,
     PreVoteReply,
@@ -15,7 +15,7 @@ from actors.raft.messages import (
     VoteReply,
     VoteRequest,
 )
-from actors.raft.ready import Role
+from rayft.actors.raft.ready import Role
 
 # Figure 7: logs of followers that are possible when the leader of term 8 comes to power.
 #

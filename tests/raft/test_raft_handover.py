@@ -5,9 +5,9 @@ from __future__ import annotations
 import pytest
 from bench import acknowledge, append, candidate, change, command, entries, leader, make, role, step
 
-from actors.raft.core import RaftCore
-from actors.raft.membership import MemberRole
-from actors.raft.messages import (
+from rayft.actors.raft.core import RaftCore
+from rayft.actors.raft.membership import MemberRole
+from rayft.actors.raft.messages import (
     AddMember,
     AppendReply,
     Heartbeat,
@@ -23,7 +23,7 @@ from actors.raft.messages import (
     VoteReply,
     VoteRequest,
 )
-from actors.raft.ready import RefusalReason, Role
+from rayft.actors.raft.ready import RefusalReason, Role
 
 
 def beat(core: RaftCore) -> list[TimeoutNow]:

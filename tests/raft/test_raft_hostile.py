@@ -21,11 +21,11 @@ from bench import (
 from hypothesis import given, settings
 from hypothesis import strategies as st
 
-from actors.raft import invariants
-from actors.raft.config import CoreConfig
-from actors.raft.core import RaftCore
-from actors.raft.membership import MemberEntry, MemberRole, Membership
-from actors.raft.messages import (
+from rayft.actors.raft import invariants
+from rayft.actors.raft.config import CoreConfig
+from rayft.actors.raft.core import RaftCore
+from rayft.actors.raft.membership import MemberEntry, MemberRole, Membership
+from rayft.actors.raft.messages import (
     AddMember,
     Append,
     AppendReply,
@@ -49,7 +49,7 @@ from actors.raft.messages import (
     VoteReply,
     VoteRequest,
 )
-from actors.raft.ready import HardState, Restored
+from rayft.actors.raft.ready import HardState, Restored
 
 E = Entry
 

@@ -5,8 +5,8 @@ from __future__ import annotations
 import pytest
 from bench import acknowledge, append, change, command, elect, leader, make, step
 
-from actors.raft.core import RaftCore
-from actors.raft.messages import (
+from rayft.actors.raft.core import RaftCore
+from rayft.actors.raft.messages import (
     Heartbeat,
     HeartbeatReply,
     PeerDown,
@@ -18,7 +18,7 @@ from actors.raft.messages import (
     VoteReply,
     VoteRequest,
 )
-from actors.raft.ready import Role
+from rayft.actors.raft.ready import Role
 
 LEASE_MS = 40
 USED_MS = 28  # three quarters, less two for rounding

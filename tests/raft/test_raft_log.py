@@ -7,9 +7,9 @@ from bench import entries
 from hypothesis import given, settings
 from hypothesis import strategies as st
 
-from actors.raft.log import ENTRY_OVERHEAD_BYTES, UNKNOWN_TERM, RaftLog
-from actors.raft.messages import Entry, EntryKind
-from actors.raft.ready import HardState, Restored, SnapshotMark
+from rayft.actors.raft.log import ENTRY_OVERHEAD_BYTES, UNKNOWN_TERM, RaftLog
+from rayft.actors.raft.messages import Entry, EntryKind
+from rayft.actors.raft.ready import HardState, Restored, SnapshotMark
 
 NO_STATE = HardState(9, 0)
 

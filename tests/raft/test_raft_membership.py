@@ -22,10 +22,10 @@ from bench import (
     step,
 )
 
-from actors.raft.config import VOTERS_MAX, CoreConfig
-from actors.raft.core import RaftCore
-from actors.raft.membership import MEMBERS_MAX, MemberEntry, MemberRole, Membership
-from actors.raft.messages import (
+from rayft.actors.raft.config import VOTERS_MAX, CoreConfig
+from rayft.actors.raft.core import RaftCore
+from rayft.actors.raft.membership import MEMBERS_MAX, MemberEntry, MemberRole, Membership
+from rayft.actors.raft.messages import (
     AddMember,
     Append,
     AppendReply,
@@ -49,7 +49,7 @@ from actors.raft.messages import (
     VoteReply,
     VoteRequest,
 )
-from actors.raft.ready import HardState, RefusalReason, Restored, Role
+from rayft.actors.raft.ready import HardState, RefusalReason, Restored, Role
 
 V, L, J = MemberRole.VOTER, MemberRole.LEARNER, MemberRole.JOINING
 M = MemberEntry

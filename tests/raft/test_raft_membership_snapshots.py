@@ -5,16 +5,16 @@ from __future__ import annotations
 import pytest
 from bench import Low, acknowledge, append, change, command, config, entries, leader, make, step
 
-from actors.raft.config import CoreConfig
-from actors.raft.core import RaftCore
-from actors.raft.membership import MemberEntry, MemberRole, Membership
-from actors.raft.messages import (
+from rayft.actors.raft.config import CoreConfig
+from rayft.actors.raft.core import RaftCore
+from rayft.actors.raft.membership import MemberEntry, MemberRole, Membership
+from rayft.actors.raft.messages import (
     AddMember,
     SnapshotChunk,
     SnapshotRestored,
     SnapshotSaved,
 )
-from actors.raft.ready import HardState, Restored, SnapshotMark
+from rayft.actors.raft.ready import HardState, Restored, SnapshotMark
 
 L = MemberRole.LEARNER
 THREE = Membership.of_voters((1, 2, 3))

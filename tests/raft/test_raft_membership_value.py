@@ -8,8 +8,8 @@ import pytest
 from hypothesis import given, settings
 from hypothesis import strategies as st
 
-from actors.raft.errors import CodecError
-from actors.raft.membership import (
+from rayft.actors.raft.errors import CodecError
+from rayft.actors.raft.membership import (
     ADDRESS_BYTES_MAX,
     MEMBERS_MAX,
     MemberEntry,

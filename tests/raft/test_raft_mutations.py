@@ -16,7 +16,7 @@ import pytest
 from harness import Faults
 from test_raft_simulation import run
 
-from actors.raft import (
+from rayft.actors.raft import (
     changes,
     election,
     follower,
@@ -27,12 +27,12 @@ from actors.raft import (
     quorum,
     transfers,
 )
-from actors.raft.core import _PEER_HANDLERS, RaftCore
-from actors.raft.membership import Membership
-from actors.raft.messages import AddMember, Append, VoteReply, VoteRequest
-from actors.raft.progress import Progress
-from actors.raft.ready import Ready, RefusalReason
-from actors.raft.state import Leadership, State
+from rayft.actors.raft.core import _PEER_HANDLERS, RaftCore
+from rayft.actors.raft.membership import Membership
+from rayft.actors.raft.messages import AddMember, Append, VoteReply, VoteRequest
+from rayft.actors.raft.progress import Progress
+from rayft.actors.raft.ready import Ready, RefusalReason
+from rayft.actors.raft.state import Leadership, State
 
 pytestmark = pytest.mark.slow
 
@@ -193,7 +193,7 @@ def forget_vote(patch: Patch) -> None:
         self.vote = 0
 
     patch.setattr(State, "become_follower", become)
-    patch.setattr("actors.raft.invariants._check_roles", lambda state: None)
+    patch.setattr("rayft.actors.raft.invariants._check_roles", lambda state: None)
 
 
 # Membership
@@ -256,7 +256,7 @@ def learners_campaign(patch: Patch) -> None:
 
 def truncation_keeps_the_configuration(patch: Patch) -> None:
     patch.setattr(log.RaftLog, "_truncate_configurations", lambda self, index: None)
-    patch.setattr("actors.raft.invariants._check_configurations", lambda log: None)
+    patch.setattr("rayft.actors.raft.invariants._check_configurations", lambda log: None)
 
 
 def snapshot_without_configuration(patch: Patch) -> None:

@@ -20,9 +20,9 @@ from bench import (
     step,
 )
 
-from actors.raft.config import CoreConfig
-from actors.raft.core import RaftCore
-from actors.raft.messages import (
+from rayft.actors.raft.config import CoreConfig
+from rayft.actors.raft.core import RaftCore
+from rayft.actors.raft.messages import (
     Append,
     AppendReply,
     Heartbeat,
@@ -34,7 +34,7 @@ from actors.raft.messages import (
     VoteReply,
     VoteRequest,
 )
-from actors.raft.ready import RefusalReason, Restored, Role
+from rayft.actors.raft.ready import RefusalReason, Restored, Role
 
 # 5.1 Raft basics
 

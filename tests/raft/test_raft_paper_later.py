@@ -19,9 +19,9 @@ from bench import (
     terms_of,
 )
 
-from actors.raft.core import RaftCore
-from actors.raft.membership import MemberEntry, MemberRole, Membership
-from actors.raft.messages import (
+from rayft.actors.raft.core import RaftCore
+from rayft.actors.raft.membership import MemberEntry, MemberRole, Membership
+from rayft.actors.raft.messages import (
     AddMember,
     Append,
     AppendReply,
@@ -45,7 +45,7 @@ from actors.raft.messages import (
     VoteReply,
     VoteRequest,
 )
-from actors.raft.ready import ReadReady, RefusalReason, Role, SnapshotMark
+from rayft.actors.raft.ready import ReadReady, RefusalReason, Role, SnapshotMark
 
 LEARNER, JOINING, VOTER = MemberRole.LEARNER, MemberRole.JOINING, MemberRole.VOTER
 

@@ -16,7 +16,7 @@ from bench import (
     terms_of,
 )
 
-from actors.raft.messages import (
+from rayft.actors.raft.messages import (
     Append,
     AppendReply,
     Entry,
@@ -27,7 +27,7 @@ from actors.raft.messages import (
     VoteReply,
     VoteRequest,
 )
-from actors.raft.ready import ProgressState, Role
+from rayft.actors.raft.ready import ProgressState, Role
 
 # 5.3 Log replication
 

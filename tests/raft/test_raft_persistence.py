@@ -4,7 +4,7 @@ from __future__ import annotations
 
 from bench import append, candidate, command, entries, leader, make, readies, role, settle, step
 
-from actors.raft.messages import (
+from rayft.actors.raft.messages import (
     Append,
     AppendReply,
     Applied,
@@ -16,7 +16,7 @@ from actors.raft.messages import (
     VoteReply,
     VoteRequest,
 )
-from actors.raft.ready import Role
+from rayft.actors.raft.ready import Role
 
 
 def test_a_leader_sends_before_its_own_write_and_counts_itself_only_after() -> None:

@@ -10,7 +10,7 @@ from pathlib import Path
 
 import pytest
 
-from actors.raft.quorum import VoteResult, majority, majority_value, vote_result
+from rayft.actors.raft.quorum import VoteResult, majority, majority_value, vote_result
 
 DATA = Path(os.environ.get("RAYFT_RAFT_DATA", "../shared/raft_data")) / "etcd/quorum/testdata"
 

@@ -4,8 +4,8 @@ from __future__ import annotations
 
 from bench import acknowledge, append, command, elect, leader, make, step
 
-from actors.raft.core import RaftCore
-from actors.raft.messages import Heartbeat, HeartbeatReply, ReadIndex, Tick
+from rayft.actors.raft.core import RaftCore
+from rayft.actors.raft.messages import Heartbeat, HeartbeatReply, ReadIndex, Tick
 
 
 def reply(core: RaftCore, peer: int, context: int) -> HeartbeatReply:

@@ -5,8 +5,8 @@ from __future__ import annotations
 import pytest
 from bench import acknowledge, append, command, elect, entries, leader, make, readies, step
 
-from actors.raft.core import RaftCore
-from actors.raft.messages import (
+from rayft.actors.raft.core import RaftCore
+from rayft.actors.raft.messages import (
     Append,
     AppendReply,
     EntryKind,
@@ -18,7 +18,7 @@ from actors.raft.messages import (
     Tick,
     Unreachable,
 )
-from actors.raft.ready import ProgressState, ProgressStatus, RefusalReason, Role
+from rayft.actors.raft.ready import ProgressState, ProgressStatus, RefusalReason, Role
 
 
 def progress(core: RaftCore, peer: int) -> ProgressStatus:

@@ -19,8 +19,8 @@ from bench import (
     terms_of,
 )
 
-from actors.raft.core import RaftCore
-from actors.raft.messages import (
+from rayft.actors.raft.core import RaftCore
+from rayft.actors.raft.messages import (
     Append,
     AppendReply,
     Heartbeat,
@@ -36,7 +36,7 @@ from actors.raft.messages import (
     SnapshotSaved,
     Tick,
 )
-from actors.raft.ready import ProgressState, Role, SnapshotMark
+from rayft.actors.raft.ready import ProgressState, Role, SnapshotMark
 
 DATA = b"0123456789"
 

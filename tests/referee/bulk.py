@@ -16,7 +16,7 @@ from typing import Any, NamedTuple
 import neo4j
 from neo4j.exceptions import BrokenRecordError, DriverError, Neo4jError
 
-from graph.errors import GraphError
+from rayft.graph.errors import GraphError
 from tests.referee import expressions
 from tests.referee.databases import Answer, Embedded, Server
 from tests.referee.memory import Memory

@@ -21,10 +21,10 @@ import neo4j
 from neo4j.exceptions import DriverError, Neo4jError, ResultFailedError
 from neo4j.time import DateTime
 
-from bolt.status import gql_failure
-from graph.engine import Engine, QueryLimits, Transaction
-from graph.errors import GraphError
-from graph.storage.store import IdAllocator, Root
+from rayft.bolt.status import gql_failure
+from rayft.graph.engine import Engine, QueryLimits, Transaction
+from rayft.graph.errors import GraphError
+from rayft.graph.storage.store import IdAllocator, Root
 from tests.referee.values import text
 
 __all__ = ["Answer", "Database", "Embedded", "Server", "Watched"]

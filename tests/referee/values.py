@@ -12,7 +12,7 @@ from neo4j.spatial import Point
 from neo4j.time import Date, DateTime, Duration, Time
 from neo4j.vector import Vector
 
-from graph import values
+from rayft.graph import values
 
 __all__ = ["for_driver", "nearly_equal", "text"]
 

@@ -13,24 +13,24 @@ import json
 from typing import Any
 
 import cloudpickle
-from actors.algorithms import _run
-from actors.assembly import ServerSettings
-from actors.authentication_settings import AuthenticationSettings
-from actors.backup_file import BackupHead
-from actors.backup_transfer import BackupRefused
-from actors.bolt_settings import BoltSettings
-from actors.gateway_actor import GatewayActor
-from actors.library import GraphReader
-from actors.query_settings import QuerySettings
-from actors.server_actor import ServerActor
-from actors.transport import Introduction
 
 import rayft
-from actors.config import ConfigurationError
-from actors.errors import NoLeader
-from graph.algorithms.catalogue import Job
-from graph.errors import LimitError
-from graph.values import NumberVector
+from rayft.actors.auth.authentication_settings import AuthenticationSettings
+from rayft.actors.client.backup_transfer import BackupRefused
+from rayft.actors.config import ConfigurationError
+from rayft.actors.errors import NoLeader
+from rayft.actors.execution.algorithms import _run
+from rayft.actors.execution.engine_factory import GraphReader
+from rayft.actors.execution.query_settings import QuerySettings
+from rayft.actors.gateway.bolt_settings import BoltSettings
+from rayft.actors.gateway.gateway_actor import GatewayActor
+from rayft.actors.rpc.introduction import Introduction
+from rayft.actors.server.server_actor import ServerActor
+from rayft.actors.server.server_settings import ServerSettings
+from rayft.actors.storage.backup_file import BackupHead
+from rayft.graph.algorithms.catalogue import Job
+from rayft.graph.errors import LimitError
+from rayft.graph.values import NumberVector
 
 
 def samples() -> dict[str, Any]:

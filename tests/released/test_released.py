@@ -19,13 +19,13 @@ import cloudpickle
 import pytest
 
 import rayft
-from actors.execution.user_code import read_registration
-from actors.state_machine.recovery import Recovery
-from actors.state_machine.replica import Replica, load_root
-from actors.storage.backup_file import load_backup
-from actors.storage.disk import FileDisk
-from actors.storage.snapshots import SnapshotStore
-from graph.storage.digest import digest
+from rayft.actors.execution.user_code import read_registration
+from rayft.actors.state_machine.recovery import Recovery
+from rayft.actors.state_machine.replica import Replica, load_root
+from rayft.actors.storage.backup_file import load_backup
+from rayft.actors.storage.disk import FileDisk
+from rayft.actors.storage.snapshots import SnapshotStore
+from rayft.graph.storage.digest import digest
 from tests.released.samples import samples
 
 HERE = Path(__file__).parent

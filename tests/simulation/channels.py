@@ -10,8 +10,8 @@ from __future__ import annotations
 from collections.abc import Callable
 from typing import TYPE_CHECKING
 
-from actors import formats
-from actors.rpc.message_order import Sender
+from rayft.actors import formats
+from rayft.actors.rpc.message_order import Sender
 
 if TYPE_CHECKING:
     from tests.simulation.process import Process

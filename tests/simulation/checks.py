@@ -14,9 +14,9 @@ from collections.abc import Sequence
 from dataclasses import dataclass, field
 from typing import TYPE_CHECKING, Any
 
-from actors.raft import invariants
-from actors.raft.core import RaftCore
-from actors.raft.messages import (
+from rayft.actors.raft import invariants
+from rayft.actors.raft.core import RaftCore
+from rayft.actors.raft.messages import (
     AppendReply,
     Entry,
     PeerMessage,
@@ -24,15 +24,15 @@ from actors.raft.messages import (
     VoteReply,
     VoteRequest,
 )
-from actors.raft.quorum import majority
-from actors.raft.ready import HardState, Role, SnapshotMark
-from actors.rpc.peer_messages import FreshnessTold
-from graph.storage.digest import digest
+from rayft.actors.raft.quorum import majority
+from rayft.actors.raft.ready import HardState, Role, SnapshotMark
+from rayft.actors.rpc.peer_messages import FreshnessTold
+from rayft.graph.storage.digest import digest
 from tests.checkers.integrity import check_integrity
 from tests.simulation.world import SimulationFailure
 
 if TYPE_CHECKING:
-    from actors.raft.log import RaftLog
+    from rayft.actors.raft.log import RaftLog
     from tests.simulation.process import Process
     from tests.simulation.simulation import World
 

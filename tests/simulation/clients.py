@@ -14,9 +14,9 @@ import asyncio
 from collections.abc import Awaitable, Callable, Coroutine
 from typing import TYPE_CHECKING, Any
 
-from actors.rpc.requests import DIALECTS
-from bolt.packer import Packer
-from bolt.records import decode_records
+from rayft.actors.rpc.requests import DIALECTS
+from rayft.bolt.packer import Packer
+from rayft.bolt.records import decode_records
 from tests.checkers.history import Operation, Outcome
 from tests.simulation import oracle, verdicts
 from tests.simulation.gateway import GatewayLost, SimulatedGateway

@@ -18,8 +18,8 @@ from collections.abc import Callable
 from dataclasses import dataclass, field
 from random import Random
 
-from actors.errors import DiskFailure
-from actors.storage.disk import FileDisk
+from rayft.actors.errors import DiskFailure
+from rayft.actors.storage.disk import FileDisk
 
 __all__ = ["PowerCut", "SimulatedDisk", "Trap"]
 

@@ -10,10 +10,10 @@ import asyncio
 import itertools
 from typing import TYPE_CHECKING, Any
 
-from actors.gateway.handle_endpoint import HandleEndpoint
-from actors.gateway.router import Router
-from actors.rpc.introduction import Introduction
-from actors.rpc.requests import decode_replies
+from rayft.actors.gateway.handle_endpoint import HandleEndpoint
+from rayft.actors.gateway.router import Router
+from rayft.actors.rpc.introduction import Introduction
+from rayft.actors.rpc.requests import decode_replies
 from tests.simulation.channels import SimulatedChannel
 
 if TYPE_CHECKING:

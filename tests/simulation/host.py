@@ -10,10 +10,10 @@ from __future__ import annotations
 from dataclasses import replace
 from typing import TYPE_CHECKING
 
-from actors import formats
-from actors.errors import DirectoryRefused, DiskFailure, ServerRemoved
-from actors.storage.data_directory import FORMAT_VERSION, DataDirectory, Identity, _checked
-from graph.errors import CorruptionError
+from rayft.actors import formats
+from rayft.actors.errors import DirectoryRefused, DiskFailure, ServerRemoved
+from rayft.actors.storage.data_directory import FORMAT_VERSION, DataDirectory, Identity, _checked
+from rayft.graph.errors import CorruptionError
 from tests.simulation.disk import PowerCut, SimulatedDisk
 from tests.simulation.process import Ended, Process
 from tests.simulation.world import US, Clock, SimulationFailure

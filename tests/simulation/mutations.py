@@ -27,29 +27,29 @@ from typing import Any
 
 import pytest
 
-from actors.errors import DiskFailure
-from actors.execution import recording
-from actors.raft import follower, leader, quorum
-from actors.raft.core import _PEER_HANDLERS
-from actors.raft.log import RaftLog
-from actors.raft.messages import PreVoteRequest, SnapshotChunk, VoteRequest
-from actors.raft.ready import SnapshotMark
-from actors.raft.state import Leadership, Receiving, State
-from actors.rpc.message_order import Receiver
-from actors.rpc.requests import Reply
-from actors.server.assembly import Assembly
-from actors.server.event_loop import RaftServer
-from actors.state_machine.freshness import Freshness
-from actors.state_machine.outcomes import OutcomeTable
-from actors.state_machine.replica import Replica
-from actors.state_machine.state_machine import StateMachine
-from actors.state_machine.witness import WitnessMachine
-from actors.state_machine.writer import Writer
-from actors.storage.snapshots import SnapshotMeta
-from actors.storage.wal import WriteAheadLog
-from graph.storage import apply
-from graph.storage.state import State as Pieces
-from graph.storage.store import Root
+from rayft.actors.errors import DiskFailure
+from rayft.actors.execution import recording
+from rayft.actors.raft import follower, leader, quorum
+from rayft.actors.raft.core import _PEER_HANDLERS
+from rayft.actors.raft.log import RaftLog
+from rayft.actors.raft.messages import PreVoteRequest, SnapshotChunk, VoteRequest
+from rayft.actors.raft.ready import SnapshotMark
+from rayft.actors.raft.state import Leadership, Receiving, State
+from rayft.actors.rpc.message_order import Receiver
+from rayft.actors.rpc.requests import Reply
+from rayft.actors.server.assembly import Assembly
+from rayft.actors.server.event_loop import RaftServer
+from rayft.actors.state_machine.freshness import Freshness
+from rayft.actors.state_machine.outcomes import OutcomeTable
+from rayft.actors.state_machine.replica import Replica
+from rayft.actors.state_machine.state_machine import StateMachine
+from rayft.actors.state_machine.witness import WitnessMachine
+from rayft.actors.state_machine.writer import Writer
+from rayft.actors.storage.snapshots import SnapshotMeta
+from rayft.actors.storage.wal import WriteAheadLog
+from rayft.graph.storage import apply
+from rayft.graph.storage.state import State as Pieces
+from rayft.graph.storage.store import Root
 from tests.simulation.simulation import Result, run_seed, run_with_witness
 from tests.simulation.world import SimulationFailure
 

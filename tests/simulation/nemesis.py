@@ -12,9 +12,9 @@ from __future__ import annotations
 from collections.abc import Callable
 from typing import TYPE_CHECKING
 
-from actors import limits
-from actors.raft.messages import PeerDown
-from actors.raft.ready import Role
+from rayft.actors import limits
+from rayft.actors.raft.messages import PeerDown
+from rayft.actors.raft.ready import Role
 from tests.simulation.disk import ROOM, Trap
 from tests.simulation.world import SimulationFailure
 

@@ -12,7 +12,7 @@ import zlib
 from collections.abc import Callable, Iterable
 from typing import TYPE_CHECKING
 
-from actors.raft.messages import Unreachable
+from rayft.actors.raft.messages import Unreachable
 
 if TYPE_CHECKING:
     from tests.simulation.process import Process

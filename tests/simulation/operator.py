@@ -11,7 +11,7 @@ import asyncio
 from collections.abc import Callable
 from typing import TYPE_CHECKING
 
-from actors.raft.membership import MemberRole
+from rayft.actors.raft.membership import MemberRole
 from tests.simulation.gateway import GatewayLost
 from tests.simulation.process import address_of
 from tests.simulation.world import US

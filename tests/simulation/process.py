@@ -15,21 +15,21 @@ from typing import TYPE_CHECKING, Any
 
 from neo4j.time import DateTime
 
-from actors.addresses import Place
-from actors.errors import DiskFailure, Restart
-from actors.raft.messages import PeerDown, Tick
-from actors.rpc.peer_messages import FreshnessAsked, FreshnessTold, SendNote
-from actors.rpc.requests import Op, Reply, Request, Status, encode_replies
-from actors.server.administration_server import GatewayGone, GatewayMet, PeerMet
-from actors.server.assembly import Assembly, Inbox, Surroundings
-from actors.server.event_loop import FromPeer
-from actors.server.mailbox import ServerMailbox
-from actors.server.server_settings import ServerSettings
-from actors.server.worker import PUT_OFF_SECONDS
-from actors.state_machine.events import ReadRequest
-from graph.cypher.functions.definition import Functions
-from graph.cypher.procedures.procedures import Procedure, Procedures
-from graph.engine import Engine
+from rayft.actors.addresses import Place
+from rayft.actors.errors import DiskFailure, Restart
+from rayft.actors.raft.messages import PeerDown, Tick
+from rayft.actors.rpc.peer_messages import FreshnessAsked, FreshnessTold, SendNote
+from rayft.actors.rpc.requests import Op, Reply, Request, Status, encode_replies
+from rayft.actors.server.administration_server import GatewayGone, GatewayMet, PeerMet
+from rayft.actors.server.assembly import Assembly, Inbox, Surroundings
+from rayft.actors.server.event_loop import FromPeer
+from rayft.actors.server.mailbox import ServerMailbox
+from rayft.actors.server.server_settings import ServerSettings
+from rayft.actors.server.worker import PUT_OFF_SECONDS
+from rayft.actors.state_machine.events import ReadRequest
+from rayft.graph.cypher.functions.definition import Functions
+from rayft.graph.cypher.procedures.procedures import Procedure, Procedures
+from rayft.graph.engine import Engine
 from tests.simulation.disk import PowerCut
 from tests.simulation.world import US, SimulationFailure
 

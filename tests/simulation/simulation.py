@@ -20,9 +20,9 @@ from typing import Any
 
 import structlog
 
-from actors import formats, limits
-from actors.raft.membership import MemberRole, Membership
-from actors.state_machine import log_commands
+from rayft.actors import formats, limits
+from rayft.actors.raft.membership import MemberRole, Membership
+from rayft.actors.state_machine import log_commands
 from tests.simulation.checks import Checks
 from tests.simulation.clients import Clients
 from tests.simulation.gateway import SimulatedGateway

@@ -26,9 +26,9 @@ from neo4j.graph import Relationship as DriverRelationship
 from neo4j.time import DateTime, Time
 
 import rayft
-from graph.cypher.procedures.procedures import Procedure
-from graph.cypher.temporal.values import UTC
-from graph.values import Node, Path, Relationship
+from rayft.graph.cypher.procedures.procedures import Procedure
+from rayft.graph.cypher.temporal.values import UTC
+from rayft.graph.values import Node, Path, Relationship
 from tests.tck.databases import (
     COMPILE_TIME,
     OBSERVED,

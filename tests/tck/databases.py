@@ -15,10 +15,10 @@ from typing import Any, Protocol
 
 from neo4j.time import DateTime
 
-from graph.cypher.procedures.procedures import Procedure
-from graph.engine import Engine, Transaction
-from graph.errors import CypherError, GraphError
-from graph.storage.store import IdAllocator, Root
+from rayft.graph.cypher.procedures.procedures import Procedure
+from rayft.graph.engine import Engine, Transaction
+from rayft.graph.errors import CypherError, GraphError
+from rayft.graph.storage.store import IdAllocator, Root
 from tests.tck.values import Canonical, canonical
 
 __all__ = [

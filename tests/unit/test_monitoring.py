@@ -9,7 +9,7 @@ from pathlib import Path
 import pytest
 import yaml
 
-from actors.gateway.metrics import Metrics
+from rayft.actors.gateway.metrics import Metrics
 
 EXAMPLES = Path(__file__).parents[2] / "examples"
 _METRIC = re.compile(r"\brayft_\w+")

@@ -34,8 +34,12 @@ BANNED_EVERYWHERE = {"cloudpickle", "dill", "marshal", "pickle", "shelve"}
 BANNED_CALLS = {"eval", "exec", "yaml.load", "yaml.unsafe_load"}
 CODE_FROM_DATA: dict[str, str] = {
     "actors/execution/user_code.py:cloudpickle": "users' functions, which an operator has to allow",
+    "actors/pickled_names.py:pickle": "users' functions, under the names of any release",
     "actors/rpc/bridge.py:pickle": "introductions; anything but plain values and them is refused",
 }
+
+# Every process imports this file, so it loads the names that it hands on at their first use.
+LAZY_EXPORTS = "rayft/__init__.py"
 
 # Ray stays behind few doors, so that all the rest is tested without it.
 RAY_FILES = {
@@ -197,7 +201,7 @@ def impure_import(source: Source) -> Iterator[str]:
 
 
 def init_with_logic(source: Source) -> Iterator[str]:
-    if source.path.endswith("__init__.py"):
+    if source.path.endswith("__init__.py") and source.path != LAZY_EXPORTS:
         for node in source.tree.body:
             docstring = isinstance(node, ast.Expr) and isinstance(node.value, ast.Constant)
             public = isinstance(node, ast.Assign) and ast.unparse(node.targets[0]) == "__all__"

@@ -15,17 +15,17 @@ from typing import Any, Final
 
 import click
 
-from actors.cli.command_client import (
+from rayft.actors.cli.command_client import (
     ClusterAddress,
     Failed,
     Unknown,
     cluster_option,
     connected,
 )
-from actors.cli.shell.output import FORMATS
-from actors.cli.shell.session import EndOfShell, ShellSession, script_pieces
-from actors.cli.subcommand import NOT_DONE_STATUS, run_subcommand
-from graph.cypher.parser.scripts import ScriptStatement, split_script
+from rayft.actors.cli.shell.output import FORMATS
+from rayft.actors.cli.shell.session import EndOfShell, ShellSession, script_pieces
+from rayft.actors.cli.subcommand import NOT_DONE_STATUS, run_subcommand
+from rayft.graph.cypher.parser.scripts import ScriptStatement, split_script
 
 __all__ = ["shell"]
 
@@ -121,7 +121,7 @@ def _shell(uri: str | None, address: str, **options: Any) -> None:
         for parameter in options["parameters"]:
             session.run(ScriptStatement(f":param {parameter}", 1))
         if interactive:
-            from actors.cli.shell.prompt import converse  # scripts need not load it
+            from rayft.actors.cli.shell.prompt import converse  # scripts need not load it
 
             converse(session)
             return

@@ -18,10 +18,10 @@ from prompt_toolkit.lexers import PygmentsLexer
 from prompt_toolkit.patch_stdout import patch_stdout
 from pygments.lexers.graph import CypherLexer
 
-from actors.cli.command_client import Failed, Unknown
-from actors.cli.shell.completion import Schema, read_schema, suggestions
-from actors.cli.shell.session import COMMANDS, EndOfShell, ShellSession
-from graph.cypher.parser.scripts import ScriptReader
+from rayft.actors.cli.command_client import Failed, Unknown
+from rayft.actors.cli.shell.completion import Schema, read_schema, suggestions
+from rayft.actors.cli.shell.session import COMMANDS, EndOfShell, ShellSession
+from rayft.graph.cypher.parser.scripts import ScriptReader
 
 __all__ = ["converse"]
 

@@ -17,14 +17,14 @@ from uuid import uuid4
 import neo4j
 from neo4j.exceptions import DriverError, Neo4jError
 
-from actors.cli.command_client import Failed, Unknown
-from actors.cli.shell.interruption import Interrupted, Interruption
-from actors.cli.shell.output import FORMATS, Row
-from actors.cli.shell.summaries import summary_lines
-from actors.transfer.cypher_text import shown
-from bolt import status as codes
-from graph.cypher.literals import cypher_name
-from graph.cypher.parser.scripts import ScriptStatement, split_script
+from rayft.actors.cli.command_client import Failed, Unknown
+from rayft.actors.cli.shell.interruption import Interrupted, Interruption
+from rayft.actors.cli.shell.output import FORMATS, Row
+from rayft.actors.cli.shell.summaries import summary_lines
+from rayft.actors.transfer.cypher_text import shown
+from rayft.bolt import status as codes
+from rayft.graph.cypher.literals import cypher_name
+from rayft.graph.cypher.parser.scripts import ScriptStatement, split_script
 
 __all__ = ["COMMANDS", "EndOfShell", "ShellSession", "script_pieces"]
 

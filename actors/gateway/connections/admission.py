@@ -22,7 +22,7 @@ import sys
 from collections import Counter
 from collections.abc import Callable
 
-from actors import limits
+from rayft.actors import limits
 
 __all__ = [
     "Admission",

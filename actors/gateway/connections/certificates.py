@@ -15,8 +15,8 @@ from typing import NoReturn
 
 import structlog
 
-from actors.config import ConfigurationError, refuse_flag
-from actors.gateway.bolt_settings import CERT_FLAG, KEY_FLAG
+from rayft.actors.config import ConfigurationError, refuse_flag
+from rayft.actors.gateway.bolt_settings import CERT_FLAG, KEY_FLAG
 
 __all__ = ["CertificateFiles"]
 

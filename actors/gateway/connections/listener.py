@@ -17,10 +17,10 @@ from typing import Any, cast
 
 import structlog
 
-from actors import limits
-from actors.gateway.bolt_settings import BoltSettings
-from actors.gateway.connections.admission import Admission, Visitor
-from actors.gateway.connections.certificates import CertificateFiles
+from rayft.actors import limits
+from rayft.actors.gateway.bolt_settings import BoltSettings
+from rayft.actors.gateway.connections.admission import Admission, Visitor
+from rayft.actors.gateway.connections.certificates import CertificateFiles
 
 __all__ = ["Listener", "has_body", "is_http"]
 

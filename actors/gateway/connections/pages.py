@@ -23,21 +23,21 @@ from typing import TYPE_CHECKING
 
 from prometheus_client import CONTENT_TYPE_LATEST
 
-from actors.auth.login_context import ACTING, CLUSTER
-from actors.errors import NotDone
-from actors.gateway.audit import AuditLog
-from actors.gateway.authentication import Authenticator
-from actors.gateway.bolt_requests import NEO4J_VERSION
-from actors.gateway.connections.web_files import web_file
-from actors.gateway.metrics import Metrics
-from actors.gateway.router import Router
-from actors.gateway.statements import RequestFailed
+from rayft.actors.auth.login_context import ACTING, CLUSTER
+from rayft.actors.errors import NotDone
+from rayft.actors.gateway.audit import AuditLog
+from rayft.actors.gateway.authentication import Authenticator
+from rayft.actors.gateway.bolt_requests import NEO4J_VERSION
+from rayft.actors.gateway.connections.web_files import web_file
+from rayft.actors.gateway.metrics import Metrics
+from rayft.actors.gateway.router import Router
+from rayft.actors.gateway.statements import RequestFailed
 
 if TYPE_CHECKING:  # many gateways are asked nothing by HTTP
     from websockets.http11 import Request
 
 
-from actors.gateway import error_texts
+from rayft.actors.gateway import error_texts
 
 __all__ = ["Page", "Pages", "header_of", "health"]
 

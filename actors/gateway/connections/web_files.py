@@ -58,6 +58,6 @@ def web_file(path: str, accept: str) -> tuple[str, dict[str, str]] | None:
 @cache
 def _files() -> dict[str, str]:
     """By name. They are few and small."""
-    folder = resources.files("actors.gateway").joinpath("page")
+    folder = resources.files("rayft.actors.gateway").joinpath("page")
     found = (file for file in folder.iterdir() if file.name.rpartition(".")[2] in _TYPES)
     return {file.name: file.read_text("utf-8") for file in found}

@@ -23,8 +23,8 @@ from websockets.frames import Frame, Opcode
 from websockets.http11 import Request
 from websockets.server import ServerProtocol
 
-from actors import limits
-from actors.gateway.connections.pages import Pages, header_of
+from rayft.actors import limits
+from rayft.actors.gateway.connections.pages import Pages, header_of
 
 __all__ = ["WebSocket", "may_connect"]
 

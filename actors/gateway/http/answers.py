@@ -14,7 +14,7 @@ import re
 from collections.abc import Callable, Mapping, Sequence
 from typing import Any, Final
 
-from actors.gateway.http.json_values import plain, typed
+from rayft.actors.gateway.http.json_values import plain, typed
 
 __all__ = ["PLAIN_JSON", "TYPED_JSON", "Document", "Lines", "answer_form", "is_typed", "summary_of"]
 

@@ -12,14 +12,14 @@ from collections import deque
 from collections.abc import AsyncIterator, Mapping
 from typing import Any, Final
 
-from actors import limits
-from bolt.framing import Deframer
-from bolt.handshake import MAGIC
-from bolt.limits import RESULTS
-from bolt.messages import Failure, Record, RequestTag, Success
-from bolt.packer import Packer
-from bolt.records import encode_request, unpack_message
-from bolt.versions import PREFERENCE, PROTOCOLS
+from rayft.actors import limits
+from rayft.bolt.framing import Deframer
+from rayft.bolt.handshake import MAGIC
+from rayft.bolt.limits import RESULTS
+from rayft.bolt.messages import Failure, Record, RequestTag, Success
+from rayft.bolt.packer import Packer
+from rayft.bolt.records import encode_request, unpack_message
+from rayft.bolt.versions import PREFERENCE, PROTOCOLS
 
 __all__ = ["DIALECT", "BoltClient", "BoltFailure"]
 

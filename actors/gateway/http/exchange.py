@@ -17,8 +17,8 @@ from typing import Any, cast
 import h11
 import structlog
 
-from actors import limits
-from actors.gateway.connections.admission import Visitor
+from rayft.actors import limits
+from rayft.actors.gateway.connections.admission import Visitor
 
 __all__ = ["Exchange", "Refused"]
 

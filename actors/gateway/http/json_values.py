@@ -20,11 +20,11 @@ from typing import Any
 from neo4j.spatial import CartesianPoint, Point, WGS84Point
 from neo4j.time import Date, DateTime, Duration, Time
 
-from graph.cypher.runtime.value_arithmetic import float_text
-from graph.cypher.temporal.values import temporal_text, zone_name
-from graph.errors import GraphError
-from graph.values import UUID, Node, NumberVector, Path, Relationship
-from graph.values.element_ids import node_element_id
+from rayft.graph.cypher.runtime.value_arithmetic import float_text
+from rayft.graph.cypher.temporal.values import temporal_text, zone_name
+from rayft.graph.errors import GraphError
+from rayft.graph.values import UUID, Node, NumberVector, Path, Relationship
+from rayft.graph.values.element_ids import node_element_id
 
 __all__ = ["ValueRefused", "plain", "typed", "value_of"]
 
@@ -206,7 +206,7 @@ def value_of(document: Any) -> Any:
 def _readers() -> dict[str, tuple[type, Callable[[Any], Any]]]:
     """By the name of the type: which JSON it is written as, and how that is read."""
     # All of Cypher's functions come along, and few clients send types.
-    from graph.cypher.functions import temporal_parse as parse
+    from rayft.graph.cypher.functions import temporal_parse as parse
 
     return {
         "Null": (type(None), _itself),

@@ -13,10 +13,10 @@ import secrets
 from dataclasses import dataclass
 from datetime import UTC, datetime, timedelta
 
-from actors import limits
-from actors.gateway.http.bolt_client import BoltClient
-from actors.gateway.http.exchange import Refused
-from bolt import status as codes
+from rayft.actors import limits
+from rayft.actors.gateway.http.bolt_client import BoltClient
+from rayft.actors.gateway.http.exchange import Refused
+from rayft.bolt import status as codes
 
 __all__ = ["OpenTransaction", "OpenTransactions"]
 

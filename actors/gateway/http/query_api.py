@@ -20,8 +20,8 @@ from functools import partial
 from typing import Any
 from urllib.parse import unquote
 
-from actors.gateway.connections.admission import Visitor
-from actors.gateway.http.answers import (
+from rayft.actors.gateway.connections.admission import Visitor
+from rayft.actors.gateway.http.answers import (
     PLAIN_JSON,
     Document,
     Lines,
@@ -29,12 +29,12 @@ from actors.gateway.http.answers import (
     is_typed,
     summary_of,
 )
-from actors.gateway.http.bolt_client import BoltClient, BoltFailure
-from actors.gateway.http.exchange import Exchange, Refused
-from actors.gateway.http.open_transactions import OpenTransaction, OpenTransactions
-from actors.gateway.http.origins import Origins
-from actors.gateway.http.query_body import QueryBody, read_body
-from bolt import status as codes
+from rayft.actors.gateway.http.bolt_client import BoltClient, BoltFailure
+from rayft.actors.gateway.http.exchange import Exchange, Refused
+from rayft.actors.gateway.http.open_transactions import OpenTransaction, OpenTransactions
+from rayft.actors.gateway.http.origins import Origins
+from rayft.actors.gateway.http.query_body import QueryBody, read_body
+from rayft.bolt import status as codes
 
 __all__ = ["QueryApi"]
 

@@ -6,12 +6,12 @@ import json
 from dataclasses import dataclass, field
 from typing import Any, NoReturn
 
-from actors.gateway.http.bolt_client import DIALECT
-from actors.gateway.http.exchange import Refused
-from actors.gateway.http.json_values import ValueRefused, value_of
-from bolt import status as codes
-from bolt.errors import BoltError
-from bolt.hydration import packer_for
+from rayft.actors.gateway.http.bolt_client import DIALECT
+from rayft.actors.gateway.http.exchange import Refused
+from rayft.actors.gateway.http.json_values import ValueRefused, value_of
+from rayft.bolt import status as codes
+from rayft.bolt.errors import BoltError
+from rayft.bolt.hydration import packer_for
 
 __all__ = ["QueryBody", "read_body"]
 

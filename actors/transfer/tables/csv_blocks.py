@@ -16,8 +16,8 @@ from typing import IO, Any, Final
 import numpy as np
 import numpy.typing as npt
 
-from actors.transfer.tables.csv_records import Cells, records
-from graph.values.vector import IntArray
+from rayft.actors.transfer.tables.csv_records import Cells, records
+from rayft.graph.values.vector import IntArray
 
 __all__ = ["Block", "joined", "read_blocks", "regular_columns", "take_records"]
 

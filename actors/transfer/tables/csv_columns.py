@@ -16,10 +16,10 @@ from typing import Any, Final
 
 import numpy as np
 
-from actors.transfer.entities import FileProblem
-from actors.transfer.tables.csv_blocks import joined
-from actors.transfer.tables.spreadsheets import unguarded
-from actors.transfer.typed_text import (
+from rayft.actors.transfer.entities import FileProblem
+from rayft.actors.transfer.tables.csv_blocks import joined
+from rayft.actors.transfer.tables.spreadsheets import unguarded
+from rayft.actors.transfer.typed_text import (
     DEFAULT_READING,
     TYPES,
     Reading,
@@ -27,7 +27,7 @@ from actors.transfer.typed_text import (
     parse_scalar,
     split_list,
 )
-from graph.values.vector import IntArray, Kind, Vector
+from rayft.graph.values.vector import IntArray, Kind, Vector
 
 __all__ = ["ESCAPED", "Column", "TypeGuess", "parse_header"]
 

@@ -11,14 +11,14 @@ from itertools import islice
 from pathlib import Path
 from typing import Any, Final
 
-from actors.transfer.batches import Batch
-from actors.transfer.entities import FileProblem, Notes
-from actors.transfer.tables.csv_blocks import Block, read_blocks, take_records
-from actors.transfer.tables.csv_columns import ROLES, Column, TypeGuess, parse_header
-from actors.transfer.tables.csv_records import BadRecord, find_layout, records
-from actors.transfer.tables.table_batches import node_batches, relationship_batches
-from actors.transfer.text_files import TextFile
-from actors.transfer.typed_text import DEFAULT_READING, Reading
+from rayft.actors.transfer.batches import Batch
+from rayft.actors.transfer.entities import FileProblem, Notes
+from rayft.actors.transfer.tables.csv_blocks import Block, read_blocks, take_records
+from rayft.actors.transfer.tables.csv_columns import ROLES, Column, TypeGuess, parse_header
+from rayft.actors.transfer.tables.csv_records import BadRecord, find_layout, records
+from rayft.actors.transfer.tables.table_batches import node_batches, relationship_batches
+from rayft.actors.transfer.text_files import TextFile
+from rayft.actors.transfer.typed_text import DEFAULT_READING, Reading
 
 __all__ = ["CsvSource", "Mapping", "interpret_header"]
 

@@ -13,10 +13,10 @@ from collections.abc import Mapping, Sequence
 from pathlib import Path
 from typing import IO, Any, Final
 
-from actors.transfer.tables.csv_columns import ESCAPED
-from actors.transfer.tables.spreadsheets import guarded
-from actors.transfer.typed_lists import list_text
-from actors.transfer.typed_text import text_of, type_of
+from rayft.actors.transfer.tables.csv_columns import ESCAPED
+from rayft.actors.transfer.tables.spreadsheets import guarded
+from rayft.actors.transfer.typed_lists import list_text
+from rayft.actors.transfer.typed_text import text_of, type_of
 
 __all__ = ["HEADER_END", "SCHEMA_FILE", "CsvWriter", "new_path"]
 

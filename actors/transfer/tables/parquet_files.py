@@ -19,17 +19,17 @@ from typing import Any, Final
 import numpy as np
 from neo4j.time import Date, DateTime, Time
 
-from actors.transfer.batches import Batch
-from actors.transfer.driver_values import is_vector
-from actors.transfer.entities import FileProblem
-from actors.transfer.json_values import json_value
-from actors.transfer.tables.csv_blocks import Block
-from actors.transfer.tables.csv_source import Mapping as FileMapping
-from actors.transfer.tables.csv_source import interpret_header
-from actors.transfer.tables.csv_writer import new_path
-from actors.transfer.tables.table_batches import node_batches, relationship_batches
-from actors.transfer.typed_lists import member_texts
-from actors.transfer.typed_text import text_of, type_of
+from rayft.actors.transfer.batches import Batch
+from rayft.actors.transfer.driver_values import is_vector
+from rayft.actors.transfer.entities import FileProblem
+from rayft.actors.transfer.json_values import json_value
+from rayft.actors.transfer.tables.csv_blocks import Block
+from rayft.actors.transfer.tables.csv_source import Mapping as FileMapping
+from rayft.actors.transfer.tables.csv_source import interpret_header
+from rayft.actors.transfer.tables.csv_writer import new_path
+from rayft.actors.transfer.tables.table_batches import node_batches, relationship_batches
+from rayft.actors.transfer.typed_lists import member_texts
+from rayft.actors.transfer.typed_text import text_of, type_of
 
 __all__ = ["ParquetSource", "ParquetWriter", "write_parquet_rows"]
 

@@ -15,8 +15,8 @@ from collections.abc import Callable, Iterable, Iterator, Sequence
 from itertools import chain
 from typing import Any, Final
 
-from actors.transfer.cypher_text import shown
-from actors.transfer.json_values import json_value
+from rayft.actors.transfer.cypher_text import shown
+from rayft.actors.transfer.json_values import json_value
 
 __all__ = ["csv_lines", "guarded", "unguarded"]
 

@@ -7,13 +7,13 @@ from typing import Any, Final
 
 import numpy as np
 
-from actors.transfer.batches import Batch, Keys
-from actors.transfer.entities import FileProblem, Origin, Skipped
-from actors.transfer.tables.csv_blocks import Block, joined
-from actors.transfer.tables.csv_columns import Column
-from actors.transfer.tables.spreadsheets import unguarded
-from actors.transfer.typed_text import split_list
-from graph.values.vector import IntArray, Vector
+from rayft.actors.transfer.batches import Batch, Keys
+from rayft.actors.transfer.entities import FileProblem, Origin, Skipped
+from rayft.actors.transfer.tables.csv_blocks import Block, joined
+from rayft.actors.transfer.tables.csv_columns import Column
+from rayft.actors.transfer.tables.spreadsheets import unguarded
+from rayft.actors.transfer.typed_text import split_list
+from rayft.graph.values.vector import IntArray, Vector
 
 __all__ = ["node_batches", "relationship_batches"]
 

@@ -17,13 +17,13 @@ from dataclasses import dataclass
 from enum import Enum
 from typing import Any, Final
 
-from graph.cypher import syntax
-from graph.cypher.analysis.base import ProcedureSignature, Scope
-from graph.cypher.analysis.expressions import STORED
-from graph.cypher.analysis.kinds import ANY, SUBGRAPH, element, family, is_one_of, shown
-from graph.cypher.analysis.remarks import Remark, old_alternatives
-from graph.cypher.analysis.subqueries import Place, SubqueryAnalysis
-from graph.cypher.syntax import (
+from rayft.graph.cypher import syntax
+from rayft.graph.cypher.analysis.base import ProcedureSignature, Scope
+from rayft.graph.cypher.analysis.expressions import STORED
+from rayft.graph.cypher.analysis.kinds import ANY, SUBGRAPH, element, family, is_one_of, shown
+from rayft.graph.cypher.analysis.remarks import Remark, old_alternatives
+from rayft.graph.cypher.analysis.subqueries import Place, SubqueryAnalysis
+from rayft.graph.cypher.syntax import (
     CallProcedure,
     CallSubquery,
     Clause,
@@ -54,7 +54,7 @@ from graph.cypher.syntax import (
     Variable,
     With,
 )
-from graph.cypher.syntax.trees import PATTERNS, UPDATING, concludes, walk
+from rayft.graph.cypher.syntax.trees import PATTERNS, UPDATING, concludes, walk
 
 __all__ = ["Access", "Analysed", "ProcedureSignature", "analyse"]
 

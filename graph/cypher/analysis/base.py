@@ -7,11 +7,11 @@ from collections.abc import Collection, Mapping
 from dataclasses import dataclass
 from typing import Any, Final, NoReturn
 
-from graph.cypher.analysis.remarks import REMARKS_MAX, Remark
-from graph.cypher.parser.did_you_mean import nearest
-from graph.cypher.parser.lexer import locate
-from graph.cypher.syntax import PathPattern
-from graph.errors import CypherSemanticError
+from rayft.graph.cypher.analysis.remarks import REMARKS_MAX, Remark
+from rayft.graph.cypher.parser.did_you_mean import nearest
+from rayft.graph.cypher.parser.lexer import locate
+from rayft.graph.cypher.syntax import PathPattern
+from rayft.graph.errors import CypherSemanticError
 
 __all__ = ["Base", "ProcedureSignature", "Scope"]
 

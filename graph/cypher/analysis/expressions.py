@@ -15,9 +15,9 @@ from collections.abc import Callable, Iterable, Mapping
 from enum import Enum
 from typing import Any, Final
 
-from graph.cypher import syntax
-from graph.cypher.analysis.base import Base, Scope
-from graph.cypher.analysis.kinds import (
+from rayft.graph.cypher import syntax
+from rayft.graph.cypher.analysis.base import Base, Scope
+from rayft.graph.cypher.analysis.kinds import (
     ANY,
     ARGUMENTS,
     FUNCTIONS,
@@ -32,11 +32,11 @@ from graph.cypher.analysis.kinds import (
     list_of,
     shown,
 )
-from graph.cypher.parser.did_you_mean import nearest
-from graph.cypher.parser.patterns import SHORTEST_VALUE
-from graph.cypher.syntax import Expression
-from graph.cypher.syntax.label_logic import dynamic_terms, mentioned
-from graph.cypher.syntax.trees import AGGREGATES
+from rayft.graph.cypher.parser.did_you_mean import nearest
+from rayft.graph.cypher.parser.patterns import SHORTEST_VALUE
+from rayft.graph.cypher.syntax import Expression
+from rayft.graph.cypher.syntax.label_logic import dynamic_terms, mentioned
+from rayft.graph.cypher.syntax.trees import AGGREGATES
 
 __all__ = ["Aggregation", "ExpressionAnalysis"]
 

@@ -12,7 +12,7 @@ from __future__ import annotations
 from dataclasses import dataclass
 from typing import Final
 
-from graph.cypher.syntax.trees import GQL_NAMES
+from rayft.graph.cypher.syntax.trees import GQL_NAMES
 
 __all__ = [
     "ANY",

@@ -12,11 +12,11 @@ from __future__ import annotations
 from collections.abc import Iterator
 from typing import Final
 
-from graph.cypher.analysis.base import Scope
-from graph.cypher.analysis.expressions import Aggregation, ExpressionAnalysis
-from graph.cypher.analysis.kinds import ANY, NULL, element, family, is_list, list_of, shown
-from graph.cypher.analysis.remarks import hinted
-from graph.cypher.syntax import (
+from rayft.graph.cypher.analysis.base import Scope
+from rayft.graph.cypher.analysis.expressions import Aggregation, ExpressionAnalysis
+from rayft.graph.cypher.analysis.kinds import ANY, NULL, element, family, is_list, list_of, shown
+from rayft.graph.cypher.analysis.remarks import hinted
+from rayft.graph.cypher.syntax import (
     Direction,
     DynamicLabels,
     Expression,
@@ -30,8 +30,8 @@ from graph.cypher.syntax import (
     QuantifiedPath,
     RelationshipPattern,
 )
-from graph.cypher.syntax.label_logic import assigned, dynamic_terms, has_one_type, mentioned
-from graph.cypher.syntax.trees import (
+from rayft.graph.cypher.syntax.label_logic import assigned, dynamic_terms, has_one_type, mentioned
+from rayft.graph.cypher.syntax.trees import (
     PATTERNS,
     conjuncts,
     judges_each,

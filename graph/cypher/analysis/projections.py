@@ -11,14 +11,14 @@ from collections.abc import Iterable
 from dataclasses import fields, is_dataclass
 from typing import Any, Final
 
-from graph.cypher import syntax
-from graph.cypher.analysis.base import Scope
-from graph.cypher.analysis.expressions import Aggregation
-from graph.cypher.analysis.kinds import is_one_of
-from graph.cypher.analysis.patterns import PatternAnalysis, names_in
-from graph.cypher.syntax import Expression, Literal, ProjectionItem, Property, Variable
-from graph.cypher.syntax.trees import children, is_aggregate
-from graph.errors import CypherSemanticError
+from rayft.graph.cypher import syntax
+from rayft.graph.cypher.analysis.base import Scope
+from rayft.graph.cypher.analysis.expressions import Aggregation
+from rayft.graph.cypher.analysis.kinds import is_one_of
+from rayft.graph.cypher.analysis.patterns import PatternAnalysis, names_in
+from rayft.graph.cypher.syntax import Expression, Literal, ProjectionItem, Property, Variable
+from rayft.graph.cypher.syntax.trees import children, is_aggregate
+from rayft.graph.errors import CypherSemanticError
 
 __all__ = ["ProjectionAnalysis"]
 

@@ -19,14 +19,14 @@ from collections.abc import Callable, Iterator
 from functools import lru_cache
 from typing import TYPE_CHECKING, Final, NamedTuple
 
-from graph.cypher import plan as p
-from graph.cypher.parser.lexer import TOKEN_PATTERN
-from graph.notifications import Notification, Position
-from graph.storage.schema import RANGE, UNIQUE, IndexInfo
+from rayft.graph.cypher import plan as p
+from rayft.graph.cypher.parser.lexer import TOKEN_PATTERN
+from rayft.graph.notifications import Notification, Position
+from rayft.graph.storage.schema import RANGE, UNIQUE, IndexInfo
 
 if TYPE_CHECKING:
-    from graph.cypher.prepared import Prepared
-    from graph.storage.store import Root
+    from rayft.graph.cypher.prepared import Prepared
+    from rayft.graph.storage.store import Root
 
 __all__ = [
     "REMARKS_MAX",

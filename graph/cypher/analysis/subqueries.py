@@ -12,11 +12,11 @@ from abc import abstractmethod
 from enum import Enum
 from typing import Final
 
-from graph.cypher.analysis.base import Scope
-from graph.cypher.analysis.expressions import Aggregation
-from graph.cypher.analysis.kinds import ANY, element, is_one_of
-from graph.cypher.analysis.projections import ProjectionAnalysis
-from graph.cypher.syntax import (
+from rayft.graph.cypher.analysis.base import Scope
+from rayft.graph.cypher.analysis.expressions import Aggregation
+from rayft.graph.cypher.analysis.kinds import ANY, element, is_one_of
+from rayft.graph.cypher.analysis.projections import ProjectionAnalysis
+from rayft.graph.cypher.syntax import (
     CallSubquery,
     Clause,
     Expression,
@@ -28,8 +28,8 @@ from graph.cypher.syntax import (
     Variable,
     With,
 )
-from graph.cypher.syntax.clauses import REPLACING
-from graph.cypher.syntax.trees import declared_anew, returns_rows, walk
+from rayft.graph.cypher.syntax.clauses import REPLACING
+from rayft.graph.cypher.syntax.trees import declared_anew, returns_rows, walk
 
 __all__ = ["Place", "SubqueryAnalysis", "imported_names"]
 

@@ -7,9 +7,9 @@ import statistics
 from collections.abc import Sequence
 from typing import Any
 
-from graph.cypher.apoc.support.definition import Namespace
-from graph.cypher.runtime.references import NodeRef, PathRef, RelationshipRef
-from graph.cypher.runtime.semantics import order_key
+from rayft.graph.cypher.apoc.support.definition import Namespace
+from rayft.graph.cypher.runtime.references import NodeRef, PathRef, RelationshipRef
+from rayft.graph.cypher.runtime.semantics import order_key
 
 __all__ = ["AGGREGATION"]
 

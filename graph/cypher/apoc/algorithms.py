@@ -10,11 +10,11 @@ from typing import Any, NamedTuple
 
 import numpy as np
 
-from graph.cypher.apoc.paths import between
-from graph.cypher.apoc.support.definition import Namespace
-from graph.cypher.apoc.support.selection import nodes_of, steps_of
-from graph.cypher.procedures.procedures import Call
-from graph.cypher.runtime.references import PathRef, RelationshipRef
+from rayft.graph.cypher.apoc.paths import between
+from rayft.graph.cypher.apoc.support.definition import Namespace
+from rayft.graph.cypher.apoc.support.selection import nodes_of, steps_of
+from rayft.graph.cypher.procedures.procedures import Call
+from rayft.graph.cypher.runtime.references import PathRef, RelationshipRef
 
 __all__ = ["ALGORITHMS"]
 

@@ -8,10 +8,10 @@ import zlib
 from collections.abc import Callable, Iterator, Sequence
 from typing import Any
 
-from graph.cypher.apoc.support.definition import Namespace, failure
-from graph.cypher.apoc.support.formatting import formatted
-from graph.cypher.apoc.support.values import text_of
-from graph.cypher.procedures.procedures import COMPATIBLE_VERSION, Call
+from rayft.graph.cypher.apoc.support.definition import Namespace, failure
+from rayft.graph.cypher.apoc.support.formatting import formatted
+from rayft.graph.cypher.apoc.support.values import text_of
+from rayft.graph.cypher.procedures.procedures import COMPATIBLE_VERSION, Call
 
 __all__ = ["CHECKS"]
 

@@ -11,15 +11,15 @@ from typing import Any, Final
 import numpy as np
 from neo4j.spatial import Point
 
-from graph.cypher.apoc.lists import to_set
-from graph.cypher.apoc.support.definition import Namespace
-from graph.cypher.apoc.support.values import check_chars, properties_from, text_of
-from graph.cypher.expressions.basic import type_names
-from graph.cypher.procedures.procedures import Call
-from graph.cypher.runtime.evaluation import Context
-from graph.cypher.runtime.references import NodeRef, PathRef, RelationshipRef
-from graph.cypher.runtime.semantics import crs_name
-from graph.values import Node, Relationship
+from rayft.graph.cypher.apoc.lists import to_set
+from rayft.graph.cypher.apoc.support.definition import Namespace
+from rayft.graph.cypher.apoc.support.values import check_chars, properties_from, text_of
+from rayft.graph.cypher.expressions.basic import type_names
+from rayft.graph.cypher.procedures.procedures import Call
+from rayft.graph.cypher.runtime.evaluation import Context
+from rayft.graph.cypher.runtime.references import NodeRef, PathRef, RelationshipRef
+from rayft.graph.cypher.runtime.semantics import crs_name
+from rayft.graph.values import Node, Relationship
 
 __all__ = ["CONVERSIONS", "from_json"]
 

@@ -7,13 +7,13 @@ import itertools
 from collections.abc import Callable, Iterator, Mapping, Sequence
 from typing import Any
 
-from graph.cypher.apoc.support.definition import Namespace
-from graph.cypher.apoc.support.selection import nodes_of, relationships_of
-from graph.cypher.apoc.support.values import properties_from
-from graph.cypher.functions.uuids import random_bits
-from graph.cypher.procedures.procedures import Call
-from graph.cypher.runtime.evaluation import Context
-from graph.values import UUID, Node, Relationship
+from rayft.graph.cypher.apoc.support.definition import Namespace
+from rayft.graph.cypher.apoc.support.selection import nodes_of, relationships_of
+from rayft.graph.cypher.apoc.support.values import properties_from
+from rayft.graph.cypher.functions.uuids import random_bits
+from rayft.graph.cypher.procedures.procedures import Call
+from rayft.graph.cypher.runtime.evaluation import Context
+from rayft.graph.values import UUID, Node, Relationship
 
 __all__ = ["CREATION", "virtual_node_of", "virtual_relationship_of"]
 

@@ -7,14 +7,14 @@ from typing import Any, Final
 
 from neo4j.time import Date, DateTime, Duration, Time
 
-from graph.cypher.apoc.support.definition import Namespace
-from graph.cypher.apoc.support.values import text_of
-from graph.cypher.functions.temporal_parse import parse_date_time, parse_zone
-from graph.cypher.runtime.evaluation import Context
-from graph.cypher.temporal.arithmetic import plus
-from graph.cypher.temporal.patterns import Fields, date_pattern, fields_of, moment_of
-from graph.cypher.temporal.values import UTC, date_time_of_instant, epoch_nanos
-from graph.cypher.temporal.wide_dates import week_of
+from rayft.graph.cypher.apoc.support.definition import Namespace
+from rayft.graph.cypher.apoc.support.values import text_of
+from rayft.graph.cypher.functions.temporal_parse import parse_date_time, parse_zone
+from rayft.graph.cypher.runtime.evaluation import Context
+from rayft.graph.cypher.temporal.arithmetic import plus
+from rayft.graph.cypher.temporal.patterns import Fields, date_pattern, fields_of, moment_of
+from rayft.graph.cypher.temporal.values import UTC, date_time_of_instant, epoch_nanos
+from rayft.graph.cypher.temporal.wide_dates import week_of
 
 __all__ = ["DATES"]
 

@@ -7,14 +7,20 @@ from typing import Any
 
 import numpy as np
 
-from graph.cypher.apoc.support.definition import Namespace
-from graph.cypher.apoc.support.selection import Step, ids_of, nodes_of, relationships_of, steps_of
-from graph.cypher.apoc.support.values import properties_from
-from graph.cypher.expressions.basic import type_names
-from graph.cypher.procedures.procedures import Call
-from graph.cypher.runtime.evaluation import Context
-from graph.cypher.runtime.references import NodeRef, RelationshipRef
-from graph.values import Node, Relationship
+from rayft.graph.cypher.apoc.support.definition import Namespace
+from rayft.graph.cypher.apoc.support.selection import (
+    Step,
+    ids_of,
+    nodes_of,
+    relationships_of,
+    steps_of,
+)
+from rayft.graph.cypher.apoc.support.values import properties_from
+from rayft.graph.cypher.expressions.basic import type_names
+from rayft.graph.cypher.procedures.procedures import Call
+from rayft.graph.cypher.runtime.evaluation import Context
+from rayft.graph.cypher.runtime.references import NodeRef, RelationshipRef
+from rayft.graph.values import Node, Relationship
 
 __all__ = ["ENTITIES"]
 

@@ -9,14 +9,14 @@ from typing import Any, Final
 
 import numpy as np
 
-from graph.cypher.apoc.creation import virtual_node_of, virtual_relationship_of
-from graph.cypher.apoc.refactoring import MergeOptions, attached_links
-from graph.cypher.apoc.support.definition import Namespace
-from graph.cypher.apoc.support.selection import ids_of
-from graph.cypher.apoc.support.values import identity
-from graph.cypher.procedures.procedures import Call
-from graph.cypher.runtime.references import NodeRef, PathRef
-from graph.cypher.runtime.semantics import order_key
+from rayft.graph.cypher.apoc.creation import virtual_node_of, virtual_relationship_of
+from rayft.graph.cypher.apoc.refactoring import MergeOptions, attached_links
+from rayft.graph.cypher.apoc.support.definition import Namespace
+from rayft.graph.cypher.apoc.support.selection import ids_of
+from rayft.graph.cypher.apoc.support.values import identity
+from rayft.graph.cypher.procedures.procedures import Call
+from rayft.graph.cypher.runtime.references import NodeRef, PathRef
+from rayft.graph.cypher.runtime.semantics import order_key
 
 __all__ = ["GROUPING"]
 

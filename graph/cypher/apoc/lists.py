@@ -13,12 +13,17 @@ from collections.abc import Callable, Iterator, Sequence
 from functools import cmp_to_key
 from typing import Any
 
-from graph.cypher.apoc.support.definition import Namespace
-from graph.cypher.apoc.support.values import check_elements, identity, properties_from, text_of
-from graph.cypher.procedures.procedures import Call
-from graph.cypher.runtime.evaluation import Context
-from graph.cypher.runtime.references import NodeRef, PathRef, RelationshipRef
-from graph.cypher.runtime.semantics import compare, order_key
+from rayft.graph.cypher.apoc.support.definition import Namespace
+from rayft.graph.cypher.apoc.support.values import (
+    check_elements,
+    identity,
+    properties_from,
+    text_of,
+)
+from rayft.graph.cypher.procedures.procedures import Call
+from rayft.graph.cypher.runtime.evaluation import Context
+from rayft.graph.cypher.runtime.references import NodeRef, PathRef, RelationshipRef
+from rayft.graph.cypher.runtime.semantics import compare, order_key
 
 __all__ = ["LISTS"]
 

@@ -7,10 +7,15 @@ from typing import Any
 
 import numpy as np
 
-from graph.cypher.apoc.support.definition import Namespace
-from graph.cypher.apoc.support.values import check_elements, identity, properties_from, text_of
-from graph.cypher.runtime.evaluation import Context
-from graph.cypher.runtime.references import NodeRef
+from rayft.graph.cypher.apoc.support.definition import Namespace
+from rayft.graph.cypher.apoc.support.values import (
+    check_elements,
+    identity,
+    properties_from,
+    text_of,
+)
+from rayft.graph.cypher.runtime.evaluation import Context
+from rayft.graph.cypher.runtime.references import NodeRef
 
 __all__ = ["MAPS"]
 

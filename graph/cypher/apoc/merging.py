@@ -13,14 +13,14 @@ from typing import Any
 
 import numpy as np
 
-from graph.cypher.apoc.support.definition import Namespace
-from graph.cypher.apoc.texts import camel_case
-from graph.cypher.operators.merge import index_for, row_keys
-from graph.cypher.procedures.procedures import Call
-from graph.cypher.runtime.references import NodeRef, RelationshipRef
-from graph.cypher.runtime.semantics import NAN_KEY, group_key
-from graph.errors import CypherArgumentError
-from graph.values.vector import IntArray
+from rayft.graph.cypher.apoc.support.definition import Namespace
+from rayft.graph.cypher.apoc.texts import camel_case
+from rayft.graph.cypher.operators.merge import index_for, row_keys
+from rayft.graph.cypher.procedures.procedures import Call
+from rayft.graph.cypher.runtime.references import NodeRef, RelationshipRef
+from rayft.graph.cypher.runtime.semantics import NAN_KEY, group_key
+from rayft.graph.errors import CypherArgumentError
+from rayft.graph.values.vector import IntArray
 
 __all__ = ["MERGING"]
 

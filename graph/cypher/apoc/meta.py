@@ -6,14 +6,14 @@ from collections import Counter
 from collections.abc import Callable, Iterator, Mapping
 from typing import Any
 
-from graph.cypher.apoc.support.definition import Namespace
-from graph.cypher.apoc.support.type_names import apoc_type
-from graph.cypher.apoc.support.values import properties_from
-from graph.cypher.procedures.graph_schema import Group, Survey, survey
-from graph.cypher.procedures.procedures import Call
-from graph.cypher.procedures.schema_procedures import java_type, joined_labels
-from graph.storage.schema import EXISTS, KEY, LABEL, LOOKUP, NODE, UNIQUE
-from graph.values import Node, Relationship
+from rayft.graph.cypher.apoc.support.definition import Namespace
+from rayft.graph.cypher.apoc.support.type_names import apoc_type
+from rayft.graph.cypher.apoc.support.values import properties_from
+from rayft.graph.cypher.procedures.graph_schema import Group, Survey, survey
+from rayft.graph.cypher.procedures.procedures import Call
+from rayft.graph.cypher.procedures.schema_procedures import java_type, joined_labels
+from rayft.graph.storage.schema import EXISTS, KEY, LABEL, LOOKUP, NODE, UNIQUE
+from rayft.graph.values import Node, Relationship
 
 __all__ = ["META"]
 

@@ -19,8 +19,8 @@ from decimal import (
 )
 from typing import Any
 
-from graph.cypher.apoc.support.definition import Namespace
-from graph.cypher.apoc.support.values import text_of
+from rayft.graph.cypher.apoc.support.definition import Namespace
+from rayft.graph.cypher.apoc.support.values import text_of
 
 __all__ = ["NUMBERS", "ROUNDINGS"]
 

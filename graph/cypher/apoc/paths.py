@@ -5,13 +5,13 @@ from __future__ import annotations
 from collections.abc import Iterator, Mapping, Sequence
 from typing import Any
 
-from graph.cypher.apoc.support.definition import Namespace
-from graph.cypher.apoc.support.expansion import Expansion, expand
-from graph.cypher.apoc.support.selection import ids_of, nodes_of
-from graph.cypher.procedures.procedures import Call
-from graph.cypher.runtime.evaluation import Context
-from graph.cypher.runtime.references import NodeRef, PathRef, RelationshipRef
-from graph.storage.distinct import among, distinct
+from rayft.graph.cypher.apoc.support.definition import Namespace
+from rayft.graph.cypher.apoc.support.expansion import Expansion, expand
+from rayft.graph.cypher.apoc.support.selection import ids_of, nodes_of
+from rayft.graph.cypher.procedures.procedures import Call
+from rayft.graph.cypher.runtime.evaluation import Context
+from rayft.graph.cypher.runtime.references import NodeRef, PathRef, RelationshipRef
+from rayft.graph.storage.distinct import among, distinct
 
 __all__ = ["PATHS"]
 

@@ -18,15 +18,15 @@ from collections.abc import Callable, Iterator, Mapping
 from dataclasses import dataclass, replace
 from typing import Any, Final
 
-from graph.cypher.apoc.support.definition import Namespace, failure
-from graph.cypher.apoc.texts import camel_case
-from graph.cypher.expressions.expressions import compile_expression
-from graph.cypher.literals import quoted_name
-from graph.cypher.parser.parser import parse
-from graph.cypher.procedures.procedures import Call
-from graph.cypher.runtime.evaluation import Context, Scope
-from graph.cypher.runtime.value_arithmetic import LIST_ELEMENTS_MAX
-from graph.cypher.syntax import (
+from rayft.graph.cypher.apoc.support.definition import Namespace, failure
+from rayft.graph.cypher.apoc.texts import camel_case
+from rayft.graph.cypher.expressions.expressions import compile_expression
+from rayft.graph.cypher.literals import quoted_name
+from rayft.graph.cypher.parser.parser import parse
+from rayft.graph.cypher.procedures.procedures import Call
+from rayft.graph.cypher.runtime.evaluation import Context, Scope
+from rayft.graph.cypher.runtime.value_arithmetic import LIST_ELEMENTS_MAX
+from rayft.graph.cypher.syntax import (
     CallProcedure,
     CallSubquery,
     Clause,
@@ -40,8 +40,8 @@ from graph.cypher.syntax import (
     SingleQuery,
     Variable,
 )
-from graph.cypher.temporal.field_names import field_names
-from graph.errors import CypherError
+from rayft.graph.cypher.temporal.field_names import field_names
+from rayft.graph.errors import CypherError
 
 __all__ = [
     "PERIODIC",

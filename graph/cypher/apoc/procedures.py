@@ -5,17 +5,17 @@ from __future__ import annotations
 from collections.abc import Iterator
 from typing import Any
 
-from graph.cypher.apoc.algorithms import ALGORITHMS
-from graph.cypher.apoc.grouping import GROUPING
-from graph.cypher.apoc.merging import MERGING
-from graph.cypher.apoc.periodic import PERIODIC
-from graph.cypher.apoc.refactoring import REFACTORING
-from graph.cypher.apoc.registry import NAMESPACES
-from graph.cypher.apoc.schema import SCHEMA
-from graph.cypher.apoc.searching import SEARCHING
-from graph.cypher.apoc.support.definition import Namespace
-from graph.cypher.procedures.procedures import Call, Procedures
-from graph.cypher.procedures.schema_show import signature
+from rayft.graph.cypher.apoc.algorithms import ALGORITHMS
+from rayft.graph.cypher.apoc.grouping import GROUPING
+from rayft.graph.cypher.apoc.merging import MERGING
+from rayft.graph.cypher.apoc.periodic import PERIODIC
+from rayft.graph.cypher.apoc.refactoring import REFACTORING
+from rayft.graph.cypher.apoc.registry import NAMESPACES
+from rayft.graph.cypher.apoc.schema import SCHEMA
+from rayft.graph.cypher.apoc.searching import SEARCHING
+from rayft.graph.cypher.apoc.support.definition import Namespace
+from rayft.graph.cypher.procedures.procedures import Call, Procedures
+from rayft.graph.cypher.procedures.schema_show import signature
 
 __all__ = ["APOC_PROCEDURES", "APOC_SPACES"]
 

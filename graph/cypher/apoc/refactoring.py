@@ -9,12 +9,12 @@ from typing import Any
 
 import numpy as np
 
-from graph.cypher.apoc.support.definition import Namespace
-from graph.cypher.apoc.support.selection import ids_of, nodes_of, relationships_of
-from graph.cypher.apoc.support.values import identity, text_of
-from graph.cypher.procedures.procedures import Call
-from graph.cypher.runtime.references import NodeRef, PathRef, RelationshipRef
-from graph.errors import GraphError
+from rayft.graph.cypher.apoc.support.definition import Namespace
+from rayft.graph.cypher.apoc.support.selection import ids_of, nodes_of, relationships_of
+from rayft.graph.cypher.apoc.support.values import identity, text_of
+from rayft.graph.cypher.procedures.procedures import Call
+from rayft.graph.cypher.runtime.references import NodeRef, PathRef, RelationshipRef
+from rayft.graph.errors import GraphError
 
 __all__ = ["REFACTORING", "MergeOptions", "attached_links"]
 

@@ -7,14 +7,14 @@ from collections.abc import Callable, Iterator, Mapping, Sequence
 from dataclasses import asdict
 from typing import Any
 
-from graph.cypher.apoc.support.definition import Namespace, failure
-from graph.cypher.apoc.support.statements import run_statement
-from graph.cypher.apoc.texts import camel_case
-from graph.cypher.operators.base import ONE_ROW, Execution
-from graph.cypher.procedures.procedures import Call
-from graph.cypher.runtime.evaluation import Context
-from graph.errors import CypherError
-from graph.values.vector import CHUNK_ROWS
+from rayft.graph.cypher.apoc.support.definition import Namespace, failure
+from rayft.graph.cypher.apoc.support.statements import run_statement
+from rayft.graph.cypher.apoc.texts import camel_case
+from rayft.graph.cypher.operators.base import ONE_ROW, Execution
+from rayft.graph.cypher.procedures.procedures import Call
+from rayft.graph.cypher.runtime.evaluation import Context
+from rayft.graph.errors import CypherError
+from rayft.graph.values.vector import CHUNK_ROWS
 
 __all__ = ["RUNNING"]
 

@@ -9,12 +9,12 @@ from __future__ import annotations
 from collections.abc import Iterator, Mapping
 from typing import Any
 
-from graph.cypher.apoc.support.definition import Namespace
-from graph.cypher.procedures.procedures import Call
-from graph.cypher.procedures.schema_commands import schema_write_set
-from graph.cypher.syntax import SchemaCommand
-from graph.errors import SchemaError
-from graph.storage.schema import (
+from rayft.graph.cypher.apoc.support.definition import Namespace
+from rayft.graph.cypher.procedures.procedures import Call
+from rayft.graph.cypher.procedures.schema_commands import schema_write_set
+from rayft.graph.cypher.syntax import SchemaCommand
+from rayft.graph.errors import SchemaError
+from rayft.graph.storage.schema import (
     KEY,
     LABEL,
     LOOKUP,
@@ -24,7 +24,7 @@ from graph.storage.schema import (
     TEXT,
     UNIQUE,
 )
-from graph.storage.write_set import WriteSet
+from rayft.graph.storage.write_set import WriteSet
 
 __all__ = ["SCHEMA"]
 

@@ -6,11 +6,11 @@ import json
 from collections.abc import Iterator
 from typing import Any
 
-from graph.cypher.apoc.support.definition import Namespace
-from graph.cypher.apoc.support.statements import run_statement
-from graph.cypher.literals import quoted_name
-from graph.cypher.procedures.procedures import Call
-from graph.cypher.runtime.references import NodeRef
+from rayft.graph.cypher.apoc.support.definition import Namespace
+from rayft.graph.cypher.apoc.support.statements import run_statement
+from rayft.graph.cypher.literals import quoted_name
+from rayft.graph.cypher.procedures.procedures import Call
+from rayft.graph.cypher.runtime.references import NodeRef
 
 __all__ = ["SEARCHING"]
 

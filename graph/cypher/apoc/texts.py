@@ -15,16 +15,16 @@ from urllib.parse import quote_plus, unquote_plus
 import numpy as np
 import regex
 
-from graph.cypher.apoc.support.definition import Namespace
-from graph.cypher.apoc.support.formatting import formatted
-from graph.cypher.apoc.support.values import check_chars, properties_from, text_of
-from graph.cypher.expressions.basic import type_names
-from graph.cypher.expressions.regex_java import JavaPattern
-from graph.cypher.literals import cypher_name
-from graph.cypher.runtime.evaluation import Context
-from graph.cypher.runtime.references import NodeRef, RelationshipRef
-from graph.errors import LimitError
-from graph.values.vector import IntArray
+from rayft.graph.cypher.apoc.support.definition import Namespace
+from rayft.graph.cypher.apoc.support.formatting import formatted
+from rayft.graph.cypher.apoc.support.values import check_chars, properties_from, text_of
+from rayft.graph.cypher.expressions.basic import type_names
+from rayft.graph.cypher.expressions.regex_java import JavaPattern
+from rayft.graph.cypher.literals import cypher_name
+from rayft.graph.cypher.runtime.evaluation import Context
+from rayft.graph.cypher.runtime.references import NodeRef, RelationshipRef
+from rayft.graph.errors import LimitError
+from rayft.graph.values.vector import IntArray
 
 __all__ = ["TEXTS", "camel_case"]
 

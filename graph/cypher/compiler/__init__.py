@@ -5,7 +5,7 @@ that it gives. An expression is compiled against the columns of its input, so th
 refers to a missing column fails here and not in the middle of a run.
 """
 
-from graph.cypher.compiler.base import walk
-from graph.cypher.compiler.compile import compile_plan
+from rayft.graph.cypher.compiler.base import walk
+from rayft.graph.cypher.compiler.compile import compile_plan
 
 __all__ = ["compile_plan", "walk"]

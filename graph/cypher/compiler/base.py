@@ -5,16 +5,16 @@ from __future__ import annotations
 from collections.abc import Callable
 from typing import Any
 
-from graph.cypher import plan as p
-from graph.cypher.expressions.expressions import compile_equated, compile_expression
-from graph.cypher.functions.definition import Functions
-from graph.cypher.operators.base import ArgumentOperator, Operator
-from graph.cypher.procedures.procedures import Procedures
-from graph.cypher.runtime.evaluation import Compiled, Scope
-from graph.cypher.syntax import (
+from rayft.graph.cypher import plan as p
+from rayft.graph.cypher.expressions.expressions import compile_equated, compile_expression
+from rayft.graph.cypher.functions.definition import Functions
+from rayft.graph.cypher.operators.base import ArgumentOperator, Operator
+from rayft.graph.cypher.procedures.procedures import Procedures
+from rayft.graph.cypher.runtime.evaluation import Compiled, Scope
+from rayft.graph.cypher.syntax import (
     Expression,
 )
-from graph.values.vector import Kind
+from rayft.graph.values.vector import Kind
 
 __all__ = ["Columns", "Compiler", "Methods", "walk"]
 

@@ -2,12 +2,12 @@
 
 from __future__ import annotations
 
-from graph.cypher.compiler import joins, paths, patterns, rows, scans, subqueries, writes
-from graph.cypher.compiler.base import Columns, Compiler, Methods
-from graph.cypher.functions.definition import Functions
-from graph.cypher.operators.base import Operator
-from graph.cypher.plan import Plan
-from graph.cypher.procedures.procedures import Procedures
+from rayft.graph.cypher.compiler import joins, paths, patterns, rows, scans, subqueries, writes
+from rayft.graph.cypher.compiler.base import Columns, Compiler, Methods
+from rayft.graph.cypher.functions.definition import Functions
+from rayft.graph.cypher.operators.base import Operator
+from rayft.graph.cypher.plan import Plan
+from rayft.graph.cypher.procedures.procedures import Procedures
 
 __all__ = ["compile_plan"]
 

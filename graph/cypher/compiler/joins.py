@@ -2,15 +2,15 @@
 
 from __future__ import annotations
 
-from graph.cypher import plan as p
-from graph.cypher.compiler.base import Columns, Compiler, Methods
-from graph.cypher.operators import (
+from rayft.graph.cypher import plan as p
+from rayft.graph.cypher.compiler.base import Columns, Compiler, Methods
+from rayft.graph.cypher.operators import (
     apply,
     joins,
 )
-from graph.cypher.operators.base import Operator
-from graph.cypher.rules.row_order import streams_in_order
-from graph.values.vector import Kind
+from rayft.graph.cypher.operators.base import Operator
+from rayft.graph.cypher.rules.row_order import streams_in_order
+from rayft.graph.values.vector import Kind
 
 __all__ = ["METHODS"]
 

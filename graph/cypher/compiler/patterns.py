@@ -4,17 +4,17 @@ from __future__ import annotations
 
 from typing import Any
 
-from graph.cypher import plan as p
-from graph.cypher.compiler.base import Columns, Compiler, Methods
-from graph.cypher.operators import expand, rows
-from graph.cypher.operators.base import Operator
-from graph.cypher.operators.paths import variable
-from graph.cypher.operators.paths.ends import EndsOperator
-from graph.cypher.operators.paths.shortest import ShortestPathOperator
-from graph.cypher.operators.paths.steps import Steps, StepValue
-from graph.cypher.planner.context import free_variables
-from graph.cypher.syntax import Expression
-from graph.values.vector import Kind
+from rayft.graph.cypher import plan as p
+from rayft.graph.cypher.compiler.base import Columns, Compiler, Methods
+from rayft.graph.cypher.operators import expand, rows
+from rayft.graph.cypher.operators.base import Operator
+from rayft.graph.cypher.operators.paths import variable
+from rayft.graph.cypher.operators.paths.ends import EndsOperator
+from rayft.graph.cypher.operators.paths.shortest import ShortestPathOperator
+from rayft.graph.cypher.operators.paths.steps import Steps, StepValue
+from rayft.graph.cypher.planner.context import free_variables
+from rayft.graph.cypher.syntax import Expression
+from rayft.graph.values.vector import Kind
 
 __all__ = ["METHODS"]
 

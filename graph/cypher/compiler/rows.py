@@ -5,22 +5,22 @@ from __future__ import annotations
 from collections.abc import Collection
 from typing import Any
 
-from graph.cypher import plan as p
-from graph.cypher.compiler.base import Columns, Compiler, Methods
-from graph.cypher.functions.aggregates import make_aggregate
-from graph.cypher.operators import (
+from rayft.graph.cypher import plan as p
+from rayft.graph.cypher.compiler.base import Columns, Compiler, Methods
+from rayft.graph.cypher.functions.aggregates import make_aggregate
+from rayft.graph.cypher.operators import (
     aggregate,
     rows,
 )
-from graph.cypher.operators import sort as sorting
-from graph.cypher.operators.base import Operator
-from graph.cypher.operators.call import ProcedureCallOperator
-from graph.cypher.operators.expand import ExpandOperator
-from graph.cypher.planner.context import free_variables
-from graph.cypher.procedures.procedures import find_procedure
-from graph.cypher.rules.row_order import streams_in_order
-from graph.cypher.runtime.evaluation import Compiled
-from graph.cypher.syntax import (
+from rayft.graph.cypher.operators import sort as sorting
+from rayft.graph.cypher.operators.base import Operator
+from rayft.graph.cypher.operators.call import ProcedureCallOperator
+from rayft.graph.cypher.operators.expand import ExpandOperator
+from rayft.graph.cypher.planner.context import free_variables
+from rayft.graph.cypher.procedures.procedures import find_procedure
+from rayft.graph.cypher.rules.row_order import streams_in_order
+from rayft.graph.cypher.runtime.evaluation import Compiled
+from rayft.graph.cypher.syntax import (
     Expression,
     FunctionCall,
     Property,

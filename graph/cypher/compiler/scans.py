@@ -4,18 +4,18 @@ from __future__ import annotations
 
 from typing import Any
 
-from graph.cypher import plan as p
-from graph.cypher.compiler.base import Columns, Compiler, Methods
-from graph.cypher.operators import (
+from rayft.graph.cypher import plan as p
+from rayft.graph.cypher.compiler.base import Columns, Compiler, Methods
+from rayft.graph.cypher.operators import (
     index_scans,
     labels,
     rows,
     scans,
 )
-from graph.cypher.operators.base import Operator
-from graph.cypher.operators.index_scans import Members
-from graph.storage.schema import POINT, RANGE
-from graph.values.vector import Kind
+from rayft.graph.cypher.operators.base import Operator
+from rayft.graph.cypher.operators.index_scans import Members
+from rayft.graph.storage.schema import POINT, RANGE
+from rayft.graph.values.vector import Kind
 
 __all__ = ["METHODS"]
 

@@ -2,12 +2,12 @@
 
 from __future__ import annotations
 
-from graph.cypher import plan as p
-from graph.cypher.compiler.base import Columns, Compiler, Methods
-from graph.cypher.operators import subquery
-from graph.cypher.operators.base import Operator
-from graph.cypher.rules.row_order import is_constant
-from graph.values.vector import Kind
+from rayft.graph.cypher import plan as p
+from rayft.graph.cypher.compiler.base import Columns, Compiler, Methods
+from rayft.graph.cypher.operators import subquery
+from rayft.graph.cypher.operators.base import Operator
+from rayft.graph.cypher.rules.row_order import is_constant
+from rayft.graph.values.vector import Kind
 
 __all__ = ["METHODS"]
 

@@ -5,24 +5,24 @@ from __future__ import annotations
 from functools import partial
 from typing import Any
 
-from graph.cypher import plan as p
-from graph.cypher.compiler.base import Columns, Compiler, Methods
-from graph.cypher.operators import (
+from rayft.graph.cypher import plan as p
+from rayft.graph.cypher.compiler.base import Columns, Compiler, Methods
+from rayft.graph.cypher.operators import (
     create,
     merge,
     update,
 )
-from graph.cypher.operators.base import Operator
-from graph.cypher.operators.delete import DeleteOperator
-from graph.cypher.operators.merge_named import MergeNamedOperator
-from graph.cypher.operators.writer import PropertySource
-from graph.cypher.planner.context import free_variables
-from graph.cypher.syntax import (
+from rayft.graph.cypher.operators.base import Operator
+from rayft.graph.cypher.operators.delete import DeleteOperator
+from rayft.graph.cypher.operators.merge_named import MergeNamedOperator
+from rayft.graph.cypher.operators.writer import PropertySource
+from rayft.graph.cypher.planner.context import free_variables
+from rayft.graph.cypher.syntax import (
     Expression,
     MapLiteral,
     Variable,
 )
-from graph.values.vector import Kind
+from rayft.graph.values.vector import Kind
 
 __all__ = ["METHODS"]
 

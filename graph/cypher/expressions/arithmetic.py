@@ -15,11 +15,17 @@ from typing import Any
 import numpy as np
 import numpy.typing as npt
 
-from graph.cypher.runtime.evaluation import BinaryNode, Compiled, Context, counted, without_operands
-from graph.cypher.runtime.references import boxed, tighten
-from graph.cypher.runtime.value_arithmetic import SCALAR_OPERATORS, negate
-from graph.errors import CypherTypeError
-from graph.values.vector import BoolArray, Chunk, Kind, Vector
+from rayft.graph.cypher.runtime.evaluation import (
+    BinaryNode,
+    Compiled,
+    Context,
+    counted,
+    without_operands,
+)
+from rayft.graph.cypher.runtime.references import boxed, tighten
+from rayft.graph.cypher.runtime.value_arithmetic import SCALAR_OPERATORS, negate
+from rayft.graph.errors import CypherTypeError
+from rayft.graph.values.vector import BoolArray, Chunk, Kind, Vector
 
 __all__ = [
     "SMALL_ROWS",

@@ -11,8 +11,8 @@ from typing import Any
 import numpy as np
 from neo4j.spatial import Point, WGS84Point
 
-from graph.cypher.runtime import semantics
-from graph.cypher.runtime.evaluation import (
+from rayft.graph.cypher.runtime import semantics
+from rayft.graph.cypher.runtime.evaluation import (
     REQUEST_COLUMN,
     Compiled,
     Context,
@@ -22,11 +22,11 @@ from graph.cypher.runtime.evaluation import (
     one_row,
     with_nulls,
 )
-from graph.cypher.runtime.references import NodeRef, RelationshipRef, boxed, tighten
-from graph.cypher.temporal import values
-from graph.errors import CypherArgumentError, CypherTypeError
-from graph.storage.value_codes import Coded
-from graph.values.vector import BoolArray, Chunk, IntArray, Kind, Vector
+from rayft.graph.cypher.runtime.references import NodeRef, RelationshipRef, boxed, tighten
+from rayft.graph.cypher.temporal import values
+from rayft.graph.errors import CypherArgumentError, CypherTypeError
+from rayft.graph.storage.value_codes import Coded
+from rayft.graph.values.vector import BoolArray, Chunk, IntArray, Kind, Vector
 
 __all__ = [
     "ConstantFold",

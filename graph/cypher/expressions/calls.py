@@ -4,10 +4,10 @@ from __future__ import annotations
 
 from collections.abc import Sequence
 
-from graph.cypher.functions.definition import Function
-from graph.cypher.runtime.evaluation import Compiled, Context, counted, without_operands
-from graph.cypher.runtime.references import boxed, tighten
-from graph.values.vector import Chunk, Vector
+from rayft.graph.cypher.functions.definition import Function
+from rayft.graph.cypher.runtime.evaluation import Compiled, Context, counted, without_operands
+from rayft.graph.cypher.runtime.references import boxed, tighten
+from rayft.graph.values.vector import Chunk, Vector
 
 __all__ = ["CallNode"]
 

@@ -8,9 +8,9 @@ from typing import Any
 
 import numpy as np
 
-from graph.cypher.expressions.basic import property_of, property_vector
-from graph.cypher.runtime import semantics
-from graph.cypher.runtime.evaluation import (
+from rayft.graph.cypher.expressions.basic import property_of, property_vector
+from rayft.graph.cypher.runtime import semantics
+from rayft.graph.cypher.runtime.evaluation import (
     BinaryNode,
     Compiled,
     Context,
@@ -18,9 +18,9 @@ from graph.cypher.runtime.evaluation import (
     counted,
     in_pieces,
 )
-from graph.cypher.runtime.references import NodeRef, RelationshipRef, boxed, objects, tighten
-from graph.errors import CypherArgumentError, CypherTypeError
-from graph.values.vector import Chunk, Kind, Vector
+from rayft.graph.cypher.runtime.references import NodeRef, RelationshipRef, boxed, objects, tighten
+from rayft.graph.errors import CypherArgumentError, CypherTypeError
+from rayft.graph.values.vector import Chunk, Kind, Vector
 
 __all__ = [
     "IndexNode",

@@ -16,11 +16,17 @@ import numpy.typing as npt
 from neo4j.spatial import Point
 from neo4j.time import Duration
 
-from graph.cypher.expressions.arithmetic import SMALL_ROWS, both_valid
-from graph.cypher.runtime.evaluation import BinaryNode, Compiled, Context, bool_vector, in_pieces
-from graph.cypher.runtime.references import boxed
-from graph.cypher.runtime.semantics import UNORDERED, compare, equals
-from graph.values.vector import BoolArray, Chunk, Kind, Vector
+from rayft.graph.cypher.expressions.arithmetic import SMALL_ROWS, both_valid
+from rayft.graph.cypher.runtime.evaluation import (
+    BinaryNode,
+    Compiled,
+    Context,
+    bool_vector,
+    in_pieces,
+)
+from rayft.graph.cypher.runtime.references import boxed
+from rayft.graph.cypher.runtime.semantics import UNORDERED, compare, equals
+from rayft.graph.values.vector import BoolArray, Chunk, Kind, Vector
 
 __all__ = ["CompareNode", "StringPredicateNode", "compare_vectors"]
 

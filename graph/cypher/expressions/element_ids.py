@@ -4,10 +4,10 @@ from __future__ import annotations
 
 from typing import Any
 
-from graph.cypher.runtime.evaluation import Compiled, Context
-from graph.cypher.runtime.references import boxed, tighten
-from graph.values.element_ids import node_number, relationship_number
-from graph.values.vector import Chunk, Kind, Vector
+from rayft.graph.cypher.runtime.evaluation import Compiled, Context
+from rayft.graph.cypher.runtime.references import boxed, tighten
+from rayft.graph.values.element_ids import node_number, relationship_number
+from rayft.graph.values.vector import Chunk, Kind, Vector
 
 __all__ = ["NumbersAsked"]
 

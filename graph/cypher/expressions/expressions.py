@@ -14,14 +14,14 @@ from collections.abc import Callable
 from dataclasses import replace
 from typing import Any, TypeGuard
 
-from graph.cypher import syntax
-from graph.cypher.expressions.arithmetic import (
+from rayft.graph.cypher import syntax
+from rayft.graph.cypher.expressions.arithmetic import (
     ArithmeticNode,
     LongArithmeticNode,
     NegateNode,
     PlusNode,
 )
-from graph.cypher.expressions.basic import (
+from rayft.graph.cypher.expressions.basic import (
     ConstantFold,
     HasLabelsNode,
     IsNullNode,
@@ -30,8 +30,8 @@ from graph.cypher.expressions.basic import (
     PropertyNode,
     VariableNode,
 )
-from graph.cypher.expressions.calls import CallNode
-from graph.cypher.expressions.collections import (
+from rayft.graph.cypher.expressions.calls import CallNode
+from rayft.graph.cypher.expressions.collections import (
     IndexNode,
     ListNode,
     MapNode,
@@ -39,16 +39,16 @@ from graph.cypher.expressions.collections import (
     MembershipNode,
     SliceNode,
 )
-from graph.cypher.expressions.comparison import CompareNode, StringPredicateNode
-from graph.cypher.expressions.element_ids import NumbersAsked
-from graph.cypher.expressions.labels import MatchesLabelsNode
-from graph.cypher.expressions.lambdas import (
+from rayft.graph.cypher.expressions.comparison import CompareNode, StringPredicateNode
+from rayft.graph.cypher.expressions.element_ids import NumbersAsked
+from rayft.graph.cypher.expressions.labels import MatchesLabelsNode
+from rayft.graph.cypher.expressions.lambdas import (
     ComprehensionNode,
     OncePerRow,
     QuantifierNode,
     ReduceNode,
 )
-from graph.cypher.expressions.logic import (
+from rayft.graph.cypher.expressions.logic import (
     CaseNode,
     ChainNode,
     CoalesceNode,
@@ -57,14 +57,14 @@ from graph.cypher.expressions.logic import (
     XorNode,
     true_rows,
 )
-from graph.cypher.expressions.regex import RegexNode
-from graph.cypher.expressions.types import IsNormalizedNode, IsTypedNode
-from graph.cypher.functions.registry import find_function
-from graph.cypher.runtime.evaluation import CASE_COLUMN, Compiled, Context, Scope
-from graph.cypher.syntax.label_logic import dynamic_terms
-from graph.cypher.syntax.trees import bound_variables, children, is_aggregate, variables_in
-from graph.errors import CypherSemanticError
-from graph.values.vector import Kind
+from rayft.graph.cypher.expressions.regex import RegexNode
+from rayft.graph.cypher.expressions.types import IsNormalizedNode, IsTypedNode
+from rayft.graph.cypher.functions.registry import find_function
+from rayft.graph.cypher.runtime.evaluation import CASE_COLUMN, Compiled, Context, Scope
+from rayft.graph.cypher.syntax.label_logic import dynamic_terms
+from rayft.graph.cypher.syntax.trees import bound_variables, children, is_aggregate, variables_in
+from rayft.graph.errors import CypherSemanticError
+from rayft.graph.values.vector import Kind
 
 __all__ = [
     "Compiled",
@@ -187,7 +187,7 @@ def compile_equated(
     """Two expressions that are compared for equality, or the second holds what may be equal.
 
     Element ids are compared by the numbers in them: that is fast, and an id in the form of older
-    versions is found as well (``graph.values.element_ids``).
+    versions is found as well (``rayft.graph.values.element_ids``).
     """
     kinds = _element_id_of(left, left_scope), _element_id_of(right, right_scope)
     match kinds:

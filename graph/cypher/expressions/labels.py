@@ -12,10 +12,10 @@ from typing import Any, Protocol
 
 import numpy as np
 
-from graph.cypher.runtime import semantics
-from graph.cypher.runtime.evaluation import Compiled, Context
-from graph.cypher.runtime.references import NodeRef, RelationshipRef, boxed
-from graph.cypher.syntax import (
+from rayft.graph.cypher.runtime import semantics
+from rayft.graph.cypher.runtime.evaluation import Compiled, Context
+from rayft.graph.cypher.runtime.references import NodeRef, RelationshipRef, boxed
+from rayft.graph.cypher.syntax import (
     AnyLabel,
     DynamicLabels,
     LabelJunction,
@@ -23,8 +23,8 @@ from graph.cypher.syntax import (
     LabelTerm,
     NotLabel,
 )
-from graph.errors import CypherTypeError
-from graph.values.vector import BoolArray, Chunk, IntArray, Kind, Vector
+from rayft.graph.errors import CypherTypeError
+from rayft.graph.values.vector import BoolArray, Chunk, IntArray, Kind, Vector
 
 __all__ = ["MatchesLabelsNode", "given_names", "rows_by_names"]
 

@@ -14,8 +14,8 @@ from typing import Any
 
 import numpy as np
 
-from graph.cypher.expressions.logic import as_bools, true_rows
-from graph.cypher.runtime.evaluation import (
+from rayft.graph.cypher.expressions.logic import as_bools, true_rows
+from rayft.graph.cypher.runtime.evaluation import (
     REQUEST_COLUMN,
     ROW_COLUMN,
     Compiled,
@@ -24,9 +24,9 @@ from graph.cypher.runtime.evaluation import (
     large_bytes,
     narrow,
 )
-from graph.cypher.runtime.references import boxed, objects, tighten
-from graph.cypher.runtime.semantics import as_list
-from graph.values.vector import CHUNK_ROWS, Chunk, IntArray, Kind, Vector
+from rayft.graph.cypher.runtime.references import boxed, objects, tighten
+from rayft.graph.cypher.runtime.semantics import as_list
+from rayft.graph.values.vector import CHUNK_ROWS, Chunk, IntArray, Kind, Vector
 
 __all__ = ["ComprehensionNode", "OncePerRow", "QuantifierNode", "ReduceNode"]
 

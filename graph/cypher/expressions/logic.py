@@ -11,9 +11,9 @@ from collections.abc import Sequence
 
 import numpy as np
 
-from graph.cypher.expressions.comparison import compare_vectors
-from graph.cypher.runtime import semantics
-from graph.cypher.runtime.evaluation import (
+from rayft.graph.cypher.expressions.comparison import compare_vectors
+from rayft.graph.cypher.runtime import semantics
+from rayft.graph.cypher.runtime.evaluation import (
     CASE_COLUMN,
     BinaryNode,
     Compiled,
@@ -22,9 +22,9 @@ from graph.cypher.runtime.evaluation import (
     narrow,
     scatter,
 )
-from graph.cypher.runtime.references import boxed
-from graph.errors import CypherTypeError
-from graph.values.vector import BoolArray, Chunk, IntArray, Kind, Vector
+from rayft.graph.cypher.runtime.references import boxed
+from rayft.graph.errors import CypherTypeError
+from rayft.graph.values.vector import BoolArray, Chunk, IntArray, Kind, Vector
 
 __all__ = [
     "CaseNode",

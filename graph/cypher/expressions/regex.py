@@ -2,10 +2,10 @@
 
 from __future__ import annotations
 
-from graph.cypher.expressions.regex_matching import compile_pattern
-from graph.cypher.runtime.evaluation import BinaryNode, Context, bool_vector
-from graph.cypher.runtime.references import boxed
-from graph.values.vector import Chunk, Kind, Vector
+from rayft.graph.cypher.expressions.regex_matching import compile_pattern
+from rayft.graph.cypher.runtime.evaluation import BinaryNode, Context, bool_vector
+from rayft.graph.cypher.runtime.references import boxed
+from rayft.graph.values.vector import Chunk, Kind, Vector
 
 __all__ = ["RegexNode"]
 

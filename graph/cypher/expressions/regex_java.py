@@ -14,7 +14,7 @@ from typing import Any
 
 import regex
 
-from graph.errors import LimitError
+from rayft.graph.errors import LimitError
 
 __all__ = ["JavaPattern"]
 

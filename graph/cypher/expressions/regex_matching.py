@@ -26,8 +26,8 @@ from typing import Any
 
 import regex
 
-from graph.cypher.expressions.regex_java import JavaPattern
-from graph.errors import CypherArgumentError
+from rayft.graph.cypher.expressions.regex_java import JavaPattern
+from rayft.graph.errors import CypherArgumentError
 
 __all__ = ["Pattern", "compile_pattern"]
 

@@ -10,11 +10,11 @@ from typing import Any
 
 import numpy as np
 
-from graph.cypher.runtime.evaluation import Compiled, Context, bool_vector, in_pieces
-from graph.cypher.runtime.references import NodeRef, RelationshipRef, boxed
-from graph.cypher.runtime.value_types import conforms
-from graph.cypher.syntax import ValueType
-from graph.values.vector import Chunk, Kind, Vector
+from rayft.graph.cypher.runtime.evaluation import Compiled, Context, bool_vector, in_pieces
+from rayft.graph.cypher.runtime.references import NodeRef, RelationshipRef, boxed
+from rayft.graph.cypher.runtime.value_types import conforms
+from rayft.graph.cypher.syntax import ValueType
+from rayft.graph.values.vector import Chunk, Kind, Vector
 
 __all__ = ["IsNormalizedNode", "IsTypedNode"]
 

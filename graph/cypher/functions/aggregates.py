@@ -20,22 +20,28 @@ from typing import Any
 import numpy as np
 import numpy.typing as npt
 
-from graph.cypher.apoc.aggregation import AGGREGATION
-from graph.cypher.apoc.support.definition import Collected
-from graph.cypher.functions.aggregates_numeric import (
+from rayft.graph.cypher.apoc.aggregation import AGGREGATION
+from rayft.graph.cypher.apoc.support.definition import Collected
+from rayft.graph.cypher.functions.aggregates_numeric import (
     AverageAggregate,
     DeviationAggregate,
     SumAggregate,
 )
-from graph.cypher.functions.aggregates_state import Aggregate, State, add_counts, grown, present
-from graph.cypher.functions.definition import argument_error, wrong_type
-from graph.cypher.runtime.evaluation import Budget
-from graph.cypher.runtime.grouping import Grouper
-from graph.cypher.runtime.references import boxed, tighten
-from graph.cypher.runtime.semantics import order_key
-from graph.cypher.syntax.trees import GQL_NAMES
-from graph.errors import CypherSemanticError
-from graph.values.vector import IntArray, Kind, Vector
+from rayft.graph.cypher.functions.aggregates_state import (
+    Aggregate,
+    State,
+    add_counts,
+    grown,
+    present,
+)
+from rayft.graph.cypher.functions.definition import argument_error, wrong_type
+from rayft.graph.cypher.runtime.evaluation import Budget
+from rayft.graph.cypher.runtime.grouping import Grouper
+from rayft.graph.cypher.runtime.references import boxed, tighten
+from rayft.graph.cypher.runtime.semantics import order_key
+from rayft.graph.cypher.syntax.trees import GQL_NAMES
+from rayft.graph.errors import CypherSemanticError
+from rayft.graph.values.vector import IntArray, Kind, Vector
 
 __all__ = ["DESCRIPTIONS", "Aggregate", "State", "make_aggregate"]
 

@@ -17,15 +17,21 @@ import numpy as np
 import numpy.typing as npt
 from neo4j.time import Duration
 
-from graph.cypher.functions.aggregates_state import Aggregate, State, add_counts, grown, present
-from graph.cypher.functions.definition import wrong_type
-from graph.cypher.runtime.evaluation import Budget
-from graph.cypher.runtime.references import boxed, tighten
-from graph.cypher.runtime.value_arithmetic import INT_MAX, INT_MIN
-from graph.cypher.temporal import arithmetic
-from graph.cypher.temporal.values import NANOS_PER_SECOND
-from graph.errors import CypherTypeError
-from graph.values.vector import IntArray, Kind, Vector
+from rayft.graph.cypher.functions.aggregates_state import (
+    Aggregate,
+    State,
+    add_counts,
+    grown,
+    present,
+)
+from rayft.graph.cypher.functions.definition import wrong_type
+from rayft.graph.cypher.runtime.evaluation import Budget
+from rayft.graph.cypher.runtime.references import boxed, tighten
+from rayft.graph.cypher.runtime.value_arithmetic import INT_MAX, INT_MIN
+from rayft.graph.cypher.temporal import arithmetic
+from rayft.graph.cypher.temporal.values import NANOS_PER_SECOND
+from rayft.graph.errors import CypherTypeError
+from rayft.graph.values.vector import IntArray, Kind, Vector
 
 __all__ = ["AverageAggregate", "DeviationAggregate", "SumAggregate"]
 

@@ -8,8 +8,8 @@ from typing import Any
 import numpy as np
 import numpy.typing as npt
 
-from graph.cypher.runtime.evaluation import Budget
-from graph.values.vector import IntArray, Kind, Vector
+from rayft.graph.cypher.runtime.evaluation import Budget
+from rayft.graph.values.vector import IntArray, Kind, Vector
 
 __all__ = ["Aggregate", "State", "add_counts", "grown", "present"]
 

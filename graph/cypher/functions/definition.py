@@ -14,11 +14,11 @@ from collections.abc import Callable, Mapping, Sequence
 from dataclasses import dataclass
 from typing import Any, TypeVar
 
-from graph.cypher.functions.descriptions import Description, read_descriptions
-from graph.cypher.runtime import semantics
-from graph.cypher.runtime.evaluation import Context
-from graph.errors import CypherArgumentError, CypherTypeError
-from graph.values.vector import Vector
+from rayft.graph.cypher.functions.descriptions import Description, read_descriptions
+from rayft.graph.cypher.runtime import semantics
+from rayft.graph.cypher.runtime.evaluation import Context
+from rayft.graph.errors import CypherArgumentError, CypherTypeError
+from rayft.graph.values.vector import Vector
 
 __all__ = [
     "Family",

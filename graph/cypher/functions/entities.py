@@ -7,17 +7,17 @@ from typing import Any
 
 import numpy as np
 
-from graph.cypher.expressions.basic import check_alive, type_names
-from graph.cypher.expressions.collections import properties_of
-from graph.cypher.functions.definition import (
+from rayft.graph.cypher.expressions.basic import check_alive, type_names
+from rayft.graph.cypher.expressions.collections import properties_of
+from rayft.graph.cypher.functions.definition import (
     Family,
     VectorImplementation,
     wrong_type,
 )
-from graph.cypher.runtime.evaluation import Context
-from graph.cypher.runtime.references import NodeRef, PathRef, RelationshipRef, tighten
-from graph.values.element_ids import node_element_id, relationship_element_id
-from graph.values.vector import IntArray, Kind, Vector
+from rayft.graph.cypher.runtime.evaluation import Context
+from rayft.graph.cypher.runtime.references import NodeRef, PathRef, RelationshipRef, tighten
+from rayft.graph.values.element_ids import node_element_id, relationship_element_id
+from rayft.graph.values.vector import IntArray, Kind, Vector
 
 __all__ = ["FAMILY"]
 

@@ -5,14 +5,20 @@ from __future__ import annotations
 
 from typing import Any
 
-from graph.cypher.functions.definition import Family, expect_list, wrong_type
-from graph.cypher.functions.entities import labels, relationship_type, start_node
-from graph.cypher.functions.scalar import to_string
-from graph.cypher.runtime.evaluation import Context
-from graph.cypher.runtime.references import NodeRef, PathRef, RelationshipRef
-from graph.cypher.runtime.semantics import LOCAL_TIME, ZONED_DATETIME, equals, instant, rank_of
-from graph.cypher.runtime.value_arithmetic import STRING_CHARS_MAX
-from graph.errors import CypherTypeError, too_large
+from rayft.graph.cypher.functions.definition import Family, expect_list, wrong_type
+from rayft.graph.cypher.functions.entities import labels, relationship_type, start_node
+from rayft.graph.cypher.functions.scalar import to_string
+from rayft.graph.cypher.runtime.evaluation import Context
+from rayft.graph.cypher.runtime.references import NodeRef, PathRef, RelationshipRef
+from rayft.graph.cypher.runtime.semantics import (
+    LOCAL_TIME,
+    ZONED_DATETIME,
+    equals,
+    instant,
+    rank_of,
+)
+from rayft.graph.cypher.runtime.value_arithmetic import STRING_CHARS_MAX
+from rayft.graph.errors import CypherTypeError, too_large
 
 __all__ = ["FAMILY"]
 

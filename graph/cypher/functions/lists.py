@@ -5,17 +5,17 @@ from __future__ import annotations
 
 from typing import Any
 
-from graph.cypher.functions.definition import (
+from rayft.graph.cypher.functions.definition import (
     Family,
     argument_error,
     expect_int,
     expect_list,
     expect_whole,
 )
-from graph.cypher.runtime.evaluation import LARGE_VALUE, Context
-from graph.cypher.runtime.semantics import equals, group_key, order_key, type_name
-from graph.cypher.runtime.value_arithmetic import LIST_ELEMENTS_MAX
-from graph.errors import too_large
+from rayft.graph.cypher.runtime.evaluation import LARGE_VALUE, Context
+from rayft.graph.cypher.runtime.semantics import equals, group_key, order_key, type_name
+from rayft.graph.cypher.runtime.value_arithmetic import LIST_ELEMENTS_MAX
+from rayft.graph.errors import too_large
 
 __all__ = ["FAMILY"]
 

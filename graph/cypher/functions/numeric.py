@@ -11,7 +11,7 @@ from typing import Any
 import numpy as np
 import numpy.typing as npt
 
-from graph.cypher.functions.definition import (
+from rayft.graph.cypher.functions.definition import (
     Family,
     VectorImplementation,
     argument_error,
@@ -19,9 +19,9 @@ from graph.cypher.functions.definition import (
     expect_string,
     expect_whole,
 )
-from graph.cypher.runtime.evaluation import Context
-from graph.cypher.runtime.value_arithmetic import check_int
-from graph.values.vector import Kind, Vector
+from rayft.graph.cypher.runtime.evaluation import Context
+from rayft.graph.cypher.runtime.value_arithmetic import check_int
+from rayft.graph.values.vector import Kind, Vector
 
 __all__ = ["FAMILY"]
 

@@ -6,9 +6,9 @@ from collections.abc import Mapping
 from dataclasses import replace
 from functools import cache
 
-from graph.cypher.apoc.aggregation import AGGREGATION
-from graph.cypher.apoc.registry import NAMESPACES
-from graph.cypher.functions import (
+from rayft.graph.cypher.apoc.aggregation import AGGREGATION
+from rayft.graph.cypher.apoc.registry import NAMESPACES
+from rayft.graph.cypher.functions import (
     aggregates,
     entities,
     hidden,
@@ -21,10 +21,10 @@ from graph.cypher.functions import (
     uuids,
     vectors,
 )
-from graph.cypher.functions.definition import Function
-from graph.cypher.functions.descriptions import Description, read_descriptions
-from graph.cypher.memgraph.functions import FUNCTIONS
-from graph.cypher.syntax.trees import AGGREGATES, GQL_NAMES
+from rayft.graph.cypher.functions.definition import Function
+from rayft.graph.cypher.functions.descriptions import Description, read_descriptions
+from rayft.graph.cypher.memgraph.functions import FUNCTIONS
+from rayft.graph.cypher.syntax.trees import AGGREGATES, GQL_NAMES
 
 __all__ = ["FORMS", "arities", "descriptions", "find_function", "known_names"]
 

@@ -14,7 +14,7 @@ from typing import Any
 
 import numpy as np
 
-from graph.cypher.functions.definition import (
+from rayft.graph.cypher.functions.definition import (
     Family,
     argument_error,
     expect_int,
@@ -22,21 +22,21 @@ from graph.cypher.functions.definition import (
     expect_string,
     wrong_type,
 )
-from graph.cypher.functions.uuids import random_bits
-from graph.cypher.runtime import semantics
-from graph.cypher.runtime.evaluation import Context
-from graph.cypher.runtime.references import PathRef
-from graph.cypher.runtime.value_arithmetic import (
+from rayft.graph.cypher.functions.uuids import random_bits
+from rayft.graph.cypher.runtime import semantics
+from rayft.graph.cypher.runtime.evaluation import Context
+from rayft.graph.cypher.runtime.references import PathRef
+from rayft.graph.cypher.runtime.value_arithmetic import (
     INT_MAX,
     INT_MIN,
     check_int,
     simple_text,
 )
-from graph.cypher.runtime.value_types import type_of
-from graph.cypher.temporal.values import epoch_nanos
-from graph.errors import CypherArgumentError, CypherTypeError
-from graph.values import UUID, NumberVector
-from graph.values.vector import Kind, Vector
+from rayft.graph.cypher.runtime.value_types import type_of
+from rayft.graph.cypher.temporal.values import epoch_nanos
+from rayft.graph.errors import CypherArgumentError, CypherTypeError
+from rayft.graph.values import UUID, NumberVector
+from rayft.graph.values.vector import Kind, Vector
 
 __all__ = ["FAMILY"]
 

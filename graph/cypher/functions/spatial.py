@@ -11,12 +11,12 @@ from typing import Any
 
 from neo4j.spatial import CartesianPoint, Point, WGS84Point
 
-from graph.cypher.expressions.collections import properties_of
-from graph.cypher.functions.definition import Family, argument_error, wrong_type
-from graph.cypher.runtime.evaluation import Context
-from graph.cypher.runtime.references import NodeRef, RelationshipRef
-from graph.cypher.runtime.semantics import type_name
-from graph.values.points import checked_coordinates
+from rayft.graph.cypher.expressions.collections import properties_of
+from rayft.graph.cypher.functions.definition import Family, argument_error, wrong_type
+from rayft.graph.cypher.runtime.evaluation import Context
+from rayft.graph.cypher.runtime.references import NodeRef, RelationshipRef
+from rayft.graph.cypher.runtime.semantics import type_name
+from rayft.graph.values.points import checked_coordinates
 
 __all__ = ["FAMILY"]
 

@@ -9,8 +9,8 @@ from typing import Any
 
 import regex
 
-from graph.cypher.expressions.regex_java import JavaPattern
-from graph.cypher.functions.definition import (
+from rayft.graph.cypher.expressions.regex_java import JavaPattern
+from rayft.graph.cypher.functions.definition import (
     Family,
     VectorImplementation,
     argument_error,
@@ -19,11 +19,11 @@ from graph.cypher.functions.definition import (
     expect_whole,
     wrong_type,
 )
-from graph.cypher.runtime.evaluation import Context, counted
-from graph.cypher.runtime.references import tighten
-from graph.cypher.runtime.value_arithmetic import STRING_CHARS_MAX
-from graph.errors import CypherArgumentError, too_large
-from graph.values.vector import Kind, Vector
+from rayft.graph.cypher.runtime.evaluation import Context, counted
+from rayft.graph.cypher.runtime.references import tighten
+from rayft.graph.cypher.runtime.value_arithmetic import STRING_CHARS_MAX
+from rayft.graph.errors import CypherArgumentError, too_large
+from rayft.graph.values.vector import Kind, Vector
 
 __all__ = ["FAMILY"]
 

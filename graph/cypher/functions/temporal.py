@@ -14,15 +14,15 @@ from typing import Any
 
 from neo4j.time import Date, DateTime, Time
 
-from graph.cypher.functions import temporal_durations, temporal_parse, temporal_patterns
-from graph.cypher.functions.definition import (
+from rayft.graph.cypher.functions import temporal_durations, temporal_parse, temporal_patterns
+from rayft.graph.cypher.functions.definition import (
     Family,
     argument_error,
     expect_int,
     expect_whole,
     wrong_type,
 )
-from graph.cypher.functions.temporal_fields import (
+from rayft.graph.cypher.functions.temporal_fields import (
     CLOCK_FIELDS,
     DATE_FIELDS,
     date_from_fields,
@@ -30,8 +30,8 @@ from graph.cypher.functions.temporal_fields import (
     time_from_fields,
     usual_names,
 )
-from graph.cypher.runtime.evaluation import Context
-from graph.cypher.temporal.values import (
+from rayft.graph.cypher.runtime.evaluation import Context
+from rayft.graph.cypher.temporal.values import (
     NANOS_PER_DAY,
     NANOS_PER_SECOND,
     UTC,
@@ -42,8 +42,8 @@ from graph.cypher.temporal.values import (
     time_of_ticks,
     zoned,
 )
-from graph.cypher.temporal.wide_dates import date_of_ordinal, make_date, week_of, week_start
-from graph.errors import CypherTypeError
+from rayft.graph.cypher.temporal.wide_dates import date_of_ordinal, make_date, week_of, week_start
+from rayft.graph.errors import CypherTypeError
 
 __all__ = ["FAMILY"]
 

@@ -15,12 +15,17 @@ from typing import Any, NamedTuple
 
 from neo4j.time import Date, DateTime, Duration, Time
 
-from graph.cypher.functions.definition import Family, argument_error, expect_number, wrong_type
-from graph.cypher.functions.temporal_fields import usual_names
-from graph.cypher.functions.temporal_parse import parse_duration
-from graph.cypher.functions.temporal_patterns import read_duration
-from graph.cypher.temporal import arithmetic
-from graph.cypher.temporal.values import (
+from rayft.graph.cypher.functions.definition import (
+    Family,
+    argument_error,
+    expect_number,
+    wrong_type,
+)
+from rayft.graph.cypher.functions.temporal_fields import usual_names
+from rayft.graph.cypher.functions.temporal_parse import parse_duration
+from rayft.graph.cypher.functions.temporal_patterns import read_duration
+from rayft.graph.cypher.temporal import arithmetic
+from rayft.graph.cypher.temporal.values import (
     NANOS_PER_SECOND,
     SINGULARS,
     date_time_of_instant,
@@ -29,7 +34,7 @@ from graph.cypher.temporal.values import (
     with_offset,
     zoned,
 )
-from graph.cypher.temporal.wide_dates import date_of_ordinal
+from rayft.graph.cypher.temporal.wide_dates import date_of_ordinal
 
 __all__ = ["register"]
 

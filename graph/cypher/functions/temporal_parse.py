@@ -12,9 +12,9 @@ from typing import Any, TypeVar, cast
 
 from neo4j.time import Date, DateTime, Duration, Time
 
-from graph.cypher.functions.temporal_fields import date_from_fields
-from graph.cypher.temporal import arithmetic
-from graph.cypher.temporal.values import (
+from rayft.graph.cypher.functions.temporal_fields import date_from_fields
+from rayft.graph.cypher.temporal import arithmetic
+from rayft.graph.cypher.temporal.values import (
     UTC,
     fixed_zone,
     named_zone,
@@ -22,7 +22,7 @@ from graph.cypher.temporal.values import (
     with_offset,
     zoned,
 )
-from graph.errors import CypherArgumentError, CypherSyntaxError
+from rayft.graph.errors import CypherArgumentError, CypherSyntaxError
 
 __all__ = [
     "parse_date",

@@ -13,10 +13,15 @@ from typing import Any, Final
 
 from neo4j.time import Date, DateTime, Duration, Time
 
-from graph.cypher.functions.definition import Family, argument_error, expect_string, wrong_type
-from graph.cypher.temporal.arithmetic import duration_of
-from graph.cypher.temporal.patterns import TOKEN, Fields, date_pattern, fields_of
-from graph.cypher.temporal.values import (
+from rayft.graph.cypher.functions.definition import (
+    Family,
+    argument_error,
+    expect_string,
+    wrong_type,
+)
+from rayft.graph.cypher.temporal.arithmetic import duration_of
+from rayft.graph.cypher.temporal.patterns import TOKEN, Fields, date_pattern, fields_of
+from rayft.graph.cypher.temporal.values import (
     NANOS_PER_SECOND,
     UTC,
     fixed_zone,
@@ -24,8 +29,8 @@ from graph.cypher.temporal.values import (
     temporal_text,
     zoned,
 )
-from graph.cypher.temporal.wide_dates import date_of_ordinal, make_date
-from graph.errors import CypherArgumentError, CypherSyntaxError, GraphError
+from rayft.graph.cypher.temporal.wide_dates import date_of_ordinal, make_date
+from rayft.graph.errors import CypherArgumentError, CypherSyntaxError, GraphError
 
 __all__ = ["read", "read_duration", "register"]
 

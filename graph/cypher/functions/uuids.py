@@ -8,16 +8,16 @@ from __future__ import annotations
 import re
 from typing import Any
 
-from graph.cypher.functions.definition import (
+from rayft.graph.cypher.functions.definition import (
     Family,
     argument_error,
     expect_int,
     expect_string,
     wrong_type,
 )
-from graph.cypher.runtime.evaluation import Context
-from graph.cypher.temporal.values import epoch_nanos
-from graph.values import UUID
+from rayft.graph.cypher.runtime.evaluation import Context
+from rayft.graph.cypher.temporal.values import epoch_nanos
+from rayft.graph.values import UUID
 
 __all__ = ["FAMILY", "random_bits"]
 

@@ -13,7 +13,7 @@ from typing import Any
 import numpy as np
 import numpy.typing as npt
 
-from graph.cypher.functions.definition import (
+from rayft.graph.cypher.functions.definition import (
     Family,
     VectorImplementation,
     argument_error,
@@ -21,9 +21,9 @@ from graph.cypher.functions.definition import (
     expect_list,
     wrong_type,
 )
-from graph.cypher.runtime.evaluation import Context
-from graph.errors import CypherTypeError, GraphError
-from graph.values.number_vectors import (
+from rayft.graph.cypher.runtime.evaluation import Context
+from rayft.graph.errors import CypherTypeError, GraphError
+from rayft.graph.values.number_vectors import (
     COORDINATE_TYPES,
     DIMENSIONS_MAX,
     DISTANCES,
@@ -31,7 +31,7 @@ from graph.values.number_vectors import (
     NumberVector,
     numbers_of,
 )
-from graph.values.vector import Kind, Vector
+from rayft.graph.values.vector import Kind, Vector
 
 __all__ = ["FAMILY"]
 

@@ -11,11 +11,11 @@ from collections.abc import Callable
 from decimal import Decimal, localcontext
 from typing import Any, Final
 
-from graph.cypher.apoc.conversions import from_json
-from graph.cypher.apoc.numbers import ROUNDINGS
-from graph.cypher.apoc.registry import NAMESPACES
-from graph.cypher.apoc.support.definition import Namespace, failure
-from graph.cypher.apoc.support.values import text_of
+from rayft.graph.cypher.apoc.conversions import from_json
+from rayft.graph.cypher.apoc.numbers import ROUNDINGS
+from rayft.graph.cypher.apoc.registry import NAMESPACES
+from rayft.graph.cypher.apoc.support.definition import Namespace, failure
+from rayft.graph.cypher.apoc.support.values import text_of
 
 __all__ = ["FUNCTIONS", "formatted", "md5", "source_of"]
 

@@ -13,13 +13,13 @@ from typing import Any, Final
 
 import pytz  # type: ignore[import-untyped]
 
-from graph.cypher.apoc.procedures import APOC_SPACES
-from graph.cypher.apoc.support.definition import Namespace
-from graph.cypher.apoc.support.statements import run_statement
-from graph.cypher.memgraph.functions import formatted, md5, source_of
-from graph.cypher.memgraph.schemas import SCHEMAS
-from graph.cypher.memgraph.searching import SEARCHING
-from graph.cypher.procedures.procedures import Call, Procedures
+from rayft.graph.cypher.apoc.procedures import APOC_SPACES
+from rayft.graph.cypher.apoc.support.definition import Namespace
+from rayft.graph.cypher.apoc.support.statements import run_statement
+from rayft.graph.cypher.memgraph.functions import formatted, md5, source_of
+from rayft.graph.cypher.memgraph.schemas import SCHEMAS
+from rayft.graph.cypher.memgraph.searching import SEARCHING
+from rayft.graph.cypher.procedures.procedures import Call, Procedures
 
 __all__ = ["MEMGRAPH_PROCEDURES"]
 

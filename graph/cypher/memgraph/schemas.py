@@ -6,14 +6,14 @@ from collections import Counter
 from collections.abc import Iterator, Mapping
 from typing import Any, Final, NamedTuple
 
-from graph.cypher.apoc.meta import stats as apoc_stats
-from graph.cypher.apoc.support.definition import Namespace
-from graph.cypher.procedures.graph_schema import Group, survey
-from graph.cypher.procedures.procedures import Call
-from graph.cypher.procedures.schema_commands import schema_write_set
-from graph.cypher.procedures.schema_procedures import joined_labels
-from graph.cypher.syntax import SchemaCommand
-from graph.storage.schema import EXISTS, LABEL, NODE, RANGE, UNIQUE
+from rayft.graph.cypher.apoc.meta import stats as apoc_stats
+from rayft.graph.cypher.apoc.support.definition import Namespace
+from rayft.graph.cypher.procedures.graph_schema import Group, survey
+from rayft.graph.cypher.procedures.procedures import Call
+from rayft.graph.cypher.procedures.schema_commands import schema_write_set
+from rayft.graph.cypher.procedures.schema_procedures import joined_labels
+from rayft.graph.cypher.syntax import SchemaCommand
+from rayft.graph.storage.schema import EXISTS, LABEL, NODE, RANGE, UNIQUE
 
 __all__ = ["SCHEMAS"]
 

@@ -10,13 +10,13 @@ from typing import Any, Final
 
 import numpy as np
 
-from graph.cypher.procedures.fulltext_procedures import query_texts
-from graph.cypher.procedures.procedures import Call, Procedure, Procedures
-from graph.cypher.procedures.vector_procedures import call_failed, query_vectors
-from graph.storage.index.vectors import VectorIndex
-from graph.storage.schema import NODE, RELATIONSHIP, VECTOR
-from graph.storage.store import Root
-from graph.values.vector import Chunk, Kind, Vector
+from rayft.graph.cypher.procedures.fulltext_procedures import query_texts
+from rayft.graph.cypher.procedures.procedures import Call, Procedure, Procedures
+from rayft.graph.cypher.procedures.vector_procedures import call_failed, query_vectors
+from rayft.graph.storage.index.vectors import VectorIndex
+from rayft.graph.storage.schema import NODE, RELATIONSHIP, VECTOR
+from rayft.graph.storage.store import Root
+from rayft.graph.values.vector import Chunk, Kind, Vector
 
 __all__ = ["SEARCHING", "VECTOR_INFO", "vector_indexes"]
 

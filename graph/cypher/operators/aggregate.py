@@ -9,14 +9,14 @@ from __future__ import annotations
 from collections.abc import Iterator
 from dataclasses import dataclass
 
-from graph.cypher.expressions.basic import PropertyNode, VariableNode
-from graph.cypher.functions.aggregates import Aggregate, CountAggregate
-from graph.cypher.operators.base import ArgumentOperator, Execution, Operator, slices
-from graph.cypher.operators.rows import ProjectOperator
-from graph.cypher.operators.scans import NodeScanOperator
-from graph.cypher.runtime.evaluation import Compiled
-from graph.cypher.runtime.grouping import Grouper
-from graph.values.vector import Chunk, IntArray, Kind, Vector
+from rayft.graph.cypher.expressions.basic import PropertyNode, VariableNode
+from rayft.graph.cypher.functions.aggregates import Aggregate, CountAggregate
+from rayft.graph.cypher.operators.base import ArgumentOperator, Execution, Operator, slices
+from rayft.graph.cypher.operators.rows import ProjectOperator
+from rayft.graph.cypher.operators.scans import NodeScanOperator
+from rayft.graph.cypher.runtime.evaluation import Compiled
+from rayft.graph.cypher.runtime.grouping import Grouper
+from rayft.graph.values.vector import Chunk, IntArray, Kind, Vector
 
 __all__ = ["AggregateColumn", "AggregationOperator", "DistinctOperator"]
 

@@ -12,16 +12,16 @@ from typing import Any
 
 import numpy as np
 
-from graph.cypher.operators.base import (
+from rayft.graph.cypher.operators.base import (
     Execution,
     Operator,
     arange,
     concat_chunks,
     pick,
 )
-from graph.cypher.runtime.budget import vector_bytes
-from graph.cypher.runtime.references import boxed
-from graph.values.vector import BoolArray, Chunk, IntArray, Kind, Vector
+from rayft.graph.cypher.runtime.budget import vector_bytes
+from rayft.graph.cypher.runtime.references import boxed
+from rayft.graph.values.vector import BoolArray, Chunk, IntArray, Kind, Vector
 
 __all__ = ["OptionalOperator", "RollUpOperator", "SemiApplyOperator"]
 

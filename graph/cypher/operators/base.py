@@ -16,15 +16,15 @@ from typing import TYPE_CHECKING, Any
 import numpy as np
 import numpy.typing as npt
 
-from graph.cypher.operators.profile import Profile
-from graph.cypher.runtime.budget import Budget
-from graph.cypher.runtime.evaluation import Context
-from graph.cypher.runtime.references import NodeRef, RelationshipRef, boxed
-from graph.errors import CypherTypeError
-from graph.values.vector import BoolArray, Chunk, IntArray, Kind, Vector
+from rayft.graph.cypher.operators.profile import Profile
+from rayft.graph.cypher.runtime.budget import Budget
+from rayft.graph.cypher.runtime.evaluation import Context
+from rayft.graph.cypher.runtime.references import NodeRef, RelationshipRef, boxed
+from rayft.graph.errors import CypherTypeError
+from rayft.graph.values.vector import BoolArray, Chunk, IntArray, Kind, Vector
 
 if TYPE_CHECKING:
-    from graph.cypher.operators.writer import Writer
+    from rayft.graph.cypher.operators.writer import Writer
 
 __all__ = [
     "ArgumentOperator",

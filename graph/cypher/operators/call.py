@@ -7,15 +7,15 @@ from typing import Any
 
 import numpy as np
 
-from graph.cypher.operators.base import Execution, Operator, pick
-from graph.cypher.operators.changes import Changes
-from graph.cypher.operators.scans import cross
-from graph.cypher.operators.writer import consume
-from graph.cypher.procedures.procedures import Call, Procedure
-from graph.cypher.runtime.budget import chunk_bytes
-from graph.cypher.runtime.evaluation import Compiled
-from graph.cypher.runtime.references import boxed, tighten
-from graph.values.vector import Chunk
+from rayft.graph.cypher.operators.base import Execution, Operator, pick
+from rayft.graph.cypher.operators.changes import Changes
+from rayft.graph.cypher.operators.scans import cross
+from rayft.graph.cypher.operators.writer import consume
+from rayft.graph.cypher.procedures.procedures import Call, Procedure
+from rayft.graph.cypher.runtime.budget import chunk_bytes
+from rayft.graph.cypher.runtime.evaluation import Compiled
+from rayft.graph.cypher.runtime.references import boxed, tighten
+from rayft.graph.values.vector import Chunk
 
 __all__ = ["ProcedureCallOperator"]
 

@@ -12,16 +12,16 @@ from typing import Any
 
 import numpy as np
 
-from graph.cypher.operators.base import Execution
-from graph.cypher.operators.expand import expand_pieces
-from graph.cypher.operators.writer import writer_of
-from graph.cypher.runtime.deleted_relationships import DeletedRelationships
-from graph.cypher.runtime.evaluation import Context
-from graph.cypher.runtime.references import NodeRef, RelationshipRef
-from graph.storage.distinct import distinct
-from graph.storage.store import IdAllocator
-from graph.storage.write_set import WriteSet
-from graph.values.vector import IntArray, Vector
+from rayft.graph.cypher.operators.base import Execution
+from rayft.graph.cypher.operators.expand import expand_pieces
+from rayft.graph.cypher.operators.writer import writer_of
+from rayft.graph.cypher.runtime.deleted_relationships import DeletedRelationships
+from rayft.graph.cypher.runtime.evaluation import Context
+from rayft.graph.cypher.runtime.references import NodeRef, RelationshipRef
+from rayft.graph.storage.distinct import distinct
+from rayft.graph.storage.store import IdAllocator
+from rayft.graph.storage.write_set import WriteSet
+from rayft.graph.values.vector import IntArray, Vector
 
 __all__ = ["Changes"]
 

@@ -5,15 +5,15 @@ from __future__ import annotations
 from collections.abc import Iterator
 from dataclasses import dataclass
 
-from graph.cypher.expressions.labels import given_names, rows_by_names
-from graph.cypher.operators.base import Execution, Operator, entity_ids
-from graph.cypher.operators.writer import PropertySource, consume, fresh_ids, writer_of
-from graph.cypher.plan import REQUEST
-from graph.cypher.runtime.evaluation import Compiled
-from graph.cypher.runtime.references import boxed
-from graph.errors import CypherArgumentError, CypherTypeError
-from graph.storage.write_set import WriteSet
-from graph.values.vector import Chunk, IntArray, Kind, Vector
+from rayft.graph.cypher.expressions.labels import given_names, rows_by_names
+from rayft.graph.cypher.operators.base import Execution, Operator, entity_ids
+from rayft.graph.cypher.operators.writer import PropertySource, consume, fresh_ids, writer_of
+from rayft.graph.cypher.plan import REQUEST
+from rayft.graph.cypher.runtime.evaluation import Compiled
+from rayft.graph.cypher.runtime.references import boxed
+from rayft.graph.errors import CypherArgumentError, CypherTypeError
+from rayft.graph.storage.write_set import WriteSet
+from rayft.graph.values.vector import Chunk, IntArray, Kind, Vector
 
 __all__ = ["Blueprint", "CreateOperator", "NewNode", "NewRelationship", "one_type"]
 

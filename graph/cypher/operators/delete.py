@@ -6,16 +6,16 @@ from collections.abc import Iterator
 
 import numpy as np
 
-from graph.cypher.operators.base import Execution, Operator
-from graph.cypher.operators.expand import expand_pieces
-from graph.cypher.operators.writer import consume, writer_of
-from graph.cypher.runtime.deleted_relationships import DeletedRelationships
-from graph.cypher.runtime.evaluation import Compiled
-from graph.cypher.runtime.references import NodeRef, PathRef, RelationshipRef
-from graph.errors import CypherTypeError
-from graph.storage.distinct import distinct
-from graph.storage.write_set import WriteSet
-from graph.values.vector import Chunk, IntArray, Kind, Vector
+from rayft.graph.cypher.operators.base import Execution, Operator
+from rayft.graph.cypher.operators.expand import expand_pieces
+from rayft.graph.cypher.operators.writer import consume, writer_of
+from rayft.graph.cypher.runtime.deleted_relationships import DeletedRelationships
+from rayft.graph.cypher.runtime.evaluation import Compiled
+from rayft.graph.cypher.runtime.references import NodeRef, PathRef, RelationshipRef
+from rayft.graph.errors import CypherTypeError
+from rayft.graph.storage.distinct import distinct
+from rayft.graph.storage.write_set import WriteSet
+from rayft.graph.values.vector import Chunk, IntArray, Kind, Vector
 
 __all__ = ["DeleteOperator"]
 

@@ -12,14 +12,14 @@ from typing import Any
 
 import numpy as np
 
-from graph.cypher.expressions.labels import given_names
-from graph.cypher.operators.base import Execution, Operator, entity_ids, growing, pages, pick
-from graph.cypher.runtime.evaluation import Compiled
-from graph.cypher.runtime.references import RelationshipRef, boxed
-from graph.cypher.syntax import Direction
-from graph.errors import CypherTypeError
-from graph.storage.adjacency import spans
-from graph.values.vector import BoolArray, Chunk, IntArray, Kind, Vector
+from rayft.graph.cypher.expressions.labels import given_names
+from rayft.graph.cypher.operators.base import Execution, Operator, entity_ids, growing, pages, pick
+from rayft.graph.cypher.runtime.evaluation import Compiled
+from rayft.graph.cypher.runtime.references import RelationshipRef, boxed
+from rayft.graph.cypher.syntax import Direction
+from rayft.graph.errors import CypherTypeError
+from rayft.graph.storage.adjacency import spans
+from rayft.graph.values.vector import BoolArray, Chunk, IntArray, Kind, Vector
 
 __all__ = [
     "DIRECTIONS",

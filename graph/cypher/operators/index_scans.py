@@ -14,14 +14,14 @@ from typing import Any
 import numpy as np
 from neo4j.spatial import Point
 
-from graph.cypher.operators.base import Execution, Operator, pick, slices
-from graph.cypher.runtime.evaluation import Compiled
-from graph.cypher.runtime.references import NodeRef, PathRef, RelationshipRef, boxed
-from graph.cypher.runtime.semantics import as_list
-from graph.storage.distinct import distinct
-from graph.storage.index.point_keys import box_around
-from graph.storage.schema import NODE, POINT, RANGE, TEXT, IndexInfo
-from graph.values.vector import Chunk, IntArray, Kind, Vector
+from rayft.graph.cypher.operators.base import Execution, Operator, pick, slices
+from rayft.graph.cypher.runtime.evaluation import Compiled
+from rayft.graph.cypher.runtime.references import NodeRef, PathRef, RelationshipRef, boxed
+from rayft.graph.cypher.runtime.semantics import as_list
+from rayft.graph.storage.distinct import distinct
+from rayft.graph.storage.index.point_keys import box_around
+from rayft.graph.storage.schema import NODE, POINT, RANGE, TEXT, IndexInfo
+from rayft.graph.values.vector import Chunk, IntArray, Kind, Vector
 
 __all__ = [
     "IndexAreaOperator",

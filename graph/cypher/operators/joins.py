@@ -8,13 +8,13 @@ from typing import Any
 
 import numpy as np
 
-from graph.cypher.operators.base import Execution, Operator, concat_chunks, pick, slices
-from graph.cypher.operators.scans import cross
-from graph.cypher.runtime.budget import chunk_bytes
-from graph.cypher.runtime.evaluation import Compiled
-from graph.cypher.runtime.references import boxed
-from graph.cypher.runtime.semantics import equals, group_key
-from graph.values.vector import Chunk, IntArray, Kind, Vector
+from rayft.graph.cypher.operators.base import Execution, Operator, concat_chunks, pick, slices
+from rayft.graph.cypher.operators.scans import cross
+from rayft.graph.cypher.runtime.budget import chunk_bytes
+from rayft.graph.cypher.runtime.evaluation import Compiled
+from rayft.graph.cypher.runtime.references import boxed
+from rayft.graph.cypher.runtime.semantics import equals, group_key
+from rayft.graph.values.vector import Chunk, IntArray, Kind, Vector
 
 __all__ = ["CartesianOperator", "HashJoinOperator", "UnionOperator"]
 

@@ -13,15 +13,15 @@ from typing import Any
 
 import numpy as np
 
-from graph.cypher.expressions.labels import given_names, rows_by_names
-from graph.cypher.operators.base import ArgumentOperator, Execution, Operator, pick, slices
-from graph.cypher.operators.index_scans import IndexSeekOperator, Members
-from graph.cypher.operators.merge import index_for, row_keys
-from graph.cypher.operators.scans import NodeScanOperator
-from graph.cypher.runtime.evaluation import Compiled
-from graph.cypher.runtime.references import boxed
-from graph.storage.schema import NODE
-from graph.values.vector import BoolArray, Chunk, IntArray, Kind, Vector
+from rayft.graph.cypher.expressions.labels import given_names, rows_by_names
+from rayft.graph.cypher.operators.base import ArgumentOperator, Execution, Operator, pick, slices
+from rayft.graph.cypher.operators.index_scans import IndexSeekOperator, Members
+from rayft.graph.cypher.operators.merge import index_for, row_keys
+from rayft.graph.cypher.operators.scans import NodeScanOperator
+from rayft.graph.cypher.runtime.evaluation import Compiled
+from rayft.graph.cypher.runtime.references import boxed
+from rayft.graph.storage.schema import NODE
+from rayft.graph.values.vector import BoolArray, Chunk, IntArray, Kind, Vector
 
 __all__ = ["DynamicLabelOperator", "NodeUnionOperator"]
 

@@ -16,7 +16,7 @@ from typing import Any
 
 import numpy as np
 
-from graph.cypher.operators.base import (
+from rayft.graph.cypher.operators.base import (
     Execution,
     Operator,
     concat_chunks,
@@ -24,17 +24,17 @@ from graph.cypher.operators.base import (
     pick,
     slices,
 )
-from graph.cypher.operators.create import Blueprint
-from graph.cypher.operators.expand import relationships_between
-from graph.cypher.operators.update import UpdateItems
-from graph.cypher.operators.writer import PropertySource, consume, writer_of
-from graph.cypher.runtime.references import PathRef, boxed
-from graph.cypher.runtime.semantics import group_key
-from graph.errors import CypherArgumentError
-from graph.storage.distinct import distinct
-from graph.storage.schema import NODE, POINT, SEARCHED, TEXT
-from graph.storage.write_set import WriteSet
-from graph.values.vector import Chunk, IntArray, Kind, Vector
+from rayft.graph.cypher.operators.create import Blueprint
+from rayft.graph.cypher.operators.expand import relationships_between
+from rayft.graph.cypher.operators.update import UpdateItems
+from rayft.graph.cypher.operators.writer import PropertySource, consume, writer_of
+from rayft.graph.cypher.runtime.references import PathRef, boxed
+from rayft.graph.cypher.runtime.semantics import group_key
+from rayft.graph.errors import CypherArgumentError
+from rayft.graph.storage.distinct import distinct
+from rayft.graph.storage.schema import NODE, POINT, SEARCHED, TEXT
+from rayft.graph.storage.write_set import WriteSet
+from rayft.graph.values.vector import Chunk, IntArray, Kind, Vector
 
 __all__ = [
     "BatchMergeOperator",

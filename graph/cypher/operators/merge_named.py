@@ -14,17 +14,17 @@ from dataclasses import replace
 
 import numpy as np
 
-from graph.cypher.expressions.labels import given_names, rows_by_names
-from graph.cypher.operators.base import Execution, Operator, arange, concat_chunks
-from graph.cypher.operators.create import one_type
-from graph.cypher.operators.merge import (
+from rayft.graph.cypher.expressions.labels import given_names, rows_by_names
+from rayft.graph.cypher.operators.base import Execution, Operator, arange, concat_chunks
+from rayft.graph.cypher.operators.create import one_type
+from rayft.graph.cypher.operators.merge import (
     BatchMergeOperator,
     MergeOperator,
     finish,
     gathered,
 )
-from graph.cypher.runtime.references import boxed
-from graph.values.vector import Chunk, IntArray, Kind, Vector
+from rayft.graph.cypher.runtime.references import boxed
+from rayft.graph.values.vector import Chunk, IntArray, Kind, Vector
 
 __all__ = ["MergeNamedOperator"]
 

@@ -7,10 +7,10 @@ twice. Any other plan runs as a whole in the first part, and the others have no 
 
 from __future__ import annotations
 
-from graph.cypher.operators.apply import OptionalOperator, RollUpOperator, SemiApplyOperator
-from graph.cypher.operators.base import ArgumentOperator, Operator
-from graph.cypher.operators.expand import DegreeOperator, ExpandIntoOperator, ExpandOperator
-from graph.cypher.operators.rows import (
+from rayft.graph.cypher.operators.apply import OptionalOperator, RollUpOperator, SemiApplyOperator
+from rayft.graph.cypher.operators.base import ArgumentOperator, Operator
+from rayft.graph.cypher.operators.expand import DegreeOperator, ExpandIntoOperator, ExpandOperator
+from rayft.graph.cypher.operators.rows import (
     AsEntityOperator,
     BuildPathOperator,
     ExtendOperator,
@@ -19,7 +19,7 @@ from graph.cypher.operators.rows import (
     PruneOperator,
     UnwindOperator,
 )
-from graph.cypher.operators.scans import NodeScanOperator, RelationshipScanOperator
+from rayft.graph.cypher.operators.scans import NodeScanOperator, RelationshipScanOperator
 
 __all__ = ["divisible_scan"]
 

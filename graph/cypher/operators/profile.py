@@ -13,8 +13,8 @@ from __future__ import annotations
 from collections.abc import Callable, Iterator
 from dataclasses import dataclass
 
-from graph.cypher.runtime.budget import Budget, QueryLimits
-from graph.values.vector import Chunk
+from rayft.graph.cypher.runtime.budget import Budget, QueryLimits
+from rayft.graph.values.vector import Chunk
 
 __all__ = ["Measured", "Profile", "ProfiledBudget"]
 

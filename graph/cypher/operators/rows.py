@@ -7,16 +7,16 @@ from typing import Any
 
 import numpy as np
 
-from graph.cypher.operators.base import (
+from rayft.graph.cypher.operators.base import (
     Execution,
     Operator,
     entity_ids,
     pick,
     true_rows,
 )
-from graph.cypher.runtime.evaluation import Compiled, Context
-from graph.cypher.runtime.references import PathRef, RelationshipRef, boxed, tighten
-from graph.values.vector import Chunk, IntArray, Kind, Vector
+from rayft.graph.cypher.runtime.evaluation import Compiled, Context
+from rayft.graph.cypher.runtime.references import PathRef, RelationshipRef, boxed, tighten
+from rayft.graph.values.vector import Chunk, IntArray, Kind, Vector
 
 __all__ = [
     "AsEntityOperator",

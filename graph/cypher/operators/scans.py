@@ -7,13 +7,13 @@ from typing import Any
 
 import numpy as np
 
-from graph.cypher.operators.base import Execution, Operator, arange, pick, slices
-from graph.cypher.runtime.evaluation import Compiled
-from graph.cypher.runtime.references import boxed
-from graph.cypher.runtime.semantics import as_list
-from graph.cypher.syntax import Direction
-from graph.values.element_ids import node_number, relationship_number
-from graph.values.vector import Chunk, IntArray, Kind, Vector
+from rayft.graph.cypher.operators.base import Execution, Operator, arange, pick, slices
+from rayft.graph.cypher.runtime.evaluation import Compiled
+from rayft.graph.cypher.runtime.references import boxed
+from rayft.graph.cypher.runtime.semantics import as_list
+from rayft.graph.cypher.syntax import Direction
+from rayft.graph.values.element_ids import node_number, relationship_number
+from rayft.graph.values.vector import Chunk, IntArray, Kind, Vector
 
 __all__ = [
     "IdSeekOperator",

@@ -15,13 +15,13 @@ from typing import Any
 import numpy as np
 import numpy.typing as npt
 
-from graph.cypher.operators.base import Execution, Operator, concat_chunks, slices
-from graph.cypher.runtime.budget import Budget, chunk_bytes
-from graph.cypher.runtime.evaluation import LARGE_VALUE, Compiled, one_row
-from graph.cypher.runtime.references import Work, boxed
-from graph.cypher.runtime.semantics import order_key
-from graph.errors import CypherArgumentError
-from graph.values.vector import BoolArray, Chunk, IntArray, Kind, Vector
+from rayft.graph.cypher.operators.base import Execution, Operator, concat_chunks, slices
+from rayft.graph.cypher.runtime.budget import Budget, chunk_bytes
+from rayft.graph.cypher.runtime.evaluation import LARGE_VALUE, Compiled, one_row
+from rayft.graph.cypher.runtime.references import Work, boxed
+from rayft.graph.cypher.runtime.semantics import order_key
+from rayft.graph.errors import CypherArgumentError
+from rayft.graph.values.vector import BoolArray, Chunk, IntArray, Kind, Vector
 
 __all__ = ["LimitOperator", "SortOperator", "TopOperator", "permutation"]
 

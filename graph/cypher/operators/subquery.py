@@ -14,7 +14,7 @@ from typing import Any
 
 import numpy as np
 
-from graph.cypher.operators.base import (
+from rayft.graph.cypher.operators.base import (
     Execution,
     Operator,
     arange,
@@ -22,13 +22,13 @@ from graph.cypher.operators.base import (
     pick,
     slices,
 )
-from graph.cypher.operators.scans import cross
-from graph.cypher.operators.writer import consume
-from graph.cypher.runtime.budget import chunk_bytes
-from graph.cypher.runtime.evaluation import Compiled
-from graph.cypher.runtime.references import boxed
-from graph.cypher.runtime.semantics import equals
-from graph.values.vector import BoolArray, Chunk, Kind, Vector
+from rayft.graph.cypher.operators.scans import cross
+from rayft.graph.cypher.operators.writer import consume
+from rayft.graph.cypher.runtime.budget import chunk_bytes
+from rayft.graph.cypher.runtime.evaluation import Compiled
+from rayft.graph.cypher.runtime.references import boxed
+from rayft.graph.cypher.runtime.semantics import equals
+from rayft.graph.values.vector import BoolArray, Chunk, Kind, Vector
 
 __all__ = ["ApplyOperator", "ApplyShape", "RowOrderOperator"]
 

@@ -15,9 +15,9 @@ from typing import Any
 
 import numpy as np
 
-from graph.cypher.expressions.labels import rows_by_names
-from graph.cypher.operators.base import Execution, Operator, concat_chunks, slices
-from graph.cypher.operators.writer import (
+from rayft.graph.cypher.expressions.labels import rows_by_names
+from rayft.graph.cypher.operators.base import Execution, Operator, concat_chunks, slices
+from rayft.graph.cypher.operators.writer import (
     MapColumns,
     SharedWrites,
     consume,
@@ -27,13 +27,13 @@ from graph.cypher.operators.writer import (
     stored,
     writer_of,
 )
-from graph.cypher.plan import REQUEST
-from graph.cypher.runtime.evaluation import Compiled
-from graph.cypher.runtime.references import NodeRef, PathRef, RelationshipRef, boxed
-from graph.cypher.runtime.semantics import equals
-from graph.errors import CypherTypeError, LimitError
-from graph.storage.write_set import WriteSet
-from graph.values.vector import BoolArray, Chunk, IntArray, Kind, Vector
+from rayft.graph.cypher.plan import REQUEST
+from rayft.graph.cypher.runtime.evaluation import Compiled
+from rayft.graph.cypher.runtime.references import NodeRef, PathRef, RelationshipRef, boxed
+from rayft.graph.cypher.runtime.semantics import equals
+from rayft.graph.errors import CypherTypeError, LimitError
+from rayft.graph.storage.write_set import WriteSet
+from rayft.graph.values.vector import BoolArray, Chunk, IntArray, Kind, Vector
 
 __all__ = ["UpdateItems", "UpdateOperator", "UpdateStep"]
 

@@ -13,14 +13,19 @@ from typing import Any, cast
 
 import numpy as np
 
-from graph.cypher.operators.base import Execution, Operator
-from graph.cypher.runtime.budget import Budget, chunk_bytes
-from graph.cypher.runtime.evaluation import ENTITY_NOT_FOUND, Compiled
-from graph.cypher.runtime.references import NodeRef, RelationshipRef, boxed
-from graph.errors import ConflictError, CypherArgumentError, CypherTypeError, write_set_too_large
-from graph.limits import WRITE_SET_BYTES_MAX
-from graph.storage.store import IdAllocator, Root
-from graph.storage.write_set import (
+from rayft.graph.cypher.operators.base import Execution, Operator
+from rayft.graph.cypher.runtime.budget import Budget, chunk_bytes
+from rayft.graph.cypher.runtime.evaluation import ENTITY_NOT_FOUND, Compiled
+from rayft.graph.cypher.runtime.references import NodeRef, RelationshipRef, boxed
+from rayft.graph.errors import (
+    ConflictError,
+    CypherArgumentError,
+    CypherTypeError,
+    write_set_too_large,
+)
+from rayft.graph.limits import WRITE_SET_BYTES_MAX
+from rayft.graph.storage.store import IdAllocator, Root
+from rayft.graph.storage.write_set import (
     Counters,
     CreateNodes,
     CreateRelationships,
@@ -28,7 +33,7 @@ from graph.storage.write_set import (
     SetRelationshipProperty,
     WriteSet,
 )
-from graph.values.vector import Chunk, IntArray, Kind, Vector
+from rayft.graph.values.vector import Chunk, IntArray, Kind, Vector
 
 __all__ = [
     "MapColumns",

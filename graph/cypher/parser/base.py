@@ -15,8 +15,8 @@ import math
 from collections.abc import Mapping
 from typing import Final, NoReturn
 
-from graph.cypher.parser.did_you_mean import remedy
-from graph.cypher.parser.lexer import ANY_NAMES, NAMES, RESERVED, Tokens, syntax_error
+from rayft.graph.cypher.parser.did_you_mean import remedy
+from rayft.graph.cypher.parser.lexer import ANY_NAMES, NAMES, RESERVED, Tokens, syntax_error
 
 __all__ = ["CONSTANTS", "DEPTH_MAX", "NUMBER_NAMES", "Brackets", "Cursor"]
 

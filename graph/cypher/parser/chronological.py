@@ -11,7 +11,7 @@ from __future__ import annotations
 from typing import TYPE_CHECKING, Final
 
 if TYPE_CHECKING:
-    from graph.cypher.parser.base import Cursor
+    from rayft.graph.cypher.parser.base import Cursor
 
 __all__ = ["chronological_relation"]
 

@@ -9,7 +9,7 @@ from __future__ import annotations
 from collections.abc import Iterable, Iterator
 from dataclasses import replace
 
-from graph.cypher.syntax import (
+from rayft.graph.cypher.syntax import (
     CallProcedure,
     CallSubquery,
     Clause,
@@ -27,7 +27,7 @@ from graph.cypher.syntax import (
     Variable,
     With,
 )
-from graph.errors import CypherSyntaxError
+from rayft.graph.errors import CypherSyntaxError
 
 __all__ = ["column_names", "with_named_columns"]
 

@@ -15,8 +15,8 @@ from __future__ import annotations
 
 from typing import TYPE_CHECKING
 
-from graph.cypher.parser.lexer import ANY_NAMES
-from graph.cypher.syntax import (
+from rayft.graph.cypher.parser.lexer import ANY_NAMES
+from rayft.graph.cypher.syntax import (
     Binary,
     Expression,
     FunctionCall,
@@ -27,10 +27,10 @@ from graph.cypher.syntax import (
     Reduce,
     Variable,
 )
-from graph.cypher.syntax.trees import substitute
+from rayft.graph.cypher.syntax.trees import substitute
 
 if TYPE_CHECKING:
-    from graph.cypher.parser.expressions import ExpressionParser
+    from rayft.graph.cypher.parser.expressions import ExpressionParser
 
 __all__ = ["all_reduce", "gathered", "makes_map", "map_comprehension"]
 

@@ -6,7 +6,7 @@ from collections.abc import Iterable
 from difflib import get_close_matches
 from typing import Final
 
-from graph.cypher.parser.lexer import RESERVED
+from rayft.graph.cypher.parser.lexer import RESERVED
 
 __all__ = ["nearest", "remedy"]
 

@@ -16,7 +16,7 @@ from __future__ import annotations
 
 from typing import TYPE_CHECKING, Final
 
-from graph.cypher.syntax import (
+from rayft.graph.cypher.syntax import (
     CallSubquery,
     Expression,
     InTransactions,
@@ -27,7 +27,7 @@ from graph.cypher.syntax import (
 )
 
 if TYPE_CHECKING:
-    from graph.cypher.parser.base import Cursor
+    from rayft.graph.cypher.parser.base import Cursor
 
 __all__ = ["in_batches", "read_directives", "read_memory_limit"]
 

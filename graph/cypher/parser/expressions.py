@@ -23,15 +23,15 @@ from dataclasses import fields, is_dataclass
 from types import MethodType
 from typing import Any, Final
 
-from graph.cypher.parser.base import CONSTANTS, DEPTH_MAX, NUMBER_NAMES
-from graph.cypher.parser.chronological import chronological_relation
-from graph.cypher.parser.comprehensions import (
+from rayft.graph.cypher.parser.base import CONSTANTS, DEPTH_MAX, NUMBER_NAMES
+from rayft.graph.cypher.parser.chronological import chronological_relation
+from rayft.graph.cypher.parser.comprehensions import (
     all_reduce,
     gathered,
     makes_map,
     map_comprehension,
 )
-from graph.cypher.parser.lexer import (
+from rayft.graph.cypher.parser.lexer import (
     ANY_NAMES,
     INTEGER_MAX,
     NAMES,
@@ -39,10 +39,10 @@ from graph.cypher.parser.lexer import (
     number_value,
     unescape_string,
 )
-from graph.cypher.parser.load import PLACE_FUNCTIONS, place_in_file
-from graph.cypher.parser.patterns import LABEL_BEGIN, SHORTEST_VALUE, PatternParser
-from graph.cypher.parser.types import accept_not_null, read_coordinates, read_type
-from graph.cypher.syntax import (
+from rayft.graph.cypher.parser.load import PLACE_FUNCTIONS, place_in_file
+from rayft.graph.cypher.parser.patterns import LABEL_BEGIN, SHORTEST_VALUE, PatternParser
+from rayft.graph.cypher.parser.types import accept_not_null, read_coordinates, read_type
+from rayft.graph.cypher.syntax import (
     Arithmetic,
     Binary,
     Case,
@@ -80,8 +80,8 @@ from graph.cypher.syntax import (
     Unary,
     Variable,
 )
-from graph.cypher.syntax.label_logic import names_of
-from graph.values.number_vectors import DISTANCES, NORMS
+from rayft.graph.cypher.syntax.label_logic import names_of
+from rayft.graph.values.number_vectors import DISTANCES, NORMS
 
 __all__ = ["ExpressionParser", "height"]
 

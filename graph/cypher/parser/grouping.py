@@ -15,11 +15,11 @@ from collections.abc import Mapping
 from dataclasses import replace
 from typing import TYPE_CHECKING, Final, NamedTuple, TypeVar
 
-from graph.cypher.syntax import Expression, Projection, ProjectionItem, Return, Variable, With
-from graph.cypher.syntax.trees import aggregates, substitute, variables_in, walk
+from rayft.graph.cypher.syntax import Expression, Projection, ProjectionItem, Return, Variable, With
+from rayft.graph.cypher.syntax.trees import aggregates, substitute, variables_in, walk
 
 if TYPE_CHECKING:
-    from graph.cypher.parser.parser import Parser
+    from rayft.graph.cypher.parser.parser import Parser
 
 __all__ = ["GroupBy", "grouped"]
 

@@ -12,8 +12,8 @@ index that does not exist is worth a notification (``remarks.py``).
 
 from __future__ import annotations
 
-from graph.cypher.parser.base import Cursor
-from graph.cypher.syntax import IndexHint
+from rayft.graph.cypher.parser.base import Cursor
+from rayft.graph.cypher.syntax import IndexHint
 
 __all__ = ["read_hints"]
 

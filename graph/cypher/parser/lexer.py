@@ -24,7 +24,7 @@ from dataclasses import dataclass
 from typing import Final
 from unicodedata import category
 
-from graph.errors import CypherSyntaxError
+from rayft.graph.errors import CypherSyntaxError
 
 __all__ = [
     "ANY_NAMES",

@@ -15,8 +15,8 @@ from __future__ import annotations
 from dataclasses import replace
 from typing import TYPE_CHECKING, Final
 
-from graph.cypher.procedures.load_csv import LOAD_CSV
-from graph.cypher.syntax import (
+from rayft.graph.cypher.procedures.load_csv import LOAD_CSV
+from rayft.graph.cypher.syntax import (
     CallProcedure,
     Expression,
     Literal,
@@ -24,11 +24,11 @@ from graph.cypher.syntax import (
     ProjectionItem,
     Variable,
 )
-from graph.cypher.syntax.trees import is_aggregate, walk
+from rayft.graph.cypher.syntax.trees import is_aggregate, walk
 
 if TYPE_CHECKING:
-    from graph.cypher.parser.expressions import ExpressionParser
-    from graph.cypher.parser.parser import Parser
+    from rayft.graph.cypher.parser.expressions import ExpressionParser
+    from rayft.graph.cypher.parser.parser import Parser
 
 __all__ = ["PLACE_FUNCTIONS", "place_in_file", "read_load_csv", "with_place"]
 

@@ -20,7 +20,7 @@ from __future__ import annotations
 from dataclasses import replace
 from typing import TypeVar
 
-from graph.cypher.syntax import (
+from rayft.graph.cypher.syntax import (
     CallProcedure,
     Direction,
     DynamicLabels,
@@ -40,7 +40,7 @@ from graph.cypher.syntax import (
     SetProperties,
     Variable,
 )
-from graph.cypher.syntax.trees import substitute
+from rayft.graph.cypher.syntax.trees import substitute
 
 __all__ = ["read_merge", "with_own_values"]
 

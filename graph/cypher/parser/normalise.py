@@ -29,7 +29,7 @@ from __future__ import annotations
 import re
 from typing import Any, Final
 
-from graph.cypher.parser.lexer import (
+from rayft.graph.cypher.parser.lexer import (
     INTEGER_MAX,
     TEXT_CHARS_MAX,
     TOKEN_PATTERN,
@@ -37,7 +37,7 @@ from graph.cypher.parser.lexer import (
     number_value,
     unescape_string,
 )
-from graph.cypher.syntax.trees import AGGREGATES
+from rayft.graph.cypher.syntax.trees import AGGREGATES
 
 __all__ = ["normalise"]
 

@@ -10,7 +10,7 @@ from __future__ import annotations
 from typing import TYPE_CHECKING, Final, NoReturn
 
 if TYPE_CHECKING:
-    from graph.cypher.parser.base import Cursor
+    from rayft.graph.cypher.parser.base import Cursor
 
 __all__ = ["read_options"]
 

@@ -25,21 +25,21 @@ from collections.abc import Callable, Mapping, Sequence
 from dataclasses import replace
 from typing import Final
 
-from graph.cypher.parser.columns import column_names
-from graph.cypher.parser.directives import in_batches, read_directives, read_memory_limit
-from graph.cypher.parser.expressions import ExpressionParser
-from graph.cypher.parser.grouping import GroupBy, grouped
-from graph.cypher.parser.hints import read_hints
-from graph.cypher.parser.lexer import ANY_NAMES, locate, syntax_error, tokenize
-from graph.cypher.parser.load import PLACE_FUNCTIONS, read_load_csv, with_place
-from graph.cypher.parser.merge import read_merge, with_own_values
-from graph.cypher.parser.options import read_options
-from graph.cypher.parser.schema import read_schema_command
-from graph.cypher.parser.search import as_one_clause, read_search
-from graph.cypher.parser.sequences import as_clauses, before_next, chosen, part_of
-from graph.cypher.parser.show import read_show_clause
-from graph.cypher.parser.vector_writes import read_vector_write
-from graph.cypher.syntax import (
+from rayft.graph.cypher.parser.columns import column_names
+from rayft.graph.cypher.parser.directives import in_batches, read_directives, read_memory_limit
+from rayft.graph.cypher.parser.expressions import ExpressionParser
+from rayft.graph.cypher.parser.grouping import GroupBy, grouped
+from rayft.graph.cypher.parser.hints import read_hints
+from rayft.graph.cypher.parser.lexer import ANY_NAMES, locate, syntax_error, tokenize
+from rayft.graph.cypher.parser.load import PLACE_FUNCTIONS, read_load_csv, with_place
+from rayft.graph.cypher.parser.merge import read_merge, with_own_values
+from rayft.graph.cypher.parser.options import read_options
+from rayft.graph.cypher.parser.schema import read_schema_command
+from rayft.graph.cypher.parser.search import as_one_clause, read_search
+from rayft.graph.cypher.parser.sequences import as_clauses, before_next, chosen, part_of
+from rayft.graph.cypher.parser.show import read_show_clause
+from rayft.graph.cypher.parser.vector_writes import read_vector_write
+from rayft.graph.cypher.syntax import (
     Binary,
     CallProcedure,
     CallSubquery,
@@ -79,8 +79,8 @@ from graph.cypher.syntax import (
     Variable,
     With,
 )
-from graph.cypher.syntax.trees import UPDATING, concludes
-from graph.errors import CypherSyntaxError
+from rayft.graph.cypher.syntax.trees import UPDATING, concludes
+from rayft.graph.errors import CypherSyntaxError
 
 __all__ = ["Parser", "parse"]
 

@@ -30,9 +30,9 @@ from abc import abstractmethod
 from dataclasses import replace
 from typing import Final
 
-from graph.cypher.parser.base import Cursor
-from graph.cypher.parser.lexer import ANY_NAMES, NAMES, RESERVED
-from graph.cypher.syntax import (
+from rayft.graph.cypher.parser.base import Cursor
+from rayft.graph.cypher.parser.lexer import ANY_NAMES, NAMES, RESERVED
+from rayft.graph.cypher.syntax import (
     AnyLabel,
     Direction,
     DynamicLabels,
@@ -53,7 +53,7 @@ from graph.cypher.syntax import (
     RelationshipPattern,
     Variable,
 )
-from graph.cypher.syntax.label_logic import joined, names_of
+from rayft.graph.cypher.syntax.label_logic import joined, names_of
 
 __all__ = ["LABEL_BEGIN", "NODE_INSIDE", "SHORTEST_VALUE", "PatternParser"]
 

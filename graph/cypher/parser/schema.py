@@ -30,10 +30,10 @@ from __future__ import annotations
 import re
 from typing import TYPE_CHECKING, Final
 
-from graph.cypher.parser.lexer import ANY_NAMES, locate
-from graph.cypher.parser.show import read_show
-from graph.cypher.parser.types import read_type
-from graph.cypher.syntax import (
+from rayft.graph.cypher.parser.lexer import ANY_NAMES, locate
+from rayft.graph.cypher.parser.show import read_show
+from rayft.graph.cypher.parser.types import read_type
+from rayft.graph.cypher.syntax import (
     EVERY,
     Expression,
     FunctionCall,
@@ -48,11 +48,11 @@ from graph.cypher.syntax import (
     ShowCommand,
     ValueType,
 )
-from graph.cypher.syntax.label_logic import names_of
-from graph.errors import CypherSyntaxError
+from rayft.graph.cypher.syntax.label_logic import names_of
+from rayft.graph.errors import CypherSyntaxError
 
 if TYPE_CHECKING:
-    from graph.cypher.parser.parser import Parser
+    from rayft.graph.cypher.parser.parser import Parser
 
 __all__ = ["read_schema_command"]
 

@@ -15,7 +15,7 @@ from collections.abc import Iterable, Iterator
 from dataclasses import dataclass
 from typing import Final
 
-from graph.cypher.parser.lexer import TOKEN_PATTERN
+from rayft.graph.cypher.parser.lexer import TOKEN_PATTERN
 
 __all__ = ["ScriptReader", "ScriptStatement", "split_script"]
 

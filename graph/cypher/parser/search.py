@@ -19,7 +19,7 @@ from __future__ import annotations
 from collections.abc import Iterator
 from typing import TYPE_CHECKING, Final
 
-from graph.cypher.syntax import (
+from rayft.graph.cypher.syntax import (
     Binary,
     CallProcedure,
     CallSubquery,
@@ -40,7 +40,7 @@ from graph.cypher.syntax import (
 )
 
 if TYPE_CHECKING:
-    from graph.cypher.parser.parser import Parser
+    from rayft.graph.cypher.parser.parser import Parser
 
 __all__ = ["SEARCH_NODES", "SEARCH_RELATIONSHIPS", "as_one_clause", "read_search"]
 

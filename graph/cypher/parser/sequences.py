@@ -20,8 +20,8 @@ from collections.abc import Sequence
 from dataclasses import replace
 from typing import Final
 
-from graph.cypher.parser.columns import with_named_columns
-from graph.cypher.syntax import (
+from rayft.graph.cypher.parser.columns import with_named_columns
+from rayft.graph.cypher.syntax import (
     Binary,
     CallSubquery,
     Case,
@@ -42,8 +42,8 @@ from graph.cypher.syntax import (
     Variable,
     With,
 )
-from graph.cypher.syntax.clauses import REPLACING
-from graph.cypher.syntax.trees import aggregates
+from rayft.graph.cypher.syntax.clauses import REPLACING
+from rayft.graph.cypher.syntax.trees import aggregates
 
 __all__ = ["as_clauses", "before_next", "chosen", "part_of"]
 

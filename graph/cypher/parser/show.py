@@ -25,8 +25,8 @@ from __future__ import annotations
 from dataclasses import replace
 from typing import TYPE_CHECKING, Final, NoReturn
 
-from graph.cypher.parser.lexer import ANY_NAMES
-from graph.cypher.syntax import (
+from rayft.graph.cypher.parser.lexer import ANY_NAMES
+from rayft.graph.cypher.syntax import (
     CallProcedure,
     Expression,
     ListLiteral,
@@ -36,10 +36,10 @@ from graph.cypher.syntax import (
     Projection,
     ShowCommand,
 )
-from graph.cypher.syntax.server_tables import CHOSEN_BY, parameter_of
+from rayft.graph.cypher.syntax.server_tables import CHOSEN_BY, parameter_of
 
 if TYPE_CHECKING:
-    from graph.cypher.parser.parser import Parser
+    from rayft.graph.cypher.parser.parser import Parser
 
 __all__ = ["CONSTRAINTS_25", "read_show", "read_show_clause", "shown_rows"]
 

@@ -16,10 +16,10 @@ from __future__ import annotations
 
 from typing import Final
 
-from graph.cypher.parser.base import Cursor
-from graph.cypher.parser.lexer import ANY_NAMES
-from graph.cypher.syntax import TypeName, ValueType
-from graph.values.number_vectors import COORDINATE_TYPES
+from rayft.graph.cypher.parser.base import Cursor
+from rayft.graph.cypher.parser.lexer import ANY_NAMES
+from rayft.graph.cypher.syntax import TypeName, ValueType
+from rayft.graph.values.number_vectors import COORDINATE_TYPES
 
 __all__ = ["accept_not_null", "read_coordinates", "read_type"]
 

@@ -13,7 +13,7 @@ from __future__ import annotations
 
 from typing import TYPE_CHECKING
 
-from graph.cypher.syntax import (
+from rayft.graph.cypher.syntax import (
     CallProcedure,
     Clause,
     FunctionCall,
@@ -26,7 +26,7 @@ from graph.cypher.syntax import (
 )
 
 if TYPE_CHECKING:
-    from graph.cypher.parser.parser import Parser
+    from rayft.graph.cypher.parser.parser import Parser
 
 __all__ = ["ROUNDED", "VECTOR_WRITES", "read_vector_write"]
 

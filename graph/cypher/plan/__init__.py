@@ -14,14 +14,14 @@ Columns whose names begin with ``@`` (``HIDDEN``) are hidden. A query that has s
 own, in backticks, is refused when it is prepared.
 """
 
-from graph.cypher.plan.base import (
+from rayft.graph.cypher.plan.base import (
     HIDDEN,
     REQUEST,
     Argument,
     Plan,
     children,
 )
-from graph.cypher.plan.joins import (
+from rayft.graph.cypher.plan.joins import (
     Cartesian,
     HashJoin,
     Optional,
@@ -29,8 +29,8 @@ from graph.cypher.plan.joins import (
     SemiApply,
     Union,
 )
-from graph.cypher.plan.paths import Repeat, SelectPaths, StepNodes
-from graph.cypher.plan.patterns import (
+from rayft.graph.cypher.plan.paths import Repeat, SelectPaths, StepNodes
+from rayft.graph.cypher.plan.patterns import (
     AsEntity,
     BoundRelationship,
     BuildPath,
@@ -40,7 +40,7 @@ from graph.cypher.plan.patterns import (
     Hop,
     VariableExpand,
 )
-from graph.cypher.plan.rows import (
+from rayft.graph.cypher.plan.rows import (
     AggregateItem,
     Aggregation,
     Distinct,
@@ -56,7 +56,7 @@ from graph.cypher.plan.rows import (
     Unwind,
     WritingCall,
 )
-from graph.cypher.plan.scans import (
+from rayft.graph.cypher.plan.scans import (
     AllNodesScan,
     CountStore,
     DynamicLabelScan,
@@ -70,9 +70,17 @@ from graph.cypher.plan.scans import (
     NodeUnion,
     RelationshipScan,
 )
-from graph.cypher.plan.searches import EDGE, FROM, STEP, STEP_COLUMNS, WALKED, WEIGHT, ShortestPath
-from graph.cypher.plan.subqueries import Apply, Guard, RowOrder
-from graph.cypher.plan.writes import (
+from rayft.graph.cypher.plan.searches import (
+    EDGE,
+    FROM,
+    STEP,
+    STEP_COLUMNS,
+    WALKED,
+    WEIGHT,
+    ShortestPath,
+)
+from rayft.graph.cypher.plan.subqueries import Apply, Guard, RowOrder
+from rayft.graph.cypher.plan.writes import (
     Create,
     CreateNode,
     CreateRelationship,

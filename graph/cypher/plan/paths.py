@@ -4,8 +4,8 @@ from __future__ import annotations
 
 from dataclasses import dataclass
 
-from graph.cypher.plan.base import Plan
-from graph.cypher.syntax import Expression, PathMode
+from rayft.graph.cypher.plan.base import Plan
+from rayft.graph.cypher.syntax import Expression, PathMode
 
 
 @dataclass(frozen=True, slots=True)

@@ -4,8 +4,8 @@ from __future__ import annotations
 
 from dataclasses import dataclass
 
-from graph.cypher.plan.base import Plan
-from graph.cypher.syntax import Direction, DynamicLabels, Expression, PathMode
+from rayft.graph.cypher.plan.base import Plan
+from rayft.graph.cypher.syntax import Direction, DynamicLabels, Expression, PathMode
 
 
 @dataclass(frozen=True, slots=True)

@@ -4,8 +4,8 @@ from __future__ import annotations
 
 from dataclasses import dataclass
 
-from graph.cypher.plan.base import Plan
-from graph.cypher.syntax import Direction, Expression
+from rayft.graph.cypher.plan.base import Plan
+from rayft.graph.cypher.syntax import Direction, Expression
 
 # ``equal``: a key and the value that it must have, so that not all nodes need to be looked at; a
 # filter above has the last word.

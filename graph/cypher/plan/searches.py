@@ -5,8 +5,8 @@ from __future__ import annotations
 from dataclasses import dataclass
 from typing import Final
 
-from graph.cypher.plan.base import Plan
-from graph.cypher.syntax import Direction, Expression
+from rayft.graph.cypher.plan.base import Plan
+from rayft.graph.cypher.syntax import Direction, Expression
 
 # The columns in which a step stands while its test or weight is evaluated: the relationship, the
 # node at its end (as the pattern is read, left to right), path and weight up to there, and the node

@@ -9,16 +9,16 @@ from __future__ import annotations
 
 from collections.abc import Iterator
 
-from graph.cypher.plan import (
+from rayft.graph.cypher.plan import (
     AllNodesScan,
     IdSeek,
     NodeLabelScan,
 )
-from graph.cypher.planner.context import Statistics, free_variables, has_pattern
-from graph.cypher.planner.indexes import IN_ROWS, AccessPath, index_paths
-from graph.cypher.planner.labels import label_share
-from graph.cypher.planner.pattern_graph import Edge
-from graph.cypher.syntax import (
+from rayft.graph.cypher.planner.context import Statistics, free_variables, has_pattern
+from rayft.graph.cypher.planner.indexes import IN_ROWS, AccessPath, index_paths
+from rayft.graph.cypher.planner.labels import label_share
+from rayft.graph.cypher.planner.pattern_graph import Edge
+from rayft.graph.cypher.syntax import (
     Binary,
     Expression,
     FunctionCall,
@@ -30,7 +30,7 @@ from graph.cypher.syntax import (
     Unary,
     Variable,
 )
-from graph.values.vector import Kind
+from rayft.graph.values.vector import Kind
 
 __all__ = ["AccessPath", "best_access", "relationship_access", "selectivity"]
 

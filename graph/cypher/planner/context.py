@@ -12,9 +12,9 @@ from collections.abc import Callable, Iterable, Mapping
 from dataclasses import dataclass, field, replace
 from typing import Any, cast
 
-from graph.cypher.functions.registry import find_function
-from graph.cypher.plan import HIDDEN, Argument, Extend, Filter, Plan, RollUp, Unwind
-from graph.cypher.syntax import (
+from rayft.graph.cypher.functions.registry import find_function
+from rayft.graph.cypher.plan import HIDDEN, Argument, Extend, Filter, Plan, RollUp, Unwind
+from rayft.graph.cypher.syntax import (
     Binary,
     Case,
     CollectSubquery,
@@ -43,10 +43,10 @@ from graph.cypher.syntax import (
     SetProperties,
     Variable,
 )
-from graph.cypher.syntax.trees import PATTERNS, bound_variables, conjuncts
-from graph.cypher.temporal.field_names import field_names
-from graph.errors import CypherSyntaxError
-from graph.values.vector import Kind
+from rayft.graph.cypher.syntax.trees import PATTERNS, bound_variables, conjuncts
+from rayft.graph.cypher.temporal.field_names import field_names
+from rayft.graph.errors import CypherSyntaxError
+from rayft.graph.values.vector import Kind
 
 __all__ = [
     "PATTERNS",

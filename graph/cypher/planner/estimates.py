@@ -4,11 +4,11 @@ from __future__ import annotations
 
 from collections.abc import Collection, Mapping
 
-from graph.cypher.planner.access import selectivity
-from graph.cypher.planner.context import Statistics
-from graph.cypher.planner.indexes import property_of
-from graph.cypher.planner.pattern_graph import Edge, flipped
-from graph.cypher.syntax import Binary, Direction, Expression, HasLabels, Variable
+from rayft.graph.cypher.planner.access import selectivity
+from rayft.graph.cypher.planner.context import Statistics
+from rayft.graph.cypher.planner.indexes import property_of
+from rayft.graph.cypher.planner.pattern_graph import Edge, flipped
+from rayft.graph.cypher.syntax import Binary, Direction, Expression, HasLabels, Variable
 
 __all__ = ["SIDES", "Estimates", "Reached"]
 

@@ -17,10 +17,17 @@ from __future__ import annotations
 from collections.abc import Callable, Iterator
 from dataclasses import dataclass
 
-from graph.cypher.plan import IndexArea, IndexIn, IndexRange, IndexSearch, IndexSeek, Plan
-from graph.cypher.planner.context import IndexUse, Statistics, free_variables
-from graph.cypher.syntax import Binary, Comparison, Expression, FunctionCall, Property, Variable
-from graph.values.vector import Kind
+from rayft.graph.cypher.plan import IndexArea, IndexIn, IndexRange, IndexSearch, IndexSeek, Plan
+from rayft.graph.cypher.planner.context import IndexUse, Statistics, free_variables
+from rayft.graph.cypher.syntax import (
+    Binary,
+    Comparison,
+    Expression,
+    FunctionCall,
+    Property,
+    Variable,
+)
+from rayft.graph.values.vector import Kind
 
 __all__ = ["IN_ROWS", "AccessPath", "equalities", "index_paths", "property_of"]
 

@@ -9,8 +9,8 @@ from __future__ import annotations
 
 from dataclasses import replace
 
-from graph.cypher.planner.context import Statistics
-from graph.cypher.syntax import (
+from rayft.graph.cypher.planner.context import Statistics
+from rayft.graph.cypher.syntax import (
     AnyLabel,
     Binary,
     DynamicLabels,
@@ -23,7 +23,7 @@ from graph.cypher.syntax import (
     NotLabel,
     Variable,
 )
-from graph.cypher.syntax.label_logic import alternatives, conjuncts_of, joined, names_of
+from rayft.graph.cypher.syntax.label_logic import alternatives, conjuncts_of, joined, names_of
 
 __all__ = ["label_alternatives", "label_conjuncts", "label_share", "label_test"]
 

@@ -10,8 +10,8 @@ from __future__ import annotations
 from collections.abc import Container, Iterable, Sequence
 from typing import Any
 
-from graph.cypher.planner.context import free_variables, has_pattern, is_random
-from graph.cypher.syntax import (
+from rayft.graph.cypher.planner.context import free_variables, has_pattern, is_random
+from rayft.graph.cypher.syntax import (
     Binary,
     Clause,
     Expression,
@@ -21,7 +21,7 @@ from graph.cypher.syntax import (
     RelationshipPattern,
     Unary,
 )
-from graph.cypher.syntax.trees import conjuncts, walk
+from rayft.graph.cypher.syntax.trees import conjuncts, walk
 
 __all__ = ["apart_from_rows", "together"]
 

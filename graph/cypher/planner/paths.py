@@ -10,8 +10,8 @@ from __future__ import annotations
 
 from dataclasses import replace
 
-from graph.cypher.plan import Argument, Plan, Repeat, SelectPaths, ShortestPath
-from graph.cypher.planner.context import (
+from rayft.graph.cypher.plan import Argument, Plan, Repeat, SelectPaths, ShortestPath
+from rayft.graph.cypher.planner.context import (
     PlannerContext,
     Scope,
     all_of,
@@ -19,15 +19,15 @@ from graph.cypher.planner.context import (
     free_variables,
     has_pattern,
 )
-from graph.cypher.planner.pattern_graph import Edge, judged_by_steps
-from graph.cypher.syntax import (
+from rayft.graph.cypher.planner.pattern_graph import Edge, judged_by_steps
+from rayft.graph.cypher.syntax import (
     Direction,
     Expression,
     NodePattern,
     PathPattern,
     QuantifiedPath,
 )
-from graph.values.vector import Kind
+from rayft.graph.values.vector import Kind
 
 __all__ = ["is_one_search", "plan_selected", "repeat_plan", "repeated_edge", "search_plan"]
 

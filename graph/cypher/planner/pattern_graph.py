@@ -7,16 +7,16 @@ from dataclasses import dataclass, field
 from functools import reduce
 from typing import Any
 
-from graph.cypher.plan import EDGE, FROM, STEP, STEP_COLUMNS, WALKED, WEIGHT
-from graph.cypher.planner.context import (
+from rayft.graph.cypher.plan import EDGE, FROM, STEP, STEP_COLUMNS, WALKED, WEIGHT
+from rayft.graph.cypher.planner.context import (
     PATTERNS,
     free_variables,
     has_pattern,
     rename_variables,
     rewrite,
 )
-from graph.cypher.planner.labels import label_test
-from graph.cypher.syntax import (
+from rayft.graph.cypher.planner.labels import label_test
+from rayft.graph.cypher.syntax import (
     Binary,
     Direction,
     DynamicLabels,
@@ -36,7 +36,7 @@ from graph.cypher.syntax import (
     RelationshipPattern,
     Variable,
 )
-from graph.cypher.syntax.label_logic import allowed_types
+from rayft.graph.cypher.syntax.label_logic import allowed_types
 
 __all__ = [
     "Edge",

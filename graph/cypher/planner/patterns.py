@@ -14,7 +14,7 @@ from __future__ import annotations
 from collections.abc import Iterable
 from dataclasses import replace
 
-from graph.cypher.plan import (
+from rayft.graph.cypher.plan import (
     EDGE,
     AllNodesScan,
     Argument,
@@ -32,8 +32,8 @@ from graph.cypher.plan import (
     StepNodes,
     VariableExpand,
 )
-from graph.cypher.planner.access import AccessPath, relationship_access, selectivity
-from graph.cypher.planner.context import (
+from rayft.graph.cypher.planner.access import AccessPath, relationship_access, selectivity
+from rayft.graph.cypher.planner.context import (
     PLAIN,
     PlannerContext,
     Scope,
@@ -41,17 +41,17 @@ from graph.cypher.planner.context import (
     has_pattern,
     is_random,
 )
-from graph.cypher.planner.estimates import SIDES, Estimates
-from graph.cypher.planner.labels import label_conjuncts
-from graph.cypher.planner.order import best_order
-from graph.cypher.planner.paths import (
+from rayft.graph.cypher.planner.estimates import SIDES, Estimates
+from rayft.graph.cypher.planner.labels import label_conjuncts
+from rayft.graph.cypher.planner.order import best_order
+from rayft.graph.cypher.planner.paths import (
     is_one_search,
     plan_selected,
     repeat_plan,
     repeated_edge,
     search_plan,
 )
-from graph.cypher.planner.pattern_graph import (
+from rayft.graph.cypher.planner.pattern_graph import (
     Edge,
     PatternGraph,
     Predicate,
@@ -62,10 +62,10 @@ from graph.cypher.planner.pattern_graph import (
     narrows,
     step_test,
 )
-from graph.cypher.planner.predicates import factors
-from graph.cypher.planner.shortest import filtered_search, with_tests_inside
-from graph.cypher.planner.unions import best_start
-from graph.cypher.syntax import (
+from rayft.graph.cypher.planner.predicates import factors
+from rayft.graph.cypher.planner.shortest import filtered_search, with_tests_inside
+from rayft.graph.cypher.planner.unions import best_start
+from rayft.graph.cypher.syntax import (
     Binary,
     Direction,
     DynamicLabels,
@@ -86,9 +86,9 @@ from graph.cypher.syntax import (
     Unary,
     Variable,
 )
-from graph.cypher.syntax.label_logic import allowed_types
-from graph.errors import CypherSemanticError
-from graph.values.vector import Kind
+from rayft.graph.cypher.syntax.label_logic import allowed_types
+from rayft.graph.errors import CypherSemanticError
+from rayft.graph.values.vector import Kind
 
 __all__ = ["PatternSolver", "plan_matches", "plan_pattern"]
 

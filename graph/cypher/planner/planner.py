@@ -13,8 +13,8 @@ from __future__ import annotations
 from collections.abc import Callable
 from dataclasses import dataclass
 
-from graph.cypher import plan as p
-from graph.cypher.planner.context import (
+from rayft.graph.cypher import plan as p
+from rayft.graph.cypher.planner.context import (
     PLAIN,
     PlannerContext,
     Scope,
@@ -23,20 +23,20 @@ from graph.cypher.planner.context import (
     conjuncts,
     is_plain,
 )
-from graph.cypher.planner.matches import apart_from_rows, together
-from graph.cypher.planner.patterns import plan_matches, plan_pattern
-from graph.cypher.planner.predicates import filtered_early
-from graph.cypher.planner.projection import plan_projection
-from graph.cypher.planner.subqueries import plan_call, plan_foreach, plan_once
-from graph.cypher.planner.writes import (
+from rayft.graph.cypher.planner.matches import apart_from_rows, together
+from rayft.graph.cypher.planner.patterns import plan_matches, plan_pattern
+from rayft.graph.cypher.planner.predicates import filtered_early
+from rayft.graph.cypher.planner.projection import plan_projection
+from rayft.graph.cypher.planner.subqueries import plan_call, plan_foreach, plan_once
+from rayft.graph.cypher.planner.writes import (
     plan_create,
     plan_delete,
     plan_merge,
     plan_remove,
     plan_set,
 )
-from graph.cypher.procedures.procedures import BUILT_IN, Procedures, find_procedure
-from graph.cypher.syntax import (
+from rayft.graph.cypher.procedures.procedures import BUILT_IN, Procedures, find_procedure
+from rayft.graph.cypher.syntax import (
     CallProcedure,
     CallSubquery,
     Clause,
@@ -57,7 +57,7 @@ from graph.cypher.syntax import (
     Variable,
     With,
 )
-from graph.values.vector import Kind
+from rayft.graph.values.vector import Kind
 
 __all__ = ["PlannedQuery", "plan_clauses", "plan_query"]
 

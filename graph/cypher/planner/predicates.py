@@ -15,8 +15,8 @@ from __future__ import annotations
 from dataclasses import replace
 from typing import Any
 
-from graph.cypher.planner.context import conjuncts, free_variables
-from graph.cypher.syntax import (
+from rayft.graph.cypher.planner.context import conjuncts, free_variables
+from rayft.graph.cypher.syntax import (
     Binary,
     Clause,
     Expression,

@@ -10,7 +10,7 @@ from __future__ import annotations
 
 from dataclasses import dataclass
 
-from graph.cypher.plan import (
+from rayft.graph.cypher.plan import (
     AggregateItem,
     Aggregation,
     Distinct,
@@ -22,7 +22,7 @@ from graph.cypher.plan import (
     Recall,
     Sort,
 )
-from graph.cypher.planner.context import (
+from rayft.graph.cypher.planner.context import (
     PATTERNS,
     PLAIN,
     PlannerContext,
@@ -33,7 +33,7 @@ from graph.cypher.planner.context import (
     rename_variables,
     rewrite,
 )
-from graph.cypher.syntax import (
+from rayft.graph.cypher.syntax import (
     CountStar,
     Expression,
     FunctionCall,

@@ -9,8 +9,8 @@ from __future__ import annotations
 
 import numpy as np
 
-from graph.storage.store import Root
-from graph.values.vector import IntArray
+from rayft.graph.storage.store import Root
+from rayft.graph.values.vector import IntArray
 
 __all__ = ["Sample"]
 

@@ -11,14 +11,14 @@ from __future__ import annotations
 from dataclasses import replace
 from typing import NamedTuple
 
-from graph.cypher.planner.context import (
+from rayft.graph.cypher.planner.context import (
     PlannerContext,
     all_of,
     conjuncts,
     free_variables,
     rename_variables,
 )
-from graph.cypher.syntax import (
+from rayft.graph.cypher.syntax import (
     Binary,
     Expression,
     Lambda,
@@ -29,7 +29,7 @@ from graph.cypher.syntax import (
     RelationshipPattern,
     Unary,
 )
-from graph.cypher.syntax.trees import judges_each, names_of_path
+from rayft.graph.cypher.syntax.trees import judges_each, names_of_path
 
 __all__ = ["Filtered", "filtered_search", "with_tests_inside"]
 

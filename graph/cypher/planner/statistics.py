@@ -4,10 +4,10 @@ from __future__ import annotations
 
 from typing import Any
 
-from graph.cypher.planner.context import IndexUse, Statistics
-from graph.cypher.planner.samples import Sample
-from graph.storage.schema import POINT, RANGE, SEARCHED, TEXT
-from graph.storage.store import Root
+from rayft.graph.cypher.planner.context import IndexUse, Statistics
+from rayft.graph.cypher.planner.samples import Sample
+from rayft.graph.storage.schema import POINT, RANGE, SEARCHED, TEXT
+from rayft.graph.storage.store import Root
 
 __all__ = ["graph_magnitude", "schema_key", "statistics_of"]
 

@@ -9,9 +9,9 @@ from __future__ import annotations
 from collections.abc import Callable
 from dataclasses import replace
 
-from graph.cypher import plan as p
-from graph.cypher.analysis.subqueries import imported_names
-from graph.cypher.planner.context import (
+from rayft.graph.cypher import plan as p
+from rayft.graph.cypher.analysis.subqueries import imported_names
+from rayft.graph.cypher.planner.context import (
     PLAIN,
     PlannerContext,
     Scope,
@@ -19,9 +19,9 @@ from graph.cypher.planner.context import (
     is_plain,
     rename_variables,
 )
-from graph.cypher.syntax import CallSubquery, Clause, Foreach, Merge, Query, Set, SingleQuery
-from graph.cypher.syntax.trees import declared_anew, returns_rows
-from graph.values.vector import Kind
+from rayft.graph.cypher.syntax import CallSubquery, Clause, Foreach, Merge, Query, Set, SingleQuery
+from rayft.graph.cypher.syntax.trees import declared_anew, returns_rows
+from rayft.graph.values.vector import Kind
 
 __all__ = ["PartPlanner", "plan_call", "plan_foreach", "plan_once", "subquery_part"]
 

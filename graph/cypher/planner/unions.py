@@ -9,7 +9,7 @@ from __future__ import annotations
 
 from collections.abc import Iterator
 
-from graph.cypher.plan import (
+from rayft.graph.cypher.plan import (
     Argument,
     DynamicLabelScan,
     IndexArea,
@@ -21,11 +21,11 @@ from graph.cypher.plan import (
     NodeUnion,
     Plan,
 )
-from graph.cypher.planner.access import AccessPath, best_access
-from graph.cypher.planner.context import Statistics, free_variables, has_pattern
-from graph.cypher.planner.indexes import equalities
-from graph.cypher.planner.labels import label_alternatives
-from graph.cypher.syntax import Binary, DynamicLabels, Expression, MatchesLabels, Variable
+from rayft.graph.cypher.planner.access import AccessPath, best_access
+from rayft.graph.cypher.planner.context import Statistics, free_variables, has_pattern
+from rayft.graph.cypher.planner.indexes import equalities
+from rayft.graph.cypher.planner.labels import label_alternatives
+from rayft.graph.cypher.syntax import Binary, DynamicLabels, Expression, MatchesLabels, Variable
 
 __all__ = ["best_start"]
 

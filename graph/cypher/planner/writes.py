@@ -4,14 +4,14 @@ from __future__ import annotations
 
 from dataclasses import replace
 
-from graph.cypher import plan as p
-from graph.cypher.planner.context import (
+from rayft.graph.cypher import plan as p
+from rayft.graph.cypher.planner.context import (
     PLAIN,
     PlannerContext,
     Scope,
     free_variables,
 )
-from graph.cypher.syntax import (
+from rayft.graph.cypher.syntax import (
     Create,
     Delete,
     Direction,
@@ -34,8 +34,8 @@ from graph.cypher.syntax import (
     SetProperty,
     Variable,
 )
-from graph.cypher.syntax.label_logic import assigned
-from graph.values.vector import Kind
+from rayft.graph.cypher.syntax.label_logic import assigned
+from rayft.graph.values.vector import Kind
 
 __all__ = ["plan_create", "plan_delete", "plan_merge", "plan_remove", "plan_set"]
 

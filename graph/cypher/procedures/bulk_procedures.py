@@ -12,11 +12,11 @@ from typing import Any, Final
 
 import numpy as np
 
-from graph.cypher.procedures.procedures import Call, Procedure, Procedures
-from graph.errors import CorruptionError, CypherArgumentError
-from graph.storage.write_set import CreateNodes, CreateRelationships, WriteSet
-from graph.storage.write_set_codec import decode
-from graph.values.vector import Chunk, IntArray, Kind, Vector
+from rayft.graph.cypher.procedures.procedures import Call, Procedure, Procedures
+from rayft.graph.errors import CorruptionError, CypherArgumentError
+from rayft.graph.storage.write_set import CreateNodes, CreateRelationships, WriteSet
+from rayft.graph.storage.write_set_codec import decode
+from rayft.graph.values.vector import Chunk, IntArray, Kind, Vector
 
 __all__ = ["BULK_PROCEDURES", "CREATE_ROWS"]
 

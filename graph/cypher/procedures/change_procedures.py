@@ -9,15 +9,15 @@ from typing import Any, Final
 
 from neo4j.time import DateTime
 
-from graph.cypher.procedures.change_selectors import check_selectors, is_selected
-from graph.cypher.procedures.procedures import Call, Procedure, Procedures
-from graph.cypher.runtime.references import objects
-from graph.errors import GraphError
-from graph.storage.changes.change_events import LoggedTransaction
-from graph.storage.changes.change_log import FULL, OFF
-from graph.storage.store import Root
-from graph.values import UUID
-from graph.values.vector import Chunk
+from rayft.graph.cypher.procedures.change_selectors import check_selectors, is_selected
+from rayft.graph.cypher.procedures.procedures import Call, Procedure, Procedures
+from rayft.graph.cypher.runtime.references import objects
+from rayft.graph.errors import GraphError
+from rayft.graph.storage.changes.change_events import LoggedTransaction
+from rayft.graph.storage.changes.change_log import FULL, OFF
+from rayft.graph.storage.store import Root
+from rayft.graph.values import UUID
+from rayft.graph.values.vector import Chunk
 
 __all__ = [
     "ADMIN_CALLS",

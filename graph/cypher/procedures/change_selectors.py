@@ -9,8 +9,8 @@ from __future__ import annotations
 from collections.abc import Callable, Mapping
 from typing import Any, Final
 
-from graph.errors import CypherArgumentError
-from graph.storage.value_codec import encode_value
+from rayft.graph.errors import CypherArgumentError
+from rayft.graph.storage.value_codec import encode_value
 
 __all__ = ["Change", "check_selectors", "is_selected"]
 

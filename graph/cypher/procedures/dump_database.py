@@ -5,10 +5,10 @@ from __future__ import annotations
 from collections.abc import Iterator
 from typing import Any, Final
 
-from graph.cypher.graph_script import GraphScript
-from graph.cypher.procedures.procedures import Call
-from graph.storage.store import Root
-from graph.values.vector import Chunk, Kind, Vector
+from rayft.graph.cypher.graph_script import GraphScript
+from rayft.graph.cypher.procedures.procedures import Call
+from rayft.graph.storage.store import Root
+from rayft.graph.values.vector import Chunk, Kind, Vector
 
 __all__ = ["dump_database"]
 

@@ -6,13 +6,13 @@ from collections.abc import Iterator
 from functools import partial
 from typing import Any
 
-from graph.cypher.procedures.procedures import Call, Procedure, Procedures
-from graph.cypher.procedures.vector_procedures import call_failed, searched_index
-from graph.errors import CypherArgumentError
-from graph.storage.index.analyzers import ANALYZERS
-from graph.storage.index.fulltext import find_texts
-from graph.storage.schema import FULLTEXT, NODE, RELATIONSHIP
-from graph.values.vector import Chunk, Kind, Vector
+from rayft.graph.cypher.procedures.procedures import Call, Procedure, Procedures
+from rayft.graph.cypher.procedures.vector_procedures import call_failed, searched_index
+from rayft.graph.errors import CypherArgumentError
+from rayft.graph.storage.index.analyzers import ANALYZERS
+from rayft.graph.storage.index.fulltext import find_texts
+from rayft.graph.storage.schema import FULLTEXT, NODE, RELATIONSHIP
+from rayft.graph.values.vector import Chunk, Kind, Vector
 
 __all__ = ["FULLTEXT_PROCEDURES", "query_texts"]
 

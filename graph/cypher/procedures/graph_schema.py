@@ -15,10 +15,10 @@ from typing import Any
 
 import numpy as np
 
-from graph.cypher.runtime.budget import Budget
-from graph.storage.property_types import type_of
-from graph.storage.store import Root
-from graph.values.vector import IntArray, Kind, Vector
+from rayft.graph.cypher.runtime.budget import Budget
+from rayft.graph.storage.property_types import type_of
+from rayft.graph.storage.store import Root
+from rayft.graph.values.vector import IntArray, Kind, Vector
 
 __all__ = ["Group", "Survey", "survey"]
 

@@ -5,11 +5,11 @@ from __future__ import annotations
 from collections.abc import Callable
 from typing import Any, Final
 
-from graph.errors import CypherArgumentError, GraphError
-from graph.storage.index.analyzers import ANALYZERS, DEFAULT_ANALYZER
-from graph.storage.index.vectors import COSINE, EUCLIDEAN
-from graph.storage.schema import FULLTEXT, VECTOR, Options
-from graph.values.number_vectors import DIMENSIONS_MAX
+from rayft.graph.errors import CypherArgumentError, GraphError
+from rayft.graph.storage.index.analyzers import ANALYZERS, DEFAULT_ANALYZER
+from rayft.graph.storage.index.vectors import COSINE, EUCLIDEAN
+from rayft.graph.storage.schema import FULLTEXT, VECTOR, Options
+from rayft.graph.values.number_vectors import DIMENSIONS_MAX
 
 __all__ = ["PROVIDERS", "index_options"]
 

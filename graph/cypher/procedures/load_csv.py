@@ -16,10 +16,10 @@ from typing import Any, NamedTuple
 
 import numpy as np
 
-from graph.cypher.procedures.procedures import Call, Procedure
-from graph.cypher.runtime.references import objects
-from graph.errors import CypherArgumentError, CypherTypeError, GraphError
-from graph.values.vector import Chunk, Kind, Vector
+from rayft.graph.cypher.procedures.procedures import Call, Procedure
+from rayft.graph.cypher.runtime.references import objects
+from rayft.graph.errors import CypherArgumentError, CypherTypeError, GraphError
+from rayft.graph.values.vector import Chunk, Kind, Vector
 
 __all__ = ["LOAD_CSV", "NO_FILES", "CsvForm", "CsvLines", "CsvSource", "load_csv"]
 

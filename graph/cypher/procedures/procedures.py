@@ -13,13 +13,13 @@ from collections.abc import Callable, Iterable, Mapping
 from dataclasses import dataclass, field, replace
 from typing import Any
 
-from graph.cypher.analysis.kinds import SUBGRAPH, shown
-from graph.cypher.runtime.budget import Budget
-from graph.cypher.runtime.references import NodeRef, PathRef, RelationshipRef, tighten
-from graph.cypher.runtime.semantics import type_name
-from graph.errors import CypherSemanticError, CypherTypeError
-from graph.storage.schema import NODE, RELATIONSHIP
-from graph.values.vector import Chunk
+from rayft.graph.cypher.analysis.kinds import SUBGRAPH, shown
+from rayft.graph.cypher.runtime.budget import Budget
+from rayft.graph.cypher.runtime.references import NodeRef, PathRef, RelationshipRef, tighten
+from rayft.graph.cypher.runtime.semantics import type_name
+from rayft.graph.errors import CypherSemanticError, CypherTypeError
+from rayft.graph.storage.schema import NODE, RELATIONSHIP
+from rayft.graph.values.vector import Chunk
 
 __all__ = [
     "BUILT_IN",

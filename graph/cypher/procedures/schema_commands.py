@@ -15,14 +15,14 @@ from collections.abc import Mapping
 from dataclasses import replace
 from typing import Any
 
-from graph.cypher.expressions.expressions import compile_expression
-from graph.cypher.procedures.index_options import index_options
-from graph.cypher.runtime.evaluation import PARAMETER_MISSING, Context, Scope
-from graph.cypher.runtime.references import boxed
-from graph.cypher.syntax import EVERY, Parameter, SchemaCommand, ValueType
-from graph.errors import CypherArgumentError, CypherTypeError, SchemaError
-from graph.storage.property_types import joined_types
-from graph.storage.schema import (
+from rayft.graph.cypher.expressions.expressions import compile_expression
+from rayft.graph.cypher.procedures.index_options import index_options
+from rayft.graph.cypher.runtime.evaluation import PARAMETER_MISSING, Context, Scope
+from rayft.graph.cypher.runtime.references import boxed
+from rayft.graph.cypher.syntax import EVERY, Parameter, SchemaCommand, ValueType
+from rayft.graph.errors import CypherArgumentError, CypherTypeError, SchemaError
+from rayft.graph.storage.property_types import joined_types
+from rayft.graph.storage.schema import (
     KEY,
     SEARCHED,
     TYPE,
@@ -32,10 +32,10 @@ from graph.storage.schema import (
     Schema,
     shown,
 )
-from graph.storage.schema_changes import index_in_the_way
-from graph.storage.store import Root
-from graph.storage.write_set import WriteSet
-from graph.values.vector import Chunk
+from rayft.graph.storage.schema_changes import index_in_the_way
+from rayft.graph.storage.store import Root
+from rayft.graph.storage.write_set import WriteSet
+from rayft.graph.values.vector import Chunk
 
 __all__ = ["schema_write_set"]
 

@@ -13,23 +13,23 @@ from collections.abc import Callable, Iterable, Iterator, Mapping
 from dataclasses import replace
 from typing import Any
 
-from graph.cypher.functions.registry import descriptions
-from graph.cypher.literals import quoted_name
-from graph.cypher.memgraph.searching import VECTOR_INFO, vector_indexes
-from graph.cypher.parser.show import CONSTRAINTS_25
-from graph.cypher.procedures.change_procedures import ADMIN_CALLS
-from graph.cypher.procedures.dump_database import dump_database
-from graph.cypher.procedures.procedures import Call, Procedure, Procedures
-from graph.cypher.procedures.show_functions import (
+from rayft.graph.cypher.functions.registry import descriptions
+from rayft.graph.cypher.literals import quoted_name
+from rayft.graph.cypher.memgraph.searching import VECTOR_INFO, vector_indexes
+from rayft.graph.cypher.parser.show import CONSTRAINTS_25
+from rayft.graph.cypher.procedures.change_procedures import ADMIN_CALLS
+from rayft.graph.cypher.procedures.dump_database import dump_database
+from rayft.graph.cypher.procedures.procedures import Call, Procedure, Procedures
+from rayft.graph.cypher.procedures.show_functions import (
     FUNCTION_COLUMNS,
     all_functions,
     built_in_functions,
     user_defined_functions,
 )
-from graph.cypher.procedures.tool_procedures import CONFIGURATION, schema_info
-from graph.cypher.syntax import server_tables
-from graph.storage.index.entries import Index
-from graph.storage.schema import (
+from rayft.graph.cypher.procedures.tool_procedures import CONFIGURATION, schema_info
+from rayft.graph.cypher.syntax import server_tables
+from rayft.graph.storage.index.entries import Index
+from rayft.graph.storage.schema import (
     EXISTS,
     FULLTEXT,
     KEY,
@@ -45,8 +45,8 @@ from graph.storage.schema import (
     ConstraintInfo,
     IndexInfo,
 )
-from graph.storage.store import Root
-from graph.values.vector import Chunk
+from rayft.graph.storage.store import Root
+from rayft.graph.values.vector import Chunk
 
 __all__ = ["SHOWN_COLUMNS", "SHOW_COLUMNS", "show_procedures", "type_name"]
 

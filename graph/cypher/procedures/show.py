@@ -4,9 +4,9 @@ from __future__ import annotations
 
 from dataclasses import replace
 
-from graph.cypher.parser.lexer import locate
-from graph.cypher.parser.show import shown_rows
-from graph.cypher.syntax import (
+from rayft.graph.cypher.parser.lexer import locate
+from rayft.graph.cypher.parser.show import shown_rows
+from rayft.graph.cypher.syntax import (
     Clause,
     Projection,
     ProjectionItem,
@@ -17,7 +17,7 @@ from graph.cypher.syntax import (
     Variable,
     With,
 )
-from graph.errors import CypherSemanticError
+from rayft.graph.errors import CypherSemanticError
 
 __all__ = ["procedure_name", "show_query"]
 

@@ -5,9 +5,9 @@ from __future__ import annotations
 from collections.abc import Iterable
 from typing import Any
 
-from graph.cypher.functions.descriptions import Description
-from graph.cypher.functions.registry import descriptions
-from graph.storage.store import Root
+from rayft.graph.cypher.functions.descriptions import Description
+from rayft.graph.cypher.functions.registry import descriptions
+from rayft.graph.storage.store import Root
 
 __all__ = ["FUNCTION_COLUMNS", "all_functions", "built_in_functions", "user_defined_functions"]
 

@@ -11,12 +11,12 @@ from collections import Counter
 from collections.abc import Collection, Iterable, Mapping
 from typing import Any
 
-from graph.cypher.procedures.graph_schema import Group, survey
-from graph.cypher.procedures.procedures import Call, Procedure, Procedures
-from graph.errors import CypherArgumentError
-from graph.storage.schema import EXISTS, KEY, NODE, UNIQUE
-from graph.storage.store import Root
-from graph.values.vector import Chunk, Kind, Vector
+from rayft.graph.cypher.procedures.graph_schema import Group, survey
+from rayft.graph.cypher.procedures.procedures import Call, Procedure, Procedures
+from rayft.graph.errors import CypherArgumentError
+from rayft.graph.storage.schema import EXISTS, KEY, NODE, UNIQUE
+from rayft.graph.storage.store import Root
+from rayft.graph.values.vector import Chunk, Kind, Vector
 
 __all__ = ["CONFIGURATION", "TOOL_PROCEDURES", "schema_info"]
 

@@ -16,15 +16,15 @@ from typing import Any
 from neo4j.spatial import Point
 from neo4j.time import Date, DateTime, Duration, Time
 
-from graph.cypher.functions.definition import Function, Functions
-from graph.cypher.functions.descriptions import Description
-from graph.cypher.procedures.procedures import Call, Procedure
-from graph.cypher.runtime.budget import Budget
-from graph.cypher.runtime.evaluation import Context
-from graph.cypher.runtime.references import NodeRef, RelationshipRef, materialise, tighten
-from graph.errors import CypherTypeError
-from graph.values import UUID, Node, NumberVector, Relationship
-from graph.values.vector import Chunk
+from rayft.graph.cypher.functions.definition import Function, Functions
+from rayft.graph.cypher.functions.descriptions import Description
+from rayft.graph.cypher.procedures.procedures import Call, Procedure
+from rayft.graph.cypher.runtime.budget import Budget
+from rayft.graph.cypher.runtime.evaluation import Context
+from rayft.graph.cypher.runtime.references import NodeRef, RelationshipRef, materialise, tighten
+from rayft.graph.errors import CypherTypeError
+from rayft.graph.values import UUID, Node, NumberVector, Relationship
+from rayft.graph.values.vector import Chunk
 
 __all__ = [
     "cypher_value",

@@ -7,17 +7,17 @@ from typing import Any
 
 import numpy as np
 
-from graph.cypher.parser.search import SEARCH_NODES, SEARCH_RELATIONSHIPS
-from graph.cypher.parser.vector_writes import VECTOR_WRITES
-from graph.cypher.procedures.procedures import Call, Procedure, Procedures
-from graph.cypher.runtime.semantics import compare, equals
-from graph.errors import CypherArgumentError, CypherTypeError, GraphError, SchemaError
-from graph.storage.index.neighbours import Floats
-from graph.storage.index.search import nearest
-from graph.storage.index.vectors import VectorIndex
-from graph.storage.schema import NODE, RELATIONSHIP, VECTOR
-from graph.values.number_vectors import numbers_of
-from graph.values.vector import BoolArray, Chunk, IntArray, Kind, Vector
+from rayft.graph.cypher.parser.search import SEARCH_NODES, SEARCH_RELATIONSHIPS
+from rayft.graph.cypher.parser.vector_writes import VECTOR_WRITES
+from rayft.graph.cypher.procedures.procedures import Call, Procedure, Procedures
+from rayft.graph.cypher.runtime.semantics import compare, equals
+from rayft.graph.errors import CypherArgumentError, CypherTypeError, GraphError, SchemaError
+from rayft.graph.storage.index.neighbours import Floats
+from rayft.graph.storage.index.search import nearest
+from rayft.graph.storage.index.vectors import VectorIndex
+from rayft.graph.storage.schema import NODE, RELATIONSHIP, VECTOR
+from rayft.graph.values.number_vectors import numbers_of
+from rayft.graph.values.vector import BoolArray, Chunk, IntArray, Kind, Vector
 
 __all__ = [
     "SEARCH_PROCEDURES",

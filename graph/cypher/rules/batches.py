@@ -15,13 +15,13 @@ from __future__ import annotations
 
 from dataclasses import dataclass, replace
 
-from graph.cypher import plan as p
-from graph.cypher.planner.context import Scope, Statistics
-from graph.cypher.planner.planner import plan_clauses
-from graph.cypher.procedures.procedures import Procedures
-from graph.cypher.rules import argument_names, rewrite_plan
-from graph.cypher.syntax import CallSubquery, Clause, InTransactions, Query
-from graph.values.vector import Kind
+from rayft.graph.cypher import plan as p
+from rayft.graph.cypher.planner.context import Scope, Statistics
+from rayft.graph.cypher.planner.planner import plan_clauses
+from rayft.graph.cypher.procedures.procedures import Procedures
+from rayft.graph.cypher.rules import argument_names, rewrite_plan
+from rayft.graph.cypher.syntax import CallSubquery, Clause, InTransactions, Query
+from rayft.graph.values.vector import Kind
 
 __all__ = ["Piece", "PlannedPiece", "cut", "plan_pieces"]
 

@@ -20,10 +20,10 @@ from __future__ import annotations
 from collections.abc import Iterator, Sequence
 from typing import Any
 
-from graph.cypher import plan as p
-from graph.cypher.functions.registry import find_function
-from graph.cypher.rules.effects import ANY_KEY, read_by_function
-from graph.cypher.syntax import (
+from rayft.graph.cypher import plan as p
+from rayft.graph.cypher.functions.registry import find_function
+from rayft.graph.cypher.rules.effects import ANY_KEY, read_by_function
+from rayft.graph.cypher.syntax import (
     Expression,
     FunctionCall,
     Index,
@@ -32,7 +32,7 @@ from graph.cypher.syntax import (
     Property,
     Variable,
 )
-from graph.cypher.temporal.field_names import field_names
+from rayft.graph.cypher.temporal.field_names import field_names
 
 __all__ = ["batchable"]
 

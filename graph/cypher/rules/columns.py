@@ -12,8 +12,8 @@ from collections.abc import Callable
 from dataclasses import replace
 from typing import Any, cast
 
-from graph.cypher import plan as p
-from graph.cypher.planner.context import free_variables
+from rayft.graph.cypher import plan as p
+from rayft.graph.cypher.planner.context import free_variables
 
 __all__ = ["argument_names", "prune_columns"]
 

@@ -4,7 +4,7 @@ from __future__ import annotations
 
 from typing import Any
 
-from graph.cypher.plan import (
+from rayft.graph.cypher.plan import (
     AggregateItem,
     Aggregation,
     AllNodesScan,
@@ -15,7 +15,7 @@ from graph.cypher.plan import (
     Plan,
     RelationshipScan,
 )
-from graph.cypher.syntax import Direction, Property, Variable
+from rayft.graph.cypher.syntax import Direction, Property, Variable
 
 __all__ = ["count_store"]
 

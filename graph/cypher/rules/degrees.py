@@ -9,11 +9,11 @@ from __future__ import annotations
 
 from dataclasses import replace
 
-from graph.cypher import plan as p
-from graph.cypher.planner.context import free_variables
-from graph.cypher.planner.pattern_graph import flipped
-from graph.cypher.rules.reach import IGNORE_DUPLICATES
-from graph.cypher.syntax import Binary, Expression, HasLabels, Literal, Variable
+from rayft.graph.cypher import plan as p
+from rayft.graph.cypher.planner.context import free_variables
+from rayft.graph.cypher.planner.pattern_graph import flipped
+from rayft.graph.cypher.rules.reach import IGNORE_DUPLICATES
+from rayft.graph.cypher.syntax import Binary, Expression, HasLabels, Literal, Variable
 
 __all__ = ["degrees"]
 

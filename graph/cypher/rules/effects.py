@@ -10,9 +10,9 @@ from collections.abc import Callable, Iterator
 from dataclasses import fields, is_dataclass
 from typing import Any
 
-from graph.cypher import plan as p
-from graph.cypher import syntax as s
-from graph.cypher.functions.registry import find_function, known_names
+from rayft.graph.cypher import plan as p
+from rayft.graph.cypher import syntax as s
+from rayft.graph.cypher.functions.registry import find_function, known_names
 
 __all__ = [
     "ANY_KEY",

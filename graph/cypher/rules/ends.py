@@ -13,10 +13,10 @@ from __future__ import annotations
 
 from dataclasses import replace
 
-from graph.cypher import plan as p
-from graph.cypher.planner.context import free_variables
-from graph.cypher.rules.reach import ignores_duplicates
-from graph.cypher.rules.walk import with_children
+from rayft.graph.cypher import plan as p
+from rayft.graph.cypher.planner.context import free_variables
+from rayft.graph.cypher.rules.reach import ignores_duplicates
+from rayft.graph.cypher.rules.walk import with_children
 
 __all__ = ["ends"]
 

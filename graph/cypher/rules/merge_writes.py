@@ -6,8 +6,8 @@ made. Scripts that build a graph in one statement have hundreds of such clauses 
 
 from __future__ import annotations
 
-from graph.cypher.plan import Create, Plan
-from graph.cypher.planner.context import free_variables
+from rayft.graph.cypher.plan import Create, Plan
+from rayft.graph.cypher.planner.context import free_variables
 
 __all__ = ["merge_writes"]
 

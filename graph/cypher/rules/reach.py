@@ -17,9 +17,9 @@ from __future__ import annotations
 from dataclasses import replace
 from typing import Any
 
-from graph.cypher import plan as p
-from graph.cypher.planner.context import free_variables, is_random
-from graph.cypher.syntax import Direction, PathMode
+from rayft.graph.cypher import plan as p
+from rayft.graph.cypher.planner.context import free_variables, is_random
+from rayft.graph.cypher.syntax import Direction, PathMode
 
 __all__ = ["IGNORE_DUPLICATES", "ignores_duplicates", "reach"]
 

@@ -4,19 +4,19 @@ from __future__ import annotations
 
 from collections.abc import Callable
 
-from graph.cypher.plan import Plan, children
-from graph.cypher.rules.columns import prune_columns
-from graph.cypher.rules.count_store import count_store
-from graph.cypher.rules.degrees import degrees
-from graph.cypher.rules.ends import ends
-from graph.cypher.rules.merge_writes import merge_writes
-from graph.cypher.rules.reach import reach
-from graph.cypher.rules.row_order import row_order
-from graph.cypher.rules.semi_apply import semi_apply
-from graph.cypher.rules.top import top
-from graph.cypher.rules.values import by_value
-from graph.cypher.rules.walk import bottom_up
-from graph.errors import LimitError
+from rayft.graph.cypher.plan import Plan, children
+from rayft.graph.cypher.rules.columns import prune_columns
+from rayft.graph.cypher.rules.count_store import count_store
+from rayft.graph.cypher.rules.degrees import degrees
+from rayft.graph.cypher.rules.ends import ends
+from rayft.graph.cypher.rules.merge_writes import merge_writes
+from rayft.graph.cypher.rules.reach import reach
+from rayft.graph.cypher.rules.row_order import row_order
+from rayft.graph.cypher.rules.semi_apply import semi_apply
+from rayft.graph.cypher.rules.top import top
+from rayft.graph.cypher.rules.values import by_value
+from rayft.graph.cypher.rules.walk import bottom_up
+from rayft.graph.errors import LimitError
 
 __all__ = ["rewrite_plan"]
 

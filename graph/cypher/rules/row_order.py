@@ -19,11 +19,11 @@ from collections.abc import Iterator
 from dataclasses import replace
 from typing import Any
 
-from graph.cypher import plan as p
-from graph.cypher import syntax as s
-from graph.cypher.functions.registry import find_function, known_names
-from graph.cypher.planner.context import conjuncts, free_variables
-from graph.cypher.rules.effects import (
+from rayft.graph.cypher import plan as p
+from rayft.graph.cypher import syntax as s
+from rayft.graph.cypher.functions.registry import find_function, known_names
+from rayft.graph.cypher.planner.context import conjuncts, free_variables
+from rayft.graph.cypher.rules.effects import (
     ANY_KEY,
     WRITES,
     Marks,
@@ -35,7 +35,7 @@ from graph.cypher.rules.effects import (
     read_by,
     steps,
 )
-from graph.cypher.rules.walk import with_children
+from rayft.graph.cypher.rules.walk import with_children
 
 __all__ = ["is_constant", "row_order", "streams_in_order"]
 

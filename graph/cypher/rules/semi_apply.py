@@ -2,8 +2,8 @@
 
 from __future__ import annotations
 
-from graph.cypher.plan import Filter, Plan, RollUp, SemiApply
-from graph.cypher.syntax import Expression, Unary, Variable
+from rayft.graph.cypher.plan import Filter, Plan, RollUp, SemiApply
+from rayft.graph.cypher.syntax import Expression, Unary, Variable
 
 __all__ = ["semi_apply"]
 

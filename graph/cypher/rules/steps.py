@@ -8,9 +8,9 @@ the write itself has bound.
 
 from __future__ import annotations
 
-from graph.cypher import plan as p
-from graph.cypher.planner.context import free_variables
-from graph.cypher.syntax import Expression, FunctionCall, Property, Variable
+from rayft.graph.cypher import plan as p
+from rayft.graph.cypher.planner.context import free_variables
+from rayft.graph.cypher.syntax import Expression, FunctionCall, Property, Variable
 
 __all__ = ["one_step", "writes"]
 

@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from graph.cypher.plan import Limit, Plan, Sort, Top
+from rayft.graph.cypher.plan import Limit, Plan, Sort, Top
 
 __all__ = ["top"]
 

@@ -9,8 +9,8 @@ from __future__ import annotations
 
 from dataclasses import replace
 
-from graph.cypher.plan import AllNodesScan, Filter, NodeLabelScan, Plan
-from graph.cypher.syntax import Binary, Expression, Parameter, Property, Variable
+from rayft.graph.cypher.plan import AllNodesScan, Filter, NodeLabelScan, Plan
+from rayft.graph.cypher.syntax import Binary, Expression, Parameter, Property, Variable
 
 __all__ = ["by_value"]
 

@@ -18,8 +18,8 @@ from contextlib import contextmanager
 from dataclasses import dataclass
 from math import inf
 
-from graph.errors import LimitError
-from graph.values.vector import CHUNK_ROWS, Chunk, Kind, Vector
+from rayft.graph.errors import LimitError
+from rayft.graph.values.vector import CHUNK_ROWS, Chunk, Kind, Vector
 
 __all__ = ["Budget", "QueryLimits", "chunk_bytes", "vector_bytes"]
 

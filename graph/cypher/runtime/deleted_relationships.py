@@ -11,8 +11,8 @@ from typing import Any
 
 import numpy as np
 
-from graph.values import Node, Relationship
-from graph.values.vector import IntArray
+from rayft.graph.values import Node, Relationship
+from rayft.graph.values.vector import IntArray
 
 __all__ = ["DeletedRelationships"]
 

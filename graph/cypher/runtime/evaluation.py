@@ -23,14 +23,14 @@ from typing import TYPE_CHECKING, Any, Protocol, TypeVar
 import numpy as np
 import numpy.typing as npt
 
-from graph.cypher.runtime.deleted_relationships import DeletedRelationships
-from graph.cypher.runtime.references import boxed, tighten
-from graph.cypher.temporal.values import Moment
-from graph.errors import CypherArgumentError, GraphError
-from graph.storage.value_codes import Coded
-from graph.values import Node, Relationship
-from graph.values.element_ids import node_element_id, relationship_element_id
-from graph.values.vector import BoolArray, Chunk, IntArray, Kind, Vector
+from rayft.graph.cypher.runtime.deleted_relationships import DeletedRelationships
+from rayft.graph.cypher.runtime.references import boxed, tighten
+from rayft.graph.cypher.temporal.values import Moment
+from rayft.graph.errors import CypherArgumentError, GraphError
+from rayft.graph.storage.value_codes import Coded
+from rayft.graph.values import Node, Relationship
+from rayft.graph.values.element_ids import node_element_id, relationship_element_id
+from rayft.graph.values.vector import BoolArray, Chunk, IntArray, Kind, Vector
 
 if TYPE_CHECKING:
     from random import Random
@@ -75,7 +75,7 @@ ENTITY_NOT_FOUND = "Neo.ClientError.Statement.EntityNotFound"
 
 
 class Graph(Protocol):
-    """The reads of a root that expressions use; ``graph.storage.store.Root`` has them."""
+    """The reads of a root that expressions use; ``rayft.graph.storage.store.Root`` has them."""
 
     database: str
 
@@ -154,7 +154,7 @@ class Context:
     cache: dict[Any, Any] = field(default_factory=dict)
     # When the transaction began; None: with this statement.
     begun: Moment | None = None
-    # Prepares a statement that runs within this one (``graph.cypher.prepared.Prepared``).
+    # Prepares a statement that runs within this one (``rayft.graph.cypher.prepared.Prepared``).
     prepare: Callable[[str], Any] | None = None
     # How many statements this one runs within.
     nesting: int = 0

@@ -17,11 +17,11 @@ from typing import Any
 import numpy as np
 import numpy.typing as npt
 
-from graph.cypher.runtime.evaluation import Budget
-from graph.cypher.runtime.references import NodeRef, RelationshipRef, boxed, tighten
-from graph.cypher.runtime.semantics import NAN_KEY, group_key
-from graph.storage.value_codes import Coded, ValueCodes
-from graph.values.vector import IntArray, Kind, Vector
+from rayft.graph.cypher.runtime.evaluation import Budget
+from rayft.graph.cypher.runtime.references import NodeRef, RelationshipRef, boxed, tighten
+from rayft.graph.cypher.runtime.semantics import NAN_KEY, group_key
+from rayft.graph.storage.value_codes import Coded, ValueCodes
+from rayft.graph.values.vector import IntArray, Kind, Vector
 
 __all__ = ["Grouper", "concat_values"]
 

@@ -23,11 +23,11 @@ from typing import Any
 from neo4j.spatial import Point, WGS84Point
 from neo4j.time import Date, DateTime, Duration, Time
 
-from graph.cypher.runtime.references import NodeRef, PathRef, RelationshipRef, Work
-from graph.cypher.temporal.values import epoch_nanos, offset_seconds, time_key, zone_name
-from graph.cypher.temporal.wide_dates import WideDate
-from graph.errors import CypherTypeError
-from graph.values import UUID, NumberVector
+from rayft.graph.cypher.runtime.references import NodeRef, PathRef, RelationshipRef, Work
+from rayft.graph.cypher.temporal.values import epoch_nanos, offset_seconds, time_key, zone_name
+from rayft.graph.cypher.temporal.wide_dates import WideDate
+from rayft.graph.errors import CypherTypeError
+from rayft.graph.values import UUID, NumberVector
 
 __all__ = [
     "NAN_KEY",

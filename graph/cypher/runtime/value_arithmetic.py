@@ -17,10 +17,10 @@ from typing import Any
 from neo4j.spatial import Point
 from neo4j.time import Duration
 
-from graph.cypher.runtime import semantics
-from graph.cypher.temporal import arithmetic
-from graph.cypher.temporal.values import NANOS_PER_DAY, temporal_text
-from graph.errors import CypherArgumentError, CypherTypeError, too_large
+from rayft.graph.cypher.runtime import semantics
+from rayft.graph.cypher.temporal import arithmetic
+from rayft.graph.cypher.temporal.values import NANOS_PER_DAY, temporal_text
+from rayft.graph.errors import CypherArgumentError, CypherTypeError, too_large
 
 __all__ = [
     "ARITHMETIC_ERROR",

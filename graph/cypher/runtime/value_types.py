@@ -11,9 +11,9 @@ from __future__ import annotations
 
 from typing import Any, Final
 
-from graph.cypher.runtime import semantics
-from graph.cypher.runtime.references import Work
-from graph.cypher.syntax import TypeName, ValueType
+from rayft.graph.cypher.runtime import semantics
+from rayft.graph.cypher.runtime.references import Work
+from rayft.graph.cypher.syntax import TypeName, ValueType
 
 __all__ = ["conforms", "type_of"]
 

@@ -6,7 +6,7 @@ stand (grouping keys rely on that). ``Query`` is the root of data queries, ``Sch
 ``ShowCommand`` of the others.
 """
 
-from graph.cypher.syntax.clauses import (
+from rayft.graph.cypher.syntax.clauses import (
     CallProcedure,
     Clause,
     Create,
@@ -31,7 +31,7 @@ from graph.cypher.syntax.clauses import (
     Unwind,
     With,
 )
-from graph.cypher.syntax.expressions import (
+from rayft.graph.cypher.syntax.expressions import (
     Arithmetic,
     Binary,
     Case,
@@ -65,8 +65,8 @@ from graph.cypher.syntax.expressions import (
     Unary,
     Variable,
 )
-from graph.cypher.syntax.hints import IndexHint
-from graph.cypher.syntax.labels import (
+from rayft.graph.cypher.syntax.hints import IndexHint
+from rayft.graph.cypher.syntax.labels import (
     AnyLabel,
     DynamicLabels,
     LabelJunction,
@@ -74,7 +74,7 @@ from graph.cypher.syntax.labels import (
     LabelTerm,
     NotLabel,
 )
-from graph.cypher.syntax.patterns import (
+from rayft.graph.cypher.syntax.patterns import (
     Direction,
     NodePattern,
     PathMode,
@@ -83,8 +83,8 @@ from graph.cypher.syntax.patterns import (
     QuantifiedPath,
     RelationshipPattern,
 )
-from graph.cypher.syntax.searches import Lambda, PathSearch
-from graph.cypher.syntax.statements import (
+from rayft.graph.cypher.syntax.searches import Lambda, PathSearch
+from rayft.graph.cypher.syntax.statements import (
     EVERY,
     Mode,
     Query,
@@ -93,8 +93,8 @@ from graph.cypher.syntax.statements import (
     SingleQuery,
     Statement,
 )
-from graph.cypher.syntax.subqueries import CallSubquery, Finish, Foreach, InTransactions
-from graph.cypher.syntax.types import TypeName, ValueType
+from rayft.graph.cypher.syntax.subqueries import CallSubquery, Finish, Foreach, InTransactions
+from rayft.graph.cypher.syntax.types import TypeName, ValueType
 
 __all__ = [
     "EVERY",

@@ -4,9 +4,9 @@ from __future__ import annotations
 
 from dataclasses import dataclass, field
 
-from graph.cypher.syntax.expressions import Expression
-from graph.cypher.syntax.hints import IndexHint
-from graph.cypher.syntax.patterns import PathPattern
+from rayft.graph.cypher.syntax.expressions import Expression
+from rayft.graph.cypher.syntax.hints import IndexHint
+from rayft.graph.cypher.syntax.patterns import PathPattern
 
 
 @dataclass(frozen=True, slots=True)

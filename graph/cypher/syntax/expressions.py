@@ -5,12 +5,12 @@ from __future__ import annotations
 from dataclasses import dataclass, field
 from typing import TYPE_CHECKING, Any
 
-from graph.cypher.syntax.types import ValueType
+from rayft.graph.cypher.syntax.types import ValueType
 
 if TYPE_CHECKING:
-    from graph.cypher.syntax.labels import LabelTerm
-    from graph.cypher.syntax.patterns import PathPattern
-    from graph.cypher.syntax.statements import Query
+    from rayft.graph.cypher.syntax.labels import LabelTerm
+    from rayft.graph.cypher.syntax.patterns import PathPattern
+    from rayft.graph.cypher.syntax.statements import Query
 
 
 @dataclass(frozen=True, slots=True)

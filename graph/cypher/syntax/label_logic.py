@@ -9,7 +9,7 @@ from __future__ import annotations
 
 from collections.abc import Iterable, Iterator
 
-from graph.cypher.syntax import (
+from rayft.graph.cypher.syntax import (
     AnyLabel,
     DynamicLabels,
     Expression,

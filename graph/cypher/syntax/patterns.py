@@ -5,9 +5,9 @@ from __future__ import annotations
 from dataclasses import dataclass, field
 from enum import Enum
 
-from graph.cypher.syntax.expressions import Expression
-from graph.cypher.syntax.labels import LabelTerm
-from graph.cypher.syntax.searches import Lambda, PathSearch
+from rayft.graph.cypher.syntax.expressions import Expression
+from rayft.graph.cypher.syntax.labels import LabelTerm
+from rayft.graph.cypher.syntax.searches import Lambda, PathSearch
 
 
 class Direction(Enum):

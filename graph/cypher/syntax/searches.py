@@ -4,7 +4,7 @@ from __future__ import annotations
 
 from dataclasses import dataclass
 
-from graph.cypher.syntax.expressions import Expression
+from rayft.graph.cypher.syntax.expressions import Expression
 
 
 @dataclass(frozen=True, slots=True)

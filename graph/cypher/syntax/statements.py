@@ -6,9 +6,9 @@ from dataclasses import dataclass, field
 from enum import Enum
 from typing import Final
 
-from graph.cypher.syntax.clauses import Clause, Projection
-from graph.cypher.syntax.expressions import Expression, Parameter
-from graph.cypher.syntax.types import ValueType
+from rayft.graph.cypher.syntax.clauses import Clause, Projection
+from rayft.graph.cypher.syntax.expressions import Expression, Parameter
+from rayft.graph.cypher.syntax.types import ValueType
 
 # The kind that DROP ALL INDEXES and DROP ALL CONSTRAINTS have.
 EVERY: Final = "every"

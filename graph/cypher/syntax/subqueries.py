@@ -5,11 +5,11 @@ from __future__ import annotations
 from dataclasses import dataclass
 from typing import TYPE_CHECKING
 
-from graph.cypher.syntax.clauses import Clause
-from graph.cypher.syntax.expressions import Expression, Variable
+from rayft.graph.cypher.syntax.clauses import Clause
+from rayft.graph.cypher.syntax.expressions import Expression, Variable
 
 if TYPE_CHECKING:
-    from graph.cypher.syntax.statements import Query
+    from rayft.graph.cypher.syntax.statements import Query
 
 
 @dataclass(frozen=True, slots=True)

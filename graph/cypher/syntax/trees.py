@@ -12,8 +12,8 @@ import dataclasses
 from collections.abc import Callable, Iterator, Mapping
 from typing import Any
 
-from graph.cypher import syntax
-from graph.cypher.syntax import Clause, Create, Expression, Merge
+from rayft.graph.cypher import syntax
+from rayft.graph.cypher.syntax import Clause, Create, Expression, Merge
 
 __all__ = [
     "AGGREGATES",

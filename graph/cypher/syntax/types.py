@@ -11,7 +11,7 @@ class TypeName:
 
     ``ANY`` is every value, ``PROPERTY VALUE`` what can be stored, ``NOTHING`` no value at all.
     ``element`` is what a ``LIST`` holds. With ``not_null``, null is none of its values. A
-    ``VECTOR`` may have ``coordinates`` (``graph.values.number_vectors``) and a ``dimension``.
+    ``VECTOR`` may have ``coordinates`` (``rayft.graph.values.number_vectors``) and a ``dimension``.
     """
 
     name: str

@@ -18,7 +18,7 @@ from typing import Any
 
 from neo4j.time import Date, DateTime, Duration, Time
 
-from graph.cypher.temporal.values import (
+from rayft.graph.cypher.temporal.values import (
     NANOS_PER_DAY,
     NANOS_PER_SECOND,
     date_time_of_instant,
@@ -28,8 +28,8 @@ from graph.cypher.temporal.values import (
     with_offset,
     zoned,
 )
-from graph.cypher.temporal.wide_dates import date_of_ordinal, days_in_month, make_date
-from graph.errors import CypherArgumentError, CypherTypeError
+from rayft.graph.cypher.temporal.wide_dates import date_of_ordinal, days_in_month, make_date
+from rayft.graph.errors import CypherArgumentError, CypherTypeError
 
 __all__ = ["add_months", "duration_of", "fraction", "negative", "plus", "times", "with_whole_days"]
 

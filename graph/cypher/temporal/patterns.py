@@ -22,7 +22,7 @@ from typing import Any, Final
 
 from neo4j.time import Date, DateTime, Time
 
-from graph.cypher.temporal.values import (
+from rayft.graph.cypher.temporal.values import (
     fixed_zone,
     named_zone,
     offset_seconds,
@@ -30,8 +30,8 @@ from graph.cypher.temporal.values import (
     zone_name,
     zoned,
 )
-from graph.cypher.temporal.wide_dates import date_of_ordinal, make_date, week_of
-from graph.errors import GraphError
+from rayft.graph.cypher.temporal.wide_dates import date_of_ordinal, make_date, week_of
+from rayft.graph.errors import GraphError
 
 __all__ = ["TOKEN", "Fields", "date_pattern", "fields_of", "moment_of"]
 

@@ -16,7 +16,7 @@ from typing import Any
 
 from neo4j.time import Date, DateTime
 
-from graph.errors import CypherArgumentError
+from rayft.graph.errors import CypherArgumentError
 
 __all__ = [
     "YEAR_MAX",

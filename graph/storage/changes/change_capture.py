@@ -13,13 +13,13 @@ from typing import Any
 
 import numpy as np
 
-from graph.errors import CorruptionError
-from graph.storage.changes.change_log import FULL
-from graph.storage.distinct import distinct, without
-from graph.storage.schema import KEY, NODE
-from graph.storage.store import Root
-from graph.storage.value_codec import encode_value, read_value
-from graph.storage.write_set import (
+from rayft.graph.errors import CorruptionError
+from rayft.graph.storage.changes.change_log import FULL
+from rayft.graph.storage.distinct import distinct, without
+from rayft.graph.storage.schema import KEY, NODE
+from rayft.graph.storage.store import Root
+from rayft.graph.storage.value_codec import encode_value, read_value
+from rayft.graph.storage.write_set import (
     CreateNodes,
     CreateRelationships,
     DeleteNodes,
@@ -28,8 +28,8 @@ from graph.storage.write_set import (
     SetRelationshipProperty,
     WriteSet,
 )
-from graph.storage.write_set_codec import decode, encode
-from graph.values.vector import IntArray, Vector
+from rayft.graph.storage.write_set_codec import decode, encode
+from rayft.graph.values.vector import IntArray, Vector
 
 __all__ = ["Before", "captured", "read_capture"]
 

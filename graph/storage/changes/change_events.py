@@ -12,12 +12,12 @@ from typing import Any
 
 import numpy as np
 
-from graph.storage.changes.change_capture import Before, read_capture
-from graph.storage.distinct import distinct
-from graph.storage.schema import NODE, RELATIONSHIP
-from graph.storage.store import Root
-from graph.storage.value_codec import encode_value
-from graph.storage.write_set import (
+from rayft.graph.storage.changes.change_capture import Before, read_capture
+from rayft.graph.storage.distinct import distinct
+from rayft.graph.storage.schema import NODE, RELATIONSHIP
+from rayft.graph.storage.store import Root
+from rayft.graph.storage.value_codec import encode_value
+from rayft.graph.storage.write_set import (
     AddLabel,
     CreateNodes,
     CreateRelationships,
@@ -28,10 +28,10 @@ from graph.storage.write_set import (
     SetRelationshipProperty,
     WriteSet,
 )
-from graph.storage.write_set_codec import decode
-from graph.values import Node, Relationship
-from graph.values.element_ids import node_element_id
-from graph.values.vector import IntArray
+from rayft.graph.storage.write_set_codec import decode
+from rayft.graph.values import Node, Relationship
+from rayft.graph.values.element_ids import node_element_id
+from rayft.graph.values.vector import IntArray
 
 __all__ = ["CREATED", "DELETED", "UPDATED", "LoggedTransaction"]
 

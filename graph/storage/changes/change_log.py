@@ -22,12 +22,12 @@ from typing import TYPE_CHECKING
 
 import zstandard
 
-from graph.errors import CorruptionError
-from graph.limits import CHANGE_LOG_BYTES_MAX
-from graph.storage.value_codec import decode_value, encode_value
+from rayft.graph.errors import CorruptionError
+from rayft.graph.limits import CHANGE_LOG_BYTES_MAX
+from rayft.graph.storage.value_codec import decode_value, encode_value
 
 if TYPE_CHECKING:
-    from graph.storage.write_set import WriteSet
+    from rayft.graph.storage.write_set import WriteSet
 
 __all__ = [
     "DIFF",

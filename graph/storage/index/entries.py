@@ -34,13 +34,13 @@ from typing import Any
 
 from neo4j.spatial import Point
 
-from graph.errors import GraphError
-from graph.storage.index.key_orders import Prefixes, SortedRuns, Texts
-from graph.storage.index.point_keys import Points
-from graph.storage.keys import Key, key_of, keys_of
-from graph.storage.layers import SLICE_KEYS, Layers
-from graph.storage.schema import POINT, TEXT, IndexInfo
-from graph.values.vector import Kind, Vector
+from rayft.graph.errors import GraphError
+from rayft.graph.storage.index.key_orders import Prefixes, SortedRuns, Texts
+from rayft.graph.storage.index.point_keys import Points
+from rayft.graph.storage.keys import Key, key_of, keys_of
+from rayft.graph.storage.layers import SLICE_KEYS, Layers
+from rayft.graph.storage.schema import POINT, TEXT, IndexInfo
+from rayft.graph.values.vector import Kind, Vector
 
 __all__ = ["GARBAGE_SPARE", "RECENT", "Index", "complete"]
 

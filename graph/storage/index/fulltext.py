@@ -17,14 +17,14 @@ import regex
 from rapidfuzz.distance import OSA
 from rapidfuzz.process import extract_iter
 
-from graph.errors import CypherArgumentError
-from graph.storage.distinct import among
-from graph.storage.index import lucene as q
-from graph.storage.index.analyzers import find_analyzer
-from graph.storage.index.reads import IndexReads
-from graph.storage.index.words import Documents, Field, FulltextIndex, Scores
-from graph.storage.schema import EVERY, IndexInfo
-from graph.values.vector import IntArray
+from rayft.graph.errors import CypherArgumentError
+from rayft.graph.storage.distinct import among
+from rayft.graph.storage.index import lucene as q
+from rayft.graph.storage.index.analyzers import find_analyzer
+from rayft.graph.storage.index.reads import IndexReads
+from rayft.graph.storage.index.words import Documents, Field, FulltextIndex, Scores
+from rayft.graph.storage.schema import EVERY, IndexInfo
+from rayft.graph.values.vector import IntArray
 
 __all__ = ["find_texts"]
 

@@ -24,8 +24,8 @@ from collections.abc import Iterator, Sequence
 from itertools import accumulate
 from typing import Any
 
-from graph.storage.keys import Key
-from graph.storage.layers import Layers
+from rayft.graph.storage.keys import Key
+from rayft.graph.storage.layers import Layers
 
 __all__ = ["Prefixes", "SortedRuns", "Texts", "family", "next_text"]
 

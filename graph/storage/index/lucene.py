@@ -18,7 +18,7 @@ import re
 from dataclasses import dataclass, replace
 from enum import Enum
 
-from graph.errors import CypherArgumentError
+from rayft.graph.errors import CypherArgumentError
 
 __all__ = ["Clause", "Everything", "Fuzzy", "Group", "Occur", "Pattern", "Phrase", "Query"]
 __all__ += ["Range", "Words", "parse_query"]

@@ -33,9 +33,9 @@ import numpy as np
 import numpy.typing as npt
 import voyager
 
-from graph.storage.distinct import among, distinct, last_places
-from graph.storage.index.entries import RECENT
-from graph.values.vector import IntArray
+from rayft.graph.storage.distinct import among, distinct, last_places
+from rayft.graph.storage.index.entries import RECENT
+from rayft.graph.values.vector import IntArray
 
 __all__ = ["Floats", "Found", "SavedNeighbours", "Space"]
 

@@ -15,18 +15,18 @@ from typing import Any
 import numpy as np
 from neo4j.spatial import Point
 
-from graph.errors import SchemaError
-from graph.storage.columns import OBJECT, STRING, Column
-from graph.storage.distinct import distinct
-from graph.storage.index.entries import Index
-from graph.storage.index.key_orders import Prefixes, SortedRuns, Texts, family, next_text
-from graph.storage.index.point_keys import Box, Points
-from graph.storage.index.vectors import VectorIndex
-from graph.storage.index.words import all_texts
-from graph.storage.keys import Key, key_of, tuple_key
-from graph.storage.reads import Reads
-from graph.storage.schema import NODE, RANGE, TEXT, ConstraintInfo, IndexInfo
-from graph.values.vector import BoolArray, IntArray, Vector
+from rayft.graph.errors import SchemaError
+from rayft.graph.storage.columns import OBJECT, STRING, Column
+from rayft.graph.storage.distinct import distinct
+from rayft.graph.storage.index.entries import Index
+from rayft.graph.storage.index.key_orders import Prefixes, SortedRuns, Texts, family, next_text
+from rayft.graph.storage.index.point_keys import Box, Points
+from rayft.graph.storage.index.vectors import VectorIndex
+from rayft.graph.storage.index.words import all_texts
+from rayft.graph.storage.keys import Key, key_of, tuple_key
+from rayft.graph.storage.reads import Reads
+from rayft.graph.storage.schema import NODE, RANGE, TEXT, ConstraintInfo, IndexInfo
+from rayft.graph.values.vector import BoolArray, IntArray, Vector
 
 __all__ = ["IndexReads"]
 

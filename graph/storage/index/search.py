@@ -12,12 +12,12 @@ from collections.abc import Callable
 
 import numpy as np
 
-from graph.storage.index.neighbours import Floats
-from graph.storage.index.reads import IndexReads
-from graph.storage.index.upkeep import members_of
-from graph.storage.index.vectors import VectorIndex
-from graph.storage.schema import IndexInfo
-from graph.values.vector import BoolArray, IntArray
+from rayft.graph.storage.index.neighbours import Floats
+from rayft.graph.storage.index.reads import IndexReads
+from rayft.graph.storage.index.upkeep import members_of
+from rayft.graph.storage.index.vectors import VectorIndex
+from rayft.graph.storage.schema import IndexInfo
+from rayft.graph.values.vector import BoolArray, IntArray
 
 __all__ = ["SPARE", "nearest"]
 

@@ -13,15 +13,15 @@ from collections.abc import Callable, Iterator, Mapping, Sequence
 from dataclasses import replace
 from typing import Any
 
-from graph.storage.index.entries import GARBAGE_SPARE, Index
-from graph.storage.index.neighbours import SavedNeighbours
-from graph.storage.index.reads import IndexReads
-from graph.storage.index.vectors import VectorIndex
-from graph.storage.index.words import FulltextIndex, all_texts
-from graph.storage.keys import Key
-from graph.storage.schema import FULLTEXT, VECTOR, IndexInfo
-from graph.storage.write_set import CreateNodes, CreateRelationships
-from graph.values.vector import IntArray, Kind, Vector
+from rayft.graph.storage.index.entries import GARBAGE_SPARE, Index
+from rayft.graph.storage.index.neighbours import SavedNeighbours
+from rayft.graph.storage.index.reads import IndexReads
+from rayft.graph.storage.index.vectors import VectorIndex
+from rayft.graph.storage.index.words import FulltextIndex, all_texts
+from rayft.graph.storage.keys import Key
+from rayft.graph.storage.schema import FULLTEXT, VECTOR, IndexInfo
+from rayft.graph.storage.write_set import CreateNodes, CreateRelationships
+from rayft.graph.values.vector import IntArray, Kind, Vector
 
 __all__ = [
     "Saved",

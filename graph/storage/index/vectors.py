@@ -18,12 +18,12 @@ from typing import Any
 import numpy as np
 import numpy.typing as npt
 
-from graph.storage.index.entries import GARBAGE_SPARE, Index
-from graph.storage.index.neighbours import Floats, Found, SavedNeighbours, Space
-from graph.storage.keys import Key
-from graph.storage.schema import IndexInfo
-from graph.values.number_vectors import DIMENSIONS_MAX, numbers_of
-from graph.values.vector import BoolArray, Vector
+from rayft.graph.storage.index.entries import GARBAGE_SPARE, Index
+from rayft.graph.storage.index.neighbours import Floats, Found, SavedNeighbours, Space
+from rayft.graph.storage.keys import Key
+from rayft.graph.storage.schema import IndexInfo
+from rayft.graph.values.number_vectors import DIMENSIONS_MAX, numbers_of
+from rayft.graph.values.vector import BoolArray, Vector
 
 __all__ = ["COSINE", "EUCLIDEAN", "VectorIndex"]
 

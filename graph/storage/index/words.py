@@ -27,12 +27,12 @@ from typing import Any, Final, NamedTuple
 import numpy as np
 import numpy.typing as npt
 
-from graph.storage.distinct import last_places
-from graph.storage.index.analyzers import DEFAULT_ANALYZER, find_analyzer
-from graph.storage.index.entries import GARBAGE_SPARE, RECENT, Index
-from graph.storage.keys import Key
-from graph.storage.schema import IndexInfo
-from graph.values.vector import IntArray, Kind, Vector
+from rayft.graph.storage.distinct import last_places
+from rayft.graph.storage.index.analyzers import DEFAULT_ANALYZER, find_analyzer
+from rayft.graph.storage.index.entries import GARBAGE_SPARE, RECENT, Index
+from rayft.graph.storage.keys import Key
+from rayft.graph.storage.schema import IndexInfo
+from rayft.graph.values.vector import IntArray, Kind, Vector
 
 __all__ = ["Documents", "Field", "FulltextIndex", "Scores", "Text", "all_texts"]
 

@@ -7,7 +7,7 @@ here" and open what is left. It follows ``disk.Disk``; renames and removals are 
 
 from __future__ import annotations
 
-from actors.errors import DiskFailure
+from rayft.actors.errors import DiskFailure
 
 
 class MemoryFile:

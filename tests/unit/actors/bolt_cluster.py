@@ -17,14 +17,14 @@ from typing import Any, TypeVar
 import neo4j
 from little_cluster import LittleCluster, Server
 
-from actors import formats
-from actors.auth.authentication_settings import NO_AUTHENTICATION, AuthenticationSettings
-from actors.gateway.audit import AuditLog
-from actors.gateway.authentication import Authenticator
-from actors.gateway.bolt_session import BoltSession
-from actors.gateway.router import Router
-from actors.rpc.introduction import Introduction
-from actors.rpc.requests import Reply, decode_requests
+from rayft.actors import formats
+from rayft.actors.auth.authentication_settings import NO_AUTHENTICATION, AuthenticationSettings
+from rayft.actors.gateway.audit import AuditLog
+from rayft.actors.gateway.authentication import Authenticator
+from rayft.actors.gateway.bolt_session import BoltSession
+from rayft.actors.gateway.router import Router
+from rayft.actors.rpc.introduction import Introduction
+from rayft.actors.rpc.requests import Reply, decode_requests
 
 PUMP_SECONDS = 0.002
 TICK_SECONDS = 0.05

@@ -7,10 +7,10 @@ from typing import Any
 
 from router_fakes import Servers
 
-from actors.gateway.authentication import Authenticator
-from actors.gateway.bolt_session import BoltSession
-from actors.rpc.requests import Op, Request
-from bolt.packer import Packer
+from rayft.actors.gateway.authentication import Authenticator
+from rayft.actors.gateway.bolt_session import BoltSession
+from rayft.actors.rpc.requests import Op, Request
+from rayft.bolt.packer import Packer
 
 HANDSHAKE = bytes.fromhex("6060b017 00000405 00000000 00000000 00000000")
 HELLO = (0x01, {"user_agent": "x/1"})

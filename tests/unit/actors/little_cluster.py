@@ -17,18 +17,18 @@ from typing import Any
 from actor_fakes import MemoryDisk
 from neo4j.time import DateTime
 
-from actors.addresses import Place
-from actors.raft.messages import PeerDown, Tick
-from actors.raft.ready import Role
-from actors.rpc.requests import Op, Reply, Request
-from actors.server.administration_server import PeerMet
-from actors.server.assembly import Assembly, Inbox, Surroundings
-from actors.server.event_loop import FromPeer
-from actors.server.info import raft_info, storage_info
-from actors.server.server_settings import ServerSettings
-from actors.storage.data_directory import FORMAT_VERSION, Identity
-from actors.storage.neighbour_files import NeighbourFiles
-from bolt.packer import Packer
+from rayft.actors.addresses import Place
+from rayft.actors.raft.messages import PeerDown, Tick
+from rayft.actors.raft.ready import Role
+from rayft.actors.rpc.requests import Op, Reply, Request
+from rayft.actors.server.administration_server import PeerMet
+from rayft.actors.server.assembly import Assembly, Inbox, Surroundings
+from rayft.actors.server.event_loop import FromPeer
+from rayft.actors.server.info import raft_info, storage_info
+from rayft.actors.server.server_settings import ServerSettings
+from rayft.actors.storage.data_directory import FORMAT_VERSION, Identity
+from rayft.actors.storage.neighbour_files import NeighbourFiles
+from rayft.bolt.packer import Packer
 
 GATEWAY = 7
 STEP_SECONDS = 0.05

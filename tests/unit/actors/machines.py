@@ -9,16 +9,16 @@ from __future__ import annotations
 
 from typing import Any
 
-from actors.execution.query_service import PendingRequest, QueryService
-from actors.raft.messages import Entry, EntryKind
-from actors.raft.ready import Role, SoftState
-from actors.rpc.requests import DIALECTS, Op, Reply, Request, Status
-from actors.state_machine.events import Proposal
-from actors.state_machine.replica import Replica, load_root
-from actors.state_machine.state_machine import StateMachine
-from bolt.packer import Packer
-from bolt.records import decode_messages
-from graph.storage.snapshot import write_snapshot
+from rayft.actors.execution.query_service import PendingRequest, QueryService
+from rayft.actors.raft.messages import Entry, EntryKind
+from rayft.actors.raft.ready import Role, SoftState
+from rayft.actors.rpc.requests import DIALECTS, Op, Reply, Request, Status
+from rayft.actors.state_machine.events import Proposal
+from rayft.actors.state_machine.replica import Replica, load_root
+from rayft.actors.state_machine.state_machine import StateMachine
+from rayft.bolt.packer import Packer
+from rayft.bolt.records import decode_messages
+from rayft.graph.storage.snapshot import write_snapshot
 
 __all__ = ["GATEWAY", "Machines", "OneMachine", "metadata"]
 

@@ -8,11 +8,11 @@ from typing import Any
 
 import pytest
 
-from actors.gateway import router
-from actors.gateway.router import Router
-from actors.rpc import request_batcher
-from actors.rpc.introduction import Introduction
-from actors.rpc.requests import Op, Reply, Request, Status, decode_requests
+from rayft.actors.gateway import router
+from rayft.actors.gateway.router import Router
+from rayft.actors.rpc import request_batcher
+from rayft.actors.rpc.introduction import Introduction
+from rayft.actors.rpc.requests import Op, Reply, Request, Status, decode_requests
 
 REPLICATION_TIMEOUT = 30.0
 AGES = 1e9

@@ -10,7 +10,7 @@ from typing import Any
 
 import pytest
 
-from actors.config import (
+from rayft.actors.config import (
     FILE_BYTES_MAX,
     NO_COMPACTION,
     SEED_RAFT,

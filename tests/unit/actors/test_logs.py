@@ -4,7 +4,7 @@ from __future__ import annotations
 
 import structlog
 
-from actors.logs import REPEATED_MAX, Repetitions
+from rayft.actors.logs import REPEATED_MAX, Repetitions
 
 
 def test_what_was_just_said_is_left_out() -> None:

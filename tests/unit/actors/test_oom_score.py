@@ -20,7 +20,7 @@ with subprocess.Popen([sys.executable, "-c", sys.argv[1]], stdin=subprocess.PIPE
     child.communicate(b"go on")
 """
 CHILD = """
-from actors.oom_score import take_oom_score_of_parent
+from rayft.actors.oom_score import take_oom_score_of_parent
 own = open("/proc/self/oom_score_adj")
 input()
 take_oom_score_of_parent()

@@ -28,7 +28,7 @@ from bolt_values import (
 from hypothesis import given, settings
 from hypothesis import strategies as st
 
-from bolt import (
+from rayft.bolt import (
     NEED_DATA,
     PAUSED,
     Begin,
@@ -60,11 +60,11 @@ from bolt import (
     decode_messages,
     messages,
 )
-from bolt.framing import frame
-from bolt.limits import AUTHENTICATED, STREAMS_MAX, UNAUTHENTICATED
-from bolt.messages import RequestTag
-from bolt.packer import pack
-from bolt.versions import PROTOCOLS
+from rayft.bolt.framing import frame
+from rayft.bolt.limits import AUTHENTICATED, STREAMS_MAX, UNAUTHENTICATED
+from rayft.bolt.messages import RequestTag
+from rayft.bolt.packer import pack
+from rayft.bolt.versions import PROTOCOLS
 
 S = States
 INVALID, FORMAT = "Neo.ClientError.Request.Invalid", "Neo.ClientError.Request.InvalidFormat"

@@ -23,7 +23,7 @@ from neo4j.spatial import CartesianPoint, WGS84Point
 from neo4j.time import Date, DateTime, Duration, Time
 from neo4j.vector import Vector
 
-from bolt import (
+from rayft.bolt import (
     NEED_DATA,
     PREFERENCE,
     Begin,
@@ -48,7 +48,7 @@ from bolt import (
     decode_parameters,
     encode_records,
 )
-from graph.values import Node, Path, Relationship
+from rayft.graph.values import Node, Path, Relationship
 
 ADA = Node(1, ("Person",), {"name": "Ada"})
 BOB = Node(2, ("Person", "Admin"), {"name": "Bob"})

@@ -8,9 +8,9 @@ import pytest
 from hypothesis import given
 from hypothesis import strategies as st
 
-from bolt import PREFERENCE, PROTOCOLS, RemoteProtocolError, encode_records
-from bolt.framing import CHUNK_BYTES_MAX, Deframer, frame
-from bolt.handshake import (
+from rayft.bolt import PREFERENCE, PROTOCOLS, RemoteProtocolError, encode_records
+from rayft.bolt.framing import CHUNK_BYTES_MAX, Deframer, frame
+from rayft.bolt.handshake import (
     MAGIC,
     MANIFEST,
     check_magic,
@@ -19,7 +19,7 @@ from bolt.handshake import (
     encode_version,
     read_choice,
 )
-from bolt.packer import pack
+from rayft.bolt.packer import pack
 
 MESSAGE_16 = bytes(range(16))
 

@@ -29,7 +29,7 @@ from neo4j._codec.packstream.v1 import Unpacker as DriverUnpacker
 from neo4j.spatial import CartesianPoint, Point, WGS84Point
 from neo4j.time import Date, DateTime, Duration, Time
 
-from bolt import (
+from rayft.bolt import (
     Dialect,
     EncodingError,
     Failure,
@@ -47,11 +47,11 @@ from bolt import (
     encode_records,
     unpack_message,
 )
-from bolt.framing import frame
-from bolt.hydration import packer_for
-from bolt.packer import pack
-from bolt.packstream import unpack
-from graph.values import Node, Path, Relationship
+from rayft.bolt.framing import frame
+from rayft.bolt.hydration import packer_for
+from rayft.bolt.packer import pack
+from rayft.bolt.packstream import unpack
+from rayft.graph.values import Node, Path, Relationship
 
 LEGACY = DIALECTS[1]
 HOUR = timezone(timedelta(hours=1))

@@ -6,14 +6,14 @@ from typing import Any
 
 import pytest
 
-from bolt import PROTOCOLS, PackStreamError, ParameterError, decode_parameters, encode_records
-from bolt.framing import Deframer
-from bolt.hydration import unreadable
-from bolt.packer import pack
-from bolt.packstream import Structure, skip, unpack
-from bolt.records import decode_records
-from graph.values import UUID, NumberVector
-from graph.values.number_vectors import COORDINATE_TYPES, DIMENSIONS_MAX
+from rayft.bolt import PROTOCOLS, PackStreamError, ParameterError, decode_parameters, encode_records
+from rayft.bolt.framing import Deframer
+from rayft.bolt.hydration import unreadable
+from rayft.bolt.packer import pack
+from rayft.bolt.packstream import Structure, skip, unpack
+from rayft.bolt.records import decode_records
+from rayft.graph.values import UUID, NumberVector
+from rayft.graph.values.number_vectors import COORDINATE_TYPES, DIMENSIONS_MAX
 
 V5, V6_0, V6_1 = (PROTOCOLS[version].dialect for version in ((5, 8), (6, 0), (6, 1)))
 IDENTITY = UUID("550e8400-e29b-41d4-a716-446655440000")

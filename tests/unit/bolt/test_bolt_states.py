@@ -21,7 +21,7 @@ from bolt_values import (
     run,
 )
 
-from bolt import (
+from rayft.bolt import (
     PROTOCOLS,
     ConnectionClosed,
     Failure,
@@ -35,9 +35,9 @@ from bolt import (
     Success,
     decode_messages,
 )
-from bolt.errors import UnknownRequestError
-from bolt.messages import RequestTag
-from bolt.states import IGNORING, INTERRUPTIBLE, initial, transition
+from rayft.bolt.errors import UnknownRequestError
+from rayft.bolt.messages import RequestTag
+from rayft.bolt.states import IGNORING, INTERRUPTIBLE, initial, transition
 
 S, R = States, RequestTag
 BYTES = {

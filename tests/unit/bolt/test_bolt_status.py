@@ -8,8 +8,8 @@ from pathlib import Path
 import pytest
 from neo4j.exceptions import Neo4jError
 
-from bolt import errors, gql_errors, status
-from graph import errors as graph_errors
+from rayft.bolt import errors, gql_errors, status
+from rayft.graph import errors as graph_errors
 
 CODES = sorted(
     getattr(status, name) for name in status.__all__ if name.isupper() and name != "GQL_STATUSES"

@@ -7,7 +7,7 @@ from typing import Any
 import pytest
 from bolt_values import HELLO, LOGON, answer, connected, message, opening, pull, ready, run
 
-from bolt import (
+from rayft.bolt import (
     NEED_DATA,
     PAUSED,
     PREFERENCE,
@@ -21,12 +21,12 @@ from bolt import (
     States,
     Success,
 )
-from bolt.framing import Deframer
-from bolt.handshake import encode_manifest
-from bolt.messages import RequestTag
-from bolt.notifications import NO_ROWS, OMITTED, ROWS, chosen, ending, wanted
-from bolt.packstream import Structure, unpack
-from graph.notifications import Notification, Position
+from rayft.bolt.framing import Deframer
+from rayft.bolt.handshake import encode_manifest
+from rayft.bolt.messages import RequestTag
+from rayft.bolt.notifications import NO_ROWS, OMITTED, ROWS, chosen, ending, wanted
+from rayft.bolt.packstream import Structure, unpack
+from rayft.graph.notifications import Notification, Position
 
 WANTS_MANIFEST = b"\x60\x60\xb0\x17" + bytes.fromhex("000001FF 00080805 00020404 00000003")
 

@@ -10,12 +10,12 @@ from hypothesis import given
 from hypothesis import strategies as st
 from neo4j.time import Date, Duration
 
-from bolt.columns import ColumnKind, decode_columns, encode_columns, row_count
-from bolt.errors import EncodingError
-from bolt.framing import Deframer
-from bolt.versions import PROTOCOLS
-from graph.values import Node
-from graph.values.vector import Kind, Vector
+from rayft.bolt.columns import ColumnKind, decode_columns, encode_columns, row_count
+from rayft.bolt.errors import EncodingError
+from rayft.bolt.framing import Deframer
+from rayft.bolt.versions import PROTOCOLS
+from rayft.graph.values import Node
+from rayft.graph.values.vector import Kind, Vector
 
 NEWEST = PROTOCOLS[6, 1].dialect
 DATES = st.dates().map(Date.from_native)

@@ -24,13 +24,13 @@ from typing import Any, Final, NamedTuple, TypeVar
 
 from neo4j.time import DateTime
 
-from graph.cypher.functions.definition import Function
-from graph.cypher.functions.descriptions import Description
-from graph.cypher.procedures.procedures import Call, Procedure
-from graph.cypher.runtime.references import NodeRef, PathRef, RelationshipRef
-from graph.cypher.runtime.semantics import type_name
-from graph.errors import CypherArgumentError, CypherTypeError, GraphError
-from graph.values import Node, Relationship
+from rayft.graph.cypher.functions.definition import Function
+from rayft.graph.cypher.functions.descriptions import Description
+from rayft.graph.cypher.procedures.procedures import Call, Procedure
+from rayft.graph.cypher.runtime.references import NodeRef, PathRef, RelationshipRef
+from rayft.graph.cypher.runtime.semantics import type_name
+from rayft.graph.errors import CypherArgumentError, CypherTypeError, GraphError
+from rayft.graph.values import Node, Relationship
 
 __all__ = ["FAILED", "Collected", "Namespace", "failure"]
 

@@ -16,9 +16,9 @@ from typing import Any
 
 import numpy as np
 
-from graph.cypher.apoc.support.selection import Step, nodes_of, steps_of
-from graph.cypher.procedures.procedures import Call
-from graph.cypher.runtime.references import NodeRef, PathRef
+from rayft.graph.cypher.apoc.support.selection import Step, nodes_of, steps_of
+from rayft.graph.cypher.procedures.procedures import Call
+from rayft.graph.cypher.runtime.references import NodeRef, PathRef
 
 __all__ = ["Expansion", "expand"]
 

@@ -10,7 +10,7 @@ from collections.abc import Sequence
 from decimal import ROUND_HALF_UP, Decimal
 from typing import Any, Final
 
-from graph.cypher.apoc.support.values import check_chars, text_of
+from rayft.graph.cypher.apoc.support.values import check_chars, text_of
 
 __all__ = ["formatted"]
 

@@ -10,12 +10,12 @@ from collections.abc import Collection, Iterator, Mapping
 from dataclasses import replace
 from typing import Any
 
-from graph.cypher.literals import quoted_name
-from graph.cypher.operators.base import ONE_ROW, Execution
-from graph.cypher.procedures.load_csv import LOAD_CSV
-from graph.cypher.runtime.references import boxed
-from graph.cypher.syntax import Mode
-from graph.errors import CypherArgumentError, LimitError
+from rayft.graph.cypher.literals import quoted_name
+from rayft.graph.cypher.operators.base import ONE_ROW, Execution
+from rayft.graph.cypher.procedures.load_csv import LOAD_CSV
+from rayft.graph.cypher.runtime.references import boxed
+from rayft.graph.cypher.syntax import Mode
+from rayft.graph.errors import CypherArgumentError, LimitError
 
 __all__ = ["SCHEMA_CALLS", "refuse_calls", "run_statement", "with_variables"]
 

@@ -9,13 +9,13 @@ from __future__ import annotations
 from collections.abc import Mapping
 from typing import Any
 
-from graph.cypher.functions.scalar import to_string
-from graph.cypher.runtime.evaluation import Context
-from graph.cypher.runtime.references import NodeRef, PathRef, RelationshipRef
-from graph.cypher.runtime.semantics import group_key
-from graph.cypher.runtime.value_arithmetic import LIST_ELEMENTS_MAX, STRING_CHARS_MAX
-from graph.errors import too_large
-from graph.values import Node, Relationship
+from rayft.graph.cypher.functions.scalar import to_string
+from rayft.graph.cypher.runtime.evaluation import Context
+from rayft.graph.cypher.runtime.references import NodeRef, PathRef, RelationshipRef
+from rayft.graph.cypher.runtime.semantics import group_key
+from rayft.graph.cypher.runtime.value_arithmetic import LIST_ELEMENTS_MAX, STRING_CHARS_MAX
+from rayft.graph.errors import too_large
+from rayft.graph.values import Node, Relationship
 
 __all__ = [
     "check_chars",

@@ -18,10 +18,10 @@ from typing import Any
 
 import numpy as np
 
-from graph.cypher.operators.paths.steps import Walker
-from graph.cypher.operators.paths.walks import Walks
-from graph.storage.distinct import distinct
-from graph.values.vector import BoolArray, IntArray
+from rayft.graph.cypher.operators.paths.steps import Walker
+from rayft.graph.cypher.operators.paths.walks import Walks
+from rayft.graph.storage.distinct import distinct
+from rayft.graph.values.vector import BoolArray, IntArray
 
 __all__ = ["one_between"]
 

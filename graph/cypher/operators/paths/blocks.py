@@ -16,11 +16,11 @@ from typing import Any
 
 import numpy as np
 
-from graph.cypher.operators.base import Execution, Operator, entity_ids, pick
-from graph.cypher.operators.paths.walks import Matrix, relationship_lists
-from graph.cypher.runtime.references import NodeRef
-from graph.cypher.syntax import PathMode
-from graph.values.vector import BoolArray, Chunk, IntArray, Kind, Vector
+from rayft.graph.cypher.operators.base import Execution, Operator, entity_ids, pick
+from rayft.graph.cypher.operators.paths.walks import Matrix, relationship_lists
+from rayft.graph.cypher.runtime.references import NodeRef
+from rayft.graph.cypher.syntax import PathMode
+from rayft.graph.values.vector import BoolArray, Chunk, IntArray, Kind, Vector
 
 __all__ = ["Block", "TrailsOperator"]
 

@@ -14,13 +14,13 @@ from typing import Any
 
 import numpy as np
 
-from graph.cypher.operators.paths.steps import Walker
-from graph.cypher.operators.paths.walks import Walks, path_vector
-from graph.cypher.plan import WALKED
-from graph.cypher.runtime.budget import Budget
-from graph.storage.adjacency import spans
-from graph.storage.distinct import common, distinct
-from graph.values.vector import BoolArray, IntArray, Vector
+from rayft.graph.cypher.operators.paths.steps import Walker
+from rayft.graph.cypher.operators.paths.walks import Walks, path_vector
+from rayft.graph.cypher.plan import WALKED
+from rayft.graph.cypher.runtime.budget import Budget
+from rayft.graph.storage.adjacency import spans
+from rayft.graph.storage.distinct import common, distinct
+from rayft.graph.values.vector import BoolArray, IntArray, Vector
 
 __all__ = ["Levels", "Tree", "all_between"]
 

@@ -16,12 +16,12 @@ from dataclasses import dataclass
 
 import numpy as np
 
-from graph.cypher.operators.base import Execution, Operator, entity_ids, pick
-from graph.cypher.operators.expand import DIRECTIONS, Found, expand_pieces
-from graph.cypher.operators.paths.steps import FLIPPED
-from graph.cypher.plan import Hop
-from graph.storage.distinct import among, common, distinct, without
-from graph.values.vector import BoolArray, Chunk, IntArray, Kind, Vector
+from rayft.graph.cypher.operators.base import Execution, Operator, entity_ids, pick
+from rayft.graph.cypher.operators.expand import DIRECTIONS, Found, expand_pieces
+from rayft.graph.cypher.operators.paths.steps import FLIPPED
+from rayft.graph.cypher.plan import Hop
+from rayft.graph.storage.distinct import among, common, distinct, without
+from rayft.graph.values.vector import BoolArray, Chunk, IntArray, Kind, Vector
 
 __all__ = ["EndsOperator"]
 

@@ -19,10 +19,10 @@ from typing import Any
 
 import numpy as np
 
-from graph.cypher.operators.paths.steps import FloatArray, Walker
-from graph.cypher.operators.paths.walks import Walks, path_vector
-from graph.cypher.plan import WALKED, WEIGHT
-from graph.values.vector import BoolArray, IntArray, Kind, Vector
+from rayft.graph.cypher.operators.paths.steps import FloatArray, Walker
+from rayft.graph.cypher.operators.paths.walks import Walks, path_vector
+from rayft.graph.cypher.plan import WALKED, WEIGHT
+from rayft.graph.values.vector import BoolArray, IntArray, Kind, Vector
 
 __all__ = ["lightest"]
 

@@ -14,12 +14,12 @@ from dataclasses import dataclass
 
 import numpy as np
 
-from graph.cypher.operators.base import Execution, Operator, pick
-from graph.cypher.operators.expand import differs
-from graph.cypher.operators.paths.blocks import Block, TrailsOperator
-from graph.cypher.runtime.references import NodeRef, boxed
-from graph.cypher.syntax import PathMode
-from graph.values.vector import Chunk, Kind, Vector
+from rayft.graph.cypher.operators.base import Execution, Operator, pick
+from rayft.graph.cypher.operators.expand import differs
+from rayft.graph.cypher.operators.paths.blocks import Block, TrailsOperator
+from rayft.graph.cypher.runtime.references import NodeRef, boxed
+from rayft.graph.cypher.syntax import PathMode
+from rayft.graph.values.vector import Chunk, Kind, Vector
 
 __all__ = ["RepeatOperator", "RepeatPlan", "StepNodesOperator"]
 

@@ -13,12 +13,12 @@ from dataclasses import replace
 
 import numpy as np
 
-from graph.cypher.operators.base import Execution, Operator, arange, concat_chunks, pick
-from graph.cypher.runtime.evaluation import Compiled
-from graph.cypher.runtime.references import PathRef
-from graph.errors import CypherArgumentError
-from graph.storage.distinct import without
-from graph.values.vector import BoolArray, Chunk, IntArray, Kind, Vector
+from rayft.graph.cypher.operators.base import Execution, Operator, arange, concat_chunks, pick
+from rayft.graph.cypher.runtime.evaluation import Compiled
+from rayft.graph.cypher.runtime.references import PathRef
+from rayft.graph.errors import CypherArgumentError
+from rayft.graph.storage.distinct import without
+from rayft.graph.values.vector import BoolArray, Chunk, IntArray, Kind, Vector
 
 __all__ = ["SelectPathsOperator", "path_count"]
 

@@ -14,17 +14,17 @@ from typing import Any
 
 import numpy as np
 
-from graph.cypher.operators.base import Execution, Operator, entity_ids, pick
-from graph.cypher.operators.paths.between import one_between
-from graph.cypher.operators.paths.breadth import Levels, Tree, all_between
-from graph.cypher.operators.paths.lightest import lightest
-from graph.cypher.operators.paths.select import path_count
-from graph.cypher.operators.paths.steps import FloatArray, Steps, Walker
-from graph.cypher.operators.paths.trails import Distances, shortest_trails
-from graph.cypher.operators.paths.walks import Walks
-from graph.cypher.runtime.evaluation import Compiled
-from graph.cypher.runtime.references import PathRef, RelationshipRef
-from graph.values.vector import Chunk, IntArray, Kind, Vector
+from rayft.graph.cypher.operators.base import Execution, Operator, entity_ids, pick
+from rayft.graph.cypher.operators.paths.between import one_between
+from rayft.graph.cypher.operators.paths.breadth import Levels, Tree, all_between
+from rayft.graph.cypher.operators.paths.lightest import lightest
+from rayft.graph.cypher.operators.paths.select import path_count
+from rayft.graph.cypher.operators.paths.steps import FloatArray, Steps, Walker
+from rayft.graph.cypher.operators.paths.trails import Distances, shortest_trails
+from rayft.graph.cypher.operators.paths.walks import Walks
+from rayft.graph.cypher.runtime.evaluation import Compiled
+from rayft.graph.cypher.runtime.references import PathRef, RelationshipRef
+from rayft.graph.values.vector import Chunk, IntArray, Kind, Vector
 
 __all__ = ["Columns", "ShortestPathOperator"]
 

@@ -19,12 +19,12 @@ from dataclasses import replace
 
 import numpy as np
 
-from graph.cypher.operators.paths.steps import Walker
-from graph.cypher.operators.paths.walks import Walks
-from graph.cypher.plan import FROM, STEP
-from graph.cypher.syntax import Direction
-from graph.storage.distinct import distinct
-from graph.values.vector import IntArray
+from rayft.graph.cypher.operators.paths.steps import Walker
+from rayft.graph.cypher.operators.paths.walks import Walks
+from rayft.graph.cypher.plan import FROM, STEP
+from rayft.graph.cypher.syntax import Direction
+from rayft.graph.storage.distinct import distinct
+from rayft.graph.values.vector import IntArray
 
 __all__ = ["Distances", "shortest_trails"]
 

@@ -14,15 +14,15 @@ from collections.abc import Iterator
 
 import numpy as np
 
-from graph.cypher.operators.base import Execution, Operator, entity_ids, pick
-from graph.cypher.operators.expand import DIRECTIONS, expand_pieces
-from graph.cypher.operators.paths.blocks import Block, TrailsOperator
-from graph.cypher.operators.paths.steps import Steps
-from graph.cypher.operators.paths.walks import path_vector
-from graph.cypher.plan import WALKED
-from graph.cypher.syntax import PathMode
-from graph.storage.distinct import distinct
-from graph.values.vector import Chunk, IntArray, Kind, Vector
+from rayft.graph.cypher.operators.base import Execution, Operator, entity_ids, pick
+from rayft.graph.cypher.operators.expand import DIRECTIONS, expand_pieces
+from rayft.graph.cypher.operators.paths.blocks import Block, TrailsOperator
+from rayft.graph.cypher.operators.paths.steps import Steps
+from rayft.graph.cypher.operators.paths.walks import path_vector
+from rayft.graph.cypher.plan import WALKED
+from rayft.graph.cypher.syntax import PathMode
+from rayft.graph.storage.distinct import distinct
+from rayft.graph.values.vector import Chunk, IntArray, Kind, Vector
 
 __all__ = ["ReachOperator", "VariableExpandOperator"]
 

@@ -8,8 +8,8 @@ from typing import Any
 import numpy as np
 import numpy.typing as npt
 
-from graph.cypher.runtime.references import PathRef, RelationshipRef
-from graph.values.vector import IntArray, Vector
+from rayft.graph.cypher.runtime.references import PathRef, RelationshipRef
+from rayft.graph.values.vector import IntArray, Vector
 
 __all__ = ["Matrix", "Walks", "path_vector", "relationship_lists"]
 

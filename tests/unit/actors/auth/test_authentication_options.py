@@ -6,17 +6,17 @@ from pathlib import Path
 
 import pytest
 
-from actors.auth import passwords
-from actors.auth.authentication_settings import AuthenticationSettings
-from actors.auth.passwords import matches
-from actors.config import ConfigurationError
-from actors.gateway.bolt_settings import BoltSettings
-from actors.launch.authentication_options import (
+from rayft.actors.auth import passwords
+from rayft.actors.auth.authentication_settings import AuthenticationSettings
+from rayft.actors.auth.passwords import matches
+from rayft.actors.config import ConfigurationError
+from rayft.actors.gateway.bolt_settings import BoltSettings
+from rayft.actors.launch.authentication_options import (
     access_warnings,
     check_access,
     read_authentication_options,
 )
-from actors.launch.options import parse
+from rayft.actors.launch.options import parse
 
 OPEN = BoltSettings()
 CLOSED = BoltSettings(authentication=AuthenticationSettings(enabled=True))

@@ -4,10 +4,15 @@ from __future__ import annotations
 
 import pytest
 
-from actors.auth import passwords
-from actors.auth.passwords import NO_PASSWORD, hash_password, is_hash, matches
-from actors.gateway import authentication
-from actors.gateway.authentication import ENTRIES_MAX, FREE_BY_ADDRESS, FREE_BY_USER, LoginFailures
+from rayft.actors.auth import passwords
+from rayft.actors.auth.passwords import NO_PASSWORD, hash_password, is_hash, matches
+from rayft.actors.gateway import authentication
+from rayft.actors.gateway.authentication import (
+    ENTRIES_MAX,
+    FREE_BY_ADDRESS,
+    FREE_BY_USER,
+    LoginFailures,
+)
 
 
 def test_a_hash_knows_its_password_alone(monkeypatch: pytest.MonkeyPatch) -> None:

@@ -8,7 +8,7 @@ from typing import Any
 import pytest
 from little_cluster import LittleCluster
 
-from actors.auth.user_changes import (
+from rayft.actors.auth.user_changes import (
     AlterUser,
     Change,
     CreateUser,
@@ -22,10 +22,15 @@ from actors.auth.user_changes import (
     change_record,
     decide,
 )
-from actors.auth.users import CLUSTER, User, UserChange, Users
-from actors.rpc.requests import Op, Status
-from actors.state_machine.log_commands import TransactionId, UsersChanged, decode, encode_users
-from graph.errors import CorruptionError, GraphError
+from rayft.actors.auth.users import CLUSTER, User, UserChange, Users
+from rayft.actors.rpc.requests import Op, Status
+from rayft.actors.state_machine.log_commands import (
+    TransactionId,
+    UsersChanged,
+    decode,
+    encode_users,
+)
+from rayft.graph.errors import CorruptionError, GraphError
 
 ONE, TWO = "$scrypt$ln=1,r=1,p=1$AAAA$AAAA", "$scrypt$ln=1,r=1,p=1$AAAA$BBBB"
 ADA, BOB = User("ada", ONE, 5, ("admin",)), User("bob", ONE, 6, ("reader",))

@@ -11,12 +11,12 @@ from typing import Any
 
 import pytest
 
-from actors.cli.backup_schedule import BackupMetrics, Schedule
-from actors.client.backup_places import local_copy, place_of
-from actors.client.backup_transfer import BackupRefused, inspect_backup
-from actors.execution.backup import BackupResult
-from actors.storage.backup_file import BackupHead
-from graph.storage.store import Root
+from rayft.actors.cli.backup_schedule import BackupMetrics, Schedule
+from rayft.actors.client.backup_places import local_copy, place_of
+from rayft.actors.client.backup_transfer import BackupRefused, inspect_backup
+from rayft.actors.execution.backup import BackupResult
+from rayft.actors.storage.backup_file import BackupHead
+from rayft.graph.storage.store import Root
 
 HOUR = timedelta(hours=1)
 START = datetime(2026, 12, 24, 6, tzinfo=UTC)

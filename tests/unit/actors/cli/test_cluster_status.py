@@ -10,9 +10,9 @@ from typing import Any
 import pytest
 from bolt_cluster import BoltCluster
 
-from actors.cli import administration_commands
-from actors.cli.cluster_status import status_of
-from actors.statements.administration import OPEN_NOTE
+from rayft.actors.cli import administration_commands
+from rayft.actors.cli.cluster_status import status_of
+from rayft.actors.statements.administration import OPEN_NOTE
 
 MEMORY = [[1, "memory_usage", 300 * 2**20], [1, "disk_usage", 2**20], [2, "vertex_count", 5]]
 

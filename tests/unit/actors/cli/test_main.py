@@ -12,10 +12,10 @@ from typing import Any, ClassVar
 
 import pytest
 
-from actors.cli import host_check
-from actors.cli.main import STARTED_ANEW, Life, _patience_with_head, _supervise, main
-from actors.launch.options import LaunchPlan, check, parse
-from actors.storage.data_directory import DataDirectory
+from rayft.actors.cli import host_check
+from rayft.actors.cli.main import STARTED_ANEW, Life, _patience_with_head, _supervise, main
+from rayft.actors.launch.options import LaunchPlan, check, parse
+from rayft.actors.storage.data_directory import DataDirectory
 from tests.cluster.running import free_ports
 
 ROOT = Path(__file__).resolve().parents[4]
@@ -52,7 +52,7 @@ def test_check_says_which_file_it_wants(tmp_path: Path, capsys: pytest.CaptureFi
 def test_what_is_in_use_is_named_before_the_start(
     tmp_path: Path, monkeypatch: pytest.MonkeyPatch, capsys: pytest.CaptureFixture[str]
 ) -> None:
-    monkeypatch.setattr("actors.launch.preflight.LETTING_GO_SECONDS", 0)
+    monkeypatch.setattr("rayft.actors.launch.preflight.LETTING_GO_SECONDS", 0)
     port, rpc_port = free_ports(3), free_ports(3)
     data = tmp_path / "data"
     flags = ["--check_only", f"--port={port}", f"--durability_directory={data}"]
@@ -113,7 +113,7 @@ def test_how_long_a_host_waits_for_rays_head(
 
 BUSY_STARTING = """
 import importlib, time
-main = importlib.import_module("actors.cli.main")
+main = importlib.import_module("rayft.actors.cli.main")
 main.START_END_SECONDS_MAX = 0.1
 life = main.Life()
 main._on_signals(life)
@@ -165,8 +165,8 @@ def test_ready_is_said_once_queries_are_answered(
 ) -> None:
     said: list[str] = []
     monkeypatch.setattr(sys.modules[main.__module__], "report", said.append)
-    monkeypatch.setattr("actors.launch.supervisor.Supervisor", AppliedLater)
-    monkeypatch.setattr("actors.launch.ray_node.this_node", lambda: "here")
+    monkeypatch.setattr("rayft.actors.launch.supervisor.Supervisor", AppliedLater)
+    monkeypatch.setattr("rayft.actors.launch.ray_node.this_node", lambda: "here")
     plan = check(parse([f"--durability_directory={tmp_path}/data"]))
     _supervise(plan, {1: "here"}, Life(), None)
     (ready,) = [line for line in said if line.startswith("ready: ")]
@@ -174,9 +174,8 @@ def test_ready_is_said_once_queries_are_answered(
 
 
 def test_a_command_goes_on_when_nobody_reads_it() -> None:
-    program = (
-        "import sys; from actors.cli.main import report as r; r(1); sys.stdin.read(); r(2); r(3)"
-    )
+    program = "import sys; from rayft.actors.cli.main import report as r; "
+    program += "r(1); sys.stdin.read(); r(2); r(3)"
     with subprocess.Popen([sys.executable, "-c", program], stdin=-1, stdout=-1) as command:
         assert command.stdin is not None and command.stdout is not None
         assert command.stdout.readline() == b"1\n"

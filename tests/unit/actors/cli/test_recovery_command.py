@@ -12,17 +12,17 @@ from typing import Any
 import pytest
 from little_cluster import LittleCluster
 
-from actors.cli.recovery_command import recover
-from actors.errors import DirectoryRefused, DiskFailure
-from actors.raft.membership import MemberRole
-from actors.rpc.requests import Status
-from actors.state_machine import recovery
-from actors.state_machine.divergence import Divergence
-from actors.state_machine.quarantine import open_case
-from actors.state_machine.recovery import Recovery
-from actors.storage.data_directory import DataDirectory, Identity
-from actors.storage.disk import FileDisk
-from graph.storage.digest import digest
+from rayft.actors.cli.recovery_command import recover
+from rayft.actors.errors import DirectoryRefused, DiskFailure
+from rayft.actors.raft.membership import MemberRole
+from rayft.actors.rpc.requests import Status
+from rayft.actors.state_machine import recovery
+from rayft.actors.state_machine.divergence import Divergence
+from rayft.actors.state_machine.quarantine import open_case
+from rayft.actors.state_machine.recovery import Recovery
+from rayft.actors.storage.data_directory import DataDirectory, Identity
+from rayft.actors.storage.disk import FileDisk
+from rayft.graph.storage.digest import digest
 
 SURVIVOR = 2
 
@@ -112,8 +112,8 @@ def test_the_others_are_of_another_cluster_for_ever(ground: Ground) -> None:
     old.disk = FileDisk(ground.paths[1])
     old.start()
     old.core.advance_clock(10**9)
-    from actors.raft import codec
-    from actors.raft.messages import PreVoteRequest
+    from rayft.actors.raft import codec
+    from rayft.actors.raft.messages import PreVoteRequest
 
     sealed = old.assembly.sender.seal([codec.encode(PreVoteRequest(99, 1, SURVIVOR, 999, 98))])
     refusals: dict[int, str] = {}

@@ -8,10 +8,10 @@ from typing import Any
 
 import pytest
 
-from actors.cli import administration_commands
-from actors.cli.command_client import NotNow
-from actors.cli.rolling_restart import NotHealthy, restart_servers
-from actors.statements.administration import OPEN_NOTE, RestartServer
+from rayft.actors.cli import administration_commands
+from rayft.actors.cli.command_client import NotNow
+from rayft.actors.cli.rolling_restart import NotHealthy, restart_servers
+from rayft.actors.statements.administration import OPEN_NOTE, RestartServer
 
 
 def row(server_id: int, role: str = "follower", **changes: Any) -> dict[str, Any]:

@@ -10,14 +10,14 @@ import click
 import pytest
 from bolt_cluster import BoltCluster
 
-from actors.cli import administration_commands
-from actors.cli.subcommand import run_subcommand
-from actors.gateway import statements
-from actors.statements.administration import StatementError
+from rayft.actors.cli import administration_commands
+from rayft.actors.cli.subcommand import run_subcommand
+from rayft.actors.gateway import statements
+from rayft.actors.statements.administration import StatementError
 
 PROGRAM = """
 import sys, click
-from actors.cli.subcommand import run_subcommand
+from rayft.actors.cli.subcommand import run_subcommand
 
 @click.command()
 def many():

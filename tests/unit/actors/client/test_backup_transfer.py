@@ -8,19 +8,19 @@ from typing import Any
 
 import pytest
 
-from actors import limits
-from actors.cli.backup_commands import backup as backup_command
-from actors.cli.backup_commands import restore as restore_command
-from actors.client.backup_transfer import (
+from rayft.actors import limits
+from rayft.actors.cli.backup_commands import backup as backup_command
+from rayft.actors.cli.backup_commands import restore as restore_command
+from rayft.actors.client.backup_transfer import (
     BackupRefused,
     inspect_backup,
     receive_backup,
     send_backup,
     verify_backup,
 )
-from actors.execution.backup import BackupResult
-from graph.storage.digest import digest
-from graph.storage.store import Root
+from rayft.actors.execution.backup import BackupResult
+from rayft.graph.storage.digest import digest
+from rayft.graph.storage.store import Root
 
 
 def rows() -> list[bytes]:

@@ -11,9 +11,9 @@ import numpy as np
 import pytest
 from neo4j.time import Date, DateTime, Duration, Time
 
-from actors.client.parameters import ParameterError, packed
-from bolt.records import decode_parameters
-from bolt.versions import PROTOCOLS
+from rayft.actors.client.parameters import ParameterError, packed
+from rayft.bolt.records import decode_parameters
+from rayft.bolt.versions import PROTOCOLS
 
 DIALECT = PROTOCOLS[6, 1].dialect
 Pair = namedtuple("Pair", "a b")

@@ -13,12 +13,12 @@ from typing import Any
 import pytest
 from machines import GATEWAY, Machines
 
-from actors.auth.users import User, UserChange
-from actors.client import log_archive
-from actors.client.backup_places import BackupPlace, name_at, place_of
-from actors.client.backup_transfer import BackupRefused, load_graph
-from actors.client.log_archive import AnswerOfLog, LogArchiver
-from actors.client.point_in_time import (
+from rayft.actors.auth.users import User, UserChange
+from rayft.actors.client import log_archive
+from rayft.actors.client.backup_places import BackupPlace, name_at, place_of
+from rayft.actors.client.backup_transfer import BackupRefused, load_graph
+from rayft.actors.client.log_archive import AnswerOfLog, LogArchiver
+from rayft.actors.client.point_in_time import (
     cut_of,
     moment_of,
     plan_restore,
@@ -27,20 +27,20 @@ from actors.client.point_in_time import (
     spans_text,
     write_graph,
 )
-from actors.execution.backup import BackupResult
-from actors.execution.query_service import PendingRequest, QueryService
-from actors.raft.log import RaftLog
-from actors.raft.messages import EntryKind
-from actors.raft.ready import HardState, Restored, SnapshotMark
-from actors.rpc.requests import Op, Status
-from actors.state_machine import log_archiving
-from actors.state_machine.committed_entries import EntriesAsked, find_entries
-from actors.state_machine.log_archiving import LATE_SECONDS
-from actors.state_machine.log_commands import TransactionId, UsersChanged, encode_users, split
-from actors.storage.log_file import read_log_file
-from bolt.limits import RESULTS
-from bolt.packstream import unpack
-from graph.storage.digest import digest
+from rayft.actors.execution.backup import BackupResult
+from rayft.actors.execution.query_service import PendingRequest, QueryService
+from rayft.actors.raft.log import RaftLog
+from rayft.actors.raft.messages import EntryKind
+from rayft.actors.raft.ready import HardState, Restored, SnapshotMark
+from rayft.actors.rpc.requests import Op, Status
+from rayft.actors.state_machine import log_archiving
+from rayft.actors.state_machine.committed_entries import EntriesAsked, find_entries
+from rayft.actors.state_machine.log_archiving import LATE_SECONDS
+from rayft.actors.state_machine.log_commands import TransactionId, UsersChanged, encode_users, split
+from rayft.actors.storage.log_file import read_log_file
+from rayft.bolt.limits import RESULTS
+from rayft.bolt.packstream import unpack
+from rayft.graph.storage.digest import digest
 
 START = datetime(2026, 12, 24, 6, tzinfo=UTC)
 

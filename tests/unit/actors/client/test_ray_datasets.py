@@ -17,7 +17,7 @@ import pytest
 from bolt_cluster import BoltCluster
 
 import rayft
-from actors.client.query_runner import Options, Session
+from rayft.actors.client.query_runner import Options, Session
 
 NODES, PARTS = 2_000, 4
 
@@ -119,7 +119,7 @@ def test_what_cannot_be_read_in_parts(
 def test_a_write_task_that_runs_again_doubles_nothing(
     db: rayft.Database, monkeypatch: pytest.MonkeyPatch
 ) -> None:
-    from actors.client import ray_datasets
+    from rayft.actors.client import ray_datasets
 
     monkeypatch.setattr(ray_datasets, "BATCH_ROWS_MAX", 10)
     blocks = [pa.table({"x": range(start, start + 25)}) for start in (0, 25)]
@@ -143,7 +143,7 @@ def test_a_write_task_that_runs_again_doubles_nothing(
 
 def test_a_batch_that_comes_late_does_nothing(db: rayft.Database) -> None:
     """Even if the servers have forgotten its transaction id."""
-    from actors.client import ray_datasets
+    from rayft.actors.client import ray_datasets
 
     sink = ray_datasets.StatementDatasink(db, "CREATE (:Late {x: row.x})", {})
     sink.write([pa.table({"x": [1]})], SimpleNamespace(task_idx=0))
@@ -154,7 +154,7 @@ def test_a_batch_that_comes_late_does_nothing(db: rayft.Database) -> None:
 
 def test_servers_of_the_version_before_answer_the_first_task(db: rayft.Database) -> None:
     """They give the state no name. So one task reads all, and from one state, too."""
-    from actors.client import ray_datasets
+    from rayft.actors.client import ray_datasets
 
     query = "MATCH (a:A) RETURN a.x AS x", {}
     first, second = (ray_datasets._Part(db, query, "", (number, 2)) for number in (0, 1))
@@ -166,7 +166,7 @@ def test_without_ray_data_the_remedy_is_said(
     db: rayft.Database, monkeypatch: pytest.MonkeyPatch
 ) -> None:
     monkeypatch.setitem(sys.modules, "ray.data", None)
-    monkeypatch.delitem(sys.modules, "actors.client.ray_datasets", raising=False)
+    monkeypatch.delitem(sys.modules, "rayft.actors.client.ray_datasets", raising=False)
     for work in (lambda: db.read("RETURN 1 AS x"), lambda: db.write(None, "CREATE ()")):
         with pytest.raises(rayft.MissingPackageError, match=r"ray\.data.*rayft\[data\]"):
             work()

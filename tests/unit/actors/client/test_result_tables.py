@@ -152,6 +152,6 @@ def test_a_package_that_is_missing_is_named(
     db: rayft.Database, monkeypatch: pytest.MonkeyPatch, package: str, method: str
 ) -> None:
     monkeypatch.setitem(sys.modules, package, None)
-    monkeypatch.delitem(sys.modules, "actors.client.arrow_tables", raising=False)
+    monkeypatch.delitem(sys.modules, "rayft.actors.client.arrow_tables", raising=False)
     with pytest.raises(rayft.MissingPackageError, match=rf"package {package}.*rayft\[data\]"):
         getattr(db.run("RETURN 1 AS x"), method)()

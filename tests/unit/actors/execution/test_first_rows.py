@@ -5,8 +5,8 @@ from __future__ import annotations
 import pytest
 from little_cluster import LittleCluster
 
-from actors import limits
-from actors.rpc.requests import Op, Status
+from rayft.actors import limits
+from rayft.actors.rpc.requests import Op, Status
 
 ROWS = 5_000
 

@@ -12,12 +12,12 @@ from typing import Any
 import pytest
 from neo4j.time import DateTime
 
-from actors.execution.csv_files import FAILED
-from actors.execution.engine_factory import library_engine
-from actors.execution.query_settings import QuerySettings
-from graph.engine import Engine, QueryLimits, Transaction
-from graph.errors import CypherArgumentError, CypherTypeError, GraphError, LimitError
-from graph.storage.store import IdAllocator, Root
+from rayft.actors.execution.csv_files import FAILED
+from rayft.actors.execution.engine_factory import library_engine
+from rayft.actors.execution.query_settings import QuerySettings
+from rayft.graph.engine import Engine, QueryLimits, Transaction
+from rayft.graph.errors import CypherArgumentError, CypherTypeError, GraphError, LimitError
+from rayft.graph.storage.store import IdAllocator, Root
 
 CITIES = 'name,people\r\nRome,2800000\r\n\r\n"Oslo, ""Kristiania""",\r\nPisa\r\n'
 

@@ -6,13 +6,13 @@ from typing import Any
 
 import pytest
 
-from actors.auth.users import CLUSTER, NOBODY, ROLES, Right, User, Users
-from actors.errors import NotLeader
-from actors.execution.rights import _KINDS, OPERATIONS, Guard, Whoever, rights_for
-from actors.rpc.requests import Op, Request
-from graph.cypher.analysis.analysis import Access
-from graph.engine import Engine
-from graph.errors import GraphError
+from rayft.actors.auth.users import CLUSTER, NOBODY, ROLES, Right, User, Users
+from rayft.actors.errors import NotLeader
+from rayft.actors.execution.rights import _KINDS, OPERATIONS, Guard, Whoever, rights_for
+from rayft.actors.rpc.requests import Op, Request
+from rayft.graph.cypher.analysis.analysis import Access
+from rayft.graph.engine import Engine
+from rayft.graph.errors import GraphError
 
 HASH = "$scrypt$ln=1,r=1,p=1$AAAA$AAAA"
 ADA, BOB, EVE, KAY, OLD, NEW = range(10, 16)

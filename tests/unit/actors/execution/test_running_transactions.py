@@ -7,8 +7,8 @@ from typing import Any
 import pytest
 from machines import GATEWAY, Machines
 
-from actors.execution.query_settings import QuerySettings
-from actors.execution.running_transactions import (
+from rayft.actors.execution.query_settings import QuerySettings
+from rayft.actors.execution.running_transactions import (
     ENDED,
     NOT_FOUND,
     ROW,
@@ -16,15 +16,15 @@ from actors.execution.running_transactions import (
     outcome,
     transaction_name,
 )
-from actors.gateway.transactions import SHOWN, read_asked
-from actors.rpc.requests import Op, Reply, Request, Status
-from actors.server.dispatch import Dispatcher
-from actors.statements.selection import select
-from bolt import status as codes
-from bolt.limits import RESULTS
-from bolt.packer import Packer
-from bolt.packstream import unpack
-from graph.errors import CypherError
+from rayft.actors.gateway.transactions import SHOWN, read_asked
+from rayft.actors.rpc.requests import Op, Reply, Request, Status
+from rayft.actors.server.dispatch import Dispatcher
+from rayft.actors.statements.selection import select
+from rayft.bolt import status as codes
+from rayft.bolt.limits import RESULTS
+from rayft.bolt.packer import Packer
+from rayft.bolt.packstream import unpack
+from rayft.graph.errors import CypherError
 
 FOREVER = "UNWIND range(1, 100000) AS a UNWIND range(1, 100000) AS b "
 

@@ -13,25 +13,25 @@ from typing import Any
 import pytest
 from machines import GATEWAY, Machines
 
-from actors.execution.engine_factory import CALL_FAILED, FORBIDDEN, GraphReader
-from actors.execution.pending_request import PendingRequest
-from actors.execution.query_service import QueryService
-from actors.execution.query_settings import QuerySettings
-from actors.execution.user_code import make_registration, read_registration
-from actors.execution.watchdog import Watchdog, _Watched
-from actors.rpc.requests import DIALECTS, Op, Reply, Request, Status
-from actors.state_machine.log_commands import (
+from rayft.actors.execution.engine_factory import CALL_FAILED, FORBIDDEN, GraphReader
+from rayft.actors.execution.pending_request import PendingRequest
+from rayft.actors.execution.query_service import QueryService
+from rayft.actors.execution.query_settings import QuerySettings
+from rayft.actors.execution.user_code import make_registration, read_registration
+from rayft.actors.execution.watchdog import Watchdog, _Watched
+from rayft.actors.rpc.requests import DIALECTS, Op, Reply, Request, Status
+from rayft.actors.state_machine.log_commands import (
     FunctionChanged,
     TransactionId,
     decode,
     encode_function,
 )
-from bolt import status as codes
-from bolt.records import decode_records
-from graph.cypher.procedures.user_functions import user_procedure
-from graph.engine import Engine, Transaction
-from graph.errors import CorruptionError
-from graph.storage.store import Root
+from rayft.bolt import status as codes
+from rayft.bolt.records import decode_records
+from rayft.graph.cypher.procedures.user_functions import user_procedure
+from rayft.graph.engine import Engine, Transaction
+from rayft.graph.errors import CorruptionError
+from rayft.graph.storage.store import Root
 
 FACTOR = 3
 

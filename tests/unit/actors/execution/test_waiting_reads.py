@@ -8,15 +8,15 @@ from random import Random
 
 import pytest
 
-from actors import limits
-from actors.execution.pending_request import PendingRequest
-from actors.execution.query_service import QueryService
-from actors.execution.waiting_reads import WaitingReads
-from actors.rpc.requests import DIALECTS, Op, Reply, Request, Status
-from bolt.packer import pack
-from bolt.records import decode_records
-from graph.engine import Transaction
-from graph.storage.store import IdAllocator, Root
+from rayft.actors import limits
+from rayft.actors.execution.pending_request import PendingRequest
+from rayft.actors.execution.query_service import QueryService
+from rayft.actors.execution.waiting_reads import WaitingReads
+from rayft.actors.rpc.requests import DIALECTS, Op, Reply, Request, Status
+from rayft.bolt.packer import pack
+from rayft.bolt.records import decode_records
+from rayft.graph.engine import Transaction
+from rayft.graph.storage.store import IdAllocator, Root
 
 ONE = "MATCH (n:User {id: $id}) RETURN n.name"
 ALL = "MATCH (n:User) RETURN count(n.name)"

@@ -6,8 +6,8 @@ from pathlib import Path
 
 import pytest
 
-from actors.launch.options import parse, plan_launch
-from actors.launch.supervisor import Supervisor
+from rayft.actors.launch.options import parse, plan_launch
+from rayft.actors.launch.supervisor import Supervisor
 
 
 @pytest.mark.parametrize(

@@ -11,10 +11,16 @@ import pytest
 from bolt_cluster import BoltCluster
 from neo4j.exceptions import Neo4jError
 
-from actors.auth import passwords
-from actors.auth.authentication_settings import AuthenticationSettings
-from actors.gateway.audit import AuditLog, Trail, open_audit_log, statement_kind, statement_text
-from bolt.messages import Run
+from rayft.actors.auth import passwords
+from rayft.actors.auth.authentication_settings import AuthenticationSettings
+from rayft.actors.gateway.audit import (
+    AuditLog,
+    Trail,
+    open_audit_log,
+    statement_kind,
+    statement_text,
+)
+from rayft.bolt.messages import Run
 
 ADMIN = ("ada", "first-secret")
 FORBIDDEN = "Neo.ClientError.Security.Forbidden"

@@ -10,7 +10,7 @@ import pytest
 from bolt_cluster import BoltCluster
 from neo4j.exceptions import ClientError
 
-from actors.rpc.requests import Op, Request, decode_requests
+from rayft.actors.rpc.requests import Op, Request, decode_requests
 
 OF_TRANSACTIONS = (Op.BEGIN, Op.RUN, Op.PULL, Op.COMMIT)
 

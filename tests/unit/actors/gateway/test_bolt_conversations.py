@@ -13,10 +13,10 @@ from typing import Any
 
 import pytest
 
-from bolt.messages import Failure, Record, Success
-from bolt.packer import pack
-from bolt.records import unpack_message
-from bolt.versions import PROTOCOLS
+from rayft.bolt.messages import Failure, Record, Success
+from rayft.bolt.packer import pack
+from rayft.bolt.records import unpack_message
+from rayft.bolt.versions import PROTOCOLS
 
 MANIFEST = bytes.fromhex("6060b017 000001ff") + bytes(12)
 AGENT = {"user_agent": "test/1", "bolt_agent": {"product": "test/1"}}

@@ -11,7 +11,7 @@ import pytest
 from bolt_cluster import BoltCluster
 from neo4j.vector import Vector
 
-from bolt import PREFERENCE
+from rayft.bolt import PREFERENCE
 
 QUERY = "MATCH (a:Document), (b:Dokument) RETURN a"
 OFF, WARNING = neo4j.NotificationMinimumSeverity.OFF, neo4j.NotificationMinimumSeverity.WARNING

@@ -9,9 +9,9 @@ import pytest
 from client_fakes import RESET, Client, connected
 from router_fakes import Servers, run
 
-from actors.gateway.statements import is_known_query, kind_of
-from actors.rpc.requests import WRITTEN, Op, Request, Status
-from bolt import PROTOCOLS, Failure, Ignored, Success, decode_messages
+from rayft.actors.gateway.statements import is_known_query, kind_of
+from rayft.actors.rpc.requests import WRITTEN, Op, Request, Status
+from rayft.bolt import PROTOCOLS, Failure, Ignored, Success, decode_messages
 
 DIALECT = PROTOCOLS[5, 4].dialect
 QUERY = "MATCH (n) RETURN n.x AS x"

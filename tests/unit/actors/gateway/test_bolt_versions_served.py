@@ -9,19 +9,19 @@ from client_fakes import HELLO, LOGON, Client
 from neo4j.time import DateTime
 from router_fakes import Servers, run
 
-from actors import limits
-from actors.execution.pending_request import PendingRequest
-from actors.execution.sessions import Cursor
-from actors.gateway.routing import called_routing_table
-from actors.gateway.statements import RequestFailed
-from actors.rpc.introduction import Introduction
-from actors.rpc.requests import DIALECTS, Op, Request, Status, dialect_number
-from bolt.notifications import chosen
-from bolt.packer import Packer
-from bolt.records import decode_messages
-from bolt.versions import PROTOCOLS
-from graph.engine import Engine, Transaction
-from graph.storage.store import Root
+from rayft.actors import limits
+from rayft.actors.execution.pending_request import PendingRequest
+from rayft.actors.execution.sessions import Cursor
+from rayft.actors.gateway.routing import called_routing_table
+from rayft.actors.gateway.statements import RequestFailed
+from rayft.actors.rpc.introduction import Introduction
+from rayft.actors.rpc.requests import DIALECTS, Op, Request, Status, dialect_number
+from rayft.bolt.notifications import chosen
+from rayft.bolt.packer import Packer
+from rayft.bolt.records import decode_messages
+from rayft.bolt.versions import PROTOCOLS
+from rayft.graph.engine import Engine, Transaction
+from rayft.graph.storage.store import Root
 
 
 def test_every_dialect_can_be_sent_to_servers() -> None:

@@ -7,17 +7,17 @@ from typing import Any
 import pytest
 from router_fakes import Servers, run
 
-from actors.gateway.databases import (
+from rayft.actors.gateway.databases import (
     belongs_to_system,
     gather_databases,
     knows_database,
     read_databases,
     spoken,
 )
-from actors.gateway.statements import RequestFailed, answer_statement
-from actors.rpc.introduction import Introduction
-from actors.rpc.requests import DIALECTS
-from bolt.records import decode_records
+from rayft.actors.gateway.statements import RequestFailed, answer_statement
+from rayft.actors.rpc.introduction import Introduction
+from rayft.actors.rpc.requests import DIALECTS
+from rayft.bolt.records import decode_records
 
 
 def test_which_databases_there_are() -> None:

@@ -6,13 +6,13 @@ import asyncio
 
 import pytest
 
-from actors import limits
-from actors.errors import NotDone
-from actors.gateway.bolt_failures import failure_of
-from actors.gateway.replies import gather_raft_info
-from actors.gateway.router import Router
-from actors.rpc.introduction import Introduction
-from bolt.status import DATABASE_UNAVAILABLE, retryable
+from rayft.actors import limits
+from rayft.actors.errors import NotDone
+from rayft.actors.gateway.bolt_failures import failure_of
+from rayft.actors.gateway.replies import gather_raft_info
+from rayft.actors.gateway.router import Router
+from rayft.actors.rpc.introduction import Introduction
+from rayft.bolt.status import DATABASE_UNAVAILABLE, retryable
 
 SERVER = Introduction("server", 1, 1, None)
 

@@ -7,10 +7,10 @@ from typing import Any
 
 import pytest
 
-from actors.rpc import transport
-from actors.rpc.introduction import Introduction
-from actors.rpc.requests import Reply, Status, decode_replies
-from actors.rpc.transport import Transport
+from rayft.actors.rpc import transport
+from rayft.actors.rpc.introduction import Introduction
+from rayft.actors.rpc.requests import Reply, Status, decode_replies
+from rayft.actors.rpc.transport import Transport
 
 KEY = 77
 

@@ -16,14 +16,14 @@ from typing import Any
 import pytest
 from ray.exceptions import ActorDiedError, ActorUnavailableError
 
-from actors.execution.query_settings import DEFAULT_QUERIES
-from actors.gateway import gateway
-from actors.gateway.bolt_settings import DEFAULT_BOLT
-from actors.gateway.gateway import Gateway
-from actors.gateway.router import Router
-from actors.rpc import transport
-from actors.rpc.introduction import Introduction
-from actors.rpc.transport import Transport
+from rayft.actors.execution.query_settings import DEFAULT_QUERIES
+from rayft.actors.gateway import gateway
+from rayft.actors.gateway.bolt_settings import DEFAULT_BOLT
+from rayft.actors.gateway.gateway import Gateway
+from rayft.actors.gateway.router import Router
+from rayft.actors.rpc import transport
+from rayft.actors.rpc.introduction import Introduction
+from rayft.actors.rpc.transport import Transport
 
 
 class Method:

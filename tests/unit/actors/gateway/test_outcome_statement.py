@@ -8,18 +8,18 @@ from typing import Any
 import pytest
 from router_fakes import REPLICATION_TIMEOUT, Servers, run
 
-from actors.errors import NotLeader, Overloaded
-from actors.gateway.statements import (
+from rayft.actors.errors import NotLeader, Overloaded
+from rayft.actors.gateway.statements import (
     RequestFailed,
     answer_statement,
     bookmark_index,
     checked_name,
     transaction_name,
 )
-from actors.rpc.requests import DIALECTS, Op, Status
-from bolt import status as codes
-from bolt.packer import Packer
-from bolt.records import decode_records
+from rayft.actors.rpc.requests import DIALECTS, Op, Status
+from rayft.bolt import status as codes
+from rayft.bolt.packer import Packer
+from rayft.bolt.records import decode_records
 
 
 def ask(servers: Servers, text: str, **parameters: Any) -> asyncio.Task[Any]:
@@ -166,8 +166,8 @@ def test_bookmarks() -> None:
 
 
 def test_bytes_under_way_in_a_gateway_are_bounded(monkeypatch: pytest.MonkeyPatch) -> None:
-    from actors import limits
-    from actors.rpc.requests import Request
+    from rayft.actors import limits
+    from rayft.actors.rpc.requests import Request
 
     monkeypatch.setattr(limits, "OUTSTANDING_BYTES_MAX", 1_000)
 

@@ -7,17 +7,17 @@ from typing import Any
 
 import pytest
 
-from actors import limits
-from actors.execution.query_service import Executed, PendingRequest, QueryService
-from actors.execution.sessions import Cursor
-from actors.gateway.handle_endpoint import HandleEndpoint
-from actors.gateway.router import Router
-from actors.rpc.introduction import Introduction
-from actors.rpc.requests import Op, Reply, Request, Status, decode_requests
-from bolt.packer import Packer
-from bolt.status import COMMIT_OUTCOME_UNKNOWN, retryable
-from graph.engine import Transaction
-from graph.storage.store import IdAllocator, Root
+from rayft.actors import limits
+from rayft.actors.execution.query_service import Executed, PendingRequest, QueryService
+from rayft.actors.execution.sessions import Cursor
+from rayft.actors.gateway.handle_endpoint import HandleEndpoint
+from rayft.actors.gateway.router import Router
+from rayft.actors.rpc.introduction import Introduction
+from rayft.actors.rpc.requests import Op, Reply, Request, Status, decode_requests
+from rayft.bolt.packer import Packer
+from rayft.bolt.status import COMMIT_OUTCOME_UNKNOWN, retryable
+from rayft.graph.engine import Transaction
+from rayft.graph.storage.store import IdAllocator, Root
 
 
 def test_a_committed_write_whose_rows_are_lost_is_not_called_undone() -> None:

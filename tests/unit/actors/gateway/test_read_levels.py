@@ -12,15 +12,15 @@ from bolt_cluster import BoltCluster
 from neo4j.exceptions import Neo4jError
 from router_fakes import Servers, run
 
-from actors import limits
-from actors.errors import NotLeader
-from actors.execution.query_settings import QuerySettings
-from actors.gateway import router
-from actors.gateway.consistency_levels import Access, access_of
-from actors.gateway.handle_endpoint import HandleEndpoint
-from actors.gateway.statements import RequestFailed
-from actors.rpc.introduction import Introduction
-from actors.rpc.requests import ANY_STALENESS, STALE, WRITTEN, Op, Request, Status
+from rayft.actors import limits
+from rayft.actors.errors import NotLeader
+from rayft.actors.execution.query_settings import QuerySettings
+from rayft.actors.gateway import router
+from rayft.actors.gateway.consistency_levels import Access, access_of
+from rayft.actors.gateway.handle_endpoint import HandleEndpoint
+from rayft.actors.gateway.statements import RequestFailed
+from rayft.actors.rpc.introduction import Introduction
+from rayft.actors.rpc.requests import ANY_STALENESS, STALE, WRITTEN, Op, Request, Status
 
 COUNT = "MATCH (n:N) RETURN count(n)"
 READ = neo4j.READ_ACCESS

@@ -11,13 +11,13 @@ import asyncio
 import pytest
 from machines import GATEWAY, Machines, OneMachine
 
-from actors import limits
-from actors.errors import NotLeader
-from actors.execution.query_service import PendingRequest
-from actors.gateway import router
-from actors.gateway.router import Router
-from actors.rpc.introduction import Introduction
-from actors.rpc.requests import Op, Reply, Request, Status, decode_requests
+from rayft.actors import limits
+from rayft.actors.errors import NotLeader
+from rayft.actors.execution.query_service import PendingRequest
+from rayft.actors.gateway import router
+from rayft.actors.gateway.router import Router
+from rayft.actors.rpc.introduction import Introduction
+from rayft.actors.rpc.requests import Op, Reply, Request, Status, decode_requests
 
 
 @pytest.fixture

@@ -13,13 +13,13 @@ from dataclasses import replace
 import pytest
 from router_fakes import AGES, REPLICATION_TIMEOUT, Servers, quick, run  # noqa: F401
 
-from actors import limits
-from actors.errors import NoLeader, NotLeader, OutcomeUnknown, Overloaded
-from actors.gateway import router
-from actors.gateway.router import ServerLost
-from actors.raft.ready import Role
-from actors.rpc.introduction import Introduction
-from actors.rpc.requests import MESSAGE_BYTES_MAX, Op, Reply, Request, Status
+from rayft.actors import limits
+from rayft.actors.errors import NoLeader, NotLeader, OutcomeUnknown, Overloaded
+from rayft.actors.gateway import router
+from rayft.actors.gateway.router import ServerLost
+from rayft.actors.raft.ready import Role
+from rayft.actors.rpc.introduction import Introduction
+from rayft.actors.rpc.requests import MESSAGE_BYTES_MAX, Op, Reply, Request, Status
 
 
 def test_a_write_goes_to_the_leader_with_its_term() -> None:

@@ -8,15 +8,15 @@ from typing import Any
 import pytest
 from router_fakes import REPLICATION_TIMEOUT, Servers, quick, run
 
-from actors import limits
-from actors.errors import NotLeader, OutcomeUnknown, Overloaded
-from actors.gateway.databases import gather_databases
-from actors.gateway.routing import home_routing_table, routing_table
-from actors.gateway.statements import AdministrationFailed, gather_administration
-from actors.rpc.introduction import Introduction
-from actors.rpc.requests import Op, Request, Status
-from bolt.packer import Packer
-from bolt.status import STATEMENT_SYNTAX_ERROR
+from rayft.actors import limits
+from rayft.actors.errors import NotLeader, OutcomeUnknown, Overloaded
+from rayft.actors.gateway.databases import gather_databases
+from rayft.actors.gateway.routing import home_routing_table, routing_table
+from rayft.actors.gateway.statements import AdministrationFailed, gather_administration
+from rayft.actors.rpc.introduction import Introduction
+from rayft.actors.rpc.requests import Op, Request, Status
+from rayft.bolt.packer import Packer
+from rayft.bolt.status import STATEMENT_SYNTAX_ERROR
 
 __all__ = ["quick"]  # the fixture: without pauses
 

@@ -8,7 +8,7 @@ from bolt_cluster import BoltCluster
 from neo4j import unit_of_work
 from neo4j.exceptions import ClientError, Neo4jError, TransientError
 
-from actors import limits
+from rayft.actors import limits
 
 SERIALIZABLE = {"rayft.isolation": "serializable"}
 SNAPSHOT = {"rayft.isolation": "snapshot"}

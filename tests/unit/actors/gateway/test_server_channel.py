@@ -7,11 +7,11 @@ import time
 from collections.abc import Awaitable, Callable, Sequence
 from typing import Any
 
-from actors.gateway.server_channel import ServerChannel
-from actors.rpc.channels import Channels
-from actors.rpc.introduction import Introduction
-from actors.rpc.message_order import Receiver
-from actors.rpc.requests import Reply, Status, decode_replies
+from rayft.actors.gateway.server_channel import ServerChannel
+from rayft.actors.rpc.channels import Channels
+from rayft.actors.rpc.introduction import Introduction
+from rayft.actors.rpc.message_order import Receiver
+from rayft.actors.rpc.requests import Reply, Status, decode_replies
 
 KEY = 77
 

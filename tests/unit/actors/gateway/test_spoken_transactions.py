@@ -5,7 +5,7 @@ from __future__ import annotations
 from client_fakes import FAILURE, SUCCESS, connected
 from router_fakes import Servers, run
 
-from actors.rpc.requests import Op, Status
+from rayft.actors.rpc.requests import Op, Status
 
 
 def test_begin_and_commit() -> None:

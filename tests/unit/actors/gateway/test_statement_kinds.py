@@ -4,10 +4,10 @@ from __future__ import annotations
 
 import pytest
 
-from actors.gateway import statements
-from actors.gateway.statements import Kind, kind_of
-from actors.statements.change_statements import parse_change_statement
-from graph.errors import GraphError
+from rayft.actors.gateway import statements
+from rayft.actors.gateway.statements import Kind, kind_of
+from rayft.actors.statements.change_statements import parse_change_statement
+from rayft.graph.errors import GraphError
 
 
 @pytest.mark.parametrize(

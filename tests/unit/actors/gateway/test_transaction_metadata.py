@@ -8,7 +8,7 @@ import neo4j
 import pytest
 from bolt_cluster import BoltCluster
 
-from actors import limits
+from rayft.actors import limits
 
 SHOW = "SHOW TRANSACTIONS YIELD currentQuery, metaData WHERE currentQuery = '' RETURN metaData"
 

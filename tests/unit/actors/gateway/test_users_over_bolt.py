@@ -14,12 +14,12 @@ from neo4j.exceptions import AuthError, ClientError, Forbidden, Neo4jError
 from websockets.datastructures import Headers
 from websockets.http11 import Request
 
-from actors.auth import passwords
-from actors.auth.authentication_settings import AuthenticationSettings
-from actors.gateway.authentication import NO_ADMINISTRATOR, NOT_NEEDED, Authenticator
-from actors.gateway.connections.pages import Pages
-from actors.gateway.handle_endpoint import HandleEndpoint
-from actors.gateway.metrics import Metrics
+from rayft.actors.auth import passwords
+from rayft.actors.auth.authentication_settings import AuthenticationSettings
+from rayft.actors.gateway.authentication import NO_ADMINISTRATOR, NOT_NEEDED, Authenticator
+from rayft.actors.gateway.connections.pages import Pages
+from rayft.actors.gateway.handle_endpoint import HandleEndpoint
+from rayft.actors.gateway.metrics import Metrics
 
 ADMIN = ("ada", "first")
 

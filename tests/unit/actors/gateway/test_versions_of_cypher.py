@@ -4,7 +4,7 @@ import pytest
 from bolt_cluster import BoltCluster
 from neo4j.exceptions import ClientError
 
-from actors.execution.query_settings import QuerySettings
+from rayft.actors.execution.query_settings import QuerySettings
 
 ALTER = "ALTER DATABASE neo4j SET DEFAULT LANGUAGE CYPHER "
 LANGUAGE = "SHOW DATABASE neo4j YIELD defaultLanguage RETURN DISTINCT defaultLanguage"

@@ -9,11 +9,11 @@ import pytest
 import trustme
 from cryptography.hazmat.primitives import serialization
 
-from actors import limits
-from actors.config import ConfigurationError
-from actors.gateway.bolt_settings import DEFAULT_BOLT
-from actors.launch import bolt_options
-from actors.launch.options import parse, plan_launch
+from rayft.actors import limits
+from rayft.actors.config import ConfigurationError
+from rayft.actors.gateway.bolt_settings import DEFAULT_BOLT
+from rayft.actors.launch import bolt_options
+from rayft.actors.launch.options import parse, plan_launch
 
 
 @pytest.fixture

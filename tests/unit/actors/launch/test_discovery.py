@@ -8,9 +8,9 @@ from typing import Any
 
 import pytest
 
-from actors.launch import discovery
-from actors.launch.discovery import Discovery
-from actors.rpc.introduction import Introduction
+from rayft.actors.launch import discovery
+from rayft.actors.launch.discovery import Discovery
+from rayft.actors.rpc.introduction import Introduction
 
 
 class Actor:

@@ -6,7 +6,7 @@ import threading
 
 import pytest
 
-from actors.launch.head_watch import HeadWatch
+from rayft.actors.launch.head_watch import HeadWatch
 
 SECONDS_MAX = 10.0
 

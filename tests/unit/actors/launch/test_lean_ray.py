@@ -9,12 +9,12 @@ import sys
 from contextlib import suppress
 from pathlib import Path
 
-import actors.launch
-from actors.launch.lean_ray import with_quiet_agent
-from actors.launch.quiet_agent import IDLE_PORTS, PORTS, write_ports
+import rayft.actors.launch
+from rayft.actors.launch.lean_ray import with_quiet_agent
+from rayft.actors.launch.quiet_agent import IDLE_PORTS, PORTS, write_ports
 from tests.cluster.running import eventually
 
-LAUNCH = Path(actors.launch.__file__).parent
+LAUNCH = Path(rayft.actors.launch.__file__).parent
 
 
 def test_a_node_gets_another_agent_and_workers_that_it_starts() -> None:
@@ -62,10 +62,10 @@ def test_the_agent_for_environments_starts_when_somebody_connects(tmp_path: Path
 
 def test_what_starts_servers_does_not_import_them() -> None:
     """It would take a second more, and 60 MB for as long as they run."""
-    program = "import sys, actors.launch.supervisor; print(*sys.modules)"
+    program = "import sys, rayft.actors.launch.supervisor; print(*sys.modules)"
     run = subprocess.run([sys.executable, "-c", program], capture_output=True, text=True)
     assert run.returncode == 0, run.stderr
-    assert not {"neo4j", "numpy", "graph.engine"} & set(run.stdout.split())
+    assert not {"neo4j", "numpy", "rayft.graph.engine"} & set(run.stdout.split())
 
 
 def test_other_programs_of_ray_start_as_they_are() -> None:

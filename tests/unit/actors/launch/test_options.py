@@ -10,10 +10,10 @@ from pathlib import Path
 
 import pytest
 
-from actors.config import SEED_RAFT, ConfigurationError, local_coordination
-from actors.execution.query_settings import QuerySettings
-from actors.launch.options import LaunchPlan, check, parse, plan_launch
-from actors.storage.data_directory import DataDirectory
+from rayft.actors.config import SEED_RAFT, ConfigurationError, local_coordination
+from rayft.actors.execution.query_settings import QuerySettings
+from rayft.actors.launch.options import LaunchPlan, check, parse, plan_launch
+from rayft.actors.storage.data_directory import DataDirectory
 
 ROOT = Path(__file__).parents[4]
 SEED_RAFT_TEXT = (ROOT / "raft.json").read_text()
@@ -402,7 +402,7 @@ def test_arguments_of_the_process(here: Path, monkeypatch: pytest.MonkeyPatch) -
 
 def test_a_mistake_is_answered_before_anything_heavy_is_loaded(here: Path) -> None:
     code = (
-        "import sys, actors.launch.options; "
+        "import sys, rayft.actors.launch.options; "
         "heavy = {'ray', 'numpy', 'neo4j', 'asyncio', 'rich', 'structlog'} & set(sys.modules); "
         "sys.exit(str(heavy) if heavy else 0)"
     )

@@ -14,9 +14,9 @@ import pytest
 import ray
 from packaging.requirements import Requirement
 
-from actors.config import Member
-from actors.launch import ray_node
-from actors.launch.ray_node import RayNode
+from rayft.actors.config import Member
+from rayft.actors.launch import ray_node
+from rayft.actors.launch.ray_node import RayNode
 
 ROOT = Path(__file__).parents[4]
 GCS_SERVER = Path(ray.__file__).parent / "core" / "src" / "ray" / "gcs" / "gcs_server"

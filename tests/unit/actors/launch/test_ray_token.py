@@ -7,9 +7,9 @@ from pathlib import Path
 
 import pytest
 
-from actors.errors import RayftError
-from actors.launch import ray_token
-from actors.launch.ray_token import choose_token, keep_token, put_token_back
+from rayft.actors.errors import RayftError
+from rayft.actors.launch import ray_token
+from rayft.actors.launch.ray_token import choose_token, keep_token, put_token_back
 
 
 @pytest.fixture

@@ -4,8 +4,8 @@ from __future__ import annotations
 
 from typing import Any
 
-from actors.launch import readiness
-from actors.launch.readiness import Readiness, wait_until_applied
+from rayft.actors.launch import readiness
+from rayft.actors.launch.readiness import Readiness, wait_until_applied
 
 
 def status(applied: int, last: int, health: str = "ok") -> dict[str, Any]:

@@ -12,11 +12,11 @@ import pytest
 from actor_fakes import MemoryDisk
 from little_cluster import Ended, LittleCluster, Server
 
-from actors.raft.messages import Entry, EntryKind
-from actors.raft.ready import HardState, Restored, SnapshotMark
-from actors.rpc.requests import Status
-from actors.storage.wal import WriteAheadLog
-from graph.storage.digest import digest
+from rayft.actors.raft.messages import Entry, EntryKind
+from rayft.actors.raft.ready import HardState, Restored, SnapshotMark
+from rayft.actors.rpc.requests import Status
+from rayft.actors.storage.wal import WriteAheadLog
+from rayft.graph.storage.digest import digest
 
 MARK = SnapshotMark(5, 3)
 

@@ -6,10 +6,10 @@ from pathlib import Path
 
 import pytest
 
-from actors.launch.options import parse, plan_launch
-from actors.launch.supervisor import Supervisor, _Child
-from actors.rpc.introduction import Introduction
-from actors.storage.data_directory import DataDirectory
+from rayft.actors.launch.options import parse, plan_launch
+from rayft.actors.launch.supervisor import Supervisor, _Child
+from rayft.actors.rpc.introduction import Introduction
+from rayft.actors.storage.data_directory import DataDirectory
 
 ROOT = Path(__file__).parents[4]
 

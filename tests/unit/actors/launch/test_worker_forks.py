@@ -10,14 +10,14 @@ from pathlib import Path
 
 import pytest
 
-import actors.launch
-from actors.launch import worker_forks
-from actors.launch.worker_start import worker_command
+import rayft.actors.launch
+from rayft.actors.launch import worker_forks
+from rayft.actors.launch.worker_start import worker_command
 
-START = Path(actors.launch.__file__).parent / "worker_start.py"
+START = Path(rayft.actors.launch.__file__).parent / "worker_start.py"
 AGENT = """
 import signal, sys
-from actors.launch.worker_forks import Forks
+from rayft.actors.launch.worker_forks import Forks
 signal.signal(signal.SIGCHLD, signal.SIG_IGN)
 sys.path.insert(0, "")
 forks = Forks(sys.argv[1], ["part"])

@@ -10,11 +10,11 @@ from concurrent.futures import Future
 import pytest
 from ray.exceptions import ActorDiedError, ActorUnavailableError, RayError
 
-from actors.rpc.bridge import RemoteActor, Switchboard, as_seen_from_afar, bridge_secret
-from actors.rpc.channels import Channels
-from actors.rpc.dial import dial
-from actors.rpc.frames import Caller, Greeting, Kind, encode_frame
-from actors.rpc.introduction import Introduction
+from rayft.actors.rpc.bridge import RemoteActor, Switchboard, as_seen_from_afar, bridge_secret
+from rayft.actors.rpc.channels import Channels
+from rayft.actors.rpc.dial import dial
+from rayft.actors.rpc.frames import Caller, Greeting, Kind, encode_frame
+from rayft.actors.rpc.introduction import Introduction
 
 GATEWAY = 77
 DESCRIBED = {"kind": "server", "server_id": 1, "incarnation": 3, "address": "10.0.0.1:7001"}

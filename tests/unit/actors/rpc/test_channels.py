@@ -13,12 +13,12 @@ from pathlib import Path
 import pytest
 import trustme
 
-from actors.rpc import channels, connection
-from actors.rpc.channels import Channels
-from actors.rpc.connection import Connection, Encryption
-from actors.rpc.dial import dial
-from actors.rpc.frames import Caller, FrameReader, Greeting, Kind, encode_frame
-from actors.rpc.requests import Reply, Status, decode_replies
+from rayft.actors.rpc import channels, connection
+from rayft.actors.rpc.channels import Channels
+from rayft.actors.rpc.connection import Connection, Encryption
+from rayft.actors.rpc.dial import dial
+from rayft.actors.rpc.frames import Caller, FrameReader, Greeting, Kind, encode_frame
+from rayft.actors.rpc.requests import Reply, Status, decode_replies
 
 GATEWAY = 77
 

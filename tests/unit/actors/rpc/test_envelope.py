@@ -5,8 +5,8 @@ from __future__ import annotations
 from hypothesis import given
 from hypothesis import strategies as st
 
-from actors.formats import NEWEST
-from actors.rpc.envelope import Sender
+from rayft.actors.formats import NEWEST
+from rayft.actors.rpc.envelope import Sender
 
 ONE = "0123456789abcdef" * 2
 OTHER = "f" * 32

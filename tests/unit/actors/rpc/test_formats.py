@@ -11,23 +11,23 @@ from typing import Any
 import pytest
 from machines import Machines
 
-from actors import formats
-from actors.errors import Outdated
-from actors.raft.messages import Entry, EntryKind
-from actors.rpc.envelope import Sender
-from actors.rpc.introduction import Introduction
-from actors.rpc.requests import Op, Request, Status, decode_requests, encode_requests
-from actors.state_machine import log_commands
-from actors.state_machine.log_commands import (
+from rayft.actors import formats
+from rayft.actors.errors import Outdated
+from rayft.actors.raft.messages import Entry, EntryKind
+from rayft.actors.rpc.envelope import Sender
+from rayft.actors.rpc.introduction import Introduction
+from rayft.actors.rpc.requests import Op, Request, Status, decode_requests, encode_requests
+from rayft.actors.state_machine import log_commands
+from rayft.actors.state_machine.log_commands import (
     ClusterNamed,
     DigestAsked,
     FormatRaised,
     LogArchived,
     Transactions,
 )
-from actors.state_machine.replica import Replica
-from actors.storage.snapshots import SnapshotMeta
-from graph.errors import CorruptionError, GraphError
+from rayft.actors.state_machine.replica import Replica
+from rayft.actors.storage.snapshots import SnapshotMeta
+from rayft.graph.errors import CorruptionError, GraphError
 
 CLUSTER = "0123456789abcdef" * 2
 DIRECTORY = "fedcba9876543210"

@@ -6,8 +6,8 @@ import random
 
 import pytest
 
-from actors.rpc import message_order
-from actors.rpc.message_order import MISSING_SECONDS_MAX, Receiver, Sender
+from rayft.actors.rpc import message_order
+from rayft.actors.rpc.message_order import MISSING_SECONDS_MAX, Receiver, Sender
 
 
 class Ways:

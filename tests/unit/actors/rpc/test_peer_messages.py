@@ -9,9 +9,9 @@ from hypothesis import given
 from hypothesis import strategies as st
 from little_cluster import LittleCluster
 
-from actors.raft import codec
-from actors.raft.messages import VoteRequest
-from actors.rpc.peer_messages import (
+from rayft.actors.raft import codec
+from rayft.actors.raft.messages import VoteRequest
+from rayft.actors.rpc.peer_messages import (
     Connected,
     DigestFound,
     DiskRoom,
@@ -24,7 +24,7 @@ from actors.rpc.peer_messages import (
     encode_note,
     is_note,
 )
-from actors.server.event_loop import FromPeer
+from rayft.actors.server.event_loop import FromPeer
 
 U32, U64 = st.integers(0, 2**32 - 1), st.integers(0, 2**64 - 1)
 NOTES = st.one_of(

@@ -8,8 +8,8 @@ import threading
 
 import pytest
 
-from actors.rpc.connection import Connection
-from actors.rpc.receiver_threads import leave_to_receiver, receive_all
+from rayft.actors.rpc.connection import Connection
+from rayft.actors.rpc.receiver_threads import leave_to_receiver, receive_all
 
 pytestmark = pytest.mark.skipif(sys.platform != "linux", reason="needs epoll")
 

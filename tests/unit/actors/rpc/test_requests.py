@@ -6,7 +6,7 @@ import pytest
 from hypothesis import given
 from hypothesis import strategies as st
 
-from actors.rpc.requests import (
+from rayft.actors.rpc.requests import (
     DIALECTS,
     Op,
     Reply,

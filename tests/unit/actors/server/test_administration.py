@@ -6,9 +6,9 @@ import pytest
 from hypothesis import given
 from hypothesis import strategies as st
 
-from actors.addresses import Place, directories_of, join_host_port, parse_address
-from actors.raft.membership import MemberEntry, MemberRole, Membership
-from actors.statements.administration import (
+from rayft.actors.addresses import Place, directories_of, join_host_port, parse_address
+from rayft.actors.raft.membership import MemberEntry, MemberRole, Membership
+from rayft.actors.statements.administration import (
     AddServer,
     DemoteServer,
     PromoteServer,

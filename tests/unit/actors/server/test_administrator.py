@@ -12,16 +12,16 @@ from typing import Any
 
 import pytest
 
-from actors.addresses import Place
-from actors.raft.config import CoreConfig
-from actors.raft.core import RaftCore
-from actors.raft.membership import MemberRole
-from actors.raft.messages import Applied, PeerDown, Persisted, Tick
-from actors.raft.ready import Restored, Role
-from actors.rpc.envelope import Sender
-from actors.rpc.peer_messages import Connected, SendNote
-from actors.rpc.requests import Op, Reply, Request, Status
-from actors.server.administration_server import (
+from rayft.actors.addresses import Place
+from rayft.actors.raft.config import CoreConfig
+from rayft.actors.raft.core import RaftCore
+from rayft.actors.raft.membership import MemberRole
+from rayft.actors.raft.messages import Applied, PeerDown, Persisted, Tick
+from rayft.actors.raft.ready import Restored, Role
+from rayft.actors.rpc.envelope import Sender
+from rayft.actors.rpc.peer_messages import Connected, SendNote
+from rayft.actors.rpc.requests import Op, Reply, Request, Status
+from rayft.actors.server.administration_server import (
     START_PATIENCE_SECONDS,
     Administrator,
     AdminRequest,
@@ -30,10 +30,10 @@ from actors.server.administration_server import (
     PeerMet,
     PeerRefused,
 )
-from actors.server.event_loop import FromPeer, RaftServer
-from actors.statements.administration import SERVER_COLUMNS
-from bolt.limits import RESULTS
-from bolt.packstream import unpack
+from rayft.actors.server.event_loop import FromPeer, RaftServer
+from rayft.actors.statements.administration import SERVER_COLUMNS
+from rayft.bolt.limits import RESULTS
+from rayft.bolt.packstream import unpack
 
 CLUSTER = "0123456789abcdef" * 2
 STEP_MS = 50

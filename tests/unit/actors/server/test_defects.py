@@ -7,9 +7,9 @@ from typing import Any
 import pytest
 from machines import Machines
 
-from actors.rpc.requests import Op, Status
-from graph.storage.digest import digest
-from graph.storage.store import Root
+from rayft.actors.rpc.requests import Op, Status
+from rayft.graph.storage.digest import digest
+from rayft.graph.storage.store import Root
 
 
 def test_one_at_a_commit_leaves_nothing_of_that_transaction(

@@ -7,8 +7,8 @@ from typing import Any
 import pytest
 from machines import GATEWAY, Machines
 
-from actors.execution.query_service import PendingRequest
-from actors.rpc.requests import Op, Status
+from rayft.actors.execution.query_service import PendingRequest
+from rayft.actors.rpc.requests import Op, Status
 
 
 def test_a_statement_whose_leader_is_deposed_can_be_retried(

@@ -13,10 +13,10 @@ from typing import Any
 
 import pytest
 
-from actors.raft import codec
-from actors.raft.config import CoreConfig
-from actors.raft.core import RaftCore
-from actors.raft.messages import (
+from rayft.actors.raft import codec
+from rayft.actors.raft.config import CoreConfig
+from rayft.actors.raft.core import RaftCore
+from rayft.actors.raft.messages import (
     Append,
     AppendReply,
     Applied,
@@ -31,7 +31,7 @@ from actors.raft.messages import (
     VoteReply,
     VoteRequest,
 )
-from actors.raft.ready import (
+from rayft.actors.raft.ready import (
     HardState,
     RefusalReason,
     Restored,
@@ -40,9 +40,9 @@ from actors.raft.ready import (
     SnapshotWanted,
     SoftState,
 )
-from actors.rpc.envelope import Sender
-from actors.server.event_loop import Event, FromPeer, RaftServer
-from actors.state_machine.events import Proposal, ReadRequest
+from rayft.actors.rpc.envelope import Sender
+from rayft.actors.server.event_loop import Event, FromPeer, RaftServer
+from rayft.actors.state_machine.events import Proposal, ReadRequest
 
 CLUSTER = "0123456789abcdef" * 2
 COMMAND = EntryKind.COMMAND

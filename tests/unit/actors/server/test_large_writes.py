@@ -5,10 +5,10 @@ from __future__ import annotations
 import pytest
 from machines import GATEWAY, Machines
 
-from actors import limits
-from actors.execution.query_service import PendingRequest
-from actors.rpc.requests import Op, Status
-from graph.storage.digest import digest
+from rayft.actors import limits
+from rayft.actors.execution.query_service import PendingRequest
+from rayft.actors.rpc.requests import Op, Status
+from rayft.graph.storage.digest import digest
 
 LARGE = "UNWIND range(1, 2000) AS x CREATE (:Large {x: toString(x)})"
 

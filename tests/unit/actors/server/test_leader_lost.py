@@ -11,9 +11,9 @@ from little_cluster import LittleCluster
 from neo4j.exceptions import Neo4jError
 from router_fakes import Servers, run
 
-from actors.rpc.requests import DIALECTS, Op, Request, Status
-from bolt.messages import Success
-from bolt.records import decode_messages
+from rayft.actors.rpc.requests import DIALECTS, Op, Request, Status
+from rayft.bolt.messages import Success
+from rayft.bolt.records import decode_messages
 
 UNKNOWN = "Neo.DatabaseError.Transaction.TransactionCommitFailed"
 LEADER_SWITCH = "Neo.TransientError.Transaction.LeaderSwitch"

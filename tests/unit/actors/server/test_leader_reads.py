@@ -7,10 +7,10 @@ from collections.abc import Callable
 import pytest
 from little_cluster import GATEWAY, LittleCluster
 
-from actors import limits
-from actors.rpc.requests import DIALECTS, Op, Request
-from bolt.messages import Record
-from bolt.records import decode_messages
+from rayft.actors import limits
+from rayft.actors.rpc.requests import DIALECTS, Op, Request
+from rayft.bolt.messages import Record
+from rayft.bolt.records import decode_messages
 
 QUERY = b"MATCH (n) RETURN count(n)"
 

@@ -10,12 +10,12 @@ import pytest
 from bolt_cluster import BoltCluster
 from little_cluster import GATEWAY, LittleCluster, Server
 
-from actors import limits
-from actors.rpc.introduction import Introduction
-from actors.rpc.requests import ANY_STALENESS, DIALECTS, Op, Reply, Request, Status
-from actors.storage.wal import WriteAheadLog
-from bolt.messages import Record
-from bolt.records import decode_messages
+from rayft.actors import limits
+from rayft.actors.rpc.introduction import Introduction
+from rayft.actors.rpc.requests import ANY_STALENESS, DIALECTS, Op, Reply, Request, Status
+from rayft.actors.storage.wal import WriteAheadLog
+from rayft.bolt.messages import Record
+from rayft.bolt.records import decode_messages
 
 
 def local_read(cluster: LittleCluster, server: Server) -> Reply:

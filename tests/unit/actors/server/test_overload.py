@@ -7,17 +7,17 @@ from typing import Any
 import pytest
 from little_cluster import GATEWAY, LittleCluster, Server
 
-from actors import limits
-from actors.errors import DiskFailure
-from actors.execution.query_service import PendingRequest
-from actors.raft.messages import Tick
-from actors.raft.ready import Role
-from actors.rpc.requests import Op, Reply, Request, Status
-from actors.server.assembly import Inbox
-from actors.server.event_loop import FromPeer
-from actors.state_machine.overload import DISK_NEARLY_FULL, Backlog
-from actors.storage.disk import FileDisk
-from graph.storage.digest import digest
+from rayft.actors import limits
+from rayft.actors.errors import DiskFailure
+from rayft.actors.execution.query_service import PendingRequest
+from rayft.actors.raft.messages import Tick
+from rayft.actors.raft.ready import Role
+from rayft.actors.rpc.requests import Op, Reply, Request, Status
+from rayft.actors.server.assembly import Inbox
+from rayft.actors.server.event_loop import FromPeer
+from rayft.actors.state_machine.overload import DISK_NEARLY_FULL, Backlog
+from rayft.actors.storage.disk import FileDisk
+from rayft.graph.storage.digest import digest
 
 FULL = 1 << 20
 

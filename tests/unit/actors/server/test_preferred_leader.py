@@ -9,7 +9,7 @@ import pytest
 from bolt_cluster import BoltCluster
 from little_cluster import LittleCluster
 
-from actors.server import preferred_leader
+from rayft.actors.server import preferred_leader
 
 
 def leader(cluster: LittleCluster) -> int:

@@ -5,7 +5,7 @@ from __future__ import annotations
 import queue
 import threading
 
-from actors.server.server_loop import ServerLoop
+from rayft.actors.server.server_loop import ServerLoop
 
 
 class _Events:

@@ -7,7 +7,7 @@ from typing import Any, cast
 
 import pytest
 
-from actors.server.server_process import ServerProcess
+from rayft.actors.server.server_process import ServerProcess
 
 
 @pytest.mark.parametrize("hand_over", [False, True])

@@ -13,9 +13,9 @@ from typing import Any
 import pytest
 from actor_fakes import MemoryDisk
 
-from actors import limits
-from actors.errors import DiskFailure
-from actors.raft.messages import (
+from rayft.actors import limits
+from rayft.actors.errors import DiskFailure
+from rayft.actors.raft.messages import (
     Entry,
     EntryKind,
     Persisted,
@@ -25,13 +25,13 @@ from actors.raft.messages import (
     SnapshotRestored,
     SnapshotSaved,
 )
-from actors.raft.ready import HardState, SnapshotWanted
-from actors.server import threads
-from actors.server.threads import LogThread, MachineThread, root_stream
-from actors.state_machine.replica import Replica
-from actors.storage.snapshots import SnapshotMeta, SnapshotStore
-from actors.storage.wal import WriteAheadLog
-from graph.storage.store import Root
+from rayft.actors.raft.ready import HardState, SnapshotWanted
+from rayft.actors.server import threads
+from rayft.actors.server.threads import LogThread, MachineThread, root_stream
+from rayft.actors.state_machine.replica import Replica
+from rayft.actors.storage.snapshots import SnapshotMeta, SnapshotStore
+from rayft.actors.storage.wal import WriteAheadLog
+from rayft.graph.storage.store import Root
 
 META = SnapshotMeta(7, 2, "ab" * 16, Replica().outcomes.encode().hex())
 NOOP = EntryKind.NOOP

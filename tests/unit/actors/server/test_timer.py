@@ -5,7 +5,7 @@ from __future__ import annotations
 import threading
 import time
 
-from actors.server.timer import Timer
+from rayft.actors.server.timer import Timer
 
 SECONDS_MAX = 20
 

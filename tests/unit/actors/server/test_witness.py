@@ -7,13 +7,13 @@ from itertools import chain, permutations
 import pytest
 from little_cluster import GATEWAY, LittleCluster, Server
 
-from actors import formats
-from actors.errors import Restart
-from actors.rpc.requests import DIALECTS, Op, Reply, Request, Status
-from bolt.limits import RESULTS
-from bolt.messages import Record
-from bolt.packstream import unpack
-from bolt.records import decode_messages
+from rayft.actors import formats
+from rayft.actors.errors import Restart
+from rayft.actors.rpc.requests import DIALECTS, Op, Reply, Request, Status
+from rayft.bolt.limits import RESULTS
+from rayft.bolt.messages import Record
+from rayft.bolt.packstream import unpack
+from rayft.bolt.records import decode_messages
 
 
 def add_witness(cluster: LittleCluster) -> Server:

@@ -8,8 +8,8 @@ from typing import Any
 
 import pytest
 
-from actors.server import worker as workers
-from actors.server.worker import Worker
+from rayft.actors.server import worker as workers
+from rayft.actors.server.worker import Worker
 
 
 def test_what_comes_after_a_batch_runs_when_no_task_is_left() -> None:

@@ -7,14 +7,14 @@ from typing import Any
 
 from machines import GATEWAY, Machines
 
-from actors.execution.query_service import PendingRequest, QueryService
-from actors.raft.messages import Entry, EntryKind
-from actors.raft.ready import Role, SoftState
-from actors.rpc.requests import Op, Reply, Request, Status
-from actors.state_machine.events import Proposal
-from actors.state_machine.replica import Replica
-from actors.state_machine.state_machine import StateMachine
-from bolt.status import TRANSACTION_TIMED_OUT
+from rayft.actors.execution.query_service import PendingRequest, QueryService
+from rayft.actors.raft.messages import Entry, EntryKind
+from rayft.actors.raft.ready import Role, SoftState
+from rayft.actors.rpc.requests import Op, Reply, Request, Status
+from rayft.actors.state_machine.events import Proposal
+from rayft.actors.state_machine.replica import Replica
+from rayft.actors.state_machine.state_machine import StateMachine
+from rayft.bolt.status import TRANSACTION_TIMED_OUT
 
 CREATE = b"CREATE (:N)"
 

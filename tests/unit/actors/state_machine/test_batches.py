@@ -7,12 +7,12 @@ from typing import Any
 import pytest
 from machines import GATEWAY, Machines, metadata
 
-from actors.execution.running_transactions import ENDED, outcome
-from actors.rpc.requests import DIALECTS, Op, Reply, Request, Status
-from actors.server.dispatch import Dispatcher
-from actors.state_machine.events import ReadRequest
-from bolt.records import decode_messages
-from bolt.status import COMMIT_OUTCOME_UNKNOWN
+from rayft.actors.execution.running_transactions import ENDED, outcome
+from rayft.actors.rpc.requests import DIALECTS, Op, Reply, Request, Status
+from rayft.actors.server.dispatch import Dispatcher
+from rayft.actors.state_machine.events import ReadRequest
+from rayft.bolt.records import decode_messages
+from rayft.bolt.status import COMMIT_OUTCOME_UNKNOWN
 
 CREATE = "UNWIND range(1, 5) AS x CALL (x) { CREATE (:N {v: x}) } IN TRANSACTIONS OF 2 ROWS"
 

@@ -9,16 +9,16 @@ import pytest
 from machines import Machines
 from neo4j.time import Date
 
-from actors.rpc.requests import Op, Request, Status
-from actors.state_machine import log_commands
-from actors.statements.change_statements import parse_change_statement
-from bolt.packer import Packer
-from bolt.packstream import Structure
-from graph.engine import Transaction
-from graph.errors import GraphError
-from graph.storage.changes.change_log import ChangeLog
-from graph.storage.digest import digest
-from graph.storage.write_set_codec import decode
+from rayft.actors.rpc.requests import Op, Request, Status
+from rayft.actors.state_machine import log_commands
+from rayft.actors.statements.change_statements import parse_change_statement
+from rayft.bolt.packer import Packer
+from rayft.bolt.packstream import Structure
+from rayft.graph.engine import Transaction
+from rayft.graph.errors import GraphError
+from rayft.graph.storage.changes.change_log import ChangeLog
+from rayft.graph.storage.digest import digest
+from rayft.graph.storage.write_set_codec import decode
 
 ENABLE = "ALTER DATABASE neo4j SET OPTION txLogEnrichment "
 
@@ -171,7 +171,7 @@ def test_other_changes_of_a_database() -> None:
 
 
 def test_the_log_is_bounded(monkeypatch: pytest.MonkeyPatch) -> None:
-    monkeypatch.setattr("graph.storage.changes.change_log.CHANGE_LOG_BYTES_MAX", 50_000)
+    monkeypatch.setattr("rayft.graph.storage.changes.change_log.CHANGE_LOG_BYTES_MAX", 50_000)
     machines = started()
     ((old,),) = rows(machines, "CALL db.cdc.current()")
     for _ in range(4):

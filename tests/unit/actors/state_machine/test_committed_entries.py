@@ -5,18 +5,18 @@ from __future__ import annotations
 import pytest
 from machines import Machines
 
-from actors.raft.log import RaftLog
-from actors.raft.messages import Entry, EntryKind
-from actors.raft.ready import HardState, Restored, SnapshotMark
-from actors.rpc.requests import Status
-from actors.state_machine import log_commands
-from actors.state_machine.committed_entries import (
+from rayft.actors.raft.log import RaftLog
+from rayft.actors.raft.messages import Entry, EntryKind
+from rayft.actors.raft.ready import HardState, Restored, SnapshotMark
+from rayft.actors.rpc.requests import Status
+from rayft.actors.state_machine import log_commands
+from rayft.actors.state_machine.committed_entries import (
     Commands,
     EntriesAsked,
     EntriesFound,
     find_entries,
 )
-from actors.state_machine.log_commands import Transactions
+from rayft.actors.state_machine.log_commands import Transactions
 
 F, C, N = EntryKind.FRAGMENT, EntryKind.COMMAND, EntryKind.NOOP
 

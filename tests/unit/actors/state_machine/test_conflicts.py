@@ -7,11 +7,11 @@ import pytest
 from hypothesis import given, settings
 from hypothesis import strategies as st
 
-from actors import limits
-from actors.state_machine.conflicts import ConflictLog
-from graph.storage import write_set
-from graph.storage.write_set import Footprint
-from graph.values.vector import IntArray
+from rayft.actors import limits
+from rayft.actors.state_machine.conflicts import ConflictLog
+from rayft.graph.storage import write_set
+from rayft.graph.storage.write_set import Footprint
+from rayft.graph.values.vector import IntArray
 
 IDS = st.sets(st.integers(0, 12), max_size=4)
 

@@ -8,8 +8,8 @@ from __future__ import annotations
 import pytest
 from machines import Machines
 
-from actors.rpc.requests import Op, Request, Status
-from bolt.status import CONSTRAINT_VALIDATION_FAILED, OUTDATED
+from rayft.actors.rpc.requests import Op, Request, Status
+from rayft.bolt.status import CONSTRAINT_VALIDATION_FAILED, OUTDATED
 
 MERGE = "MERGE (u:User {key: 1}) SET u.seen = true"
 CREATE = "CREATE (:User {key: 1})"

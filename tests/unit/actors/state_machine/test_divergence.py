@@ -11,19 +11,19 @@ from typing import Any
 import pytest
 from little_cluster import LittleCluster, Server
 
-from actors.errors import DirectoryRefused, Diverged, Restart
-from actors.rpc.peer_messages import DigestFound
-from actors.rpc.requests import Op, Status
-from actors.state_machine import quarantine
-from actors.state_machine.divergence import DigestWatch, Divergence
-from actors.state_machine.log_commands import DigestAgreed
-from actors.storage.snapshots import mark_of
-from bolt.limits import RESULTS
-from bolt.packstream import unpack
-from graph.storage.digest import digest
-from graph.storage.store import Root
-from graph.storage.write_set import WriteSet
-from graph.values.vector import Vector
+from rayft.actors.errors import DirectoryRefused, Diverged, Restart
+from rayft.actors.rpc.peer_messages import DigestFound
+from rayft.actors.rpc.requests import Op, Status
+from rayft.actors.state_machine import quarantine
+from rayft.actors.state_machine.divergence import DigestWatch, Divergence
+from rayft.actors.state_machine.log_commands import DigestAgreed
+from rayft.actors.storage.snapshots import mark_of
+from rayft.bolt.limits import RESULTS
+from rayft.bolt.packstream import unpack
+from rayft.graph.storage.digest import digest
+from rayft.graph.storage.store import Root
+from rayft.graph.storage.write_set import WriteSet
+from rayft.graph.values.vector import Vector
 
 SETTINGS = {"digest_entries": 10, "digest_seconds": 1.0}
 
@@ -230,7 +230,7 @@ def test_apart_it_serves_nobody_votes_and_does_not_stand() -> None:
 
 
 def _local_read(cluster: LittleCluster, server: Server) -> Any:
-    from actors.rpc.requests import Request
+    from rayft.actors.rpc.requests import Request
 
     server.assembly.dispatcher.submit(
         7, [Request(9_999, Op.RUN, read=True, query=b"MATCH (n) RETURN count(n)")]

@@ -7,16 +7,16 @@ from uuid import UUID
 import pytest
 from machines import Machines
 
-from actors import formats
-from actors.execution.backup import BackupResult
-from actors.raft.messages import Entry, EntryKind
-from actors.rpc.requests import Status
-from actors.state_machine import log_commands
-from actors.state_machine.log_commands import RestoreEnded, RestorePart, TransactionId
-from actors.state_machine.replica import Replica
-from actors.storage.backup_file import load_backup
-from actors.storage.snapshots import SnapshotMeta
-from graph.storage.store import Root
+from rayft.actors import formats
+from rayft.actors.execution.backup import BackupResult
+from rayft.actors.raft.messages import Entry, EntryKind
+from rayft.actors.rpc.requests import Status
+from rayft.actors.state_machine import log_commands
+from rayft.actors.state_machine.log_commands import RestoreEnded, RestorePart, TransactionId
+from rayft.actors.state_machine.replica import Replica
+from rayft.actors.storage.backup_file import load_backup
+from rayft.actors.storage.snapshots import SnapshotMeta
+from rayft.graph.storage.store import Root
 
 HERE, ELSEWHERE = "ab" * 16, "cd" * 16
 

@@ -5,8 +5,8 @@ from __future__ import annotations
 import pytest
 from machines import Machines
 
-from actors import limits
-from actors.rpc.requests import Op
+from rayft.actors import limits
+from rayft.actors.rpc.requests import Op
 
 
 @pytest.mark.parametrize(

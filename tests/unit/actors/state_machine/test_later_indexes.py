@@ -4,11 +4,11 @@ from __future__ import annotations
 
 import pytest
 
-from actors.state_machine.writer import _effects
-from graph.errors import GraphError
-from graph.storage.schema import IndexSpec
-from graph.storage.write_set import WriteSet
-from graph.storage.write_set_codec import decode
+from rayft.actors.state_machine.writer import _effects
+from rayft.graph.errors import GraphError
+from rayft.graph.storage.schema import IndexSpec
+from rayft.graph.storage.write_set import WriteSet
+from rayft.graph.storage.write_set_codec import decode
 
 
 @pytest.mark.parametrize("kind", ["vector", "fulltext"])

@@ -6,9 +6,9 @@ import pytest
 from hypothesis import given
 from hypothesis import strategies as st
 
-from actors.raft.messages import EntryKind
-from actors.state_machine import log_commands
-from actors.state_machine.log_commands import (
+from rayft.actors.raft.messages import EntryKind
+from rayft.actors.state_machine import log_commands
+from rayft.actors.state_machine.log_commands import (
     DIGEST_ASKED,
     FRAGMENT_BYTES,
     ClusterNamed,
@@ -19,7 +19,7 @@ from actors.state_machine.log_commands import (
     TransactionId,
     Transactions,
 )
-from graph.errors import CorruptionError
+from rayft.graph.errors import CorruptionError
 
 U64 = st.integers(0, 2**64 - 1)
 IDS = st.lists(st.builds(TransactionId, U64, U64, U64), max_size=4)

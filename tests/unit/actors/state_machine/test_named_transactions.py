@@ -11,13 +11,13 @@ from hypothesis import given, settings
 from hypothesis import strategies as st
 from machines import Machines, metadata
 
-from actors.raft.ready import RefusalReason
-from actors.rpc.requests import Op, Request, Status
-from actors.state_machine import outcomes
-from actors.state_machine.log_commands import Named
-from actors.state_machine.outcomes import NameTable, OutcomeTable
-from actors.state_machine.writer import NEVER
-from graph.storage.digest import digest
+from rayft.actors.raft.ready import RefusalReason
+from rayft.actors.rpc.requests import Op, Request, Status
+from rayft.actors.state_machine import outcomes
+from rayft.actors.state_machine.log_commands import Named
+from rayft.actors.state_machine.outcomes import NameTable, OutcomeTable
+from rayft.actors.state_machine.writer import NEVER
+from rayft.graph.storage.digest import digest
 
 CREATE = "CREATE (n:N) RETURN n.x AS x"
 

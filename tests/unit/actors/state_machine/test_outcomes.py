@@ -8,9 +8,9 @@ import pytest
 from hypothesis import given, settings
 from hypothesis import strategies as st
 
-from actors.state_machine import outcomes
-from actors.state_machine.log_commands import TransactionId
-from actors.state_machine.outcomes import OutcomeTable
+from rayft.actors.state_machine import outcomes
+from rayft.actors.state_machine.log_commands import TransactionId
+from rayft.actors.state_machine.outcomes import OutcomeTable
 
 FORGOTTEN = False
 

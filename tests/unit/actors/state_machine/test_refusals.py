@@ -9,16 +9,16 @@ from __future__ import annotations
 from collections.abc import Sequence
 from typing import Any
 
-from actors.execution.query_service import Executed, PendingRequest
-from actors.execution.sessions import Sessions
-from actors.raft.messages import Applied, Entry, EntryKind
-from actors.raft.ready import RefusalReason, Role, SoftState
-from actors.rpc.requests import Op, Reply, Request, Status
-from actors.state_machine import log_commands
-from actors.state_machine.events import Proposal
-from actors.state_machine.log_commands import TransactionId
-from actors.state_machine.replica import Replica, Speculation
-from actors.state_machine.state_machine import StateMachine
+from rayft.actors.execution.query_service import Executed, PendingRequest
+from rayft.actors.execution.sessions import Sessions
+from rayft.actors.raft.messages import Applied, Entry, EntryKind
+from rayft.actors.raft.ready import RefusalReason, Role, SoftState
+from rayft.actors.rpc.requests import Op, Reply, Request, Status
+from rayft.actors.state_machine import log_commands
+from rayft.actors.state_machine.events import Proposal
+from rayft.actors.state_machine.log_commands import TransactionId
+from rayft.actors.state_machine.replica import Replica, Speculation
+from rayft.actors.state_machine.state_machine import StateMachine
 
 OVERLOADED, NOT_LEADER = RefusalReason.OVERLOADED, RefusalReason.NOT_LEADER
 

@@ -11,16 +11,16 @@ import pytest
 from hypothesis import given, settings
 from hypothesis import strategies as st
 
-from actors.raft.messages import Entry, EntryKind
-from actors.state_machine import log_commands
-from actors.state_machine.log_commands import TransactionId
-from actors.state_machine.replica import Replica, Speculation, load_root
-from graph.storage.digest import digest
-from graph.storage.snapshot import write_snapshot
-from graph.storage.store import Root
-from graph.storage.write_set import WriteSet
-from graph.storage.write_set_codec import encode as encode_write_set
-from graph.values.vector import Vector
+from rayft.actors.raft.messages import Entry, EntryKind
+from rayft.actors.state_machine import log_commands
+from rayft.actors.state_machine.log_commands import TransactionId
+from rayft.actors.state_machine.replica import Replica, Speculation, load_root
+from rayft.graph.storage.digest import digest
+from rayft.graph.storage.snapshot import write_snapshot
+from rayft.graph.storage.store import Root
+from rayft.graph.storage.write_set import WriteSet
+from rayft.graph.storage.write_set_codec import encode as encode_write_set
+from rayft.graph.values.vector import Vector
 
 CLUSTER = "0123456789abcdef" * 2
 

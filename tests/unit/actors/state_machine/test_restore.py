@@ -8,24 +8,24 @@ from typing import Any
 import pytest
 from machines import GATEWAY, Machines
 
-from actors import limits
-from actors.execution.backup import BackupResult
-from actors.execution.query_service import PendingRequest, QueryService
-from actors.raft.messages import EntryKind
-from actors.raft.ready import RefusalReason
-from actors.rpc.requests import Op, Reply, Request, Status
-from actors.state_machine import restore as restore_module
-from actors.state_machine.log_commands import RestorePart, decode, encode_restore, join
-from actors.state_machine.restore_parts import RestoreParts
-from actors.statements.restore_statements import BeginRestore, parse_restore
-from actors.storage.backup_file import MAGIC, load_backup, read_backup, read_backup_head
-from actors.storage.snapshot_file import FileReader, read_parts
-from bolt.limits import RESULTS
-from bolt.packstream import unpack
-from bolt.records import decode_records
-from graph.errors import CorruptionError
-from graph.storage.changes.change_log import ChangeLog
-from graph.storage.digest import digest
+from rayft.actors import limits
+from rayft.actors.execution.backup import BackupResult
+from rayft.actors.execution.query_service import PendingRequest, QueryService
+from rayft.actors.raft.messages import EntryKind
+from rayft.actors.raft.ready import RefusalReason
+from rayft.actors.rpc.requests import Op, Reply, Request, Status
+from rayft.actors.state_machine import restore as restore_module
+from rayft.actors.state_machine.log_commands import RestorePart, decode, encode_restore, join
+from rayft.actors.state_machine.restore_parts import RestoreParts
+from rayft.actors.statements.restore_statements import BeginRestore, parse_restore
+from rayft.actors.storage.backup_file import MAGIC, load_backup, read_backup, read_backup_head
+from rayft.actors.storage.snapshot_file import FileReader, read_parts
+from rayft.bolt.limits import RESULTS
+from rayft.bolt.packstream import unpack
+from rayft.bolt.records import decode_records
+from rayft.graph.errors import CorruptionError
+from rayft.graph.storage.changes.change_log import ChangeLog
+from rayft.graph.storage.digest import digest
 
 CLUSTER = "ab" * 16
 

@@ -2,7 +2,7 @@
 
 import pytest
 
-from actors.statements.bare_text import bare, version_of
+from rayft.actors.statements.bare_text import bare, version_of
 
 
 @pytest.mark.parametrize(

@@ -4,7 +4,7 @@ from __future__ import annotations
 
 import pytest
 
-from actors.statements.selection import select, split_selection
+from rayft.actors.statements.selection import select, split_selection
 
 SERVERS = (["id", "role"], [[1, "leader"], [2, "follower"], [3, "follower"]])
 

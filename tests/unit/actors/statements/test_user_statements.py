@@ -6,7 +6,7 @@ from typing import Any
 
 import pytest
 
-from actors.auth.user_changes import (
+from rayft.actors.auth.user_changes import (
     AlterUser,
     CreateUser,
     DropUser,
@@ -15,8 +15,8 @@ from actors.auth.user_changes import (
     RenameUser,
     RevokeRoles,
 )
-from actors.statements.user_statements import Asked, Shown, is_about_users, parse_about_users
-from graph.errors import GraphError
+from rayft.actors.statements.user_statements import Asked, Shown, is_about_users, parse_about_users
+from rayft.graph.errors import GraphError
 
 CHANGES: list[tuple[str, Asked]] = [
     ("CREATE USER ada SET PASSWORD 'x'", Asked(CreateUser("ada", ""), "x")),

@@ -9,8 +9,8 @@ from pathlib import Path
 
 import pytest
 
-from actors.errors import DirectoryRefused, DiskFailure
-from actors.storage.data_directory import (
+from rayft.actors.errors import DirectoryRefused, DiskFailure
+from rayft.actors.storage.data_directory import (
     FORMAT_VERSION,
     WITNESS_FORMAT_VERSION,
     DataDirectory,

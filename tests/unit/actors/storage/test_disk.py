@@ -7,9 +7,9 @@ from pathlib import Path
 
 import pytest
 
-from actors.errors import DiskFailure
-from actors.storage.data_directory import DataDirectory
-from actors.storage.disk import FileDisk
+from rayft.actors.errors import DiskFailure
+from rayft.actors.storage.data_directory import DataDirectory
+from rayft.actors.storage.disk import FileDisk
 
 
 def no_space(*_: object) -> int:
@@ -142,7 +142,7 @@ def test_every_new_name_is_made_durable(tmp_path: Path, monkeypatch: pytest.Monk
     """A file whose directory entry was not synced is not there after a power cut."""
     disk = FileDisk(tmp_path)
     synced: list[Path] = []
-    monkeypatch.setattr("actors.storage.disk.sync_directory", synced.append)
+    monkeypatch.setattr("rayft.actors.storage.disk.sync_directory", synced.append)
     disk.make_directory("d")
     disk.append("d/f").close()
     disk.rename("d/f", "d/g")
@@ -157,7 +157,7 @@ def test_every_new_name_is_made_durable(tmp_path: Path, monkeypatch: pytest.Monk
 def test_each_new_directory_is_durable(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
     """A data directory that a power cut takes away is a lost server."""
     synced = []
-    monkeypatch.setattr("actors.storage.disk.sync_directory", synced.append)
+    monkeypatch.setattr("rayft.actors.storage.disk.sync_directory", synced.append)
     DataDirectory.open(tmp_path / "data" / "server_1", 1).close()
     assert synced[:2] == [tmp_path, tmp_path / "data"]
     synced.clear()

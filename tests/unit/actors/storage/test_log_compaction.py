@@ -4,9 +4,9 @@ from __future__ import annotations
 
 import pytest
 
-from actors import limits
-from actors.raft.messages import Entry, EntryKind
-from actors.storage.compaction import Compaction
+from rayft.actors import limits
+from rayft.actors.raft.messages import Entry, EntryKind
+from rayft.actors.storage.compaction import Compaction
 
 
 def apply(compaction: Compaction, first: int, last: int, size: int = 0) -> None:

@@ -11,14 +11,14 @@ import pytest
 from little_cluster import LittleCluster
 from neo4j.time import DateTime
 
-from actors.rpc.requests import Status
-from actors.storage.neighbour_files import NeighbourFiles
-from graph.engine import Engine, QueryLimits, Transaction
-from graph.storage.index import neighbours
-from graph.storage.index.search import nearest
-from graph.storage.index.vectors import VectorIndex
-from graph.storage.snapshot import read_snapshot, write_snapshot
-from graph.storage.store import IdAllocator, Root
+from rayft.actors.rpc.requests import Status
+from rayft.actors.storage.neighbour_files import NeighbourFiles
+from rayft.graph.engine import Engine, QueryLimits, Transaction
+from rayft.graph.storage.index import neighbours
+from rayft.graph.storage.index.search import nearest
+from rayft.graph.storage.index.vectors import VectorIndex
+from rayft.graph.storage.snapshot import read_snapshot, write_snapshot
+from rayft.graph.storage.store import IdAllocator, Root
 
 ROWS, LENGTH, BLOCK = 3_000, 16, 1_024
 ENGINE = Engine()

@@ -8,10 +8,10 @@ from collections.abc import Iterator
 import pytest
 from actor_fakes import MemoryDisk
 
-from actors import limits
-from actors.errors import DirectoryRefused, DiskFailure
-from actors.storage import snapshot_file, snapshots
-from actors.storage.snapshots import SnapshotMeta, SnapshotStore
+from rayft.actors import limits
+from rayft.actors.errors import DirectoryRefused, DiskFailure
+from rayft.actors.storage import snapshot_file, snapshots
+from rayft.actors.storage.snapshots import SnapshotMeta, SnapshotStore
 
 STREAM = [b"nodes" * 7, b"", b"relationships" * 3, b"x"]
 

@@ -7,12 +7,12 @@ from pathlib import Path
 import pytest
 from actor_fakes import MemoryDisk
 
-from actors.errors import DirectoryRefused, DiskFailure
-from actors.raft.messages import Entry, EntryKind
-from actors.raft.ready import HardState, SnapshotMark
-from actors.storage import wal
-from actors.storage.disk import FileDisk
-from actors.storage.wal import Recovered, WriteAheadLog
+from rayft.actors.errors import DirectoryRefused, DiskFailure
+from rayft.actors.raft.messages import Entry, EntryKind
+from rayft.actors.raft.ready import HardState, SnapshotMark
+from rayft.actors.storage import wal
+from rayft.actors.storage.disk import FileDisk
+from rayft.actors.storage.wal import Recovered, WriteAheadLog
 
 FIRST = "raft/0000000000000001.wal"
 # A frame: magic u32, bytes u32, number u64, crc u32, crc of these u32, and the body.

@@ -9,9 +9,9 @@ from typing import Any
 from neo4j.exceptions import ClientError
 from neo4j.time import DateTime
 
-from graph.engine import Engine, Transaction
-from graph.errors import GraphError
-from graph.storage.store import IdAllocator, Root
+from rayft.graph.engine import Engine, Transaction
+from rayft.graph.errors import GraphError
+from rayft.graph.storage.store import IdAllocator, Root
 
 ENGINE = Engine()
 

@@ -8,10 +8,10 @@ from typing import Any
 
 import pytest
 
-from actors.transfer.batches import Keys
-from actors.transfer.id_table import NOWHERE, IdTable
-from actors.transfer.tables import csv_blocks
-from actors.transfer.tables.csv_records import BadRecord, records
+from rayft.actors.transfer.batches import Keys
+from rayft.actors.transfer.id_table import NOWHERE, IdTable
+from rayft.actors.transfer.tables import csv_blocks
+from rayft.actors.transfer.tables.csv_records import BadRecord, records
 
 CELLS = ("a", "", '"x"', '""', '"a,b"', '"a""b"', '"q\nr"', "é")
 ANYTHING = (*CELLS, ",", ",", "\n", "\r\n", "\r", '"', " ")

@@ -11,13 +11,13 @@ from neo4j.spatial import CartesianPoint, WGS84Point
 from neo4j.time import Date, DateTime, Duration, Time
 from pytz import FixedOffset, timezone
 
-from actors.transfer.cypher_text import shown
-from actors.transfer.json_values import json_value
-from actors.transfer.tables.spreadsheets import guarded, unguarded
-from graph.cypher.literals import cypher_name, literal
-from graph.engine import Engine, Transaction
-from graph.storage.store import IdAllocator, Root
-from graph.values.number_vectors import NumberVector
+from rayft.actors.transfer.cypher_text import shown
+from rayft.actors.transfer.json_values import json_value
+from rayft.actors.transfer.tables.spreadsheets import guarded, unguarded
+from rayft.graph.cypher.literals import cypher_name, literal
+from rayft.graph.engine import Engine, Transaction
+from rayft.graph.storage.store import IdAllocator, Root
+from rayft.graph.values.number_vectors import NumberVector
 
 ENGINE = Engine()
 

@@ -14,16 +14,16 @@ import pytest
 from neo4j.spatial import WGS84Point
 from neo4j.time import Date, Duration
 
-from actors.transfer.batches import Batch
-from actors.transfer.cypher_writer import CypherWriter
-from actors.transfer.entities import FileProblem, GraphWriter, Notes
-from actors.transfer.files import Files, find_files
-from actors.transfer.graphml import GraphMLWriter
-from actors.transfer.json_lines import JsonLinesWriter
-from actors.transfer.row_files import write_rows
-from actors.transfer.tables.csv_source import CsvSource, Mapping
-from actors.transfer.tables.csv_writer import CsvWriter
-from actors.transfer.tables.parquet_files import ParquetWriter
+from rayft.actors.transfer.batches import Batch
+from rayft.actors.transfer.cypher_writer import CypherWriter
+from rayft.actors.transfer.entities import FileProblem, GraphWriter, Notes
+from rayft.actors.transfer.files import Files, find_files
+from rayft.actors.transfer.graphml import GraphMLWriter
+from rayft.actors.transfer.json_lines import JsonLinesWriter
+from rayft.actors.transfer.row_files import write_rows
+from rayft.actors.transfer.tables.csv_source import CsvSource, Mapping
+from rayft.actors.transfer.tables.csv_writer import CsvWriter
+from rayft.actors.transfer.tables.parquet_files import ParquetWriter
 
 PROPERTIES: dict[str, Any] = {
     "formula": "=1+1",

@@ -7,17 +7,17 @@ from pathlib import Path
 import pytest
 from graph_stand_in import Crash, Graph
 
-from actors.transfer.cluster import ImportStopped
-from actors.transfer.entities import Notes
-from actors.transfer.importer import Importer, Report
-from actors.transfer.script_runner import ScriptRunner
-from actors.transfer.tables.csv_source import CsvSource, Mapping
-from actors.transfer.unfinished import undo_all, unfinished
+from rayft.actors.transfer.cluster import ImportStopped
+from rayft.actors.transfer.entities import Notes
+from rayft.actors.transfer.importer import Importer, Report
+from rayft.actors.transfer.script_runner import ScriptRunner
+from rayft.actors.transfer.tables.csv_source import CsvSource, Mapping
+from rayft.actors.transfer.unfinished import undo_all, unfinished
 
 
 @pytest.fixture
 def sources(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> list[CsvSource]:
-    monkeypatch.setattr("actors.transfer.tables.csv_blocks.BLOCK_CHARS", 12)
+    monkeypatch.setattr("rayft.actors.transfer.tables.csv_blocks.BLOCK_CHARS", 12)
     nodes, relationships = tmp_path / "nodes.csv", tmp_path / "relationships.csv"
     nodes.write_text("i:ID,x:int,:LABEL\n" + "".join(f"{i},{i % 9},A\n" for i in [*range(10), 3]))
     ends = "".join(f"{i},{i + 1},{i},NEXT\n" for i in range(11))

@@ -9,19 +9,19 @@ from typing import Any
 import pytest
 from graph_stand_in import Graph
 
-from actors.transfer.cypher_writer import CypherWriter
-from actors.transfer.entities import GraphWriter, Notes
-from actors.transfer.files import find_files
-from actors.transfer.graphml import GraphMLWriter
-from actors.transfer.importer import Importer
-from actors.transfer.json_lines import JsonLinesWriter
-from actors.transfer.script_runner import ScriptRunner
-from actors.transfer.tables.csv_source import Mapping as FileMapping
-from actors.transfer.tables.csv_writer import CsvWriter
-from actors.transfer.tables.parquet_files import ParquetWriter
-from graph.cypher.literals import cypher_name
-from graph.storage.value_codec import encode_value
-from graph.values.number_vectors import NumberVector
+from rayft.actors.transfer.cypher_writer import CypherWriter
+from rayft.actors.transfer.entities import GraphWriter, Notes
+from rayft.actors.transfer.files import find_files
+from rayft.actors.transfer.graphml import GraphMLWriter
+from rayft.actors.transfer.importer import Importer
+from rayft.actors.transfer.json_lines import JsonLinesWriter
+from rayft.actors.transfer.script_runner import ScriptRunner
+from rayft.actors.transfer.tables.csv_source import Mapping as FileMapping
+from rayft.actors.transfer.tables.csv_writer import CsvWriter
+from rayft.actors.transfer.tables.parquet_files import ParquetWriter
+from rayft.graph.cypher.literals import cypher_name
+from rayft.graph.storage.value_codec import encode_value
+from rayft.graph.values.number_vectors import NumberVector
 
 # Each as Cypher makes it.
 VALUES = {

@@ -8,7 +8,7 @@ import pytest
 from neo4j.spatial import CartesianPoint, WGS84Point
 from neo4j.time import Date, DateTime, Duration
 
-from actors.transfer.typed_text import Reading, parse_scalar, split_list
+from rayft.actors.transfer.typed_text import Reading, parse_scalar, split_list
 
 PARSED: list[tuple[str, str, Any]] = [
     ("int", " 42 ", 42),

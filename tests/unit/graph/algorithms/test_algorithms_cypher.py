@@ -8,9 +8,9 @@ from typing import Any
 import pytest
 from neo4j.time import DateTime
 
-from graph.engine import Engine, QueryLimits, Transaction
-from graph.errors import CypherArgumentError, CypherTypeError, GraphError, LimitError
-from graph.storage.store import IdAllocator, Root
+from rayft.graph.engine import Engine, QueryLimits, Transaction
+from rayft.graph.errors import CypherArgumentError, CypherTypeError, GraphError, LimitError
+from rayft.graph.storage.store import IdAllocator, Root
 
 pytest.importorskip("scipy")
 

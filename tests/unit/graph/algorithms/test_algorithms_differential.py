@@ -13,13 +13,13 @@ from typing import Any
 import numpy as np
 import pytest
 
-from graph.algorithms import ranking
-from graph.algorithms.procedures import algorithm_procedures
-from graph.cypher.procedures.procedures import Call
-from graph.cypher.runtime.budget import Budget, QueryLimits
-from graph.storage.store import Root
-from graph.storage.write_set import WriteSet
-from graph.values.vector import Kind, Vector
+from rayft.graph.algorithms import ranking
+from rayft.graph.algorithms.procedures import algorithm_procedures
+from rayft.graph.cypher.procedures.procedures import Call
+from rayft.graph.cypher.runtime.budget import Budget, QueryLimits
+from rayft.graph.storage.store import Root
+from rayft.graph.storage.write_set import WriteSet
+from rayft.graph.values.vector import Kind, Vector
 
 networkx = pytest.importorskip("networkx")
 pytest.importorskip("scipy")

@@ -4,9 +4,9 @@ from __future__ import annotations
 
 from typing import Any
 
-from graph.cypher.analysis.analysis import Analysed, analyse
-from graph.cypher.parser.parser import parse
-from graph.cypher.syntax import (
+from rayft.graph.cypher.analysis.analysis import Analysed, analyse
+from rayft.graph.cypher.parser.parser import parse
+from rayft.graph.cypher.syntax import (
     Clause,
     Direction,
     Expression,
@@ -23,7 +23,7 @@ from graph.cypher.syntax import (
     Return,
     Variable,
 )
-from graph.errors import CypherError
+from rayft.graph.errors import CypherError
 
 
 def expression(text: str) -> Expression:

@@ -3,10 +3,10 @@
 import pytest
 from frontend_support import refused
 
-from graph.cypher.analysis.analysis import Access, Analysed, ProcedureSignature, analyse
-from graph.cypher.analysis.kinds import common, list_of, shown
-from graph.cypher.parser.parser import parse
-from graph.errors import CypherSemanticError
+from rayft.graph.cypher.analysis.analysis import Access, Analysed, ProcedureSignature, analyse
+from rayft.graph.cypher.analysis.kinds import common, list_of, shown
+from rayft.graph.cypher.parser.parser import parse
+from rayft.graph.errors import CypherSemanticError
 
 FUNCTIONS = frozenset({"abs", "coalesce", "head", "labels", "rand", "size", "tointeger", "tolower"})
 

@@ -6,8 +6,8 @@ from typing import Any
 import pytest
 from frontend_support import clauses, lit, node, param, path, prop, rel, var
 
-from graph.cypher.parser.parser import parse
-from graph.cypher.syntax import (
+from rayft.graph.cypher.parser.parser import parse
+from rayft.graph.cypher.syntax import (
     CallProcedure,
     Clause,
     Create,

@@ -3,7 +3,7 @@
 import pytest
 from frontend_support import clauses, expression, lit, node, param, path, prop, rel, var
 
-from graph.cypher.syntax import (
+from rayft.graph.cypher.syntax import (
     Binary,
     Case,
     Comparison,

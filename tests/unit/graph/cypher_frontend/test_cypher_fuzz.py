@@ -5,10 +5,10 @@ from typing import Any
 from hypothesis import example, given, settings
 from hypothesis import strategies as st
 
-from graph.cypher.analysis.analysis import Analysed, analyse
-from graph.cypher.parser.normalise import normalise
-from graph.cypher.parser.parser import parse
-from graph.errors import CypherError, CypherSemanticError, CypherSyntaxError
+from rayft.graph.cypher.analysis.analysis import Analysed, analyse
+from rayft.graph.cypher.parser.normalise import normalise
+from rayft.graph.cypher.parser.parser import parse
+from rayft.graph.errors import CypherError, CypherSemanticError, CypherSyntaxError
 
 KEYWORDS = """
     ALL AND ANY AS ASC ASSERT BY CALL CASE CONSTRAINT CONTAINS COUNT CREATE DELETE DESC DETACH

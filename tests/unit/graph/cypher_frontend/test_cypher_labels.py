@@ -5,9 +5,9 @@ from typing import Any
 import pytest
 from frontend_support import clauses, expression, lit, node, param, path, prop, refused, rel, var
 
-from graph.cypher.parser.normalise import normalise
-from graph.cypher.parser.parser import parse
-from graph.cypher.syntax import (
+from rayft.graph.cypher.parser.normalise import normalise
+from rayft.graph.cypher.parser.parser import parse
+from rayft.graph.cypher.syntax import (
     AnyLabel,
     Binary,
     DynamicLabels,
@@ -29,8 +29,8 @@ from graph.cypher.syntax import (
     SetDynamicProperty,
     SetLabels,
 )
-from graph.cypher.syntax.label_logic import allowed_types, alternatives, assigned
-from graph.errors import CypherSyntaxError
+from rayft.graph.cypher.syntax.label_logic import allowed_types, alternatives, assigned
+from rayft.graph.errors import CypherSyntaxError
 
 A, B, C = (LabelName(name) for name in "ABC")
 

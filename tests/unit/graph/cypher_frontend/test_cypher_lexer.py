@@ -3,15 +3,15 @@
 import pytest
 from frontend_support import expression, lit, param, prop, var
 
-from graph.cypher.parser.lexer import (
+from rayft.graph.cypher.parser.lexer import (
     TEXT_CHARS_MAX,
     locate,
     number_value,
     tokenize,
     unescape_string,
 )
-from graph.cypher.parser.parser import parse
-from graph.errors import CypherSyntaxError
+from rayft.graph.cypher.parser.parser import parse
+from rayft.graph.errors import CypherSyntaxError
 
 
 def kinds(text: str) -> list[str]:

@@ -2,8 +2,8 @@
 
 import pytest
 
-from graph.cypher.parser.lexer import ANY_NAMES
-from graph.engine import Engine
+from rayft.graph.cypher.parser.lexer import ANY_NAMES
+from rayft.graph.engine import Engine
 
 ENGINE = Engine()
 WORDS = sorted(word.lower() for word in ANY_NAMES - {"NAME"})

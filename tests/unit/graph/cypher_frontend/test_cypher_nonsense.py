@@ -8,9 +8,9 @@ from pathlib import Path
 
 import pytest
 
-from graph.cypher.parser.lexer import locate
-from graph.engine import Engine
-from graph.errors import CypherError
+from rayft.graph.cypher.parser.lexer import locate
+from rayft.graph.engine import Engine
+from rayft.graph.errors import CypherError
 
 LINES = (Path(__file__).parent / "nonsense.txt").read_text().split("\n")
 CASES = list(zip(LINES[::2], LINES[1::2], strict=False))

@@ -7,12 +7,12 @@ import pytest
 from hypothesis import given, settings
 from hypothesis import strategies as st
 
-from graph.cypher.analysis.analysis import analyse
-from graph.cypher.parser.lexer import TEXT_CHARS_MAX
-from graph.cypher.parser.normalise import normalise
-from graph.cypher.parser.parser import parse
-from graph.cypher.syntax import Literal, Parameter, Unary
-from graph.errors import CypherError
+from rayft.graph.cypher.analysis.analysis import analyse
+from rayft.graph.cypher.parser.lexer import TEXT_CHARS_MAX
+from rayft.graph.cypher.parser.normalise import normalise
+from rayft.graph.cypher.parser.parser import parse
+from rayft.graph.cypher.syntax import Literal, Parameter, Unary
+from rayft.graph.errors import CypherError
 
 LIFTED = [
     ("MATCH (n {id: 5}) RETURN n", "MATCH (n {id: $ 0}) RETURN n", [5]),

@@ -5,11 +5,11 @@ import sys
 
 import pytest
 
-from graph.cypher.parser.base import DEPTH_MAX
-from graph.cypher.parser.expressions import height
-from graph.cypher.parser.parser import parse
-from graph.engine import Engine
-from graph.errors import CypherError, CypherSyntaxError
+from rayft.graph.cypher.parser.base import DEPTH_MAX
+from rayft.graph.cypher.parser.expressions import height
+from rayft.graph.cypher.parser.parser import parse
+from rayft.graph.engine import Engine
+from rayft.graph.errors import CypherError, CypherSyntaxError
 
 
 def error_of(text: str) -> CypherSyntaxError:

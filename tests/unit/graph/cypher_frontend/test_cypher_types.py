@@ -4,10 +4,10 @@ from __future__ import annotations
 
 import pytest
 
-from graph.cypher.parser.base import Cursor
-from graph.cypher.parser.lexer import tokenize
-from graph.cypher.parser.types import read_type
-from graph.errors import CypherSyntaxError
+from rayft.graph.cypher.parser.base import Cursor
+from rayft.graph.cypher.parser.lexer import tokenize
+from rayft.graph.cypher.parser.types import read_type
+from rayft.graph.errors import CypherSyntaxError
 
 
 @pytest.mark.parametrize(

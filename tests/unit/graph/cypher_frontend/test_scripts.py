@@ -4,7 +4,7 @@ from __future__ import annotations
 
 import pytest
 
-from graph.cypher.parser.scripts import ScriptReader, split_script
+from rayft.graph.cypher.parser.scripts import ScriptReader, split_script
 
 SCRIPT = """// a comment; with a semicolon
 /* another;

@@ -10,14 +10,14 @@ from typing import Any
 import numpy as np
 from neo4j.time import DateTime
 
-from graph.batch import BatchOutcome
-from graph.engine import Engine, QueryLimits, Result, Transaction, run_batch
-from graph.errors import GraphError
-from graph.storage.digest import digest
-from graph.storage.store import IdAllocator, Root
-from graph.storage.write_set import WriteSet
-from graph.storage.write_set_codec import decode, encode
-from graph.values import Node, Path, Relationship
+from rayft.graph.batch import BatchOutcome
+from rayft.graph.engine import Engine, QueryLimits, Result, Transaction, run_batch
+from rayft.graph.errors import GraphError
+from rayft.graph.storage.digest import digest
+from rayft.graph.storage.store import IdAllocator, Root
+from rayft.graph.storage.write_set import WriteSet
+from rayft.graph.storage.write_set_codec import decode, encode
+from rayft.graph.values import Node, Path, Relationship
 
 NOW = DateTime(2024, 5, 17, 12, 30, 0, 0)
 

@@ -11,8 +11,8 @@ from dataclasses import replace
 import pytest
 from engine_support import Graph, answer_to, lines
 
-from graph.errors import GraphError
-from graph.storage.digest import digest
+from rayft.graph.errors import GraphError
+from rayft.graph.storage.digest import digest
 
 
 def test_functions() -> None:

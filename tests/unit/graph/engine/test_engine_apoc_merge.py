@@ -5,7 +5,7 @@ from __future__ import annotations
 import pytest
 from engine_support import Graph
 
-from graph.errors import GraphError
+from rayft.graph.errors import GraphError
 
 
 def test_nodes_and_relationships() -> None:

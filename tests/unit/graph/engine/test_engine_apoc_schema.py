@@ -5,7 +5,7 @@ from __future__ import annotations
 import pytest
 from engine_support import Graph
 
-from graph.errors import SchemaError
+from rayft.graph.errors import SchemaError
 
 
 @pytest.fixture

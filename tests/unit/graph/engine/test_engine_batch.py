@@ -10,10 +10,10 @@ from engine_support import NOW, Graph, plain
 from hypothesis import given, settings
 from hypothesis import strategies as st
 
-from graph.cypher.procedures.user_functions import describe_function, user_function
-from graph.engine import Engine, QueryLimits, Result, run_batch
-from graph.errors import ConstraintError, GraphError
-from graph.storage.digest import digest
+from rayft.graph.cypher.procedures.user_functions import describe_function, user_function
+from rayft.graph.engine import Engine, QueryLimits, Result, run_batch
+from rayft.graph.errors import ConstraintError, GraphError
+from rayft.graph.storage.digest import digest
 
 Requests = list[tuple[str, dict[str, Any]]]
 

@@ -7,8 +7,8 @@ from typing import Any
 import pytest
 from engine_support import Graph
 
-from graph.errors import ConstraintError, CypherError, RequiredPropertyError, SchemaError
-from graph.storage.digest import digest
+from rayft.graph.errors import ConstraintError, CypherError, RequiredPropertyError, SchemaError
+from rayft.graph.storage.digest import digest
 
 VALIDATION = "Neo.ClientError.Schema.ConstraintValidationFailed"
 CREATION = "Neo.DatabaseError.Schema.ConstraintCreationFailed"

@@ -7,9 +7,9 @@ from typing import Any
 import pytest
 from engine_support import Graph
 
-from graph.cypher.parser import columns
-from graph.cypher.parser.parser import parse
-from graph.errors import GraphError
+from rayft.graph.cypher.parser import columns
+from rayft.graph.cypher.parser.parser import parse
+from rayft.graph.errors import GraphError
 
 ANSWERS: list[tuple[str, list[dict[str, Any]]]] = [
     (

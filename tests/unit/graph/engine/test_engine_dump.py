@@ -12,8 +12,8 @@ from neo4j.spatial import WGS84Point
 from neo4j.time import Date, DateTime, Duration, Time
 from pytz import timezone
 
-from graph.errors import LimitError
-from graph.values.number_vectors import NumberVector
+from rayft.graph.errors import LimitError
+from rayft.graph.values.number_vectors import NumberVector
 
 PROPERTIES = {
     "text": "quotes \" ' ` \\ and\n\x00\u2028 😀",

@@ -8,9 +8,9 @@ from typing import Any
 import pytest
 from engine_support import Graph
 
-from graph.cypher.operators.paths import ends
-from graph.cypher.rules import ends as rule
-from graph.engine import Engine, Result
+from rayft.graph.cypher.operators.paths import ends
+from rayft.graph.cypher.rules import ends as rule
+from rayft.graph.engine import Engine, Result
 
 _ARROWS = ("-->", "-[:A]->", "<--", "<-[:B]-", "--", "-[:A|B]-")
 

@@ -6,7 +6,7 @@ import pytest
 from engine_support import Graph
 from neo4j.time import DateTime
 
-from graph.errors import CypherTypeError
+from rayft.graph.errors import CypherTypeError
 
 
 def test_in_whole_queries():

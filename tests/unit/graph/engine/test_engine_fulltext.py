@@ -8,10 +8,10 @@ from typing import Any
 import pytest
 from engine_support import Graph
 
-from graph.errors import GraphError
-from graph.storage.digest import digest
-from graph.storage.index import fulltext
-from graph.storage.snapshot import read_snapshot, write_snapshot
+from rayft.graph.errors import GraphError
+from rayft.graph.storage.digest import digest
+from rayft.graph.storage.index import fulltext
+from rayft.graph.storage.snapshot import read_snapshot, write_snapshot
 
 INDEX = "CREATE FULLTEXT INDEX i FOR (n:F|G) ON EACH [n.t, n.u]"
 ASK = "CALL db.index.fulltext.queryNodes('i', $q, $o) YIELD node, score RETURN node.id, score"

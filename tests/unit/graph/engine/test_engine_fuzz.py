@@ -3,7 +3,7 @@
 import pytest
 from engine_support import Graph
 
-from graph.errors import CypherSemanticError, CypherTypeError, LimitError
+from rayft.graph.errors import CypherSemanticError, CypherTypeError, LimitError
 from tests.fuzz.check import Fuzzer, fuzz
 from tests.fuzz.seeds import SEEDS
 

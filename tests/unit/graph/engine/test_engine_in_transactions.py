@@ -7,8 +7,8 @@ from typing import Any
 import pytest
 from engine_support import Graph, plain
 
-from graph.engine import QueryLimits
-from graph.errors import CypherArgumentError, CypherError, GraphError, LimitError
+from rayft.graph.engine import QueryLimits
+from rayft.graph.errors import CypherArgumentError, CypherError, GraphError, LimitError
 
 _BATCH = "UNWIND $values AS x CALL (x) { CREATE (n:N {v: 6 / x}) RETURN n } IN TRANSACTIONS"
 _STATUS = "RETURN x, n.v, s.started, s.committed, s.errorMessage IS NULL AS fine"

@@ -11,9 +11,9 @@ from typing import Any
 import pytest
 from engine_support import Graph
 
-from graph.engine import QueryLimits
-from graph.errors import GraphError
-from graph.storage.index import upkeep
+from rayft.graph.engine import QueryLimits
+from rayft.graph.errors import GraphError
+from rayft.graph.storage.index import upkeep
 
 INDEXES = {
     "CREATE FULLTEXT INDEX i FOR (n:A) ON EACH [n.text]": (

@@ -10,11 +10,11 @@ from engine_support import NOW, Graph, plain
 from neo4j.spatial import CartesianPoint, WGS84Point
 from neo4j.time import Date, DateTime
 
-from graph.engine import Transaction
-from graph.errors import ConstraintError, CypherError, SchemaError
-from graph.storage.digest import digest
-from graph.storage.snapshot import read_snapshot, write_snapshot
-from graph.storage.write_set_codec import decode, encode
+from rayft.graph.engine import Transaction
+from rayft.graph.errors import ConstraintError, CypherError, SchemaError
+from rayft.graph.storage.digest import digest
+from rayft.graph.storage.snapshot import read_snapshot, write_snapshot
+from rayft.graph.storage.write_set_codec import decode, encode
 
 DATA = (
     "UNWIND range(0, 199) AS i CREATE (:N {a: i % 7, b: i % 5, c: i, name: 'name ' + i % 40,"

@@ -10,8 +10,8 @@ from engine_support import Graph
 from hypothesis import given, settings
 from hypothesis import strategies as st
 
-from graph.errors import GraphError
-from graph.storage.digest import digest
+from rayft.graph.errors import GraphError
+from rayft.graph.storage.digest import digest
 
 # Nodes 1 to 5 in a chain, each relationship with the number of the node it leaves.
 _SCRIPT = (

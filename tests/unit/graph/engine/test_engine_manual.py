@@ -3,11 +3,11 @@
 import pytest
 from engine_support import Graph
 
-from graph.cypher.functions.registry import known_names
-from graph.cypher.functions.reserved import RESERVED_NAMES
-from graph.cypher.procedures.user_functions import describe_function, user_function
-from graph.engine import Engine
-from graph.errors import GraphError
+from rayft.graph.cypher.functions.registry import known_names
+from rayft.graph.cypher.functions.reserved import RESERVED_NAMES
+from rayft.graph.cypher.procedures.user_functions import describe_function, user_function
+from rayft.graph.engine import Engine
+from rayft.graph.errors import GraphError
 
 
 @pytest.mark.parametrize("name", ["नाम", "ชื่อ", "cafe\u0301", "price€", "my$name", "a‿b", "limits$"])

@@ -7,7 +7,7 @@ from typing import Any
 import pytest
 from engine_support import Graph, plain
 
-from graph.errors import CypherSyntaxError
+from rayft.graph.errors import CypherSyntaxError
 
 QUERIES: list[tuple[str, Any]] = [
     ("USING INDEX :L(a) MATCH (n:L {a: 1}) RETURN n.a", [[1]]),

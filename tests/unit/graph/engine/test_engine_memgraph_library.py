@@ -8,11 +8,11 @@ from __future__ import annotations
 
 from engine_support import Graph, answer_to, lines
 
-from graph.cypher.functions.definition import Function
-from graph.cypher.functions.registry import known_names
-from graph.cypher.functions.reserved import RESERVED_NAMES
-from graph.engine import Engine
-from graph.storage.digest import digest
+from rayft.graph.cypher.functions.definition import Function
+from rayft.graph.cypher.functions.registry import known_names
+from rayft.graph.cypher.functions.reserved import RESERVED_NAMES
+from rayft.graph.engine import Engine
+from rayft.graph.storage.digest import digest
 
 
 def test_statements() -> None:

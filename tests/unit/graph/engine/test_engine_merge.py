@@ -9,10 +9,10 @@ from engine_support import Graph, plain
 from hypothesis import given, settings
 from hypothesis import strategies as st
 
-from graph.cypher import plan as p
-from graph.cypher.compiler import walk
-from graph.errors import GraphError
-from graph.storage.digest import digest
+from rayft.graph.cypher import plan as p
+from rayft.graph.cypher.compiler import walk
+from rayft.graph.errors import GraphError
+from rayft.graph.storage.digest import digest
 
 _DUMP = "MATCH (n) RETURN labels(n), properties(n) ORDER BY id(n)"
 

@@ -8,10 +8,10 @@ from random import Random
 import pytest
 from neo4j.time import DateTime
 
-from bolt.status import gql_failure
-from graph.engine import Engine, QueryLimits, Transaction
-from graph.errors import GraphError
-from graph.storage.store import IdAllocator, Root
+from rayft.bolt.status import gql_failure
+from rayft.graph.engine import Engine, QueryLimits, Transaction
+from rayft.graph.errors import GraphError
+from rayft.graph.storage.store import IdAllocator, Root
 
 ENGINE = Engine()
 GRAPH = (

@@ -7,7 +7,7 @@ from typing import Any
 import pytest
 from engine_support import Graph
 
-from graph.errors import GraphError
+from rayft.graph.errors import GraphError
 
 AB = "CREATE (:A {a: 1, b: 2})"
 Answer = tuple[str, str, list[dict[str, Any]]]

@@ -5,8 +5,8 @@ from __future__ import annotations
 import pytest
 from engine_support import Graph
 
-from graph.cypher.analysis.remarks import REMARKS_MAX
-from graph.notifications import Position
+from rayft.graph.cypher.analysis.remarks import REMARKS_MAX
+from rayft.graph.notifications import Position
 
 SCRIPT = (
     "CREATE (:Person {name: 'Ada', born: 1815})-[:KNOWS {since: 1833}]->(:Person {name: 'Bob'})",

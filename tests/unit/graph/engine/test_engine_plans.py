@@ -8,8 +8,8 @@ from typing import Any
 import pytest
 from engine_support import Graph, lay_flat
 
-from graph.engine import QueryLimits
-from graph.errors import CypherError, GraphError, LimitError
+from rayft.graph.engine import QueryLimits
+from rayft.graph.errors import CypherError, GraphError, LimitError
 
 _SCRIPT = (
     "CREATE CONSTRAINT FOR (n:User) REQUIRE n.id IS UNIQUE",

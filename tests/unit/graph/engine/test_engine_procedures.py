@@ -10,13 +10,13 @@ import numpy as np
 import pytest
 from engine_support import NOW, Graph
 
-from graph.cypher.procedures.procedures import Call, Procedure
-from graph.engine import Engine, QueryLimits, Transaction
-from graph.errors import CypherError, GraphError, LimitError
-from graph.storage.store import IdAllocator, Root
-from graph.storage.write_set import CreateNodes, CreateRelationships, DeleteNodes, WriteSet
-from graph.storage.write_set_codec import encode
-from graph.values.vector import Chunk, Kind, Vector
+from rayft.graph.cypher.procedures.procedures import Call, Procedure
+from rayft.graph.engine import Engine, QueryLimits, Transaction
+from rayft.graph.errors import CypherError, GraphError, LimitError
+from rayft.graph.storage.store import IdAllocator, Root
+from rayft.graph.storage.write_set import CreateNodes, CreateRelationships, DeleteNodes, WriteSet
+from rayft.graph.storage.write_set_codec import encode
+from rayft.graph.values.vector import Chunk, Kind, Vector
 
 
 def _count(call: Call, arguments: tuple[Any, ...]) -> Iterator[Chunk]:

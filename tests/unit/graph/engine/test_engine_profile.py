@@ -10,10 +10,10 @@ from typing import Any
 import pytest
 from engine_support import NOW
 
-from graph.cypher.runtime.budget import QueryLimits
-from graph.engine import Engine, Transaction
-from graph.errors import GraphError
-from graph.storage.store import IdAllocator, Root
+from rayft.graph.cypher.runtime.budget import QueryLimits
+from rayft.graph.engine import Engine, Transaction
+from rayft.graph.errors import GraphError
+from rayft.graph.storage.store import IdAllocator, Root
 
 ENGINE = Engine()
 

@@ -11,8 +11,8 @@ from engine_support import Graph, lay_flat
 from hypothesis import given, settings
 from hypothesis import strategies as st
 
-from graph.engine import QueryLimits
-from graph.errors import GraphError, LimitError
+from rayft.graph.engine import QueryLimits
+from rayft.graph.errors import GraphError, LimitError
 
 # a -> b -> c -> d -> a, and a -> c
 _SCRIPT = """

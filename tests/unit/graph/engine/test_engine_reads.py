@@ -7,7 +7,7 @@ from typing import Any
 import pytest
 from engine_support import Graph
 
-from graph.values import Node
+from rayft.graph.values import Node
 
 _SCRIPT = """
 CREATE (ann:Person {name: 'Ann', age: 30}), (bob:Person {name: 'Bob', age: 25}),

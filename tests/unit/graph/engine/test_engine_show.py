@@ -7,9 +7,9 @@ from typing import Any
 import pytest
 from engine_support import Graph
 
-from graph.cypher.procedures.procedures import BUILT_IN
-from graph.cypher.runtime.budget import QueryLimits
-from graph.errors import ConstraintError, CypherError, LimitError, SchemaError
+from rayft.graph.cypher.procedures.procedures import BUILT_IN
+from rayft.graph.cypher.runtime.budget import QueryLimits
+from rayft.graph.errors import ConstraintError, CypherError, LimitError, SchemaError
 
 SCHEMA = (
     "CREATE INDEX byName FOR (p:Person) ON (p.name, p.born)",

@@ -9,7 +9,7 @@ from engine_support import Graph, plain
 from hypothesis import given, settings
 from hypothesis import strategies as st
 
-from graph.errors import CypherError, CypherTypeError, GraphError
+from rayft.graph.errors import CypherError, CypherTypeError, GraphError
 
 _SCRIPT = (
     "CREATE INDEX FOR (n:P) ON (n.id)",

@@ -7,7 +7,7 @@ import json
 import pytest
 from engine_support import Graph
 
-from graph.errors import GraphError
+from rayft.graph.errors import GraphError
 
 UUID = "12345678-9abc-def0-1234-56789abcdef0"
 

@@ -9,16 +9,16 @@ from typing import Any
 import pytest
 from engine_support import NOW, Graph
 
-from graph.engine import Engine, Result
-from graph.errors import (
+from rayft.graph.engine import Engine, Result
+from rayft.graph.errors import (
     ConflictError,
     ConstraintError,
     CypherError,
     GraphError,
     SchemaError,
 )
-from graph.storage.digest import digest
-from graph.storage.store import Root
+from rayft.graph.storage.digest import digest
+from rayft.graph.storage.store import Root
 
 
 def test_a_transaction_sees_its_own_writes_and_others_do_not() -> None:

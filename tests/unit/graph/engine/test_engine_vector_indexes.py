@@ -10,12 +10,12 @@ import numpy as np
 import pytest
 from engine_support import Graph
 
-from graph.errors import GraphError
-from graph.storage.digest import digest
-from graph.storage.index import neighbours, vectors
-from graph.storage.snapshot import read_snapshot, write_snapshot
-from graph.storage.store import Root
-from graph.values.number_vectors import NumberVector
+from rayft.graph.errors import GraphError
+from rayft.graph.storage.digest import digest
+from rayft.graph.storage.index import neighbours, vectors
+from rayft.graph.storage.snapshot import read_snapshot, write_snapshot
+from rayft.graph.storage.store import Root
+from rayft.graph.values.number_vectors import NumberVector
 
 NODES = "CALL db.index.vector.queryNodes($i, $k, $q) YIELD node, score RETURN node.id, score"
 FAILED = "Neo.ClientError.Procedure.ProcedureCallFailed"

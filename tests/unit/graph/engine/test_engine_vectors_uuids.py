@@ -7,12 +7,12 @@ from typing import Any
 import pytest
 from engine_support import Graph
 
-from graph.errors import CorruptionError, GraphError
-from graph.storage.digest import digest
-from graph.storage.snapshot import read_snapshot, write_snapshot
-from graph.storage.value_codec import decode_value, encode_value
-from graph.values import UUID, NumberVector
-from graph.values.number_vectors import COORDINATE_TYPES
+from rayft.graph.errors import CorruptionError, GraphError
+from rayft.graph.storage.digest import digest
+from rayft.graph.storage.snapshot import read_snapshot, write_snapshot
+from rayft.graph.storage.value_codec import decode_value, encode_value
+from rayft.graph.values import UUID, NumberVector
+from rayft.graph.values.number_vectors import COORDINATE_TYPES
 
 TEXT = "550e8400-e29b-41d4-a716-446655440000"
 

@@ -7,8 +7,8 @@ from typing import Any
 import pytest
 from engine_support import Graph
 
-from graph.errors import ConstraintError, CypherArgumentError, CypherTypeError, GraphError
-from graph.storage.digest import digest
+from rayft.graph.errors import ConstraintError, CypherArgumentError, CypherTypeError, GraphError
+from rayft.graph.storage.digest import digest
 
 _ALL = "MATCH (n) RETURN labels(n), properties(n) ORDER BY id(n)"
 _TIES = "MATCH (a)-[r]->(b) RETURN id(a), type(r), properties(r), id(b) ORDER BY id(r)"

@@ -8,9 +8,9 @@ from typing import Any
 
 import pytest
 
-from graph.engine import Engine, QueryLimits, Transaction
-from graph.storage import columns, value_codes
-from graph.storage.store import IdAllocator, Root
+from rayft.graph.engine import Engine, QueryLimits, Transaction
+from rayft.graph.storage import columns, value_codes
+from rayft.graph.storage.store import IdAllocator, Root
 
 QUERIES = (
     "MATCH (n:A) RETURN n.k, count(*), min(n.x)",

@@ -11,12 +11,12 @@ from typing import Any
 import numpy as np
 from neo4j.time import DateTime
 
-from graph.cypher import syntax
-from graph.cypher.expressions.expressions import Context, Scope, compile_expression
-from graph.cypher.parser.parser import parse
-from graph.cypher.runtime.references import boxed, tighten
-from graph.values import Node, Relationship
-from graph.values.vector import Chunk, Kind, Vector
+from rayft.graph.cypher import syntax
+from rayft.graph.cypher.expressions.expressions import Context, Scope, compile_expression
+from rayft.graph.cypher.parser.parser import parse
+from rayft.graph.cypher.runtime.references import boxed, tighten
+from rayft.graph.values import Node, Relationship
+from rayft.graph.values.vector import Chunk, Kind, Vector
 
 NOW = DateTime(2024, 2, 3, 4, 5, 6, 7, datetime.UTC)
 

@@ -11,12 +11,12 @@ from hypothesis import given, settings
 from hypothesis import strategies as st
 from neo4j.time import Duration
 
-from graph.cypher.functions.aggregates import make_aggregate
-from graph.cypher.runtime.grouping import TABLE_ENTRIES_MAX, Grouper, concat_values
-from graph.cypher.runtime.references import NodeRef, RelationshipRef, boxed, tighten
-from graph.cypher.runtime.semantics import group_key, order_key
-from graph.errors import CypherArgumentError, CypherSemanticError, CypherTypeError, LimitError
-from graph.values.vector import Kind, Vector
+from rayft.graph.cypher.functions.aggregates import make_aggregate
+from rayft.graph.cypher.runtime.grouping import TABLE_ENTRIES_MAX, Grouper, concat_values
+from rayft.graph.cypher.runtime.references import NodeRef, RelationshipRef, boxed, tighten
+from rayft.graph.cypher.runtime.semantics import group_key, order_key
+from rayft.graph.errors import CypherArgumentError, CypherSemanticError, CypherTypeError, LimitError
+from rayft.graph.values.vector import Kind, Vector
 
 
 def argument_count(name):

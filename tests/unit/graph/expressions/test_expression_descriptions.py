@@ -1,8 +1,8 @@
 """SHOW FUNCTIONS has an entry for whatever can be called, and the entries say the truth."""
 
-from graph.cypher.functions.descriptions import read_descriptions
-from graph.cypher.functions.registry import descriptions, find_function, known_names
-from graph.cypher.syntax.trees import AGGREGATES
+from rayft.graph.cypher.functions.descriptions import read_descriptions
+from rayft.graph.cypher.functions.registry import descriptions, find_function, known_names
+from rayft.graph.cypher.syntax.trees import AGGREGATES
 
 # Read by the parser, so that no table of functions has them.
 PARSED = {"allreduce", "property_exists", "all", "any", "none", "single", "reduce"}

@@ -7,9 +7,9 @@ import pytest
 from expression_support import context, evaluate, same, value
 from neo4j.spatial import CartesianPoint, WGS84Point
 
-from graph.cypher.functions.registry import find_function, known_names
-from graph.errors import CypherArgumentError, CypherTypeError, GraphError, LimitError
-from graph.values.vector import Vector
+from rayft.graph.cypher.functions.registry import find_function, known_names
+from rayft.graph.errors import CypherArgumentError, CypherTypeError, GraphError, LimitError
+from rayft.graph.values.vector import Vector
 
 N = None
 

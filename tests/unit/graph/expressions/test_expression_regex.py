@@ -6,9 +6,9 @@ import pytest
 from hypothesis import given, settings
 from hypothesis import strategies as st
 
-from graph.cypher.expressions import regex_java, regex_matching
-from graph.cypher.expressions.regex_matching import Pattern, compile_pattern
-from graph.errors import CypherArgumentError, LimitError
+from rayft.graph.cypher.expressions import regex_java, regex_matching
+from rayft.graph.cypher.expressions.regex_matching import Pattern, compile_pattern
+from rayft.graph.errors import CypherArgumentError, LimitError
 
 
 def nothing():

@@ -10,8 +10,8 @@ from hypothesis import strategies as st
 from neo4j.spatial import CartesianPoint, WGS84Point
 from neo4j.time import Date, DateTime, Duration, Time
 
-from graph.cypher.runtime.references import NodeRef, PathRef, RelationshipRef
-from graph.cypher.runtime.semantics import (
+from rayft.graph.cypher.runtime.references import NodeRef, PathRef, RelationshipRef
+from rayft.graph.cypher.runtime.semantics import (
     UNORDERED,
     compare,
     equals,
@@ -19,8 +19,8 @@ from graph.cypher.runtime.semantics import (
     order_key,
     type_name,
 )
-from graph.cypher.temporal.values import fixed_zone, named_zone
-from graph.errors import CypherTypeError
+from rayft.graph.cypher.temporal.values import fixed_zone, named_zone
+from rayft.graph.errors import CypherTypeError
 
 NAN = math.nan
 

@@ -3,10 +3,10 @@
 import pytest
 from expression_support import FakeRoot, expression, nodes
 
-from graph.cypher import syntax
-from graph.cypher.functions.scalar import value_type
-from graph.cypher.runtime import references
-from graph.cypher.runtime.references import (
+from rayft.graph.cypher import syntax
+from rayft.graph.cypher.functions.scalar import value_type
+from rayft.graph.cypher.runtime import references
+from rayft.graph.cypher.runtime.references import (
     NESTING_LEVELS_MAX,
     NodeRef,
     PathRef,
@@ -16,11 +16,11 @@ from graph.cypher.runtime.references import (
     materialise_column,
     tighten,
 )
-from graph.cypher.runtime.semantics import compare, equals, group_key, order_key
-from graph.cypher.syntax.trees import children, substitute, variables_in, walk
-from graph.errors import LimitError
-from graph.values import Node, Path, Relationship
-from graph.values.vector import Kind, Vector
+from rayft.graph.cypher.runtime.semantics import compare, equals, group_key, order_key
+from rayft.graph.cypher.syntax.trees import children, substitute, variables_in, walk
+from rayft.graph.errors import LimitError
+from rayft.graph.values import Node, Path, Relationship
+from rayft.graph.values.vector import Kind, Vector
 
 X, Y = syntax.Variable("x"), syntax.Variable("y")
 

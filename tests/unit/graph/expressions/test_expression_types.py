@@ -5,8 +5,8 @@ import math
 import pytest
 from expression_support import column, evaluate, nodes, same, value
 
-from graph.cypher.parser.parser import parse
-from graph.errors import CypherSyntaxError, CypherTypeError, GraphError
+from rayft.graph.cypher.parser.parser import parse
+from rayft.graph.errors import CypherSyntaxError, CypherTypeError, GraphError
 
 N = None
 

@@ -14,16 +14,16 @@ from expression_support import (
     value,
 )
 
-from graph.cypher.expressions.expressions import Scope, compile_expression
-from graph.cypher.runtime.references import NodeRef, PathRef, RelationshipRef
-from graph.errors import (
+from rayft.graph.cypher.expressions.expressions import Scope, compile_expression
+from rayft.graph.cypher.runtime.references import NodeRef, PathRef, RelationshipRef
+from rayft.graph.errors import (
     CypherArgumentError,
     CypherSemanticError,
     CypherTypeError,
     GraphError,
     LimitError,
 )
-from graph.values.vector import Chunk, Kind, Vector
+from rayft.graph.values.vector import Chunk, Kind, Vector
 
 T, F, N = True, False, None
 

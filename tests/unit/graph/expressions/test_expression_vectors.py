@@ -7,15 +7,15 @@ from expression_support import column, context, evaluate, expression, same
 from hypothesis import given, settings
 from hypothesis import strategies as st
 
-from graph.cypher.expressions.comparison import SCALAR_COMPARISONS
-from graph.cypher.expressions.expressions import Scope, compile_expression
-from graph.cypher.expressions.lambdas import OncePerRow
-from graph.cypher.runtime.evaluation import ROW_COLUMN, Compiled
-from graph.cypher.runtime.references import NodeRef, boxed
-from graph.cypher.runtime.semantics import equals
-from graph.cypher.runtime.value_arithmetic import SCALAR_OPERATORS
-from graph.errors import GraphError
-from graph.values.vector import Chunk, Kind
+from rayft.graph.cypher.expressions.comparison import SCALAR_COMPARISONS
+from rayft.graph.cypher.expressions.expressions import Scope, compile_expression
+from rayft.graph.cypher.expressions.lambdas import OncePerRow
+from rayft.graph.cypher.runtime.evaluation import ROW_COLUMN, Compiled
+from rayft.graph.cypher.runtime.references import NodeRef, boxed
+from rayft.graph.cypher.runtime.semantics import equals
+from rayft.graph.cypher.runtime.value_arithmetic import SCALAR_OPERATORS
+from rayft.graph.errors import GraphError
+from rayft.graph.values.vector import Chunk, Kind
 
 INT_EDGES = [0, 1, -1, 2**53, 2**53 + 1, -(2**53) - 1, 2**62, -(2**63), 2**63 - 1]
 integers = st.sampled_from(INT_EDGES) | st.integers(-(2**63), 2**63 - 1) | st.integers(-9, 9)

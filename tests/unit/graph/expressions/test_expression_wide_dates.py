@@ -8,9 +8,9 @@ import pytest
 from expression_support import value
 from neo4j.time import Date, DateTime
 
-from graph.cypher.runtime.references import materialise
-from graph.cypher.temporal.values import named_zone, offset_seconds
-from graph.cypher.temporal.wide_dates import (
+from rayft.graph.cypher.runtime.references import materialise
+from rayft.graph.cypher.temporal.values import named_zone, offset_seconds
+from rayft.graph.cypher.temporal.wide_dates import (
     date_of_ordinal,
     days_in_month,
     make_date,
@@ -18,8 +18,8 @@ from graph.cypher.temporal.wide_dates import (
     week_of,
     week_start,
 )
-from graph.errors import CypherArgumentError
-from graph.storage.keys import property_value
+from rayft.graph.errors import CypherArgumentError
+from rayft.graph.storage.keys import property_value
 
 VALUES = [
     ("toString(date('+999999999-12-31'))", "+999999999-12-31"),

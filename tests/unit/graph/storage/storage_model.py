@@ -12,9 +12,9 @@ from typing import Any
 
 import numpy as np
 
-from graph.storage.keys import tuple_key
-from graph.storage.store import Root
-from graph.storage.write_set import (
+from rayft.graph.storage.keys import tuple_key
+from rayft.graph.storage.store import Root
+from rayft.graph.storage.write_set import (
     AddLabel,
     CreateNodes,
     CreateRelationships,
@@ -25,7 +25,7 @@ from graph.storage.write_set import (
     SetRelationshipProperty,
     WriteSet,
 )
-from graph.values.vector import Vector
+from rayft.graph.values.vector import Vector
 
 
 @dataclass

@@ -7,14 +7,14 @@ from typing import Any
 import numpy as np
 import pytest
 
-from graph.errors import ConflictError, ConstraintError, GraphError, LimitError, SchemaError
-from graph.limits import ID_MAX
-from graph.storage import catalog
-from graph.storage.digest import digest
-from graph.storage.schema import ConstraintSpec, IndexSpec
-from graph.storage.store import IdAllocator, Root
-from graph.storage.write_set import Counters, WriteSet
-from graph.values.vector import Kind, Vector
+from rayft.graph.errors import ConflictError, ConstraintError, GraphError, LimitError, SchemaError
+from rayft.graph.limits import ID_MAX
+from rayft.graph.storage import catalog
+from rayft.graph.storage.digest import digest
+from rayft.graph.storage.schema import ConstraintSpec, IndexSpec
+from rayft.graph.storage.store import IdAllocator, Root
+from rayft.graph.storage.write_set import Counters, WriteSet
+from rayft.graph.values.vector import Kind, Vector
 
 
 def values(*entries: Any) -> Vector:

@@ -24,18 +24,18 @@ from hypothesis.stateful import (
 )
 from storage_model import Model, assert_same
 
-from graph.errors import ConflictError, ConstraintError
-from graph.storage import adjacency, chunked, columns
-from graph.storage.digest import digest, quick_digest
-from graph.storage.index import entries as index_entries
-from graph.storage.index import key_orders
-from graph.storage.index import upkeep as index_upkeep
-from graph.storage.schema import ConstraintSpec, IndexSpec
-from graph.storage.snapshot import read_snapshot, write_snapshot
-from graph.storage.store import IdAllocator, Root
-from graph.storage.write_set import WriteSet
-from graph.storage.write_set_codec import decode, encode
-from graph.values.vector import Vector
+from rayft.graph.errors import ConflictError, ConstraintError
+from rayft.graph.storage import adjacency, chunked, columns
+from rayft.graph.storage.digest import digest, quick_digest
+from rayft.graph.storage.index import entries as index_entries
+from rayft.graph.storage.index import key_orders
+from rayft.graph.storage.index import upkeep as index_upkeep
+from rayft.graph.storage.schema import ConstraintSpec, IndexSpec
+from rayft.graph.storage.snapshot import read_snapshot, write_snapshot
+from rayft.graph.storage.store import IdAllocator, Root
+from rayft.graph.storage.write_set import WriteSet
+from rayft.graph.storage.write_set_codec import decode, encode
+from rayft.graph.values.vector import Vector
 
 VALUES = st.one_of(
     st.none(),

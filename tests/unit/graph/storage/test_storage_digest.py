@@ -7,13 +7,13 @@ from collections.abc import Callable
 import numpy as np
 import pytest
 
-from graph.storage import digest as digest_module
-from graph.storage.columns import Column
-from graph.storage.digest import SCRUB_TURNS, digest, quick_digest
-from graph.storage.snapshot import read_snapshot, write_snapshot
-from graph.storage.store import Root
-from graph.storage.write_set import WriteSet
-from graph.values.vector import Vector
+from rayft.graph.storage import digest as digest_module
+from rayft.graph.storage.columns import Column
+from rayft.graph.storage.digest import SCRUB_TURNS, digest, quick_digest
+from rayft.graph.storage.snapshot import read_snapshot, write_snapshot
+from rayft.graph.storage.store import Root
+from rayft.graph.storage.write_set import WriteSet
+from rayft.graph.values.vector import Vector
 
 NODES = 4 * 4096
 

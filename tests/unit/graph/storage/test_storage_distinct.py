@@ -9,7 +9,7 @@ from pathlib import Path
 import numpy as np
 import pytest
 
-from graph.storage.distinct import common, disjoint, distinct, without
+from rayft.graph.storage.distinct import common, disjoint, distinct, without
 
 LISTS = [
     [],

@@ -6,11 +6,11 @@ import pytest
 from hypothesis import given, settings
 from hypothesis import strategies as st
 
-from graph.storage import layers
-from graph.storage.index.entries import Index
-from graph.storage.index.key_orders import SortedRuns
-from graph.storage.layers import Layers
-from graph.storage.schema import IndexInfo
+from rayft.graph.storage import layers
+from rayft.graph.storage.index.entries import Index
+from rayft.graph.storage.index.key_orders import SortedRuns
+from rayft.graph.storage.layers import Layers
+from rayft.graph.storage.schema import IndexInfo
 
 KEYS = st.integers(0, 30)
 STEPS = st.lists(st.one_of(st.lists(KEYS, max_size=8), st.tuples(KEYS, KEYS)), max_size=30)
@@ -41,7 +41,7 @@ def test_like_a_dictionary(steps: list[list[int] | tuple[int, int]]) -> None:
 
 
 def test_an_index_larger_than_a_slice(monkeypatch: pytest.MonkeyPatch) -> None:
-    monkeypatch.setattr("graph.storage.index.entries.SLICE_KEYS", 4)
+    monkeypatch.setattr("rayft.graph.storage.index.entries.SLICE_KEYS", 4)
     monkeypatch.setattr(layers, "LAYER_KEYS_MAX", 6)
     index = Index(IndexInfo("i", "range", "node", "L", ("k",)))
     keys = [None if i % 5 == 4 else i % 17 for i in range(60)]

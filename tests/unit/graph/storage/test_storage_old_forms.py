@@ -4,13 +4,13 @@ from __future__ import annotations
 
 from base64 import b64decode
 
-from graph.storage.digest import digest
-from graph.storage.schema import ConstraintInfo, ConstraintSpec, IndexSpec
-from graph.storage.snapshot import read_snapshot, write_snapshot
-from graph.storage.store import Root
-from graph.storage.write_set import WriteSet
-from graph.storage.write_set_codec import decode, encode
-from graph.values.vector import Vector
+from rayft.graph.storage.digest import digest
+from rayft.graph.storage.schema import ConstraintInfo, ConstraintSpec, IndexSpec
+from rayft.graph.storage.snapshot import read_snapshot, write_snapshot
+from rayft.graph.storage.store import Root
+from rayft.graph.storage.write_set import WriteSet
+from rayft.graph.storage.write_set_codec import decode, encode
+from rayft.graph.values.vector import Vector
 
 # Every schema operation that there was when uniqueness of nodes was the only constraint.
 SCHEMA = """

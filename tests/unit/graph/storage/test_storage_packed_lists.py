@@ -6,12 +6,12 @@ from array import array
 
 import numpy as np
 
-from graph.storage.digest import digest
-from graph.storage.snapshot import read_snapshot, write_snapshot
-from graph.storage.store import Root
-from graph.storage.value_codec import encode_value
-from graph.storage.write_set import WriteSet
-from graph.values.vector import Vector
+from rayft.graph.storage.digest import digest
+from rayft.graph.storage.snapshot import read_snapshot, write_snapshot
+from rayft.graph.storage.store import Root
+from rayft.graph.storage.value_codec import encode_value
+from rayft.graph.storage.write_set import WriteSet
+from rayft.graph.values.vector import Vector
 
 NARROW = [0.5, -0.0, 1.0, float("inf"), 3.0, 4.0, 5.0, 6.0]
 WIDE = [0.1, *NARROW, float("nan"), 1e300]

@@ -7,13 +7,13 @@ from itertools import pairwise
 import numpy as np
 import pytest
 
-from graph.storage import adjacency, chunked
-from graph.storage.chunked import CHUNK_IDS, Chunked, Epoch, pieces
-from graph.storage.digest import digest
-from graph.storage.schema import ConstraintSpec, IndexSpec
-from graph.storage.store import Root
-from graph.storage.write_set import WriteSet
-from graph.values.vector import Kind, Vector
+from rayft.graph.storage import adjacency, chunked
+from rayft.graph.storage.chunked import CHUNK_IDS, Chunked, Epoch, pieces
+from rayft.graph.storage.digest import digest
+from rayft.graph.storage.schema import ConstraintSpec, IndexSpec
+from rayft.graph.storage.store import Root
+from rayft.graph.storage.write_set import WriteSet
+from rayft.graph.values.vector import Kind, Vector
 
 NODES = 40_000
 EDGES = 120_000

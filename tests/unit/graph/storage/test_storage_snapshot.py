@@ -11,14 +11,14 @@ import pytest
 import zstandard
 from storage_model import same
 
-from graph.errors import CorruptionError
-from graph.storage import snapshot
-from graph.storage.digest import digest
-from graph.storage.schema import ConstraintSpec, IndexSpec
-from graph.storage.snapshot import VERSION, read_snapshot, write_snapshot
-from graph.storage.store import Root
-from graph.storage.write_set import WriteSet
-from graph.values.vector import Vector
+from rayft.graph.errors import CorruptionError
+from rayft.graph.storage import snapshot
+from rayft.graph.storage.digest import digest
+from rayft.graph.storage.schema import ConstraintSpec, IndexSpec
+from rayft.graph.storage.snapshot import VERSION, read_snapshot, write_snapshot
+from rayft.graph.storage.store import Root
+from rayft.graph.storage.write_set import WriteSet
+from rayft.graph.values.vector import Vector
 
 
 def sample(nodes: int = 9000, *, plain: bool = False) -> Root:

@@ -10,13 +10,13 @@ from typing import Any
 import numpy as np
 import pytest
 
-from graph.storage.columns import Heap
-from graph.storage.digest import digest
-from graph.storage.layers import Layers
-from graph.storage.schema import ConstraintSpec
-from graph.storage.store import IdAllocator, Root
-from graph.storage.write_set import WriteSet
-from graph.values.vector import Kind, Vector
+from rayft.graph.storage.columns import Heap
+from rayft.graph.storage.digest import digest
+from rayft.graph.storage.layers import Layers
+from rayft.graph.storage.schema import ConstraintSpec
+from rayft.graph.storage.store import IdAllocator, Root
+from rayft.graph.storage.write_set import WriteSet
+from rayft.graph.values.vector import Kind, Vector
 
 NODES = 20_000
 

@@ -13,18 +13,18 @@ from neo4j.spatial import CartesianPoint, WGS84Point
 from neo4j.time import Date, DateTime, Duration, Time
 from storage_model import same
 
-from graph.cypher.temporal.values import named_zone, temporal_text
-from graph.errors import (
+from rayft.graph.cypher.temporal.values import named_zone, temporal_text
+from rayft.graph.errors import (
     CorruptionError,
     CypherArgumentError,
     CypherTypeError,
     GraphError,
     LimitError,
 )
-from graph.limits import LIST_LENGTH_MAX, VALUE_BYTES_MAX
-from graph.storage.keys import key_of, keys_of, property_value, tuple_key
-from graph.storage.value_codec import decode_value, encode_value
-from graph.values.vector import Vector
+from rayft.graph.limits import LIST_LENGTH_MAX, VALUE_BYTES_MAX
+from rayft.graph.storage.keys import key_of, keys_of, property_value, tuple_key
+from rayft.graph.storage.value_codec import decode_value, encode_value
+from rayft.graph.values.vector import Vector
 
 OFFSET = timezone(timedelta(hours=1, minutes=30))
 NEW_YORK = pytz.timezone("America/New_York")

@@ -9,20 +9,20 @@ import numpy as np
 import pytest
 from storage_model import same
 
-from graph.errors import (
+from rayft.graph.errors import (
     CorruptionError,
     CypherArgumentError,
     CypherTypeError,
     GraphError,
     LimitError,
 )
-from graph.limits import NAME_BYTES_MAX
-from graph.storage import write_set as write_set_module
-from graph.storage import write_set_codec
-from graph.storage.schema import ConstraintSpec, IndexSpec
-from graph.storage.write_set import CreateNodes, Footprint, SetNodeProperty, WriteSet
-from graph.storage.write_set_codec import VERSION, Reader, decode, encode, write_vector
-from graph.values.vector import Kind, Vector
+from rayft.graph.limits import NAME_BYTES_MAX
+from rayft.graph.storage import write_set as write_set_module
+from rayft.graph.storage import write_set_codec
+from rayft.graph.storage.schema import ConstraintSpec, IndexSpec
+from rayft.graph.storage.write_set import CreateNodes, Footprint, SetNodeProperty, WriteSet
+from rayft.graph.storage.write_set_codec import VERSION, Reader, decode, encode, write_vector
+from rayft.graph.values.vector import Kind, Vector
 
 
 def everything() -> WriteSet:
@@ -204,7 +204,7 @@ def deleted(node: int) -> Footprint:
 def test_what_only_one_of_two_transactions_may_do(
     one: Footprint, other: Footprint, conflict: bool, few: int, monkeypatch: pytest.MonkeyPatch
 ) -> None:
-    monkeypatch.setattr("graph.storage.write_set.FEW_IDS", few)
+    monkeypatch.setattr("rayft.graph.storage.write_set.FEW_IDS", few)
     assert one.conflicts(other) is other.conflicts(one) is conflict
 
 

@@ -7,9 +7,9 @@ from itertools import count, islice
 
 import pytest
 
-from actors.cli.shell.completion import Schema, suggestions
-from actors.cli.shell.output import json_lines, plain_lines, table_lines
-from actors.transfer.tables.spreadsheets import csv_lines
+from rayft.actors.cli.shell.completion import Schema, suggestions
+from rayft.actors.cli.shell.output import json_lines, plain_lines, table_lines
+from rayft.actors.transfer.tables.spreadsheets import csv_lines
 
 COLUMNS = ("name", "x")
 ROWS = [["Ada, 你好", None], ["=1+1", -5], ['a "b"', [1, True]]]

@@ -4,7 +4,7 @@ from __future__ import annotations
 
 import pytest
 
-from actors.gateway.connections.admission import Admission, Visitor, neighbourhood
+from rayft.actors.gateway.connections.admission import Admission, Visitor, neighbourhood
 
 
 class House:

@@ -2,9 +2,9 @@
 
 from __future__ import annotations
 
-from actors.gateway.connections.pages import health
-from actors.gateway.router import Router
-from actors.rpc.introduction import Introduction
+from rayft.actors.gateway.connections.pages import health
+from rayft.actors.gateway.router import Router
+from rayft.actors.rpc.introduction import Introduction
 
 QUESTIONS = ("alive", "ready", "writable")
 

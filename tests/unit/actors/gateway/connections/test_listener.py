@@ -6,9 +6,9 @@ import asyncio
 
 import pytest
 
-from actors.gateway.bolt_settings import DEFAULT_BOLT
-from actors.gateway.connections.admission import Admission
-from actors.gateway.connections.listener import Listener, is_http
+from rayft.actors.gateway.bolt_settings import DEFAULT_BOLT
+from rayft.actors.gateway.connections.admission import Admission
+from rayft.actors.gateway.connections.listener import Listener, is_http
 
 
 def listener() -> Listener:
