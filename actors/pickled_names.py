@@ -51,7 +51,7 @@ NAMES = {
         "Result": "rayft.actors.client.handle_result",
     },
     "actors.backup_file": {"BackupHead": "rayft.actors.storage.backup_file"},
-    "actors.backup_transfer": {"BackupRefused": "rayft.actors.client.backup_transfer"},
+    "actors.backup_transfer": {"BackupRefused": "rayft.actors.backup.files"},
     "graph.number_vectors": {"NumberVector": "rayft.graph.values.number_vectors"},
     "graph.values": dict.fromkeys(
         ("Node", "NumberVector", "Path", "Relationship"), "rayft.graph.values"

@@ -1,4 +1,4 @@
-"""``memgraph_ha backup`` and ``memgraph_ha restore``. ``backup_schedule.py`` has the schedule.
+"""``memgraph_ha backup`` and ``memgraph_ha restore``. ``backup/schedule.py`` has the schedule.
 
 Both connect over Bolt to any one server (``--address``). Exit status: 0 done; 1 certainly not done;
 2 called wrongly; 3 unknown whether it was done (a restore whose last answer was lost).
@@ -22,12 +22,7 @@ from neo4j.exceptions import DriverError, Neo4jError
 from rich.console import Console
 from rich.progress import BarColumn, DownloadColumn, Progress, TransferSpeedColumn
 
-from rayft.actors.bookmarks import bookmark_of
-from rayft.actors.cli.backup_schedule import BackupMetrics, Duration, Schedule
-from rayft.actors.cli.command_client import Failed, HostPort, Unknown, address_option, connected
-from rayft.actors.cli.subcommand import NOT_DONE_STATUS, run_subcommand
-from rayft.actors.client.backup_places import is_url, local_copy, place_of
-from rayft.actors.client.backup_transfer import (
+from rayft.actors.backup.files import (
     BackupRefused,
     ShowProgress,
     inspect_backup,
@@ -36,8 +31,9 @@ from rayft.actors.client.backup_transfer import (
     send_backup,
     verify_backup,
 )
-from rayft.actors.client.log_archive import AnswerOfLog, LogArchiver
-from rayft.actors.client.point_in_time import (
+from rayft.actors.backup.locations import is_url, local_copy, place_of
+from rayft.actors.backup.log_archive import AnswerOfLog, LogArchiver
+from rayft.actors.backup.point_in_time import (
     moment_of,
     plan_restore,
     read_chains,
@@ -45,6 +41,10 @@ from rayft.actors.client.point_in_time import (
     spans_text,
     write_graph,
 )
+from rayft.actors.backup.schedule import BackupMetrics, Duration, Schedule
+from rayft.actors.bookmarks import bookmark_of
+from rayft.actors.cli.command_client import Failed, HostPort, Unknown, address_option, connected
+from rayft.actors.cli.subcommand import NOT_DONE_STATUS, run_subcommand
 from rayft.actors.storage.backup_file import BackupHead
 from rayft.bolt import status as codes
 

@@ -14,9 +14,9 @@ import click
 import neo4j
 from neo4j.exceptions import DriverError, Neo4jError
 
+from rayft.actors.backup.standby import RETRY_SECONDS, Followed, Follower, NotFollowing, is_passing
 from rayft.actors.cli.command_client import ClusterAddress, Failed, cluster_option, connected
 from rayft.actors.cli.subcommand import run_subcommand
-from rayft.actors.client.follower import RETRY_SECONDS, Followed, Follower, NotFollowing, is_passing
 
 __all__ = ["follow"]
 

@@ -26,8 +26,8 @@ from functools import partial
 from pathlib import Path
 from typing import TYPE_CHECKING, Any, Concatenate, ParamSpec, TypeVar
 
+from rayft.actors.backup.files import receive_backup, send_backup
 from rayft.actors.client.asynchronous import Aside
-from rayft.actors.client.backup_transfer import receive_backup, send_backup
 from rayft.actors.client.bolt_connection import Endpoint
 from rayft.actors.client.changes import Changes
 from rayft.actors.client.connection_pool import ConnectionPool

@@ -22,7 +22,7 @@ from neo4j.exceptions import DriverError, Neo4jError, TransientError
 from running import SERVERS, Cluster, Command, Place, eventually, values
 
 from rayft.actors import limits
-from rayft.actors.client.backup_transfer import (
+from rayft.actors.backup.files import (
     inspect_backup,
     receive_backup,
     send_backup,

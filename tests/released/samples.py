@@ -16,7 +16,7 @@ import cloudpickle
 
 import rayft
 from rayft.actors.auth.authentication_settings import AuthenticationSettings
-from rayft.actors.client.backup_transfer import BackupRefused
+from rayft.actors.backup.files import BackupRefused
 from rayft.actors.config import ConfigurationError
 from rayft.actors.errors import NoLeader
 from rayft.actors.execution.algorithms import _run

@@ -10,7 +10,7 @@ from bolt_cluster import BoltCluster
 from neo4j.exceptions import ClientError, DriverError, Neo4jError
 
 import rayft
-from rayft.actors.client.follower import Follower, NotFollowing, is_passing
+from rayft.actors.backup.standby import Follower, NotFollowing, is_passing
 
 ENABLE = "ALTER DATABASE neo4j SET OPTION txLogEnrichment 'DIFF'"
 

@@ -25,7 +25,7 @@ from typing import Any, Final
 import neo4j
 from neo4j.exceptions import DriverError, Neo4jError
 
-from rayft.actors.client.backup_transfer import receive_backup, send_backup
+from rayft.actors.backup.files import receive_backup, send_backup
 from rayft.bolt.limits import AUTHENTICATED
 from rayft.graph.cypher.procedures.change_procedures import INVALID
 

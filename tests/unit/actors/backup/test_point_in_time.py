@@ -14,11 +14,11 @@ import pytest
 from machines import GATEWAY, Machines
 
 from rayft.actors.auth.users import User, UserChange
-from rayft.actors.client import log_archive
-from rayft.actors.client.backup_places import BackupPlace, name_at, place_of
-from rayft.actors.client.backup_transfer import BackupRefused, load_graph
-from rayft.actors.client.log_archive import AnswerOfLog, LogArchiver
-from rayft.actors.client.point_in_time import (
+from rayft.actors.backup import log_archive
+from rayft.actors.backup.files import BackupRefused, load_graph
+from rayft.actors.backup.locations import BackupPlace, name_at, place_of
+from rayft.actors.backup.log_archive import AnswerOfLog, LogArchiver
+from rayft.actors.backup.point_in_time import (
     cut_of,
     moment_of,
     plan_restore,

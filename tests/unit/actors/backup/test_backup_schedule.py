@@ -11,9 +11,9 @@ from typing import Any
 
 import pytest
 
-from rayft.actors.cli.backup_schedule import BackupMetrics, Schedule
-from rayft.actors.client.backup_places import local_copy, place_of
-from rayft.actors.client.backup_transfer import BackupRefused, inspect_backup
+from rayft.actors.backup.files import BackupRefused, inspect_backup
+from rayft.actors.backup.locations import local_copy, place_of
+from rayft.actors.backup.schedule import BackupMetrics, Schedule
 from rayft.actors.execution.backup import BackupResult
 from rayft.actors.storage.backup_file import BackupHead
 from rayft.graph.storage.store import Root

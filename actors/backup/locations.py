@@ -17,7 +17,7 @@ from datetime import UTC, datetime
 from pathlib import Path
 from typing import Any, Protocol
 
-from rayft.actors.client.backup_transfer import (
+from rayft.actors.backup.files import (
     FILE_MODE,
     BackupRefused,
     ShowProgress,

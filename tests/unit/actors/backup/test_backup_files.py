@@ -9,15 +9,15 @@ from typing import Any
 import pytest
 
 from rayft.actors import limits
-from rayft.actors.cli.backup_commands import backup as backup_command
-from rayft.actors.cli.backup_commands import restore as restore_command
-from rayft.actors.client.backup_transfer import (
+from rayft.actors.backup.files import (
     BackupRefused,
     inspect_backup,
     receive_backup,
     send_backup,
     verify_backup,
 )
+from rayft.actors.cli.backup_commands import backup as backup_command
+from rayft.actors.cli.backup_commands import restore as restore_command
 from rayft.actors.execution.backup import BackupResult
 from rayft.graph.storage.digest import digest
 from rayft.graph.storage.store import Root

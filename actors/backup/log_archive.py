@@ -18,8 +18,8 @@ from collections.abc import Callable
 from dataclasses import dataclass, replace
 from datetime import UTC, datetime, timedelta
 
-from rayft.actors.client.backup_places import BackupPlace, log_name_at, made_at
-from rayft.actors.client.backup_transfer import BackupRefused
+from rayft.actors.backup.files import BackupRefused
+from rayft.actors.backup.locations import BackupPlace, log_name_at, made_at
 from rayft.actors.raft.messages import Entry, EntryKind
 from rayft.actors.state_machine.committed_entries import Commands
 from rayft.actors.storage.backup_file import BackupHead

@@ -17,9 +17,9 @@ import click
 from prometheus_client import CollectorRegistry, Counter, Gauge, start_http_server
 
 from rayft.actors.addresses import parse_address
-from rayft.actors.client.backup_places import BackupPlace, made_at, name_at
-from rayft.actors.client.backup_transfer import BackupRefused
-from rayft.actors.client.log_archive import LogArchiver
+from rayft.actors.backup.files import BackupRefused
+from rayft.actors.backup.locations import BackupPlace, made_at, name_at
+from rayft.actors.backup.log_archive import LogArchiver
 from rayft.actors.storage.backup_file import BackupHead
 
 __all__ = ["BackupMetrics", "Duration", "Schedule"]

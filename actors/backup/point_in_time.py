@@ -20,9 +20,9 @@ from itertools import takewhile
 from typing import BinaryIO
 from zoneinfo import ZoneInfo, ZoneInfoNotFoundError
 
-from rayft.actors.client.backup_places import BackupPlace
-from rayft.actors.client.backup_transfer import BackupRefused
-from rayft.actors.client.log_archive import HEAD_BYTES_MAX
+from rayft.actors.backup.files import BackupRefused
+from rayft.actors.backup.locations import BackupPlace
+from rayft.actors.backup.log_archive import HEAD_BYTES_MAX
 from rayft.actors.raft.messages import Entry
 from rayft.actors.state_machine.committed_entries import Commands
 from rayft.actors.state_machine.replica import Replica
