@@ -22,7 +22,7 @@ import numpy.typing as npt
 
 from rayft.graph.cypher.runtime.budget import Budget
 from rayft.graph.errors import CypherArgumentError, CypherTypeError, LimitError
-from rayft.graph.storage.distinct import distinct
+from rayft.graph.storage.distinct import among, distinct
 from rayft.graph.values.vector import IntArray, Kind, Vector
 
 __all__ = ["BOTH", "IN", "OUT", "FloatArray", "Graph", "PositionArray", "Rows", "project"]
@@ -144,8 +144,8 @@ def project(
     ids = _node_ids(root, labels, budget)
     only: IntArray | None = None
     if part is not None:
-        ids = ids[np.isin(ids, np.array(part[0], dtype=np.int64))]
-        only = np.array(part[1], dtype=np.int64)
+        ids = ids[among(ids, distinct(np.array(part[0], dtype=np.int64)))]
+        only = distinct(np.array(part[1], dtype=np.int64))
     budget.charge(4 * root.next_node_id)
     positions = np.full(root.next_node_id + 1, -1, dtype=np.int32)
     positions[ids] = np.arange(len(ids), dtype=np.int32)
@@ -203,7 +203,7 @@ def _pages(
             sources, targets = positions[from_ids], positions[to_ids]
             kept = (sources >= 0) & (targets >= 0)
             if only is not None:
-                kept &= np.isin(ids, only)
+                kept &= among(ids, only)
             if not kept.all():
                 sources, targets, ids = sources[kept], targets[kept], ids[kept]
             weights = no_weights

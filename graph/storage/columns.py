@@ -117,6 +117,9 @@ class Heap:
 
     def strings(self, texts: list[str | None]) -> IntArray:
         """The numbers of many strings; null is 0."""
+        if len(texts) > SLICE_KEYS:  # other threads run between two slices
+            starts = range(0, len(texts), SLICE_KEYS)
+            return np.concatenate([self.strings(texts[at : at + SLICE_KEYS]) for at in starts])
         entered = self._entered
         found = self.codes.get_many(texts)
         if None in found:
@@ -134,13 +137,11 @@ class Heap:
         first = self.count
         self.count += len(texts)
         self._make_room()
-        for start in range(0, len(texts), SLICE_KEYS):
-            some = texts[start : start + SLICE_KEYS]
-            codes = range(first + start, first + start + len(some))
-            self.values[codes.start : codes.stop] = some
-            self.codes.add_many(some, codes)
+        codes = range(first, self.count)
+        self.values[first : self.count] = texts
+        self.codes.add_many(texts, codes)
         self._entered += 1
-        return dict(zip(texts, range(first, self.count), strict=True))
+        return dict(zip(texts, codes, strict=True))
 
     def add(self, value: Any) -> int:
         """Append an object that is not a string."""

@@ -108,6 +108,13 @@ def test_a_quarter_of_a_million_nodes_in_one_transaction(cluster: Cluster) -> No
         assert count(cluster, server, "MATCH (n:Node) RETURN count(n)", bookmarks) == NODES
 
 
+def test_a_set_that_reads_the_nodes_that_it_writes(cluster: Cluster) -> None:
+    bookmarks = run_large(cluster, "MATCH (n:Node) SET n.next = n.id + 1")
+    query = "MATCH (n:Node) WHERE n.next = n.id + 1 RETURN count(n)"
+    for server in SERVERS:
+        assert count(cluster, server, query, bookmarks) == NODES
+
+
 def test_a_million_relationships_in_one_transaction(cluster: Cluster) -> None:
     bookmarks = run_large(cluster, CREATE_RELATIONSHIPS, count=RELATIONSHIPS, nodes=NODES)
     query = "MATCH (:Node)-[r:LINKS]->(:Node) RETURN count(r)"

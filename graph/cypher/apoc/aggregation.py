@@ -10,6 +10,7 @@ from typing import Any
 from rayft.graph.cypher.apoc.support.definition import Namespace
 from rayft.graph.cypher.runtime.references import NodeRef, PathRef, RelationshipRef
 from rayft.graph.cypher.runtime.semantics import order_key
+from rayft.graph.storage.sorting import sorted_in_pieces
 
 __all__ = ["AGGREGATION"]
 
@@ -24,7 +25,7 @@ def _given(rows: Rows) -> list[Any]:
 
 
 def _numbers(rows: Rows) -> list[Any]:
-    return sorted(value for value in _given(rows) if type(value) in (int, float))
+    return sorted_in_pieces([value for value in _given(rows) if type(value) in (int, float)])
 
 
 @AGGREGATION.aggregate("apoc.agg.first(value :: ANY) :: ANY", "The first value that is not null.")
@@ -88,7 +89,8 @@ def product(rows: Rows) -> Any:
 @AGGREGATION.aggregate("apoc.agg.median(value :: ANY) :: ANY", "The middle one of all numbers.")
 def median(rows: Rows) -> float | None:
     found = _numbers(rows)
-    return float(statistics.median(found)) if found else None
+    middle = found[(len(found) - 1) // 2 : len(found) // 2 + 1]
+    return float(statistics.median(middle)) if found else None
 
 
 def _percentile(ordered: Sequence[Any], part: float) -> Any:

@@ -24,6 +24,7 @@ from rayft.graph.cypher.procedures.procedures import Call
 from rayft.graph.cypher.runtime.evaluation import Context
 from rayft.graph.cypher.runtime.references import NodeRef, PathRef, RelationshipRef
 from rayft.graph.cypher.runtime.semantics import compare, order_key
+from rayft.graph.storage.sorting import sorted_in_pieces
 
 __all__ = ["LISTS"]
 
@@ -563,7 +564,7 @@ def combinations(coll: List | None, fewest: int, most: int) -> list[list[Any]]:
 
 @LISTS.function("apoc.coll.sort(coll :: LIST<ANY>) :: LIST<ANY>", "The list in order.", nulls=True)
 def ordered(coll: List | None) -> list[Any]:
-    return sorted(coll or (), key=order_key)
+    return sorted_in_pieces(coll or (), order_key)
 
 
 @LISTS.function(
@@ -572,7 +573,7 @@ def ordered(coll: List | None) -> list[Any]:
     nulls=True,
 )
 def ordered_texts(coll: List | None, conf: Any) -> list[Any]:
-    return sorted(coll or (), key=_dictionary_key)
+    return sorted_in_pieces(coll or (), _dictionary_key)
 
 
 def _dictionary_key(text: str) -> tuple[str, str, str]:

@@ -41,6 +41,7 @@ from rayft.graph.cypher.runtime.references import boxed, tighten
 from rayft.graph.cypher.runtime.semantics import order_key
 from rayft.graph.cypher.syntax.trees import GQL_NAMES
 from rayft.graph.errors import CypherSemanticError
+from rayft.graph.storage.sorting import sorted_in_pieces
 from rayft.graph.values.vector import IntArray, Kind, Vector
 
 __all__ = ["DESCRIPTIONS", "Aggregate", "State", "make_aggregate"]
@@ -283,7 +284,7 @@ class PercentileAggregate(Aggregate):
             values = state.lists[group] if group < len(state.lists) else []
             if values:
                 pick = self._interpolated if self.continuous else self._occurring
-                results.append(pick(sorted(values, key=order_key), state.fractions[group]))
+                results.append(pick(sorted_in_pieces(values, order_key), state.fractions[group]))
             else:
                 results.append(None)
         return tighten(results)

@@ -16,6 +16,7 @@ from rayft.graph.cypher.runtime.evaluation import LARGE_VALUE, Context
 from rayft.graph.cypher.runtime.semantics import equals, group_key, order_key, type_name
 from rayft.graph.cypher.runtime.value_arithmetic import LIST_ELEMENTS_MAX
 from rayft.graph.errors import too_large
+from rayft.graph.storage.sorting import sorted_in_pieces
 
 __all__ = ["FAMILY"]
 
@@ -149,7 +150,7 @@ def remove(value: Any, index: Any) -> list[Any]:
 
 @FAMILY.add("coll.sort", 1)
 def sort(value: Any) -> list[Any]:
-    return sorted(expect_list("coll.sort", value), key=order_key)
+    return sorted_in_pieces(expect_list("coll.sort", value), order_key)
 
 
 @FAMILY.add("coll.max", 1)

@@ -21,6 +21,7 @@ from rayft.graph.cypher.runtime.evaluation import LARGE_VALUE, Compiled, one_row
 from rayft.graph.cypher.runtime.references import Work, boxed
 from rayft.graph.cypher.runtime.semantics import order_key
 from rayft.graph.errors import CypherArgumentError
+from rayft.graph.storage.sorting import sorted_in_pieces
 from rayft.graph.values.vector import BoolArray, Chunk, IntArray, Kind, Vector
 
 __all__ = ["LimitOperator", "SortOperator", "TopOperator", "permutation"]
@@ -31,6 +32,8 @@ Keys = list[npt.NDArray[Any]]
 _TOP_ROWS_HELD = 8192
 # An element of a list or map in an order key: a pair in a tuple.
 _KEY_BYTES = 64
+# Keys that are hashed in one call, during which no other thread runs.
+_HASHED_KEYS = 65_536
 
 
 def permutation(chunk: Chunk, items: SortItems, partition: str | None, budget: Budget) -> IntArray:
@@ -57,7 +60,9 @@ def _keys(vector: Vector, descending: bool, budget: Budget) -> Keys:
         absent = vector.valid if descending else ~vector.valid
         return [absent, np.where(vector.valid, key, np.zeros_like(key))]
     values = boxed(vector)
-    if any(type(value) is list or type(value) is dict for value in values):
+    if kind is Kind.STRING and None not in values:
+        ranks = _ranks(values)
+    elif any(type(value) is list or type(value) is dict for value in values):
         ranks = _nested_ranks(values, budget)
     else:
         ranks = _ranks([order_key(value) for value in values])
@@ -65,7 +70,10 @@ def _keys(vector: Vector, descending: bool, budget: Budget) -> Keys:
 
 
 def _ranks(keys: list[Any]) -> IntArray:
-    place = {key: number for number, key in enumerate(sorted(set(keys)))}
+    different: set[Any] = set()
+    for start in range(0, len(keys), _HASHED_KEYS):
+        different.update(keys[start : start + _HASHED_KEYS])
+    place = {key: number for number, key in enumerate(sorted_in_pieces(list(different)))}
     return np.array([place[key] for key in keys], dtype=np.int64)
 
 

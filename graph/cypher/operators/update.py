@@ -32,6 +32,7 @@ from rayft.graph.cypher.runtime.evaluation import Compiled
 from rayft.graph.cypher.runtime.references import NodeRef, PathRef, RelationshipRef, boxed
 from rayft.graph.cypher.runtime.semantics import equals
 from rayft.graph.errors import CypherTypeError, LimitError
+from rayft.graph.storage.distinct import among, distinct
 from rayft.graph.storage.write_set import WriteSet
 from rayft.graph.values.vector import BoolArray, Chunk, IntArray, Kind, Vector
 
@@ -158,7 +159,8 @@ def _refers(value: Any) -> bool:
 
 def _conflict(written: list[Vector], read: list[Vector]) -> bool:
     """Whether an entity written in one row is touched in another."""
-    touched: list[IntArray] = []
+    entities: list[IntArray] = []
+    rows_of: list[IntArray] = []
     for vector in (*written, *read):
         if vector.kind is not Kind.NODE and vector.kind is not Kind.RELATIONSHIP:
             return True
@@ -167,11 +169,13 @@ def _conflict(written: list[Vector], read: list[Vector]) -> bool:
         codes = vector.data * 2 + (vector.kind is Kind.RELATIONSHIP)
         if vector.valid is not None:
             rows, codes = rows[vector.valid], codes[vector.valid]
-        touched.append(np.stack((codes, rows)))
-    pairs = np.unique(np.concatenate(touched, axis=1), axis=1)
-    codes, counts = np.unique(pairs[0], return_counts=True)
-    writes = np.concatenate([part[0] for part in touched[: len(written)]])
-    return bool(np.isin(codes[counts > 1], writes).any())
+        entities.append(codes)
+        rows_of.append(rows)
+    codes = np.concatenate(entities)
+    order = np.argsort(codes, kind="stable")
+    codes, rows = codes[order], np.concatenate(rows_of)[order]
+    in_several_rows = codes[1:][(codes[1:] == codes[:-1]) & (rows[1:] != rows[:-1])]
+    return bool(among(np.concatenate(entities[: len(written)]), distinct(in_several_rows)).any())
 
 
 def _by_occurrence(vector: Vector) -> Iterator[IntArray]:
@@ -182,8 +186,9 @@ def _by_occurrence(vector: Vector) -> Iterator[IntArray]:
     lengths = np.diff(np.concatenate((starts, (len(ids),))))
     occurrence = np.empty(len(ids), dtype=np.int64)
     occurrence[order] = np.arange(len(ids)) - np.repeat(starts, lengths)
-    for number in range(int(occurrence.max()) + 1):
-        yield np.flatnonzero(occurrence == number)
+    yield from np.split(
+        np.argsort(occurrence, kind="stable"), np.bincount(occurrence).cumsum()[:-1]
+    )
 
 
 # --------------------------------------------------------------------------- one item

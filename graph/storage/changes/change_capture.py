@@ -15,7 +15,7 @@ import numpy as np
 
 from rayft.graph.errors import CorruptionError
 from rayft.graph.storage.changes.change_log import FULL
-from rayft.graph.storage.distinct import distinct, without
+from rayft.graph.storage.distinct import among, distinct, without
 from rayft.graph.storage.schema import KEY, NODE
 from rayft.graph.storage.store import Root
 from rayft.graph.storage.value_codec import encode_value, read_value
@@ -100,14 +100,14 @@ class _Capturing:
         )
         ends = without(ends, nodes) if len(nodes) else ends
         gone = distinct(self._ids(DeleteNodes))
-        whole = nodes if everything else nodes[np.isin(nodes, gone)]
+        whole = nodes if everything else nodes[among(nodes, gone)]
         self._nodes(whole, None)
         if not everything:
             set_here = {op.key for op in self._operations if isinstance(op, SetNodeProperty)}
             self._nodes(without(nodes, whole), set_here | self._keys)
         self._nodes(ends[root.nodes_alive(ends)], self._keys)
         gone = distinct(self._ids(DeleteRelationships))
-        whole = relationships if everything else relationships[np.isin(relationships, gone)]
+        whole = relationships if everything else relationships[among(relationships, gone)]
         self._relationships(whole, None)
         if not everything:
             changed = {op.key for op in self._operations if isinstance(op, SetRelationshipProperty)}

@@ -57,7 +57,7 @@ def test_small_integers_keep_their_type() -> None:
 
 
 HASHING = {"unique", "setdiff1d", "intersect1d", "union1d"}
-SORTING = {"return_index", "return_inverse", "return_counts", "axis"}
+SORTING = {"return_index", "return_inverse", "return_counts"}
 
 
 def hashing_calls(source: str) -> Iterator[int]:
@@ -67,13 +67,16 @@ def hashing_calls(source: str) -> Iterator[int]:
             isinstance(node, ast.Call)
             and isinstance(node.func, ast.Attribute)
             and node.func.attr in HASHING
-            and not {keyword.arg for keyword in node.keywords} & SORTING
         ):
-            yield node.lineno
+            keywords = {keyword.arg for keyword in node.keywords}
+            # With an axis it sorts records, and compares them with the lock held.
+            if "axis" in keywords or not keywords & SORTING:
+                yield node.lineno
 
 
 def test_the_rule_finds_what_it_is_for() -> None:
     assert list(hashing_calls("np.unique(a)\nnp.unique(a, return_index=True)")) == [1]
+    assert list(hashing_calls("np.unique(a, axis=1, return_index=True)")) == [1]
 
 
 @pytest.mark.parametrize("package", ["graph", "actors"])
