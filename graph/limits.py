@@ -1,4 +1,4 @@
-"""Limits of the storage, each with its reason.
+"""Limits of the storage and of plans, each with its reason.
 
 Everything that a client or a damaged file could make grow has a bound here. A bound that is
 reached gives ``LimitError`` (a statement) or ``CorruptionError`` (bytes that claim to be ours).
@@ -15,6 +15,8 @@ __all__ = [
     "LIST_LENGTH_MAX",
     "NAME_BYTES_MAX",
     "OPERATION_ROWS_MAX",
+    "PLAN_DEPTH_MAX",
+    "PLAN_STEPS_MAX",
     "SNAPSHOT_SECTION_BYTES_MAX",
     "VALUE_BYTES_MAX",
     "WRITE_SET_BYTES_MAX",
@@ -50,3 +52,10 @@ OPERATION_ROWS_MAX = 16 * 1024 * 1024
 
 # What a reader of a snapshot image must be ready to hold at once: 4,096 values of one column.
 SNAPSHOT_SECTION_BYTES_MAX = 16 * 1024 * 1024 * 1024
+
+# Each step of a plan knows the columns of its rows, so planning may take time and memory that grow
+# with the square of the steps, and it cannot be cancelled. A MERGE takes three to six steps.
+PLAN_STEPS_MAX = 10_000
+
+# A running plan nests one generator in the other, and the interpreter allows about 1,000 frames.
+PLAN_DEPTH_MAX = 300

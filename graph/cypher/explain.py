@@ -43,6 +43,9 @@ _NAMES: dict[type, str] = {
 _INDEXED = (p.IndexArea, p.IndexIn, p.IndexRange, p.IndexSearch, p.IndexSeek)
 # Arguments beyond this many characters are cut: a plan must not repeat a query of a mebibyte.
 _DETAILS_CHARS_MAX = 2_000
+# Operators within one another. Each takes a map and a list, and a value that is sent to a client is
+# nested at most 128 levels deep. The table in ``string-representation`` has the whole tree.
+_NESTING_MAX = 56
 # A literal that ``normalise`` made a parameter of; no client can name one so.
 _LIFTED = re.compile(r"\$( \d+)")
 
@@ -57,31 +60,7 @@ def describe(
 
     ``literals``: values that stood in the text, by the parameters in their places.
     """
-    numbers = {id(node): number for number, node in enumerate(walk(plan))}
-
-    def visit(node: p.Plan) -> dict[str, Any]:
-        measured = Measured()
-        while isinstance(node, p.Prune):  # no step that anybody asks about: it counts as the next
-            _add(measured, profile, numbers[id(node)])
-            node = node.input
-        _add(measured, profile, numbers[id(node)])
-        arguments: dict[str, Any] = {"EstimatedRows": _rounded(node.rows)}
-        details = _LIFTED.sub(
-            lambda match: shown(s.Literal(literals.get(match[1], match[0]))), _details(node)
-        )
-        if details:
-            arguments["Details"] = details[:_DETAILS_CHARS_MAX]
-        shown_node: dict[str, Any] = {
-            "operatorType": _name(node),
-            "args": arguments,
-            "identifiers": _identifiers(node),
-            "children": [visit(child) for child in p.children(node)],
-        }
-        if profile is not None:
-            _show_measured(shown_node, measured, profile)
-        return shown_node
-
-    below = visit(plan)
+    below = _operators(plan, literals, profile)
     arguments = {
         "Details": ", ".join(fields_),
         "planner": "COST",
@@ -99,7 +78,65 @@ def describe(
     if profile is not None:
         top["rows"] = arguments["Rows"] = below["rows"] if fields_ else 0
     arguments["string-representation"] = plan_text(top)
+    _flatten(top, _NESTING_MAX)
     return top
+
+
+def _operators(
+    plan: p.Plan, literals: Mapping[str, Any], profile: Profile | None
+) -> dict[str, Any]:
+    """The maps of all operators, as one tree in which stages are joined again."""
+    numbers = {id(node): number for number, node in enumerate(walk(plan))}
+    top: list[dict[str, Any]] = []
+    # A node, the stages before its own, and the list that takes its map.
+    stack: list[tuple[p.Plan, tuple[p.Plan, ...], list[dict[str, Any]]]] = [(plan, (), top)]
+    while stack:
+        node, earlier, siblings = stack.pop()
+        measured = Measured()
+        # Nobody asks about these steps, so they count as the one below them.
+        while isinstance(node, (p.Prune, p.Stages, p.PreviousStage)):
+            _add(measured, profile, numbers[id(node)])
+            if isinstance(node, p.Prune):
+                node = node.input
+            else:
+                stages = node.parts if isinstance(node, p.Stages) else earlier
+                node, earlier = stages[-1], stages[:-1]
+        _add(measured, profile, numbers[id(node)])
+        described = _operator(node, literals)
+        if profile is not None:
+            _show_measured(described, measured, profile)
+        siblings.append(described)
+        stack.extend((each, earlier, described["children"]) for each in p.children(node)[::-1])
+    return top[0]
+
+
+def _operator(node: p.Plan, literals: Mapping[str, Any]) -> dict[str, Any]:
+    """The map of one operator, without its children."""
+    arguments: dict[str, Any] = {"EstimatedRows": _rounded(node.rows)}
+    details = _LIFTED.sub(
+        lambda match: shown(s.Literal(literals.get(match[1], match[0]))), _details(node)
+    )
+    if details:
+        arguments["Details"] = details[:_DETAILS_CHARS_MAX]
+    return {
+        "operatorType": _name(node),
+        "args": arguments,
+        "identifiers": _identifiers(node),
+        "children": [],
+    }
+
+
+def _flatten(node: dict[str, Any], levels: int) -> None:
+    """List all operators that lie more than ``levels`` below a node side by side, top first."""
+    if levels > 1:
+        for child in node["children"]:
+            _flatten(child, levels - 1)
+        return
+    stack, node["children"] = node["children"][::-1], []
+    while stack:
+        below = stack.pop()
+        stack.extend(reversed(below["children"]))
+        node["children"].append({**below, "children": []})
 
 
 def _rounded(rows: float) -> float:

@@ -41,6 +41,8 @@ class Compiler:
         self.procedures = procedures
         self.functions = functions
         self.methods = methods
+        # The columns of the stage that was compiled last, for the ``PreviousStage`` of the next.
+        self.previous: Columns = {}
         self.numbers = {id(node): number for number, node in enumerate(walk(plan))}
 
     def compile(self, plan: p.Plan, outer: Columns) -> tuple[Operator, Columns]:

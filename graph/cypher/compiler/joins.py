@@ -7,6 +7,7 @@ from rayft.graph.cypher.compiler.base import Columns, Compiler, Methods
 from rayft.graph.cypher.operators import (
     apply,
     joins,
+    stages,
 )
 from rayft.graph.cypher.operators.base import Operator
 from rayft.graph.cypher.rules.row_order import streams_in_order
@@ -64,6 +65,20 @@ def _union(compiler: Compiler, plan: p.Union, outer: Columns) -> tuple[Operator,
     return joins.UnionOperator(parts, plan.names), dict.fromkeys(plan.names)
 
 
+def _stages(compiler: Compiler, plan: p.Stages, outer: Columns) -> tuple[Operator, Columns]:
+    parts: list[Operator] = []
+    for part in plan.parts:
+        operator, compiler.previous = compiler.compile(part, outer)
+        parts.append(operator)
+    return stages.StagesOperator(tuple(parts)), compiler.previous
+
+
+def _previous_stage(
+    compiler: Compiler, plan: p.PreviousStage, outer: Columns
+) -> tuple[Operator, Columns]:
+    return stages.PreviousStageOperator(), compiler.previous
+
+
 METHODS: Methods = {
     p.Optional: _optional_match,
     p.SemiApply: _semi_apply,
@@ -71,4 +86,6 @@ METHODS: Methods = {
     p.Cartesian: _cartesian,
     p.HashJoin: _hash_join,
     p.Union: _union,
+    p.Stages: _stages,
+    p.PreviousStage: _previous_stage,
 }

@@ -63,8 +63,9 @@ def _hidden(name: str) -> bool:
 
 def _prune(compiler: Compiler, plan: p.Prune, outer: Columns) -> tuple[Operator, Columns]:
     source, columns = compiler.compile(plan.input, outer)
-    kept = {name: kind for name, kind in columns.items() if name in plan.names}
-    if len(kept) + sum(map(_hidden, columns)) >= len(columns):
+    names = frozenset(plan.names)
+    kept = {name: kind for name, kind in columns.items() if name in names}
+    if len(kept) == len(columns) or len(kept) + sum(map(_hidden, columns)) >= len(columns):
         return source, columns
     if _drop(source, columns, kept):
         return source, kept

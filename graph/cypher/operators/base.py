@@ -71,6 +71,8 @@ class Execution:
     cut: list[IntArray | None] = field(default_factory=list)
     # Of a read in parts: the scan that is divided (``parts.py``), which part, and of how many.
     part: tuple[Operator, int, int] | None = None
+    # In a plan that runs in stages: the rows of the stage before the one at work.
+    previous: Sequence[Chunk] = ()
 
     def ids_of(self, scan: Operator, end: int) -> tuple[int, int | None]:
         """Where a scan begins, and the id before which it ends: all of ``end`` ids, or a part."""
@@ -104,6 +106,7 @@ class Execution:
         return Execution(
             *(self.context, self.budget, self.argument, self.chunk_rows, self.writer, self.profile),
             *(self.partition, self.carried, True, self.hops_max, self.cut),
+            previous=self.previous,
         )
 
     def alone(self) -> Execution:

@@ -79,6 +79,7 @@ from rayft.graph.cypher.plan.searches import (
     WEIGHT,
     ShortestPath,
 )
+from rayft.graph.cypher.plan.stages import PreviousStage, Stages
 from rayft.graph.cypher.plan.subqueries import Apply, Guard, RowOrder
 from rayft.graph.cypher.plan.writes import (
     Create,
@@ -135,6 +136,7 @@ __all__ = [
     "NodeUnion",
     "Optional",
     "Plan",
+    "PreviousStage",
     "ProcedureCall",
     "Project",
     "Prune",
@@ -147,6 +149,7 @@ __all__ = [
     "SemiApply",
     "ShortestPath",
     "Sort",
+    "Stages",
     "StepNodes",
     "Top",
     "Union",

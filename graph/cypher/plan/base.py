@@ -32,6 +32,6 @@ def children(plan: Plan) -> tuple[Plan, ...]:
         value: Any = getattr(plan, name)
         if isinstance(value, Plan):
             found.append(value)
-        elif isinstance(value, tuple):
-            found.extend(v for v in value if isinstance(v, Plan))
+        elif isinstance(value, tuple) and value and isinstance(value[0], Plan):
+            found.extend(value)
     return tuple(found)

@@ -119,8 +119,7 @@ class PatternSolver:
         self.scope: Scope = dict(scope)
         self.bound: set[str] = set(scope)
         self.correlated = correlated
-        known = {name: set(context.labels.get(name, ())) for name in scope}
-        self.graph = PatternGraph(labels=known)
+        self.graph = PatternGraph()
         self.solved: list[Edge] = []
         self.inside: list[Expression] = []  # predicates of single nodes and relationships
         self.names: frozenset[str] = frozenset()  # all but what subqueries bind for themselves
@@ -134,6 +133,9 @@ class PatternSolver:
     def add(self, patterns: tuple[PathPattern, ...], where: Expression | None) -> None:
         """Add what a MATCH asks for; of several, the later ones see the variables of the first."""
         self.clauses += 1
+        for name in free_variables((patterns, where)):
+            if name in self.outer:
+                self.graph.labels.setdefault(name, set(self.context.labels.get(name, ())))
         for pattern in patterns:
             self._add_path(pattern)
         names = set(self.graph.nodes) | {e.variable for e in self.graph.edges} | self.bound

@@ -104,15 +104,13 @@ def _plan_parts(
 ) -> PlannedQuery:
     """All parts of a UNION; ``imported``: variables of the query around a subquery."""
     parts = [_SinglePlanner(context, part, procedures, imported).plan() for part in query.parts]
-    result = parts[0]
-    for everything, part in zip(query.union_all, parts[1:], strict=True):
-        names = result.fields
-        rows = result.plan.rows + part.plan.rows
-        plan: p.Plan = p.Union((result.plan, part.plan), names, rows=rows)
-        if not everything and names:
-            plan = p.Distinct(plan, names, rows=rows)
-        result = PlannedQuery(plan, names)
-    return result
+    if len(parts) == 1:
+        return parts[0]
+    names, rows = parts[0].fields, sum(part.plan.rows for part in parts)
+    plan: p.Plan = p.Union(tuple(part.plan for part in parts), names, rows=rows)
+    if not query.union_all[0] and names:  # analysis refuses UNION beside UNION ALL
+        plan = p.Distinct(plan, names, rows=rows)
+    return PlannedQuery(plan, names)
 
 
 class _SinglePlanner:

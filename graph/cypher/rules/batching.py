@@ -77,13 +77,11 @@ def batchable(plan: p.Plan, *, returns: bool) -> bool:
     """Whether one run may serve many requests; ``returns``: the statement gives rows."""
     nodes = list(_walk(plan))
     writes = [node for node in nodes if isinstance(node, _WRITES)]
+    if writes and not _writes_apart(plan, writes, returns):
+        return False
     if not writes and not all(isinstance(node, _READS) for node in nodes):
         return False
-    if any(_is_unshared(part) for node in nodes for part in _expressions(node)):
-        return False
-    if not writes:
-        return True
-    return _writes_apart(plan, writes, returns)
+    return not any(_is_unshared(part) for node in nodes for part in _expressions(node))
 
 
 def _is_unshared(expression: Expression) -> bool:

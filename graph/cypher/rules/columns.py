@@ -38,8 +38,12 @@ class _Pruner:
 
     def __init__(self) -> None:
         self.argument: Names = _NONE
+        self.previous: Names = _NONE  # what the stage walked last needs of the one before it
 
     def visit(self, plan: p.Plan, needed: Names) -> p.Plan:
+        if isinstance(plan, p.PreviousStage):
+            self.previous = needed
+            return plan
         if isinstance(plan, p.Argument):
             self.argument |= needed
             return plan
@@ -241,6 +245,13 @@ class _Pruner:
         names = frozenset(plan.names)
         return replace(plan, parts=tuple(self.visit(part, names) for part in plan.parts))
 
+    def stages(self, plan: p.Stages, needed: Names) -> p.Plan:
+        parts: list[p.Plan] = []
+        for part in reversed(plan.parts):
+            parts.append(p.Prune(self.visit(part, needed), tuple(sorted(needed)), rows=part.rows))
+            needed = self.previous
+        return replace(plan, parts=tuple(reversed(parts)))
+
     # ----------------------------------------------------------------- writes
 
     def create(self, plan: p.Create, needed: Names) -> p.Plan:
@@ -333,6 +344,7 @@ _VISITS: dict[type, Callable[[_Pruner, Any, Names], p.Plan]] = {
     p.Cartesian: _Pruner.cartesian,
     p.HashJoin: _Pruner.hash_join,
     p.Union: _Pruner.union,
+    p.Stages: _Pruner.stages,
     p.Create: _Pruner.create,
     p.Update: _Pruner.update,
     p.Delete: _Pruner.delete,

@@ -184,12 +184,6 @@ def test_creates_in_a_row_are_one(graph: Graph) -> None:
     assert _explained(graph, text).count("Create") == 1
 
 
-def test_plans_that_are_too_deep_are_refused(graph: Graph) -> None:
-    text = "WITH 1 AS x " * 2_000 + "RETURN x"
-    with pytest.raises(GraphError, match="Split"):
-        graph.run(text)
-
-
 def test_explain_does_not_run(graph: Graph) -> None:
     before = graph.digest()
     result = graph.result("EXPLAIN CREATE (n:X) RETURN n")

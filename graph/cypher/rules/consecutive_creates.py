@@ -9,10 +9,10 @@ from __future__ import annotations
 from rayft.graph.cypher.plan import Create, Plan
 from rayft.graph.cypher.planner.context import free_variables
 
-__all__ = ["merge_writes"]
+__all__ = ["consecutive_creates"]
 
 
-def merge_writes(plan: Plan) -> Plan:
+def consecutive_creates(plan: Plan) -> Plan:
     if isinstance(plan, Create) and isinstance(plan.input, Create):
         below = plan.input
         made = {node.variable for node in below.nodes}

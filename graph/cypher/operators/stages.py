@@ -1,0 +1,40 @@
+"""The stages of a long plan run one after another, so that their generators are not nested."""
+
+from __future__ import annotations
+
+from collections.abc import Iterator
+from dataclasses import replace
+
+from rayft.graph.cypher.operators.base import Execution, Operator
+from rayft.graph.cypher.operators.writer import consume
+from rayft.graph.cypher.runtime.budget import chunk_bytes
+from rayft.graph.values.vector import Chunk
+
+__all__ = ["PreviousStageOperator", "StagesOperator"]
+
+
+class StagesOperator(Operator):
+    """Gives the rows of the last stage. The rows of each other stage are held for the next."""
+
+    __slots__ = ("parts",)
+
+    def __init__(self, parts: tuple[Operator, ...]) -> None:
+        self.parts = parts
+
+    def run(self, execution: Execution) -> Iterator[Chunk]:
+        held: list[Chunk] = []
+        for part in self.parts[:-1]:
+            rows = consume(part, replace(execution, previous=held, soon=False))
+            execution.budget.release(sum(map(chunk_bytes, held)))
+            held = rows
+        yield from self.parts[-1].stream(replace(execution, previous=held))
+        execution.budget.release(sum(map(chunk_bytes, held)))
+
+
+class PreviousStageOperator(Operator):
+    """Gives the rows that ``StagesOperator`` holds."""
+
+    __slots__ = ()
+
+    def run(self, execution: Execution) -> Iterator[Chunk]:
+        yield from execution.previous
