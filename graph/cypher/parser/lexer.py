@@ -98,15 +98,17 @@ _BEFORE_VALUES: Final = "|".join(
     )
 )
 
+# Groups are atomic, `(?>(?:x)*)`, and not possessive, `(?:x)*+`: early releases of Python 3.11 keep
+# what the failed last try of a possessive group has read, and so take `1.` out of `1..2`.
 TOKEN_PATTERN: Final = re.compile(
     r"""[\s\ufeff]*+(?:
         (?P<word>(?=[^\W\d])(?:\w++(?![$MORE])|(?i:KEYWORD)(?=\$)|[\w$MORE]++))
-      | (?P<number>(?:\d++(?:_\d++)*+(?:\.\d++(?:_\d++)*+)?+|\.\d++)(?:[eE][+-]?\d++)?+\w*+)
-      | (?P<comment>//[^\n\r]*+|/\*(?:[^*]++|\*(?!/))*+\*/)
+      | (?P<number>(?>(?:\d++(?:_\d++)*(?:\.\d++(?:_\d++)*)?|\.\d++)(?:[eE][+-]?\d++)?)\w*+)
+      | (?P<comment>//[^\n\r]*+|/\*(?>(?:[^*]++|\*(?!/))*)\*/)
       | (?P<symbol>[<>!]=|<>|=~|\+=|\.\.|::|\|\||/(?!\*)|[-+*%^=<>()\[\]{},.:;|&!]|\$(?=\s*+\())
       | (?P<string>'(?:[^'\\]++|\\.)*+'|"(?:[^"\\]++|\\.)*+")
-      | (?P<parameter>\$(?:\w[\wMORE]*+|[ ]\d++|`(?:[^`]++|``)*+`))
-      | (?P<quoted>`(?:[^`]++|``)*+`)
+      | (?P<parameter>\$(?:\w[\wMORE]*+|[ ]\d++|`(?>(?:[^`]++|``)*)`))
+      | (?P<quoted>`(?>(?:[^`]++|``)*)`)
       | (?P<end>\Z)
       | (?P<bad>.)
     )""".replace("MORE", _IN_NAMES).replace("KEYWORD", _BEFORE_VALUES),
@@ -127,7 +129,7 @@ _BRACE: Final = re.compile(r"\\(.)", re.DOTALL)
 # goes on to the end, so each character is looked at once.
 _ESCAPED_OUTSIDE: Final = re.compile(
     r"""'(?:[^'\\]++|\\.)*+'?+|"(?:[^"\\]++|\\.)*+"?+|`[^`]*+`?+|//[^\n\r]*+
-      |/\*(?:[^*]++|\*(?!/))*+|\\u(?P<code>(?![dD][89a-fA-F])[0-9a-fA-F]{4})""",
+      |/\*(?>(?:[^*]++|\*(?!/))*)|\\u(?P<code>(?![dD][89a-fA-F])[0-9a-fA-F]{4})""",
     re.VERBOSE | re.DOTALL,
 )
 
