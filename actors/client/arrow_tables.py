@@ -1,41 +1,32 @@
-"""Results as Apache Arrow tables.
+"""Results as Apache Arrow tables, and as data frames of pandas.
 
-Columns that came as columns (``bolt/columns.py``) are used as they are. Other values are looked at
-first, to find the type that holds all of them, nested ones included:
+Columns that came as columns (``bolt/columns.py``) are used as they are. Other values are converted
+once the type that holds all of them is known (``arrow_types.py``).
 
-    null                     whatever the rest of its column is
-    Boolean, Integer, Float  bool, int64, double; Integers beside Floats become double
-    String, UUID             string
-    ByteArray                binary
-    Date                     date32
-    LocalDateTime, DateTime  timestamp[us], timestamp[us, tz=UTC]
-    LocalTime, Time          time64[us], string: Arrow has no time with an offset
-    Duration                 struct<months, days, seconds, nanoseconds>
-    Point                    struct<srid, x, y, z>
-    List, VECTOR             list
-    Map                      struct with all keys that occur
-    Node                     struct<id, element_id, labels, properties>
-    Relationship             struct<id, element_id, type, start, end, properties>
-    Path                     struct<nodes, relationships>
-
-Digits of a time beyond the microsecond are cut off, as in Python's own types. Values that have no
-type in common become strings: text as it is, and others as JSON.
+Digits of a time beyond the microsecond are cut off, as in Python's own types. In a column of
+strings, text stays as it is, and other values become JSON.
 """
 
 from __future__ import annotations
 
 import json
-from collections.abc import Callable, Iterable, Mapping, Sequence
-from functools import reduce
+from collections.abc import Iterable, Sequence
 from itertools import accumulate, chain
 from typing import Any
 
-from neo4j.spatial import Point
-from neo4j.time import Date, DateTime, Duration, Time
+from neo4j.time import Date, DateTime, Duration
 
+from rayft.actors.client.arrow_types import (
+    fields_of,
+    has_large_integers,
+    infer_type,
+    integer_type,
+    join_types,
+    storage_type,
+)
 from rayft.actors.client.extras import needed
 from rayft.bolt.columns import ColumnKind, WireColumn
-from rayft.graph.values import UUID, Node, NumberVector, Path, Relationship
+from rayft.graph.values import NumberVector
 
 __all__ = ["ArrowColumns"]
 
@@ -45,81 +36,67 @@ Values = Sequence[Any]
 
 _TEXT, _WHOLE, _REAL = pa.string(), pa.int64(), pa.float64()
 _EPOCH_DAY = 719_163
-_SCALARS: dict[type, Any] = {
-    bool: pa.bool_(),
-    int: _WHOLE,
-    float: _REAL,
-    str: _TEXT,
-    UUID: _TEXT,
-    bytes: pa.binary(),
-    Date: pa.date32(),
-}
-# In the order of ``COORDINATE_TYPES``.
-_NUMBERS = (pa.int8(), pa.int16(), pa.int32(), pa.int64(), pa.float32(), pa.float64())
-_FIELDS: dict[type, dict[str, Callable[[Any], Any]]] = {
-    Duration: {
-        "months": lambda value: value.months,
-        "days": lambda value: value.days,
-        "seconds": lambda value: value.seconds,
-        "nanoseconds": lambda value: value.nanoseconds,
-    },
-    Point: {
-        "srid": lambda value: value.srid,
-        "x": lambda value: float(value[0]),
-        "y": lambda value: float(value[1]),
-        "z": lambda value: float(value[2]) if len(value) > 2 else None,
-    },
-    Node: {
-        "id": lambda value: value.id,
-        "element_id": lambda value: value.element_id,
-        "labels": lambda value: list(value.labels),
-        "properties": lambda value: value.properties,
-    },
-    Relationship: {
-        "id": lambda value: value.id,
-        "element_id": lambda value: value.element_id,
-        "type": lambda value: value.type,
-        "start": lambda value: value.start,
-        "end": lambda value: value.end,
-        "properties": lambda value: value.properties,
-    },
-    Path: {
-        "nodes": lambda value: list(value.nodes),
-        "relationships": lambda value: list(value.relationships),
-    },
-}
-_ALWAYS = {"z": _REAL, "labels": pa.list_(_TEXT)}  # whatever is in them
 
 
 class ArrowColumns:
-    """Gathers the columns of a result, piece by piece."""
+    """Gathers the columns of a result, piece by piece.
 
-    def __init__(self, names: Sequence[str]) -> None:
+    ``types`` has each column's inferred type, which holds all rows that were ever added. It may be
+    given beforehand, so that all tables have one schema.
+    """
+
+    def __init__(self, names: Sequence[str], types: Sequence[Any] = ()) -> None:
         self._names = names
-        # Of each column: arrays, and lists of values whose type is not settled yet.
+        # Each column has arrays, and lists of values that are not converted yet.
         self._pieces: list[list[Any]] = [[] for _ in names]
-        self._types = [pa.null() for _ in names]  # so far
+        self.types = list(types) or [pa.null() for _ in names]
         self.rows = 0
 
     def add_rows(self, rows: Sequence[Values]) -> None:
-        """Rows as lists of values."""
-        self.rows += len(rows)
-        for pieces, values in zip(self._pieces, zip(*rows, strict=True), strict=False):
-            pieces.append(list(values))
+        """Add rows that are lists of values."""
+        self._add(len(rows), map(list, zip(*rows, strict=True)))
 
     def add_columns(self, count: int, columns: Sequence[WireColumn]) -> None:
-        """The same rows of all columns, as they came."""
-        self.rows += count
-        for pieces, column in zip(self._pieces, columns, strict=True):
-            pieces.append(_from_wire(column))
+        """Add ``count`` rows that came as columns."""
+        self._add(count, map(_from_wire, columns))
 
-    def take_table(self) -> Any:
-        """What was added since the last table, as a ``pyarrow.Table``."""
-        columns = [_column(*both) for both in zip(self._pieces, self._types, strict=True)]
-        self._types = [column.type for column in columns]
+    def _add(self, count: int, pieces: Iterable[Any]) -> None:
+        self.rows += count
+        for number, piece in enumerate(pieces):
+            self._pieces[number].append(piece)
+            self.types[number] = join_types(self.types[number], _type_of_piece(piece))
+
+    def drop_rows(self) -> None:
+        """Forget the rows that were added, and keep their types."""
         self._pieces = [[] for _ in self._names]
         self.rows = 0
+
+    def take_table(self) -> Any:
+        """The rows that were added since the last table, as a ``pyarrow.Table``."""
+        columns = [
+            pa.chunked_array([_fitted(piece, kind) for piece in pieces], type=kind)
+            for pieces, kind in zip(self._pieces, map(storage_type, self.types), strict=True)
+        ]
+        self.drop_rows()
         return pa.Table.from_arrays(columns, names=list(self._names))
+
+    def take_frame(self) -> Any:
+        """The same rows as a DataFrame of pandas, in which no integer is rounded.
+
+        pandas makes floats of integers beside a null. Where that would round them, a column gets
+        the type ``Int64`` instead, and lists and maps hold Python's own values.
+        """
+        pandas = needed("pandas")
+        table = self.take_table()
+        frame = table.to_pandas()
+        for name, column, kind in zip(self._names, table.columns, self.types, strict=True):
+            if not has_large_integers(kind):
+                continue
+            if column.type != _WHOLE:
+                frame[name] = pandas.Series(column.to_pylist(), dtype=object)
+            elif column.null_count:
+                frame[name] = column.to_pandas(types_mapper={_WHOLE: pandas.Int64Dtype()}.get)
+        return frame
 
 
 def _from_wire(column: WireColumn) -> Any:
@@ -145,13 +122,15 @@ _WIRE_TYPES = {
 }
 
 
-def _column(pieces: Sequence[Any], before: Any) -> Any:
-    """One column, with a type that holds all of its pieces, and those ``before``."""
-    loose = [piece for piece in pieces if isinstance(piece, list)]
-    kinds = [piece.type for piece in pieces if not isinstance(piece, list)]
-    common = reduce(_joined, kinds, _type_of(list(chain.from_iterable(loose))))
-    common = _joined(before, common)
-    return pa.chunked_array([_fitted(piece, common) for piece in pieces], type=common)
+def _type_of_piece(piece: Any) -> Any:
+    if isinstance(piece, list):
+        return infer_type(piece)
+    if piece.null_count == len(piece):
+        return pa.null()
+    if piece.type != _WHOLE:
+        return piece.type
+    bounds = needed("pyarrow.compute").min_max(piece)
+    return integer_type(bounds["min"].as_py(), bounds["max"].as_py())
 
 
 def _fitted(piece: Any, kind: Any) -> Any:
@@ -159,81 +138,9 @@ def _fitted(piece: Any, kind: Any) -> Any:
         return _array(piece, kind)
     if piece.type == kind:
         return piece
-    if pa.types.is_floating(kind):
-        return piece.cast(kind, safe=False)
+    if piece.type == _WHOLE and kind == _REAL:
+        return piece.cast(kind)
     return _array(piece.to_pylist(), kind)
-
-
-# --- types -------------------------------------------------------------------------------------
-
-
-def _type_of(values: Values) -> Any:
-    """The type that holds all these values."""
-    kinds = dict.fromkeys(map(type, values))
-    kinds.pop(type(None), None)
-    if len(kinds) == 1:
-        return _type_of_kind(next(iter(kinds)), values)
-    found = (_type_of_kind(k, [v for v in values if type(v) is k]) for k in kinds)
-    return reduce(_joined, found, pa.null())
-
-
-def _type_of_kind(kind: type, values: Values) -> Any:
-    """The same, of values of one Python type and nulls."""
-    if kind in _SCALARS:
-        return _SCALARS[kind]
-    there = [value for value in values if value is not None]
-    if kind is DateTime:
-        zones = [pa.timestamp("us", None if v.tzinfo is None else "UTC") for v in there]
-        return reduce(_joined, dict.fromkeys(zones))
-    if kind is Time:
-        return _TEXT if any(value.tzinfo is not None for value in there) else pa.time64("us")
-    if kind is NumberVector:
-        return reduce(_joined, (pa.list_(_NUMBERS[k]) for k in {v.kind for v in there}))
-    if issubclass(kind, (list, tuple)) and _fields_of(kind) is None:
-        return pa.list_(_type_of(list(chain.from_iterable(there))))
-    if kind is dict:
-        names = dict.fromkeys(chain.from_iterable(there))
-        # Parquet has no empty struct.
-        return _struct({n: _type_of([v.get(n) for v in there]) for n in names}) or pa.null()
-    fields = _fields_of(kind)
-    if fields is None:
-        return _TEXT
-    return _struct(
-        {name: _ALWAYS.get(name) or _type_of([*map(get, there)]) for name, get in fields.items()}
-    )
-
-
-def _struct(types: Mapping[str, Any]) -> Any:
-    return pa.struct(list(types.items())) if types else None
-
-
-def _fields_of(kind: type) -> Mapping[str, Callable[[Any], Any]] | None:
-    return _FIELDS[Point] if issubclass(kind, Point) else _FIELDS.get(kind)
-
-
-def _joined(one: Any, other: Any) -> Any:
-    """The type that holds what two types hold."""
-    if one == other or pa.types.is_null(other):
-        return one
-    if pa.types.is_null(one):
-        return other
-    if _is_number(one) and _is_number(other):
-        return _WHOLE if pa.types.is_integer(one) and pa.types.is_integer(other) else _REAL
-    if pa.types.is_list(one) and pa.types.is_list(other):
-        return pa.list_(_joined(one.value_type, other.value_type))
-    if pa.types.is_struct(one) and pa.types.is_struct(other):
-        types = {field.name: field.type for field in one}
-        for field in other:
-            types[field.name] = _joined(types.get(field.name, pa.null()), field.type)
-        return _struct(types)
-    return _TEXT
-
-
-def _is_number(kind: Any) -> bool:
-    return bool(pa.types.is_integer(kind) or pa.types.is_floating(kind))
-
-
-# --- arrays ------------------------------------------------------------------------------------
 
 
 def _array(values: Values, kind: Any) -> Any:
@@ -286,7 +193,7 @@ def _structs(values: Values, kind: Any) -> Any:
 def _cell(value: Any, name: str) -> Any:
     if type(value) is dict:
         return value.get(name)
-    fields = _fields_of(type(value)) or {}
+    fields = fields_of(type(value)) or {}
     return fields[name](value) if name in fields else None
 
 
@@ -316,7 +223,7 @@ def _plain(value: Any) -> Any:
         return value.hex()
     if isinstance(value, dict):
         return {key: _plain(member) for key, member in value.items()}
-    fields = None if isinstance(value, Duration) else _fields_of(type(value))
+    fields = None if isinstance(value, Duration) else fields_of(type(value))
     if fields is not None:
         return {name: _plain(get(value)) for name, get in fields.items()}
     if isinstance(value, NumberVector) or (

@@ -15,6 +15,7 @@ from __future__ import annotations
 
 import asyncio
 import time
+from collections import deque
 from collections.abc import AsyncIterator, Callable, Iterator, Mapping, Sequence
 from typing import Any
 
@@ -50,6 +51,7 @@ class Changes:
     _selectors: Sequence[Mapping[str, Any]]
     _wait: float | None
     _records: Iterator[list[Record]] | None
+    _unread: deque[Record]  # shared by all iterators, so that each change comes once
 
     @classmethod
     def _made(
@@ -72,6 +74,7 @@ class Changes:
     def _ask_anew(self) -> None:
         """What was asked for, and not handed out yet, comes again."""
         self._records = None
+        self._unread = deque()
         self._newest = ""
 
     def _next(self) -> list[Record]:
@@ -109,7 +112,9 @@ class Changes:
         return batch
 
     def _hand_out(self, batch: list[Record]) -> Iterator[Record]:
-        for record in batch:
+        self._unread += batch
+        while self._unread:
+            record = self._unread.popleft()
             self.position = record["id"]
             yield record
 

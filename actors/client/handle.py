@@ -19,12 +19,14 @@ from __future__ import annotations
 
 import ast
 import asyncio
+import inspect
+import operator
 import random
 import time
-from collections.abc import Callable, Mapping, Sequence
+from collections.abc import Callable, Coroutine, Iterator, Mapping, Sequence
 from functools import partial
 from pathlib import Path
-from typing import TYPE_CHECKING, Any, Concatenate, ParamSpec, TypeVar
+from typing import TYPE_CHECKING, Any, Concatenate, ParamSpec, TypeVar, overload
 
 from rayft.actors.backup.files import receive_backup, send_backup
 from rayft.actors.client.asynchronous import Aside
@@ -34,7 +36,7 @@ from rayft.actors.client.connection_pool import ConnectionPool
 from rayft.actors.client.discovery import HostPlace, Place, find, secret_endpoint
 from rayft.actors.client.errors import QueryError
 from rayft.actors.client.handle_result import Record, Result
-from rayft.actors.client.query_runner import Options, QueryRunner, Session
+from rayft.actors.client.query_runner import NOT_OPEN, Options, QueryRunner, Session
 from rayft.actors.errors import RayftError
 from rayft.actors.statements.administration import (
     AddServer,
@@ -84,7 +86,7 @@ class Transaction:
     ) -> Result:
         """Run a statement of the transaction."""
         if self._session is None:
-            raise RayftError("the transaction is not open: use it inside its with block")
+            raise RayftError(NOT_OPEN)
         return self._session.run(text, {**(parameters or {}), **more})
 
     run = query  # as Neo4j's driver calls it
@@ -94,6 +96,21 @@ class Transaction:
     ) -> Result:
         """``query`` without blocking the event loop."""
         return await self._runner.asynchronous.aside(lambda: self.query(text, parameters, **more))
+
+    def _check_has_run(self, returned: object) -> None:
+        """Raise ``TypeError`` if a transaction function has not run its queries itself."""
+        if inspect.iscoroutine(returned):
+            returned.close()
+            raise TypeError(
+                "the transaction function returned a coroutine, which nobody would run: use "
+                "await db.aexecute_write(...) or aexecute_read(...). Nothing was done."
+            )
+        lazy = inspect.isgenerator(returned) or inspect.isasyncgen(returned)
+        if lazy and self._session is not None and not self._session.queries:
+            raise TypeError(
+                "the transaction function returned a generator, whose queries would run after the "
+                "transaction has ended: return a list instead. Nothing was done."
+            )
 
     def _end(self, *, commit: bool) -> None:
         session, self._session = self._session, None
@@ -137,8 +154,23 @@ class Database:
 
     @property
     def bookmark(self) -> int:
-        """The newest state that this handle has seen; for ``outcome``."""
+        """The newest log index that this handle has read or written; see ``outcome``.
+
+        Set it to another handle's bookmark to read that handle's writes.
+        """
         return self._runner.bookmark
+
+    @bookmark.setter
+    def bookmark(self, index: int) -> None:
+        self._runner.bookmark = operator.index(index)
+
+    def seen(self, index: int) -> None:
+        """Raise the ``bookmark`` to ``index``: later reads are at least as new."""
+        self.bookmark = max(self.bookmark, index)
+
+    def check_open(self) -> None:
+        """Raise ``RayftError`` if this handle was closed."""
+        self._pool.check_open()
 
     def query(
         self,
@@ -195,7 +227,7 @@ class Database:
             isolation: "snapshot" or "serializable"; None: as ``--isolation_level`` says.
             read, max_staleness, timeout, transaction_id: as for ``query``.
         """
-        self._pool.check_open()
+        self.check_open()
         return Transaction._made(
             self._runner, Options(read, max_staleness, timeout, transaction_id, isolation)
         )
@@ -203,26 +235,30 @@ class Database:
     def execute_write(
         self, work: Callable[Concatenate[Transaction, P], T], *args: P.args, **kwargs: P.kwargs
     ) -> T:
-        """Call ``work(transaction, ...)`` in a transaction, and again if it may succeed then."""
+        """Call ``work(transaction, ...)`` in a transaction, and again if it may succeed then.
+
+        Raises ``TypeError`` if ``work`` is a coroutine function or a generator function.
+        """
         return self._execute(lambda tx: work(tx, *args, **kwargs), read=False)
 
     def execute_read(
         self, work: Callable[Concatenate[Transaction, P], T], *args: P.args, **kwargs: P.kwargs
     ) -> T:
-        """The same for what only reads: any server may answer."""
+        """``execute_write`` for a function that only reads: any server may answer."""
         return self._execute(lambda tx: work(tx, *args, **kwargs), read=True)
 
     def _execute(self, work: Callable[[Transaction], T], *, read: bool) -> T:
-        deadline, wait = time.monotonic() + RETRY_SECONDS_MAX, 0.01
+        pauses = _retry_pauses(time.monotonic() + RETRY_SECONDS_MAX)
         while True:
             try:
                 with self.transaction(read=read) as tx:
-                    return work(tx)
+                    returned = work(tx)
+                    tx._check_has_run(returned)
+                    return returned
             except QueryError as error:
-                if not error.retryable or time.monotonic() + wait > deadline:
+                if not error.retryable or (pause := next(pauses, None)) is None:
                     raise
-            time.sleep(wait * random.uniform(0.5, 1.5))  # noqa: S311  # no secret
-            wait = min(2 * wait, 1.0)
+            time.sleep(pause)
 
     def read(
         self,
@@ -237,7 +273,8 @@ class Database:
         """The rows of a query as a Dataset of Ray Data, which reads them in parallel.
 
         All read tasks see one state of the graph: that of the moment when the Dataset is executed.
-        A follower answers them, where there is one. Columns have the types of ``to_arrow``.
+        A follower answers them, where there is one. Columns have the types of ``to_arrow``, in all
+        blocks. To find these types, the query is run once before the tasks run it.
 
         Args:
             text: Cypher that only reads. A query that begins with ``MATCH`` and neither sorts nor
@@ -366,6 +403,8 @@ class Database:
         """
         from rayft.actors.execution.user_code import make_registration
 
+        if inspect.iscoroutinefunction(function) or inspect.isasyncgenfunction(function):
+            raise ValueError("Cypher cannot call an async function: define it without async")
         name, registration = make_registration(function, name, columns)
         self._register(name, registration)
         return name
@@ -463,17 +502,58 @@ class Database:
         values = {**(parameters or {}), **more}
         return await self._aside.aside(lambda: self._runner.run(text, values, options))
 
+    @overload
+    async def aexecute_write(
+        self,
+        work: Callable[Concatenate[Transaction, P], Coroutine[Any, Any, T]],
+        *args: P.args,
+        **kwargs: P.kwargs,
+    ) -> T: ...
+
+    @overload
     async def aexecute_write(
         self, work: Callable[Concatenate[Transaction, P], T], *args: P.args, **kwargs: P.kwargs
-    ) -> T:
-        """``execute_write``; ``work`` is an ordinary function, and runs in a thread."""
-        return await self._aside.aside(lambda: self.execute_write(work, *args, **kwargs))
+    ) -> T: ...
 
+    async def aexecute_write(
+        self, work: Callable[Concatenate[Transaction, P], Any], *args: P.args, **kwargs: P.kwargs
+    ) -> Any:
+        """``execute_write`` for an ``async def``, or for a function that then runs in a thread."""
+        return await self._aexecute(lambda tx: work(tx, *args, **kwargs), read=False)
+
+    @overload
+    async def aexecute_read(
+        self,
+        work: Callable[Concatenate[Transaction, P], Coroutine[Any, Any, T]],
+        *args: P.args,
+        **kwargs: P.kwargs,
+    ) -> T: ...
+
+    @overload
     async def aexecute_read(
         self, work: Callable[Concatenate[Transaction, P], T], *args: P.args, **kwargs: P.kwargs
-    ) -> T:
-        """``execute_read``; ``work`` is an ordinary function, and runs in a thread."""
-        return await self._aside.aside(lambda: self.execute_read(work, *args, **kwargs))
+    ) -> T: ...
+
+    async def aexecute_read(
+        self, work: Callable[Concatenate[Transaction, P], Any], *args: P.args, **kwargs: P.kwargs
+    ) -> Any:
+        """``execute_read`` for an ``async def``, or for a function that then runs in a thread."""
+        return await self._aexecute(lambda tx: work(tx, *args, **kwargs), read=True)
+
+    async def _aexecute(self, work: Callable[[Transaction], Any], *, read: bool) -> Any:
+        pauses = _retry_pauses(time.monotonic() + RETRY_SECONDS_MAX)
+        while True:
+            try:
+                async with self.transaction(read=read) as tx:
+                    returned = await self._aside.aside(partial(work, tx))
+                    while inspect.iscoroutine(returned):
+                        returned = await returned
+                    tx._check_has_run(returned)
+                    return returned
+            except QueryError as error:
+                if not error.retryable or (pause := next(pauses, None)) is None:
+                    raise
+            await asyncio.sleep(pause)
 
     async def aread(
         self,
@@ -613,9 +693,17 @@ class Database:
         return secret_endpoint(*row)
 
 
+def _retry_pauses(deadline: float) -> Iterator[float]:
+    """Seconds to wait before each new attempt: exponential backoff with jitter."""
+    pause = 0.01
+    while time.monotonic() + pause <= deadline:
+        yield pause * random.uniform(0.5, 1.5)  # noqa: S311  # no secret
+        pause = min(2 * pause, 1.0)
+
+
 def _reconnected(place: Place, bookmark: int) -> Database:
     database = Database._made(ConnectionPool(place))
-    database._runner.bookmark = bookmark
+    database.bookmark = bookmark
     return database
 
 

@@ -4,14 +4,18 @@
 rows are there when a query returns, all others come while they are read: outside of transactions
 the server sends them one after another, as fast as they are taken; inside, where results share a
 connection, by the thousand.
+
+Every way to read a result takes rows from one queue. So a program may mix them, and gets each row
+once. A result that lacks rows raises an error at each later read; it never just ends.
 """
 
 from __future__ import annotations
 
-import itertools
-import sys
+import asyncio
 from collections import deque
 from collections.abc import AsyncIterator, Callable, Iterator, Mapping, Sequence
+from contextlib import AbstractContextManager
+from math import inf
 from typing import TYPE_CHECKING, Any, Protocol, TypeVar
 
 from rayft.actors.client.bolt_connection import BoltConnection, has_rows, is_columns
@@ -28,12 +32,13 @@ if TYPE_CHECKING:
     import polars
     import pyarrow
 
+    from rayft.actors.client.arrow_tables import ArrowColumns
+
 __all__ = ["Record", "Result", "Rows", "Runner"]
 
 FIRST_ROWS = 1_000
 # Rows that a program gets at a time.
 BATCH_ROWS_MAX = 5_000
-TABLE_ROWS = 100_000
 
 T = TypeVar("T")
 
@@ -101,7 +106,7 @@ class Runner(Protocol):
 
 
 class Rows:
-    """The rows of one result on a connection, as messages; see the module.
+    """The rows of one result on a connection, as messages.
 
     Args:
         count: how many are asked for at a time; -1: all.
@@ -120,7 +125,7 @@ class Rows:
         self._kept: deque[bytes] = deque()
         self._received = 0  # rows
         self.done = False
-        self._cut = False  # there are more, but not for us
+        self._incomplete = ""  # why the rest of the rows cannot be received
         self._ask_no_more(False)
 
     @property
@@ -145,11 +150,11 @@ class Rows:
 
     def next(self) -> list[bytes]:
         """Some RECORD messages, or one with columns; none: there are no more rows."""
-        while not self._kept and not self.done:
-            if self._cut:
-                raise ResultError(
-                    "the transaction has ended before all rows of this result were read"
-                )
+        while not self._kept:
+            if self._incomplete:
+                raise ResultError(self._incomplete)
+            if self.done:
+                break
             if not self._asked:
                 self.connection.pull(self._count, self._qid)
                 self._ask_no_more(False)
@@ -162,16 +167,17 @@ class Rows:
             rows.append(kept.popleft())
         return rows
 
-    def cut_off(self) -> None:
-        """Their transaction ends, and the connection is somebody else's from then on.
-
-        Rows that have not been asked for are left.
-        """
+    def discard(self) -> None:
+        """Tell the server to drop the rows that have not been asked for, before a commit."""
         self._settle()
         if not self.done:
-            self._cut = True
             self.connection.discard(self._qid)
             self.connection.succeeded()
+
+    def detach(self) -> None:
+        """Never use the connection again: the transaction has ended, and others get it."""
+        if not self.done:
+            self._incomplete = "the transaction has ended before all rows of this result were read"
 
     def _receive(self) -> None:
         try:
@@ -187,7 +193,8 @@ class Rows:
                 return
             self._ask_no_more(True)
             summary = self.connection.answer(body)
-        except BaseException:
+        except BaseException as error:
+            self._incomplete = f"the rest of this result is lost: {str(error) or repr(error)}"
             self._ask_no_more(True)
             self._end()
             raise
@@ -229,9 +236,12 @@ class Result:
     fields: list[str]
     _rows: Rows
     _runner: Runner
-    _failure: Callable[[Exception], Exception]  # what one of the connection means
+    _failure: Callable[[Exception], Exception]  # translates an error of the connection
+    _lock: AbstractContextManager[Any]  # held while a thread uses the connection
     _index: dict[str, int]
     _hook: StructureHook
+    _unread: deque[Record]  # decoded, and not handed out yet
+    _cancelled: bool
 
     @classmethod
     def _made(
@@ -240,11 +250,15 @@ class Result:
         rows: Rows,
         runner: Runner,
         failure: Callable[[Exception], Exception],
+        lock: AbstractContextManager[Any],
     ) -> Result:
         self = cls()
         self.fields, self._rows, self._runner, self._failure = fields, rows, runner, failure
+        self._lock = lock
         self._index = {name: i for i, name in enumerate(fields)}
         self._hook = graph_hook(rows.connection.dialect)
+        self._unread = deque()
+        self._cancelled = False
         return self
 
     @property
@@ -252,20 +266,43 @@ class Result:
         """What the database says at the end of a result; ``["stats"]`` counts what was changed."""
         return self._rows.summary
 
-    def _next(self) -> list[Record]:
-        index, hook = self._index, self._hook
-        bodies = self._next_bodies()
-        if bodies and is_columns(bodies[0]):
+    @summary.setter
+    def summary(self, summary: dict[str, Any]) -> None:
+        self._rows.summary = summary
+
+    def _fetch(self, count: int = 1) -> bool:
+        """Queue at least ``count`` records, if there are so many; whether any is queued."""
+        with self._lock:
+            while len(self._unread) < count and (bodies := self._next_bodies()):
+                index = self._index
+                self._unread += [Record(index, row) for row in self._decode(bodies)]
+            return bool(self._unread)
+
+    def _decode(self, bodies: list[bytes]) -> list[list[Any]]:
+        if is_columns(bodies[0]):
             _, columns = decode_columns(bodies[0], self._rows.connection.dialect)
-            cells = zip(*(column.values() for column in columns), strict=True)
-            return [Record(index, list(row)) for row in cells]
-        return [Record(index, unpack(body, 2, RESULTS, hook)[0]) for body in bodies]
+            return list(map(list, zip(*(column.values() for column in columns), strict=True)))
+        hook = self._hook
+        return [unpack(body, 2, RESULTS, hook)[0] for body in bodies]
 
     def _next_bodies(self) -> list[bytes]:
-        try:
-            return self._rows.next()
-        except Exception as error:
-            raise self._failure(error) from error
+        if self._cancelled:
+            raise ResultError(
+                "rows of this result are lost: the coroutine that read it was cancelled"
+            )
+        with self._lock:
+            try:
+                return self._rows.next()
+            except ResultError:
+                raise
+            except Exception as error:
+                raise self._failure(error) from error
+
+    def _take_unread(self) -> list[Record]:
+        with self._lock:
+            records = list(self._unread)
+            self._unread.clear()
+            return records
 
     def keys(self) -> list[str]:
         """The names of the columns."""
@@ -273,29 +310,30 @@ class Result:
 
     def batches(self) -> Iterator[list[Record]]:
         """Lists of records, of some thousand rows at the most."""
-        while records := self._next():
-            yield records
+        while self._fetch():
+            yield self._take_unread()
 
     def __iter__(self) -> Iterator[Record]:
-        while records := self._next():
-            yield from records
+        unread = self._unread
+        while unread or self._fetch():
+            yield unread.popleft()
 
     def all(self) -> list[Record]:
         """The rows that have not been read yet."""
-        return list(self)
+        return [record for batch in self.batches() for record in batch]
 
     def data(self) -> list[dict[str, Any]]:
-        """The same as dictionaries."""
+        """The rows that have not been read yet, as dictionaries."""
         return [record.data() for record in self]
 
     def single(self) -> Record:
-        """The only row. Raises ``ResultError`` if there is none or more than one."""
-        rows = list(itertools.islice(self, 2))
-        if len(rows) != 1:
+        """The only row. Raises ``ResultError`` if there is none or several, which stay unread."""
+        self._fetch(2)
+        if len(self._unread) != 1:
             raise ResultError(
-                f"one row was expected, but there {'is none' if not rows else 'are more'}"
+                f"one row was expected, but there {'are more' if self._unread else 'is none'}"
             )
-        return rows[0]
+        return self._unread.popleft()
 
     def to_arrow(self) -> pyarrow.Table:
         """The rows that have not been read yet, as a table of Apache Arrow.
@@ -303,32 +341,35 @@ class Result:
         docs/python.md says which type each value gets. Like the four methods below, it raises
         ``MissingPackageError`` if a package is not installed: ``pip install 'rayft[data]'``.
         """
-        return next(self._arrow_tables(sys.maxsize))
+        return next(self._arrow_batches()).take_table()
 
-    def _arrow_tables(self, rows: int = TABLE_ROWS) -> Iterator[pyarrow.Table]:
-        """The same as several tables, each with at least so many rows, but for the last one.
+    def _arrow_batches(
+        self, rows: float = inf, types: Sequence[Any] = ()
+    ) -> Iterator[ArrowColumns]:
+        """Gather the unread rows, and yield whenever there are ``rows`` of them, and at the end.
 
-        There is one table at least. A column may have other types in later ones, if its values do.
+        The caller takes or drops the rows each time. ``types``: see ``ArrowColumns``.
         """
         from rayft.actors.client.arrow_tables import ArrowColumns
 
-        columns = ArrowColumns(self.fields)
-        given = False
+        columns = ArrowColumns(self.fields, types)
+        yielded = False
+        columns.add_rows([record.values() for record in self._take_unread()])
         while bodies := self._next_bodies():
             if is_columns(bodies[0]):
                 columns.add_columns(*decode_columns(bodies[0], self._rows.connection.dialect))
             else:
-                columns.add_rows([unpack(body, 2, RESULTS, self._hook)[0] for body in bodies])
+                columns.add_rows(self._decode(bodies))
             if columns.rows >= rows:
-                yield columns.take_table()
-                given = True
-        if columns.rows or not given:
-            yield columns.take_table()
+                yield columns
+                yielded = True
+        if columns.rows or not yielded:
+            yield columns
 
     def to_pandas(self) -> pandas.DataFrame:
         """The same as a DataFrame of pandas."""
         needed("pandas")
-        frame: pandas.DataFrame = self.to_arrow().to_pandas()
+        frame: pandas.DataFrame = next(self._arrow_batches()).take_frame()
         return frame
 
     to_df = to_pandas  # as Neo4j's driver calls it
@@ -357,44 +398,52 @@ class Result:
 
     async def abatches(self) -> AsyncIterator[list[Record]]:
         """``batches`` without blocking the event loop."""
-        while records := await self._runner.aside(self._next):
-            yield records
+        while self._unread or await self._runner.aside(self._fetch):
+            yield self._take_unread()
 
     async def __aiter__(self) -> AsyncIterator[Record]:
-        async for batch in self.abatches():
-            for record in batch:
-                yield record
+        unread = self._unread
+        while unread or await self._runner.aside(self._fetch):
+            yield unread.popleft()
+
+    async def _read_rest(self, read: Callable[[], T]) -> T:
+        """Run ``read`` in a thread. If that is cancelled, the rows that it has taken are lost."""
+        try:
+            return await self._runner.aside(read)
+        except asyncio.CancelledError:
+            self._cancelled = True
+            raise
 
     async def aall(self) -> list[Record]:
         """``all`` without blocking the event loop."""
-        return await self._runner.aside(self.all)
+        return await self._read_rest(self.all)
 
     async def adata(self) -> list[dict[str, Any]]:
         """``data`` without blocking the event loop."""
-        return await self._runner.aside(self.data)
+        return await self._read_rest(self.data)
 
     async def asingle(self) -> Record:
         """``single`` without blocking the event loop."""
-        return await self._runner.aside(self.single)
+        return await self._read_rest(self.single)
 
     async def ato_arrow(self) -> pyarrow.Table:
         """``to_arrow`` without blocking the event loop."""
-        return await self._runner.aside(self.to_arrow)
+        return await self._read_rest(self.to_arrow)
 
     async def ato_pandas(self) -> pandas.DataFrame:
         """``to_pandas`` without blocking the event loop."""
-        return await self._runner.aside(self.to_pandas)
+        return await self._read_rest(self.to_pandas)
 
     ato_df = ato_pandas
 
     async def ato_polars(self) -> polars.DataFrame:
         """``to_polars`` without blocking the event loop."""
-        return await self._runner.aside(self.to_polars)
+        return await self._read_rest(self.to_polars)
 
     async def ato_networkx(self) -> networkx.MultiDiGraph:
         """``to_networkx`` without blocking the event loop."""
-        return await self._runner.aside(self.to_networkx)
+        return await self._read_rest(self.to_networkx)
 
     async def aconsume(self) -> dict[str, Any]:
         """``consume`` without blocking the event loop."""
-        return await self._runner.aside(self.consume)
+        return await self._read_rest(self.consume)

@@ -12,7 +12,9 @@ Neither NumPy nor pandas is imported for it: whoever has such a value has done t
 from __future__ import annotations
 
 import datetime as native
+import sys
 from collections.abc import Callable, Mapping, Sequence, Set
+from fractions import Fraction
 from functools import cache
 from typing import Any
 
@@ -26,7 +28,23 @@ from rayft.bolt.versions import Dialect
 
 __all__ = ["ParameterError", "packed"]
 
-_NANOS_OF_UNIT = {"ns": 1, "us": 1_000, "ms": 1_000_000, "s": 1_000_000_000}
+_EPOCH = native.datetime(1970, 1, 1)
+# NumPy's units of time. Its own conversions between them overflow without an error.
+_MONTHS_OF_UNIT = {"Y": 12, "M": 1}
+_SECONDS_OF_UNIT: dict[str, int | Fraction] = {
+    "W": 604_800,
+    "D": 86_400,
+    "h": 3_600,
+    "m": 60,
+    "s": 1,
+    "ms": Fraction(1, 10**3),
+    "us": Fraction(1, 10**6),
+    "ns": Fraction(1, 10**9),
+    "ps": Fraction(1, 10**12),
+    "fs": Fraction(1, 10**15),
+    "as": Fraction(1, 10**18),
+    "generic": Fraction(1, 10**9),
+}
 
 
 class ParameterError(RayftError, TypeError):
@@ -98,20 +116,41 @@ def _duration(value: native.timedelta, nanoseconds: int = 0) -> Duration:
 
 def _of_numpy(value: Any) -> Any:
     """An array becomes a list of its elements, a scalar what Python has for it."""
-    if value.dtype.kind not in "mM":
-        return plain(value.tolist())
+    kind, fields = value.dtype.kind, value.dtype.names
+    if kind not in "mM" and not fields:
+        return plain((value.astype("float64") if kind == "f" else value).tolist())
     if value.ndim:
         return [_of_numpy(item) for item in value]
-    if value != value:  # not a time
+    if fields:
+        return [plain(value[name]) for name in fields]
+    if value != value:  # NaT
         return None
-    unit = value.dtype.str.partition("[")[2].rstrip("]")
-    if value.dtype.kind == "M" and unit == "D":
-        return Date.from_native(value.item())
-    nanoseconds = int(value.astype(f"{value.dtype.kind}8[ns]").astype("int64"))
-    if value.dtype.kind == "m":
-        return Duration(nanoseconds=nanoseconds)
-    seconds, rest = divmod(nanoseconds, 10**9)
-    moment = native.datetime(1970, 1, 1) + native.timedelta(seconds=seconds)
+    unit, multiple = sys.modules["numpy"].datetime_data(value.dtype)
+    count = int(value.astype("int64")) * multiple
+    if kind == "m" and unit in _MONTHS_OF_UNIT:
+        return Duration(months=count * _MONTHS_OF_UNIT[unit])
+    if kind == "m":
+        return Duration(nanoseconds=_nanoseconds(count, unit))
+    try:
+        return _moment(count, unit)
+    except (OverflowError, ValueError):
+        raise ValueError(f"{value} is not within the years 1 to 9999") from None
+
+
+def _nanoseconds(count: int, unit: str) -> int:
+    seconds = _SECONDS_OF_UNIT[unit]
+    return count * 10**9 * seconds.numerator // seconds.denominator
+
+
+def _moment(count: int, unit: str) -> Date | DateTime:
+    """The moment that is ``count`` units after the start of 1970."""
+    if unit in _MONTHS_OF_UNIT:
+        years, months = divmod(count * _MONTHS_OF_UNIT[unit], 12)
+        return DateTime.from_native(_EPOCH.replace(year=_EPOCH.year + years, month=1 + months))
+    seconds, rest = divmod(_nanoseconds(count, unit), 10**9)
+    moment = _EPOCH + native.timedelta(seconds=seconds)
+    if unit == "D":
+        return Date.from_native(moment.date())
     return _with_nanoseconds(DateTime.from_native(moment), rest)
 
 
@@ -123,7 +162,7 @@ def _of_pandas(value: Any) -> Any:
         moment = DateTime.from_native(value.to_pydatetime(warn=False))
         return _with_nanoseconds(moment, value.microsecond * 1000 + value.nanosecond)
     if name == "Timedelta":
-        return _duration(value.to_pytimedelta(), value.nanoseconds)
+        return _duration(value, value.nanoseconds)
     if name == "DataFrame":
         return {str(column): plain(value[column]) for column in value.columns}
     return [plain(item) for item in value]  # Series, Index, arrays

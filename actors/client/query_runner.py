@@ -15,6 +15,7 @@ import itertools
 import os
 import re
 import secrets
+import threading
 import time
 from collections.abc import Mapping
 from contextvars import ContextVar
@@ -35,10 +36,12 @@ from rayft.actors.statements.restore_statements import is_restore
 from rayft.actors.statements.user_statements import is_about_users
 from rayft.bolt import status as codes
 
-__all__ = ["WORK", "Options", "QueryRunner", "Session", "Work"]
+__all__ = ["NOT_OPEN", "WORK", "Options", "QueryRunner", "Session", "Work"]
 
 # How long a database that has gone is waited for: as long as a restart of all its servers takes.
 RECONNECT_SECONDS_MAX = 60.0
+
+NOT_OPEN = "the transaction is not open: use it inside its with block"
 
 _NAME_KEY, _LEVEL_KEY = "rayft.transaction_id", "rayft.read"
 _ISOLATION_KEY = "rayft.isolation"
@@ -54,6 +57,12 @@ class Work:
     def __init__(self) -> None:
         self.connection: BoltConnection | None = None
         self.given_up = False
+
+    def attach(self, connection: BoltConnection | None) -> None:
+        """Name the connection that ``give_up`` ends."""
+        self.connection = connection
+        if self.given_up and connection is not None:
+            connection.abort()
 
     def give_up(self) -> None:
         """End its connection: the server ends what runs there, and the thread is free again."""
@@ -79,7 +88,7 @@ class Options(NamedTuple):
 
 
 class QueryRunner:
-    """See the module. Threads may share it."""
+    """Runs a handle's queries, and keeps its bookmark. Threads may share it."""
 
     def __init__(self, pool: ConnectionPool, asynchronous: Runner) -> None:
         self.pool = pool
@@ -115,9 +124,7 @@ class QueryRunner:
             if sent:
                 _unknown(error)
             raise
-        work = WORK.get()
-        if work is not None:
-            work.connection = connection
+        _attach(connection)
         return connection
 
     def _run_on(
@@ -145,7 +152,8 @@ class QueryRunner:
             rows.keep(FIRST_ROWS)
         except Refused as error:
             raise QueryError(error.code, error.message) from None
-        return Result._made(head["fields"], rows, self.asynchronous, _failed_reading)
+        lock = threading.RLock()
+        return Result._made(head["fields"], rows, self.asynchronous, _failed_reading, lock)
 
     def _ended(self, rows: Rows) -> None:
         """A result is received whole, has failed, or nobody wants the rest of it."""
@@ -217,12 +225,15 @@ class QueryRunner:
 
 
 class Session:
-    """An explicit transaction on a connection of its own."""
+    """An explicit transaction on a connection of its own. Threads take turns on it."""
 
     def __init__(self, runner: QueryRunner, options: Options) -> None:
         """Begins it. Raises ``QueryError`` and ``NotReachable``: nothing was done."""
         self._runner = runner
+        self._lock = threading.RLock()
         self._failed: QueryError | None = None
+        self._ended = False
+        self.queries = 0  # how many were run
         self._since = runner.bookmark
         self._name = options.transaction_id or runner.new_name()
         self._open: list[Rows] = []  # results that have rows left
@@ -246,7 +257,15 @@ class Session:
 
     def run(self, text: str, parameters: Mapping[str, Any]) -> Result:
         """A query of the transaction. Raises ``QueryError``."""
-        self._check()
+        with self._lock:
+            if self._ended:
+                raise RayftError(NOT_OPEN)
+            self._check()
+            self.queries += 1
+            _attach(self._connection)
+            return self._run(text, parameters)
+
+    def _run(self, text: str, parameters: Mapping[str, Any]) -> Result:
         connection = self._connection
         values = packed(parameters, connection.dialect)
         answered = False
@@ -259,7 +278,7 @@ class Session:
         except (Refused, ConnectionLost) as error:
             raise self._fail(error, 0 if answered else 1) from None
         self._open = [one for one in (*self._open, rows) if not one.done]
-        return Result._made(head["fields"], rows, self._runner.asynchronous, self._fail)
+        return Result._made(head["fields"], rows, self._runner.asynchronous, self._fail, self._lock)
 
     def _check(self) -> None:
         if self._failed is not None:
@@ -282,10 +301,18 @@ class Session:
         else:
             raise error
         self._failed = self._failed or failed
+        for rows in self._open:
+            rows.detach()
         return failed
 
     def end(self, *, commit: bool) -> None:
         """Commit or roll back. Raises ``QueryError``, whose ``outcome`` tells what is done."""
+        with self._lock:
+            self._ended = True
+            _attach(self._connection)
+            self._end(commit)
+
+    def _end(self, commit: bool) -> None:
         try:
             if commit:
                 self._check()
@@ -300,12 +327,15 @@ class Session:
             if commit:
                 raise QueryError(error.code, error.message) from None
         finally:
+            for rows in self._open:
+                rows.detach()
+            _attach(None)
             self._runner.pool.give(self._connection)
 
     def _commit(self) -> None:
         try:
             for rows in self._open:
-                rows.cut_off()
+                rows.discard()
             self._connection.commit()
             self._runner.saw(self._connection.succeeded())
         except ConnectionLost as error:
@@ -356,6 +386,13 @@ def _failed_reading(error: Exception) -> Exception:
             "something, that is committed. If it only reads, run it again.",
         )
     return error
+
+
+def _attach(connection: BoltConnection | None) -> None:
+    """If a coroutine waits for this thread, its cancellation ends this connection."""
+    work = WORK.get()
+    if work is not None:
+        work.attach(connection)
 
 
 def _is_given_up() -> bool:

@@ -5,6 +5,9 @@ for its part of the rows from the state that this transaction reads (``actors/ga
 So the tasks see one state, and a task that Ray runs again sees the same. The transaction is kept
 open by a thread of the program that executes the Dataset, for as long as the servers allow.
 
+All blocks of a Dataset must have one schema, and any row may widen a column's type. So that program
+first streams the whole result once, keeps only the types, and gives them to the tasks.
+
 Writing: each write task sends its rows in batches, and each batch is one write. The same write
 counts the batch in a node ``:RayftWrite``. A task that Ray runs again reads there how far it came,
 and a batch that is already counted does nothing.
@@ -15,8 +18,8 @@ from __future__ import annotations
 import secrets
 import threading
 import weakref
-from collections.abc import Iterable, Iterator, Mapping
-from typing import TYPE_CHECKING, Any
+from collections.abc import Iterable, Iterator, Mapping, Sequence
+from typing import TYPE_CHECKING, Any, NamedTuple
 
 from rayft.actors.client.extras import needed
 from rayft.actors.client.query_runner import Options, QueryRunner, Session
@@ -36,33 +39,59 @@ from ray.data.datasource import Datasink, Datasource, ReadTask  # noqa: E402
 
 # The servers close a transaction that is idle for a minute.
 ALIVE_SECONDS = 15.0
+# Rows of one block that is read.
+BLOCK_ROWS = 100_000
 # Rows of one write: as much as is quick for the leader, since other writes wait for it.
 BATCH_ROWS_MAX = 5_000
 BATCH_BYTES_MAX = 2 * 2**20
 CELL_BYTES = 8  # at least
 
 
-class Snapshot:
-    """A state of the graph that others can read, until this object is gone or the time is over."""
+Query = tuple[str, Mapping[str, Any]]  # text and parameters
 
-    def __init__(self, runner: QueryRunner, options: Options) -> None:
+
+class ReadPlan(NamedTuple):
+    """What all read tasks of one execution share."""
+
+    snapshot: str  # the name of the graph's state; empty if the servers are too old to give one
+    types: Sequence[Any] = ()  # the inferred type of each column
+    error: RayftError | None = None  # the tasks raise it, so that it reaches the program
+
+
+class ReadPlanner:
+    """Makes a ``ReadPlan`` when it is first needed, and keeps its snapshot until it is gone."""
+
+    def __init__(self, runner: QueryRunner, query: Query, timeout: float | None) -> None:
         self._runner = runner
-        self._options = options
-        self._name: str | None = None
+        self._query = query
+        self._timeout = timeout
+        self._plan: ReadPlan | None = None
         self._lock = threading.Lock()
         self._ended = threading.Event()
         weakref.finalize(self, self._ended.set)
 
-    @property
-    def name(self) -> str:
-        """The state is taken when its name is asked for. Empty: the servers do not know that."""
+    def plan(self) -> ReadPlan:
+        """Take the snapshot and find the types, unless that was done before."""
         with self._lock:
-            if self._name is None:
-                session = Session(self._runner, self._options._replace(read=True, snapshot=True))
-                self._name = session.snapshot
-                keep = threading.Thread(target=_keep_open, args=(session, self._ended), daemon=True)
-                keep.start()
-            return self._name
+            if self._plan is None:
+                try:
+                    self._plan = self._make_plan()
+                except RayftError as error:
+                    self._ended.set()
+                    self._plan = ReadPlan("", error=error)
+            return self._plan
+
+    def _make_plan(self) -> ReadPlan:
+        session = Session(self._runner, Options(read=True, timeout=self._timeout, snapshot=True))
+        threading.Thread(target=_keep_open, args=(session, self._ended), daemon=True).start()
+        result = self._runner.run(*self._query, _part_options(session.snapshot, 0, 1))
+        for columns in result._arrow_batches(1):
+            columns.drop_rows()
+        return ReadPlan(session.snapshot, columns.types)
+
+
+def _part_options(snapshot: str, number: int, count: int) -> Options:
+    return Options(read=True, part=(snapshot, number, count) if snapshot else None)
 
 
 def _keep_open(session: Session, ended: threading.Event) -> None:
@@ -75,34 +104,36 @@ def _keep_open(session: Session, ended: threading.Event) -> None:
 
 
 class _Part:
-    """Reads one part of a query. Pickled, it has the name of the state instead of its ``Snapshot``,
-    and Ray pickles what it is going to run."""
+    """Reads one part of a query. Ray pickles only what it is going to run, so pickling plans."""
 
     def __init__(
         self,
         database: Database,
-        query: tuple[str, Mapping[str, Any]],
-        snapshot: Snapshot | str,
+        query: Query,
+        plan: ReadPlanner | ReadPlan,
         place: tuple[int, int],
     ) -> None:
         self._database = database
         self._query = query
-        self._snapshot = snapshot
+        self._plan = plan
         self._place = place
 
     def __reduce__(self) -> tuple[Any, ...]:
-        return _Part, (self._database, self._query, self._state(), self._place)
+        return _Part, (self._database, self._query, self._planned(), self._place)
 
-    def _state(self) -> str:
-        return self._snapshot if isinstance(self._snapshot, str) else self._snapshot.name
+    def _planned(self) -> ReadPlan:
+        return self._plan if isinstance(self._plan, ReadPlan) else self._plan.plan()
 
     def __call__(self) -> Iterator[Any]:
-        name, (number, count) = self._state(), self._place
-        if not name and number:
-            return  # a server of the version before: the first task reads everything
-        part = (name, number, count) if name else None
-        options = Options(read=True, part=part)
-        yield from self._database._runner.run(*self._query, options)._arrow_tables()
+        plan, (number, count) = self._planned(), self._place
+        if plan.error is not None:
+            raise plan.error
+        if not plan.snapshot and number:
+            return  # the first task reads everything
+        options = _part_options(plan.snapshot, number, count)
+        result = self._database._runner.run(*self._query, options)
+        for columns in result._arrow_batches(BLOCK_ROWS, plan.types):
+            yield columns.take_table()
 
 
 class QueryDatasource(Datasource):
@@ -115,10 +146,10 @@ class QueryDatasource(Datasource):
         self._database = database
         self._query = text, dict(parameters)
         self._timeout = timeout
-        self._snapshots: list[Snapshot] = []
+        self._planners: list[ReadPlanner] = []
 
     def __getstate__(self) -> dict[str, Any]:
-        return {**vars(self), "_snapshots": []}
+        return {**vars(self), "_planners": []}
 
     def get_name(self) -> str:
         """In Ray's progress bars."""
@@ -132,13 +163,13 @@ class QueryDatasource(Datasource):
         self, parallelism: int, per_task_row_limit: int | None = None, data_context: Any = None
     ) -> list[Any]:
         """Ray asks more than once. Only tasks that are run take a state of the graph."""
-        snapshot = Snapshot(self._database._runner, Options(timeout=self._timeout))
-        self._snapshots.append(snapshot)
+        planner = ReadPlanner(self._database._runner, self._query, self._timeout)
+        self._planners.append(planner)
         unknown = BlockMetadata(num_rows=None, size_bytes=None, exec_stats=None, input_files=None)
         count = max(1, parallelism)
         return [
             ReadTask(
-                _Part(self._database, self._query, snapshot, (number, count)),
+                _Part(self._database, self._query, planner, (number, count)),
                 unknown,
                 per_task_row_limit=per_task_row_limit,
             )

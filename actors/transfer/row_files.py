@@ -10,7 +10,7 @@ from typing import IO, Any
 
 from rayft.actors.transfer.entities import FileProblem
 from rayft.actors.transfer.json_values import json_value
-from rayft.actors.transfer.tables.parquet_files import write_parquet_rows
+from rayft.actors.transfer.tables.parquet_rows import write_parquet_rows
 from rayft.actors.transfer.tables.spreadsheets import csv_lines
 
 __all__ = ["write_rows"]

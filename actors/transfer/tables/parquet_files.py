@@ -1,8 +1,8 @@
-"""Parquet files: whole graphs, rows of queries, and tables of others.
+"""Parquet files: whole graphs, and tables of other programs.
 
 Columns have the names that CSV files for ``neo4j-admin`` have, ``born:date``. Text, numbers, truth
 values and lists of these are as Parquet has them. Other values of a graph are text, so they come
-back exactly. Rows of a query are for other programs, and get Parquet's own types.
+back exactly.
 
 All of this needs the package ``pyarrow``, which is imported when it is used.
 """
@@ -10,19 +10,16 @@ All of this needs the package ``pyarrow``, which is imported when it is used.
 from __future__ import annotations
 
 import json
-from collections.abc import Iterable, Iterator, Mapping, Sequence
-from itertools import islice
+from collections.abc import Iterator, Mapping, Sequence
 from pathlib import Path
 from types import ModuleType
 from typing import Any, Final
 
 import numpy as np
-from neo4j.time import Date, DateTime, Time
 
 from rayft.actors.transfer.batches import Batch
 from rayft.actors.transfer.driver_values import is_vector
 from rayft.actors.transfer.entities import FileProblem
-from rayft.actors.transfer.json_values import json_value
 from rayft.actors.transfer.tables.csv_blocks import Block
 from rayft.actors.transfer.tables.csv_source import Mapping as FileMapping
 from rayft.actors.transfer.tables.csv_source import interpret_header
@@ -31,15 +28,17 @@ from rayft.actors.transfer.tables.table_batches import node_batches, relationshi
 from rayft.actors.transfer.typed_lists import member_texts
 from rayft.actors.transfer.typed_text import text_of, type_of
 
-__all__ = ["ParquetSource", "ParquetWriter", "write_parquet_rows"]
+__all__ = ["ROWS", "ParquetSource", "ParquetWriter", "import_arrow"]
 
 ROWS: Final = 10_000  # written or read together
 WAITING_MAX: Final = 100_000  # rows of all files that wait for that
 _IDS: Final = (":ID", ":LABEL", ":START_ID", ":END_ID", ":TYPE")
 _NATIVE: Final = ("string", "long", "double", "boolean", "")
+_LONG_VECTOR: Final = "vector{type:INTEGER}"  # doubles hold the coordinates of all other vectors
 
 
-def _arrow() -> tuple[ModuleType, ModuleType]:
+def import_arrow() -> tuple[ModuleType, ModuleType]:
+    """The modules ``pyarrow`` and ``pyarrow.parquet``. Raises ``FileProblem`` without them."""
     try:
         import pyarrow
         import pyarrow.parquet
@@ -60,7 +59,7 @@ class ParquetSource:
     def __init__(
         self, path: Path, mapping: FileMapping, *, names: Sequence[str] = (), kind: str = ""
     ) -> None:
-        pyarrow, self._parquet = _arrow()
+        pyarrow, self._parquet = import_arrow()
         self._path, self._names = path, names
         try:
             with self._parquet.ParquetFile(path) as file:
@@ -114,7 +113,7 @@ class ParquetWriter:
     """A ``GraphWriter`` into a folder: a file for nodes with the same labels, or of one type."""
 
     def __init__(self, folder: Path) -> None:
-        self._arrow, self._parquet = _arrow()
+        self._arrow, self._parquet = import_arrow()
         self._folder = folder
         self._files: dict[tuple[str, ...], list[_File]] = {}
         self._waiting = 0
@@ -178,7 +177,7 @@ class ParquetWriter:
             if kind == "byte[]":
                 found = arrow.binary()
             elif kind.startswith("vector"):
-                found = arrow.list_(arrow.float64())
+                found = arrow.list_(whole if kind == _LONG_VECTOR else arrow.float64())
             elif kind.endswith("[]"):
                 found = arrow.list_(natives.get(kind.removesuffix("[]"), text))
             else:
@@ -196,55 +195,8 @@ def _cell(value: Any, kind: str) -> Any:
     if kind.removesuffix("[]") in _NATIVE or isinstance(value, bytes):
         return value
     if is_vector(value):
-        return list(map(float, value.to_native()))
+        return list(map(int if kind == _LONG_VECTOR else float, value.to_native()))
     texts = member_texts(value)
     if texts is None:
         return text_of(value)
     return [text if isinstance(text, str) else json.dumps(text) for text in texts]
-
-
-# --- Writing rows of a query ----------------------------------------------------------------------
-
-
-def write_parquet_rows(path: Path, columns: Sequence[str], rows: Iterable[Sequence[Any]]) -> int:
-    """Write the rows of a query; their number.
-
-    Raises:
-        FileProblem: a column has values of several types.
-    """
-    arrow, parquet = _arrow()
-    plain = (dict(zip(columns, map(_plain, row), strict=True)) for row in rows)
-    writer: Any = None
-    schema: Any = None
-    count = 0
-    try:
-        while (some := list(islice(plain, ROWS))) or writer is None:
-            if schema is None:
-                found = arrow.Table.from_pylist(some).schema if some else ()
-                types = {field.name: field.type for field in found}
-                # A column that is empty so far may have anything; text holds most of it.
-                known = {n: t for n, t in types.items() if not arrow.types.is_null(t)}
-                schema = arrow.schema([(name, known.get(name, arrow.string())) for name in columns])
-                writer = parquet.ParquetWriter(path, schema)
-            writer.write_table(arrow.Table.from_pylist(some, schema=schema))
-            count += len(some)
-    except (arrow.ArrowException, TypeError) as error:
-        raise FileProblem(
-            f"a column has values of several types, which Parquet cannot hold: {error}. Convert "
-            "them in the query, as by toString(), or use --format jsonl"
-        ) from None
-    finally:
-        if writer is not None:
-            writer.close()
-    return count
-
-
-def _plain(value: Any) -> Any:
-    """A value in Python's own types."""
-    if isinstance(value, (Date, DateTime, Time)):
-        return value.to_native()
-    if isinstance(value, (bytes, bool, int, float, str)) or value is None:
-        return value
-    if isinstance(value, list):
-        return [_plain(member) for member in value]
-    return json_value(value)

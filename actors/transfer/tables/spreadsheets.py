@@ -43,10 +43,11 @@ def csv_lines(
     """CSV for people. Text that would be a formula has an apostrophe before it, unless ``raw``."""
     guard = str if raw else guarded
     buffer = io.StringIO()
-    write = csv.writer(buffer, lineterminator="").writerow
+    # The writer quotes a cell with a line break only if its line terminator has that character.
+    write = csv.writer(buffer, lineterminator="\r\n").writerow
     for row in chain([columns], rows):
         write([_cell(value, guard) for value in row])
-        yield buffer.getvalue() or '""'
+        yield buffer.getvalue().removesuffix("\r\n") or '""'
         buffer.seek(0)
         buffer.truncate()
 

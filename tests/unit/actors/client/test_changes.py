@@ -35,6 +35,9 @@ def test_changes_for_a_program(cluster: BoltCluster) -> None:
         assert [change["event"]["operation"] for change in found] == ["c"] * 300 + ["u"]
         assert news.position == found[-1]["id"]
         assert list(db.changes(found[-2]["id"], wait=0)) == found[-1:]
+        everything = db.changes("earliest", wait=0)
+        one, other = iter(everything), iter(everything)
+        assert [next(one), next(other), next(one), *other, *one] == found
         updates = db.changes("earliest", [{"select": "n", "operation": "d"}], wait=0)
         assert list(updates) == []
         newest = db.query("CALL db.cdc.current()").single()["id"]

@@ -6,7 +6,8 @@ import asyncio
 import pickle
 import socket
 import threading
-from collections.abc import Iterator
+from collections.abc import AsyncIterator, Callable, Iterator
+from typing import Any
 
 import pytest
 from bolt_cluster import BoltCluster
@@ -52,6 +53,85 @@ def test_a_result_that_nobody_reads_on_holds_up_nothing(db: rayft.Database) -> N
             if record["x"] == 3:
                 break
         assert db.query("RETURN 1").single()[0] == 1
+
+
+async def first_async(result: rayft.Result) -> list[int]:
+    return [(await anext(aiter(result)))["x"]]
+
+
+async def rest_async(result: rayft.Result) -> list[int]:
+    return [record["x"] async for record in result]
+
+
+async def rest_in_async_batches(result: rayft.Result) -> list[int]:
+    return [record["x"] async for batch in result.abatches() for record in batch]
+
+
+def refused_single(result: rayft.Result) -> list[int]:
+    with pytest.raises(rayft.ResultError, match="are more"):
+        result.single()
+    return []
+
+
+Reader = Callable[[rayft.Result], list[int]]
+READ_SOME: list[Reader] = [
+    lambda result: [next(iter(result))["x"]],
+    lambda result: asyncio.run(first_async(result)),
+    lambda result: [record["x"] for record in next(result.batches())],
+    refused_single,
+]
+READ_REST: dict[str, Reader] = {
+    "for": lambda result: [record["x"] for record in result],
+    "all": lambda result: [record["x"] for record in result.all()],
+    "data": lambda result: [row["x"] for row in result.data()],
+    "batches": lambda result: [record["x"] for batch in result.batches() for record in batch],
+    "to_arrow": lambda result: result.to_arrow()["x"].to_pylist(),
+    "to_pandas": lambda result: result.to_pandas()["x"].tolist(),
+    "async for": lambda result: asyncio.run(rest_async(result)),
+    "abatches": lambda result: asyncio.run(rest_in_async_batches(result)),
+    "aall": lambda result: [record["x"] for record in asyncio.run(result.aall())],
+}
+
+
+@pytest.mark.parametrize("way", READ_REST)
+def test_any_mix_of_ways_to_read_gives_each_row_once(db: rayft.Database, way: str) -> None:
+    query = "UNWIND range(1, $rows) AS x RETURN x"
+    for read_some in READ_SOME:
+        for rows in (5, 2_500):
+            with db.transaction() as tx:
+                for result in (db.query(query, rows=rows), tx.query(query, rows=rows)):
+                    assert read_some(result) + READ_REST[way](result) == list(range(1, rows + 1))
+
+
+def test_two_iterators_share_the_rows(db: rayft.Database) -> None:
+    result = db.query("UNWIND range(1, 4) AS x RETURN x")
+    one, other = iter(result), iter(result)
+    assert [next(one)[0], next(other)[0], next(one)[0], result.single()[0]] == [1, 2, 3, 4]
+    assert [*one, *other] == []
+
+
+def test_a_result_that_lacks_rows_never_just_ends(db: rayft.Database) -> None:
+    failed = db.query("UNWIND range(300000, 0, -1) AS x RETURN 1 / x")
+    with pytest.raises(rayft.QueryError, match="by zero"):
+        failed.all()
+    with pytest.raises(rayft.ResultError, match=r"is lost.*by zero"):
+        failed.all()
+    with pytest.raises(KeyError), db.transaction() as tx:
+        rolled_back = tx.query("UNWIND range(1, 5000) AS x RETURN x")
+        raise KeyError
+    with pytest.raises(rayft.ResultError, match="transaction has ended"):
+        rolled_back.all()
+
+    async def cancel(result: rayft.Result) -> None:
+        reading = asyncio.ensure_future(result.aall())
+        await asyncio.sleep(0)
+        reading.cancel()
+        await asyncio.wait([reading])
+
+    cancelled = db.query("UNWIND range(1, 100000) AS x RETURN x")
+    asyncio.run(cancel(cancelled))
+    with pytest.raises(rayft.ResultError, match="was cancelled"):
+        cancelled.all()
 
 
 def test_parameters_of_any_name(db: rayft.Database) -> None:
@@ -121,10 +201,102 @@ def test_await(db: rayft.Database) -> None:
     asyncio.run(work())
 
 
+def test_transaction_functions_for_await(db: rayft.Database) -> None:
+    db.query("CREATE (:N {x: 0})")
+    attempts = []
+
+    async def add(tx: rayft.Transaction, amount: int) -> int:
+        attempts.append(amount)
+        found = await asyncio.gather(*(tx.aquery("MATCH (n:N) RETURN n.x") for _ in range(8)))
+        (before,) = {result.single()[0] for result in found}
+        if len(attempts) == 1:  # a conflict
+            await db.aquery("MATCH (n:N) SET n.x = 100")
+        await tx.aquery("MATCH (n:N) SET n.x = $x", x=before + amount)
+        return before + amount
+
+    async def fail(tx: rayft.Transaction) -> None:
+        await tx.aquery("CREATE ()")
+        raise KeyError
+
+    async def work() -> None:
+        assert await db.aexecute_write(add, amount=1) == 101
+        assert await db.aexecute_write(lambda tx: add(tx, 2)) == 103
+        await db.aexecute_write(lambda tx: tx.query("MATCH (n:N) SET n.x = n.x + 1"))
+        with pytest.raises(KeyError):
+            await db.aexecute_write(fail)
+        result = await db.aexecute_read(lambda tx: tx.aquery("MATCH (n) RETURN n.x AS x"))
+        assert result.data() == [{"x": 104}]
+
+    asyncio.run(work())
+    assert attempts == [1, 1, 2]
+
+
+def test_a_cancelled_transaction_function_writes_nothing(db: rayft.Database) -> None:
+    async def work() -> None:
+        written = asyncio.Event()
+
+        async def endless(tx: rayft.Transaction) -> None:
+            await tx.aquery("CREATE ()")
+            written.set()
+            await tx.aquery(
+                "UNWIND range(1, 100000) AS x UNWIND range(1, 100000) AS y RETURN max(x)"
+            )
+
+        task = asyncio.ensure_future(db.aexecute_write(endless))
+        await written.wait()
+        task.cancel()
+        with pytest.raises(asyncio.CancelledError):
+            await task
+
+    asyncio.run(work())
+    assert count(db) == 0
+
+
+def test_a_function_that_would_not_run_is_refused(db: rayft.Database) -> None:
+    async def coroutine(tx: rayft.Transaction) -> None:
+        await tx.aquery("CREATE ()")
+
+    def half(tx: rayft.Transaction) -> Any:
+        tx.query("CREATE ()")
+        return coroutine(tx)
+
+    def generator(tx: rayft.Transaction) -> Iterator[Any]:
+        yield tx.query("CREATE ()")
+
+    async def async_generator(tx: rayft.Transaction) -> AsyncIterator[Any]:
+        yield await tx.aquery("CREATE ()")
+
+    for work in (coroutine, half, generator, async_generator):
+        for execute in (db.execute_write, db.execute_read)[: 1 if work is half else 2]:
+            with pytest.raises(TypeError, match="Nothing was done"):
+                execute(work)
+    for work in (generator, async_generator):
+        with pytest.raises(TypeError, match="return a list"):
+            asyncio.run(db.aexecute_write(work))
+    for work in (coroutine, async_generator):
+        with pytest.raises(ValueError, match="without async"):
+            db.register(work)
+    assert count(db) == 0
+    assert list(db.execute_read(lambda tx: (row[0] for row in tx.query("RETURN 1")))) == [1]
+
+
+def test_a_bookmark_is_handed_to_another_handle(cluster: BoltCluster, db: rayft.Database) -> None:
+    db.query("CREATE ()")
+    with rayft.connect(f"bolt://{cluster.address(2)}") as other:
+        other.seen(db.bookmark)
+        other.seen(1)
+        assert other.bookmark == db.bookmark
+        assert other.query("MATCH (n) RETURN count(n)", read="bookmark").single()[0] == 1
+        other.bookmark = db.bookmark + 1_000
+        with pytest.raises(rayft.QueryError):
+            other.query("RETURN 1", read="bookmark", timeout=0.1)
+        other.check_open()
+
+
 def test_a_closed_handle_says_so(cluster: BoltCluster) -> None:
     with rayft.connect(f"bolt://{cluster.address()}") as db:
         pass
-    for call in (lambda: db.query("RETURN 1"), db.servers, db.transaction):
+    for call in (lambda: db.query("RETURN 1"), db.servers, db.transaction, db.check_open):
         with pytest.raises(rayft.RayftError, match="handle is closed"):
             call()
 

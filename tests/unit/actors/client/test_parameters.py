@@ -44,6 +44,15 @@ def arrived(value: object) -> object:
         (np.datetime64("2024-02-29"), Date(2024, 2, 29)),
         (np.datetime64("2024-02-29T01:02:03.000000004"), DateTime(2024, 2, 29, 1, 2, 3, 4)),
         (np.datetime64("NaT"), None),
+        (np.datetime64("9999-12-31T00:00:00"), DateTime(9999, 12, 31)),
+        (np.datetime64("0001-01-01T00:00:00.000001"), DateTime(1, 1, 1, 0, 0, 0, 1_000)),
+        (np.datetime64("1500-03"), DateTime(1500, 3, 1)),
+        (np.datetime64(3, "10m"), DateTime(1970, 1, 1, 0, 30)),
+        (np.array(["2500-01-01T01"], "datetime64[h]"), [DateTime(2500, 1, 1, 1)]),
+        (np.array([(1, 5)], "i4,datetime64[ns]"), [[1, DateTime(1970, 1, 1, 0, 0, 0, 5)]]),
+        (np.timedelta64(200_000, "D"), Duration(seconds=200_000 * 86_400)),
+        (np.timedelta64(2, "Y"), Duration(months=24)),
+        (np.array([0.5], np.longdouble), [0.5]),
         (np.timedelta64(5, "ns"), Duration(nanoseconds=5)),
         (np.array(["2024-02-29"], "datetime64[D]"), [Date(2024, 2, 29)]),
     ],
@@ -66,6 +75,11 @@ def test_pandas() -> None:
     moment = pandas.Timestamp("2024-02-29T01:02:03.000000004")
     assert arrived(moment) == DateTime(2024, 2, 29, 1, 2, 3, 4)
     assert arrived(pandas.Timedelta(1_000_000_005, "ns")) == Duration(seconds=1, nanoseconds=5)
+    long = pandas.Timedelta(days=90_000, microseconds=1, nanoseconds=999)
+    assert arrived(long) == Duration(days=90_000, nanoseconds=1_999)
+    assert arrived(pandas.Series([np.datetime64("9999-12-31T00:00:00")])) == [
+        DateTime(9999, 12, 31)
+    ]
     assert arrived([pandas.NaT, pandas.NA]) == [None, None]
     assert arrived(pandas.Series([1, 2])) == [1, 2]
     assert arrived(pandas.DataFrame({"a": [1, 2]})) == {"a": [1, 2]}
@@ -78,8 +92,10 @@ def test_pandas() -> None:
         (object(), "object"),
         (2**63, "64 bits"),
         ({1: 2}, "key"),
+        (np.datetime64("10000-01-01"), "years 1 to 9999"),
+        (np.datetime64(2**62, "s"), "years 1 to 9999"),
     ],
-    ids=["decimal", "object", "large", "key"],
+    ids=["decimal", "object", "large", "key", "late day", "late second"],
 )
 def test_what_cannot_be_sent_is_named(value: object, reason: str) -> None:
     with pytest.raises(ParameterError, match=rf"\$x cannot be sent: .*{reason}"):

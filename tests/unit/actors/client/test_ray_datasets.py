@@ -6,6 +6,7 @@ again.
 
 from __future__ import annotations
 
+import pickle
 import sys
 from collections.abc import Iterator
 from itertools import chain
@@ -157,9 +158,37 @@ def test_servers_of_the_version_before_answer_the_first_task(db: rayft.Database)
     from rayft.actors.client import ray_datasets
 
     query = "MATCH (a:A) RETURN a.x AS x", {}
-    first, second = (ray_datasets._Part(db, query, "", (number, 2)) for number in (0, 1))
+    plan = ray_datasets.ReadPlan("")
+    first, second = (ray_datasets._Part(db, query, plan, (number, 2)) for number in (0, 1))
     assert sum(table.num_rows for table in first()) == NODES
     assert list(second()) == []
+
+
+def test_all_blocks_have_one_schema(db: rayft.Database, monkeypatch: pytest.MonkeyPatch) -> None:
+    from rayft.actors.client import ray_datasets
+
+    monkeypatch.setattr(ray_datasets, "BLOCK_ROWS", 100)
+    query = (
+        "MATCH (a:A) WHERE a.x > $least RETURN a.x AS x, "
+        "CASE a.x WHEN $last THEN 19.99 ELSE 19 END AS price, "
+        "CASE a.x WHEN $last THEN {b: 'new'} ELSE {a: 1} END AS map, "
+        "CASE a.x WHEN $last THEN 'text' END AS rare"
+    )
+    for least in (0, NODES - 2):  # the second leaves parts without rows
+        values = {"least": least, "last": NODES}
+        source = ray_datasets.QueryDatasource(db, query, values, None)
+        blocks = [block for task in source.get_read_tasks(PARTS) for block in task()]
+        assert len(blocks) >= PARTS
+        assert pa.concat_tables(blocks).sort_by("x") == db.query(query, values).to_arrow()
+
+
+def test_a_wrong_query_fails_in_the_task(db: rayft.Database) -> None:
+    from rayft.actors.client import ray_datasets
+
+    source = ray_datasets.QueryDatasource(db, "RETURN (", {}, None)
+    task = pickle.loads(pickle.dumps(source.get_read_tasks(1)[0].read_fn))
+    with pytest.raises(rayft.QueryError, match="expected an expression"):
+        list(task())
 
 
 def test_without_ray_data_the_remedy_is_said(

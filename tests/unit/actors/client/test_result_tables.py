@@ -79,6 +79,9 @@ CASES: list[tuple[str, pa.DataType, Any]] = [
         {"a": None, "b": "c"},
     ),
     ("{}", pa.null(), None),
+    ("CASE WHEN x < 500 THEN {} ELSE 1 END", pa.string(), "1"),
+    ("CASE WHEN x < 500 THEN 0.5 ELSE 9007199254740993 END", pa.string(), "9007199254740993"),
+    ("[0.5, -9007199254740993]", pa.list_(pa.string()), ["0.5", "-9007199254740993"]),
 ]
 
 
@@ -129,6 +132,31 @@ def test_data_frames(db: rayft.Database) -> None:
     assert db.run(query).to_df().equals(db.run(query).to_pandas())
     frame = db.run(query).to_polars()
     assert frame["x"].to_list() == [1, 2, 3] and str(frame.schema["day"]) == "Date"
+
+
+@pytest.mark.parametrize("rows", [2, 1_000])
+def test_large_integers_beside_null_are_not_rounded(db: rayft.Database, rows: int) -> None:
+    large = 2**53 + 1
+    query = (
+        "UNWIND range(1, $rows) AS i WITH CASE WHEN i > 1 THEN $large END AS x "
+        "RETURN x, [x, null] AS list, {x: x} AS map, $large AS whole, x % 2 AS small"
+    )
+    frame = db.run(query, rows=rows, large=large).to_pandas()
+    last = {name: frame[name].iloc[-1] for name in frame}
+    assert last == {
+        "x": large,
+        "list": [large, None],
+        "map": {"x": large},
+        "whole": large,
+        "small": 1,
+    }
+    assert frame["x"].isna().sum() == 1
+    assert [str(frame[name].dtype) for name in ("x", "whole", "small")] == [
+        "Int64",
+        "int64",
+        "float64",
+    ]
+    assert db.run(query, rows=rows, large=large).to_polars()["x"][-1] == large
 
 
 def test_a_graph(db: rayft.Database) -> None:

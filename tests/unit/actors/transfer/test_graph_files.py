@@ -2,17 +2,18 @@
 
 from __future__ import annotations
 
+import csv
 import gzip
 import math
 from collections.abc import Callable, Iterable
-from datetime import date
+from datetime import UTC, date
 from pathlib import Path
 from typing import Any, NamedTuple
 from uuid import UUID
 
 import pytest
 from neo4j.spatial import WGS84Point
-from neo4j.time import Date, Duration
+from neo4j.time import Date, DateTime, Duration, Time
 
 from rayft.actors.transfer.batches import Batch
 from rayft.actors.transfer.cypher_writer import CypherWriter
@@ -21,6 +22,7 @@ from rayft.actors.transfer.files import Files, find_files
 from rayft.actors.transfer.graphml import GraphMLWriter
 from rayft.actors.transfer.json_lines import JsonLinesWriter
 from rayft.actors.transfer.row_files import write_rows
+from rayft.actors.transfer.tables import parquet_rows
 from rayft.actors.transfer.tables.csv_source import CsvSource, Mapping
 from rayft.actors.transfer.tables.csv_writer import CsvWriter
 from rayft.actors.transfer.tables.parquet_files import ParquetWriter
@@ -226,3 +228,47 @@ def test_rows_of_a_query_as_parquet(tmp_path: Path) -> None:
     assert found[0] == {"x": 1, "empty": None, "day": date(2024, 2, 29)}
     with pytest.raises(FileProblem, match="several types"):
         write_rows(file, "parquet", ("x",), [[1], ["a"]], raw=False)
+
+
+@pytest.mark.parametrize(
+    ("early", "late", "expected"),
+    [
+        (19, 19.99, [19.0, 19.99]),
+        (None, 7, [None, 7]),
+        (2**53 + 1, None, [2**53 + 1, None]),
+        ([], [1.5], [[], [1.5]]),
+        ([1, None], [0.5], [[1.0, None], [0.5]]),
+        ({"a": 1}, {"b": "new"}, [{"a": 1, "b": None}, {"a": None, "b": "new"}]),
+        ({}, {"a": 1}, [None, {"a": 1}]),
+        ([None, {"a": [1]}], [{"a": [0.5]}], [[None, {"a": [1.0]}], [{"a": [0.5]}]]),
+        (None, Time(3, 4, tzinfo=UTC), [None, "03:04:00.000000000+00:00"]),
+        (Date(2024, 2, 29), DateTime(2024, 2, 29, 1), "x has"),
+        (DateTime(2024, 2, 29, 1), DateTime(2024, 2, 29, 1, tzinfo=UTC), "x has"),
+        (2**53 + 1, 0.5, "x has"),
+        (1, True, "x has"),
+        ({"a": [1]}, {"a": ["one"]}, r"x\.a\[\] has"),
+    ],
+    ids=repr,
+)
+def test_later_rows_of_other_types_are_kept_or_refused(
+    tmp_path: Path, monkeypatch: pytest.MonkeyPatch, early: Any, late: Any, expected: Any
+) -> None:
+    parquet = pytest.importorskip("pyarrow.parquet")
+    monkeypatch.setattr(parquet_rows, "ROWS", 2)
+    file, rows = tmp_path / "rows.parquet", [[None], [early], [late]]
+    if isinstance(expected, str):
+        with pytest.raises(FileProblem, match=f"{expected} values of several types"):
+            write_rows(file, "parquet", ("x",), rows, raw=False)
+        return
+    assert write_rows(file, "parquet", ("x",), rows, raw=False) == 3
+    assert parquet.read_table(file)["x"].to_pylist() == [None, *expected]
+    assert list(tmp_path.iterdir()) == [file]
+
+
+def test_rows_as_csv_keep_each_value(tmp_path: Path) -> None:
+    values = [19, 19.99, 2**53 + 1, "two\nlines", "a\rb", DateTime(2024, 2, 29, 1)]
+    write_rows(tmp_path / "rows.csv", "csv", ("x", "y"), [[v, 1] for v in values], raw=False)
+    with (tmp_path / "rows.csv").open(newline="") as file:
+        found = [row["x"] for row in csv.DictReader(file)]
+    assert found[:-1] == [str(value) for value in values[:-1]]
+    assert found[-1].startswith("2024-02-29T01:00")

@@ -60,6 +60,7 @@ VALUES = {
         f"vector {kind}": f"vector([1, -2, 3], 3, {kind})"
         for kind in ("INTEGER8", "INTEGER16", "INTEGER32", "INTEGER", "FLOAT32", "FLOAT")
     },
+    "vector beyond doubles": "vector([9007199254740993], 1, INTEGER)",
     "bytes": "apoc.util.compress('\\u0000;ÿ', {compression: 'NONE', charset: 'ISO-8859-1'})",
     "no bytes": "apoc.util.compress('', {compression: 'NONE'})",
     "integers": "[1, -2]",
