@@ -43,7 +43,7 @@ class WriteLocks:
         With ``may_wait`` it raises ``Held``, and takes none, if somebody has one of the locks, or
         had it, and committed what ``opened`` does not see.
         """
-        operations = opened.transaction.write_set.operations[opened.locked :]
+        operations = opened.transaction.write_set.steps[opened.locked :]
         if not operations:
             return
         merged = opened.transaction.write_set.merged

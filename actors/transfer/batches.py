@@ -91,7 +91,7 @@ class Batch:
                 operations.append(CreateRelationships(rows, names[0], *ends))
             else:
                 operations.append(CreateNodes(rows, tuple(names), columns))
-        return WriteSet(operations)
+        return WriteSet([*operations])
 
 
 class Source(Protocol):

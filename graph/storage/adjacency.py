@@ -403,10 +403,17 @@ class Adjacency:
     def remove(self, nodes: IntArray, alive: Alive) -> None:
         """Count one deleted entry for each element of ``nodes`` (repeats allowed)."""
         for number, _, _, count in pieces(nodes):
-            group = self._own(number)
-            group.bury(count, alive)
-            if not group.size:
-                del self.groups[number]
+            self._bury(number, count, alive)
+
+    def remove_one(self, node: int, alive: Alive) -> None:
+        """Count one deleted entry of a node."""
+        self._bury(node >> CHUNK_BITS, 1, alive)
+
+    def _bury(self, number: int, count: int, alive: Alive) -> None:
+        group = self._own(number)
+        group.bury(count, alive)
+        if not group.size:
+            del self.groups[number]
 
     # reads
 

@@ -57,6 +57,14 @@ class Bitmap(Chunked):
         self.count += 1
         return True
 
+    def remove_one(self, member: int) -> None:
+        """Remove an id that is a member."""
+        bits = self.own(member >> CHUNK_BITS)[0]
+        bits[member & CHUNK_MASK] = False
+        self.count -= 1
+        if not np.count_nonzero(bits):
+            self.drop(member >> CHUNK_BITS)
+
     def add(self, parts: list[Piece]) -> int:
         """Add distinct ids; the number that were not members."""
         added = 0

@@ -411,15 +411,21 @@ class Column(Chunked):
             self._sweep()
         return old != NULL
 
-    def _remove_one(self, owner: int) -> bool:
+    def has(self, owner: int) -> bool:
+        """Whether an id has a value."""
         chunk = self.chunks.get(owner >> CHUNK_BITS)
-        offset = owner & CHUNK_MASK
-        if chunk is None or not chunk.arrays[0].item(offset):
+        return chunk is not None and chunk.arrays[0].item(owner & CHUNK_MASK) != NULL
+
+    def _remove_one(self, owner: int) -> bool:
+        if not self.has(owner):
             return False
+        offset = owner & CHUNK_MASK
         tags, cells = self.own(owner >> CHUNK_BITS)
         self.counts[tags.item(offset)] -= 1
         tags[offset] = NULL
         cells[offset] = 0
+        if not np.count_nonzero(tags):
+            self.drop(owner >> CHUNK_BITS)
         return True
 
     def write(self, parts: list[Piece], vector: Vector, *, fresh: bool = False) -> int:

@@ -79,6 +79,15 @@ class RelationshipTable(Chunked):
             own_targets[offsets] = targets[rows]
             self.count += count
 
+    def erase_one(self, relationship: int) -> None:
+        """Remove a relationship that exists."""
+        types, sources, targets = self.own(relationship >> CHUNK_BITS)
+        offset = relationship & CHUNK_MASK
+        types[offset], sources[offset], targets[offset] = DEAD, 0, 0
+        self.count -= 1
+        if not np.count_nonzero(types):
+            self.drop(relationship >> CHUNK_BITS)
+
     def erase(self, parts: list[Piece]) -> None:
         """Remove relationships that exist."""
         for number, _, offsets, count in parts:

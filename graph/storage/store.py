@@ -21,6 +21,7 @@ import threading
 
 from rayft.graph.storage.apply import apply
 from rayft.graph.storage.constraints import check_required
+from rayft.graph.storage.entity_checks import have_required_properties
 from rayft.graph.storage.index.reads import IndexReads
 from rayft.graph.storage.validate import check_connected
 from rayft.graph.storage.write_set import Counters, WriteSet
@@ -95,4 +96,6 @@ class Root(IndexReads):
         """
         check_connected(self)
         if self.schema.required:
-            check_required(self, write_set)
+            changes = write_set.entity_changes
+            if changes is None or not have_required_properties(self, changes):
+                check_required(self, WriteSet([*write_set.operations]))

@@ -19,6 +19,7 @@ from rayft.graph.limits import ID_MAX
 from rayft.graph.storage.bitmaps import Bitmap
 from rayft.graph.storage.constraints import check_required, check_unique
 from rayft.graph.storage.distinct import among, distinct
+from rayft.graph.storage.entity_changes import NodeDeleted, RelationshipDeleted
 from rayft.graph.storage.index.reads import IndexReads
 from rayft.graph.storage.relationships import RelationshipTable
 from rayft.graph.storage.schema import NODE, RELATIONSHIP, Guarded
@@ -36,7 +37,9 @@ from rayft.graph.storage.write_set import (
 )
 from rayft.graph.values.vector import IntArray
 
-__all__ = ["check_connected", "check_new_id", "dangling", "validate"]
+__all__ = ["check_connected", "dangling", "validate"]
+
+_DELETIONS = frozenset([DeleteNodes, DeleteRelationships, NodeDeleted, RelationshipDeleted])
 
 
 def validate(root: IndexReads, write_set: WriteSet, partial: bool) -> None:
@@ -44,6 +47,7 @@ def validate(root: IndexReads, write_set: WriteSet, partial: bool) -> None:
 
     ``partial``: as for ``Root.apply``.
     """
+    write_set = WriteSet([*write_set.operations])  # columns are made once for all checks
     changed = _References(root, write_set).check(partial)
     if root.schema.constraints and _concerned(root.schema.guarded, write_set):
         check_unique(root, write_set, changed)
@@ -197,8 +201,7 @@ class _References:
 
 def dangling(root: IndexReads, write_set: WriteSet) -> tuple[int, ...]:
     """The deleted nodes that have relationships, now that ``root`` has taken ``write_set``."""
-    deletions = (DeleteNodes, DeleteRelationships)
-    if not any(isinstance(op, deletions) for op in write_set.operations):
+    if _DELETIONS.isdisjoint(map(type, write_set.steps)):
         return root.dangling
     gone = _ids_of(write_set.operations, DeleteNodes)
     ids = np.concatenate([gone, np.array(root.dangling, dtype=np.int64)])
@@ -219,7 +222,7 @@ def _still_connected(node: int) -> ConnectedNodeError:
     )
 
 
-def check_new_id(new: int, alive: bool, what: str) -> None:
+def _check_new_id(new: int, alive: bool, what: str) -> None:
     """Raise ``GraphError`` unless one id can be given to something new."""
     if not 0 <= new < ID_MAX:
         raise GraphError(f"{what} id {new} is not in 0 .. {ID_MAX - 1}")
@@ -233,7 +236,7 @@ def check_new_ids(ids: IntArray, known: Bitmap | RelationshipTable, unused: int,
     ``unused``: no id from this one on is known.
     """
     if len(ids) == 1:
-        check_new_id(ids.item(0), ids.item(0) in known, what)
+        _check_new_id(ids.item(0), ids.item(0) in known, what)
         return
     ascending = (ids[1:] > ids[:-1]).all()
     if ascending and unused <= ids.item(0) and ids.item(-1) < ID_MAX:

@@ -1,16 +1,20 @@
-"""Write sets: what a transaction changes, as a list of columnar operations.
+"""Write sets: what a transaction changes, as a list of steps.
 
 A write set is the only thing that changes a root (``Root.apply``) and the only thing that is
-replicated. Operations are applied in order; names are text and ids explicit, so a write set means
-the same on every server. The executor fills one with the builder methods of :class:`WriteSet`;
+replicated. Steps are applied in order; names are text and ids explicit, so a write set means the
+same on every server. The executor fills one with the builder methods of :class:`WriteSet`;
 ``write_set_codec.py`` turns it into bytes and back.
+
+A step is a columnar *operation* on many entities, a change of the schema, or the change of a single
+entity (``entity_changes.py``). Code that only deals in columns reads ``WriteSet.operations``, where
+each change of one entity appears as an operation of one row.
 
 Arrays and vectors handed in are kept, not copied: the caller must not change them afterwards.
 """
 
 from __future__ import annotations
 
-from collections.abc import Iterator
+from collections.abc import Callable, Iterator, Mapping, Sequence
 from dataclasses import dataclass, field
 from operator import is_not
 from typing import Any, NamedTuple
@@ -21,6 +25,18 @@ import numpy.typing as npt
 from rayft.graph.errors import CypherArgumentError, GraphError, LimitError
 from rayft.graph.limits import NAME_BYTES_MAX, OPERATION_ROWS_MAX, WRITE_SET_OPERATIONS_MAX
 from rayft.graph.storage.distinct import among, disjoint, distinct, without
+from rayft.graph.storage.entity_changes import (
+    ENTITY_CHANGES,
+    EntityChange,
+    LabelAdded,
+    LabelRemoved,
+    NewNode,
+    NewRelationship,
+    NodeDeleted,
+    NodeValue,
+    RelationshipDeleted,
+    RelationshipValue,
+)
 from rayft.graph.storage.keys import property_value
 from rayft.graph.storage.schema import LOOKUP, SEARCHED, ConstraintSpec, IndexSpec
 from rayft.graph.values.vector import IntArray, Kind, Vector
@@ -42,6 +58,7 @@ __all__ = [
     "SchemaOperation",
     "SetNodeProperty",
     "SetRelationshipProperty",
+    "Step",
     "WriteSet",
 ]
 
@@ -178,6 +195,7 @@ Operation = (
     | DeleteRelationships
     | SchemaOperation
 )
+Step = Operation | EntityChange
 SCHEMA_OPERATIONS = (CreateIndex, DropIndex, CreateConstraint, DropConstraint)
 _SCHEMA_TYPES = frozenset(SCHEMA_OPERATIONS)
 
@@ -222,33 +240,44 @@ def _meet(ids: IntArray, others: IntArray) -> bool:
 
 @dataclass(slots=True)
 class WriteSet:
-    """Operations in order. The builder methods check shapes and values, not the graph.
+    """Steps in order. The builder methods check shapes and values, not the graph.
 
     They raise ``CypherTypeError`` for a value that cannot be stored, ``LimitError`` when the
     write set becomes too large, ``GraphError`` for arrays that do not fit together.
     """
 
-    operations: list[Operation] = field(default_factory=list)
-    # Of the relationships that MERGE has created: sources and targets. Not in the log.
-    merged: list[tuple[IntArray, IntArray]] = field(default_factory=list, compare=False)
+    steps: list[Step] = field(default_factory=list)
+    # The steps in which MERGE has created relationships. Not in the log.
+    merged: list[Step] = field(default_factory=list, compare=False)
     # For the change log: what was there before (``change_capture.py``), and other settings.
     capture: bytes = b""
     log_settings: bytes = b""
 
     @property
     def empty(self) -> bool:
-        return not self.operations
+        return not self.steps
+
+    @property
+    def operations(self) -> Sequence[Operation]:
+        """The steps, all of them in columnar form."""
+        return _as_operations(self.steps)
+
+    @property
+    def entity_changes(self) -> Sequence[EntityChange] | None:
+        """The steps if each of them changes a single entity, else None."""
+        steps: list[Any] = self.steps
+        return steps if ENTITY_CHANGES.issuperset(map(type, steps)) else None
 
     @property
     def has_schema(self) -> bool:
-        return not _SCHEMA_TYPES.isdisjoint(map(type, self.operations))
+        return not _SCHEMA_TYPES.isdisjoint(map(type, self.steps))
 
     @property
     def creates_searched(self) -> bool:
         """Whether it creates a vector or full-text index."""
         return any(
             isinstance(operation, CreateIndex) and operation.spec.kind in SEARCHED
-            for operation in self.operations
+            for operation in self.steps
         )
 
     def holds(self, types: tuple[type, ...]) -> bool:
@@ -271,10 +300,63 @@ class WriteSet:
         return iter(self.operations)
 
     def extend(self, other: WriteSet) -> None:
-        """Append the operations of a later write set."""
-        self.operations.extend(other.operations)
+        """Append the steps of a later write set."""
+        self.steps.extend(other.steps)
         self.merged.extend(other.merged)
         self._check_size()
+
+    def copy(self) -> WriteSet:
+        """A write set with the same steps, to which others can be appended."""
+        return WriteSet(self.steps.copy(), self.merged.copy(), self.capture, self.log_settings)
+
+    # one entity
+
+    def create_node(self, id: int, labels: tuple[str, ...], properties: Mapping[str, Any]) -> None:
+        for label in labels:
+            _check_name(label)
+        if len(labels) > 1:
+            labels = tuple(dict.fromkeys(labels))
+        self._add(NewNode(id, labels, _checked_values(properties)))
+
+    def create_relationship(
+        self,
+        id: int,
+        type: str,
+        source: int,
+        target: int,
+        properties: Mapping[str, Any],
+        merged: bool = False,
+    ) -> None:
+        """``merged`` says that MERGE has looked for the relationship and not found it."""
+        _check_name(type)
+        change = NewRelationship(id, type, source, target, _checked_values(properties))
+        self._add(change)
+        if merged:
+            self.merged.append(change)
+
+    def set_node_value(self, id: int, key: str, value: Any) -> None:
+        _check_name(key)
+        self._add(NodeValue(id, key, property_value(value)))
+
+    def set_relationship_value(self, id: int, key: str, value: Any) -> None:
+        _check_name(key)
+        self._add(RelationshipValue(id, key, property_value(value)))
+
+    def add_node_label(self, id: int, label: str) -> None:
+        _check_name(label)
+        self._add(LabelAdded(id, label))
+
+    def remove_node_label(self, id: int, label: str) -> None:
+        _check_name(label)
+        self._add(LabelRemoved(id, label))
+
+    def delete_node(self, id: int) -> None:
+        self._add(NodeDeleted(id))
+
+    def delete_relationship(self, id: int) -> None:
+        self._add(RelationshipDeleted(id))
+
+    # columns
 
     def create_nodes(
         self, ids: npt.ArrayLike, labels: tuple[str, ...], properties: dict[str, Vector]
@@ -354,16 +436,19 @@ class WriteSet:
                 f"one operation may touch {OPERATION_ROWS_MAX} rows, this one has {len(rows)}; "
                 "write in smaller batches"
             )
-        self.operations.append(operation)
+        self._add(_AS_CHANGE[type(operation)](operation) if len(rows) == 1 else operation)
+
+    def _add(self, step: Step) -> None:
+        self.steps.append(step)
         self._check_size()
 
     def _append_schema(self, operation: SchemaOperation, names: tuple[str, ...]) -> None:
         for name in names:
             _check_name(name)
-        self.operations.append(operation)
+        self.steps.append(operation)
 
     def _check_size(self) -> None:
-        if len(self.operations) > WRITE_SET_OPERATIONS_MAX:
+        if len(self.steps) > WRITE_SET_OPERATIONS_MAX:
             raise LimitError(
                 f"a transaction may have {WRITE_SET_OPERATIONS_MAX} operations; commit earlier"
             )
@@ -371,9 +456,7 @@ class WriteSet:
     def note_merged(self) -> None:
         """All that this creates was looked for before, and not found."""
         self.merged = [
-            (op.sources, op.targets)
-            for op in self.operations
-            if isinstance(op, CreateRelationships)
+            step for step in self.steps if isinstance(step, (CreateRelationships, NewRelationship))
         ]
 
     def footprint(self) -> Footprint:
@@ -407,7 +490,9 @@ class WriteSet:
     def _merged_places(self, new_nodes: list[IntArray]) -> IntArray:
         created = distinct(np.concatenate(new_nodes)) if new_nodes else _NO_IDS
         places: list[IntArray] = []
-        for sources, targets in self.merged:
+        for op in _as_operations(self.merged):
+            assert isinstance(op, CreateRelationships), "MERGE notes nothing else"
+            sources, targets = op.sources, op.targets
             old_sources, old_targets = ~among(sources, created), ~among(targets, created)
             both = old_sources & old_targets
             places += (sources[old_sources & ~both], targets[old_targets & ~both])
@@ -429,6 +514,65 @@ def _difference(touched: list[IntArray], created: list[IntArray]) -> IntArray:
         return _NO_IDS
     ids = distinct(np.concatenate(touched))
     return without(ids, np.concatenate(created)) if created else ids
+
+
+def _as_operations(steps: list[Step]) -> list[Operation]:
+    return [
+        _AS_OPERATION[type(step)](step) if type(step) in ENTITY_CHANGES else step  # type: ignore[misc]
+        for step in steps
+    ]
+
+
+def _row(entity: int) -> IntArray:
+    return np.array([entity], dtype=np.int64)
+
+
+def _column(value: Any) -> Vector:
+    return Vector.from_values([value])
+
+
+def _columns(properties: dict[str, Any]) -> dict[str, Vector]:
+    return {key: _column(value) for key, value in properties.items()}
+
+
+def _value(column: Vector) -> Any:
+    return column.data.item(0) if column.valid is None or column.valid.item(0) else None
+
+
+def _values(properties: dict[str, Vector]) -> dict[str, Any]:
+    return {key: _value(column) for key, column in properties.items()}
+
+
+_AS_OPERATION: dict[type, Callable[[Any], Operation]] = {
+    NewNode: lambda c: CreateNodes(_row(c.id), c.labels, _columns(c.properties)),
+    NewRelationship: lambda c: CreateRelationships(
+        _row(c.id), c.type, _row(c.source), _row(c.target), _columns(c.properties)
+    ),
+    NodeValue: lambda c: SetNodeProperty(_row(c.id), c.key, _column(c.value)),
+    RelationshipValue: lambda c: SetRelationshipProperty(_row(c.id), c.key, _column(c.value)),
+    LabelAdded: lambda c: AddLabel(_row(c.id), c.label),
+    LabelRemoved: lambda c: RemoveLabel(_row(c.id), c.label),
+    NodeDeleted: lambda c: DeleteNodes(_row(c.id)),
+    RelationshipDeleted: lambda c: DeleteRelationships(_row(c.id)),
+}
+_AS_CHANGE: dict[type, Callable[[Any], EntityChange]] = {
+    CreateNodes: lambda op: NewNode(op.ids.item(), op.labels, _values(op.properties)),
+    CreateRelationships: lambda op: NewRelationship(
+        op.ids.item(), op.type, op.sources.item(), op.targets.item(), _values(op.properties)
+    ),
+    SetNodeProperty: lambda op: NodeValue(op.ids.item(), op.key, _value(op.values)),
+    SetRelationshipProperty: lambda op: RelationshipValue(op.ids.item(), op.key, _value(op.values)),
+    AddLabel: lambda op: LabelAdded(op.ids.item(), op.label),
+    RemoveLabel: lambda op: LabelRemoved(op.ids.item(), op.label),
+    DeleteNodes: lambda op: NodeDeleted(op.ids.item()),
+    DeleteRelationships: lambda op: RelationshipDeleted(op.ids.item()),
+}
+
+
+def _checked_values(properties: Mapping[str, Any]) -> dict[str, Any]:
+    for key in properties:
+        _check_name(key)
+    return {key: property_value(value) for key, value in properties.items()}
 
 
 def _ids(ids: npt.ArrayLike) -> IntArray:

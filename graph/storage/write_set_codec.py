@@ -12,6 +12,8 @@ guessed. So it was with indexes and constraints: what the first servers did not 
 on relationships, text indexes, constraints other than uniqueness) stands under tags of its own, and
 all that they did know is written as they wrote it. Vector and full-text indexes have a third tag.
 What is for the change log stands behind the operations, under tags of its own.
+
+The change of one entity has the bytes of an operation with one row, and is read back as a change.
 """
 
 from __future__ import annotations
@@ -19,6 +21,7 @@ from __future__ import annotations
 import struct
 import zlib
 from collections.abc import Sequence
+from functools import lru_cache
 from itertools import pairwise
 from typing import Any
 
@@ -27,6 +30,18 @@ import numpy.typing as npt
 
 from rayft.graph.errors import CorruptionError, LimitError, write_set_too_large
 from rayft.graph.limits import OPERATION_ROWS_MAX, WRITE_SET_BYTES_MAX, WRITE_SET_OPERATIONS_MAX
+from rayft.graph.storage.entity_changes import (
+    ENTITY_CHANGES,
+    EntityChange,
+    LabelAdded,
+    LabelRemoved,
+    NewNode,
+    NewRelationship,
+    NodeDeleted,
+    NodeValue,
+    RelationshipDeleted,
+    RelationshipValue,
+)
 from rayft.graph.storage.schema import (
     LABEL,
     NODE,
@@ -76,12 +91,19 @@ _I64 = struct.Struct("<q")
 _IDS_RANGE = struct.Struct("<BIq")
 _IDS_ARRAY = struct.Struct("<BI")
 _VECTOR = struct.Struct("<BB")
+_ONE_ROW = struct.Struct("<BBIq")  # an operation's tag, and its ids as a range
+_ONE_FLOAT = struct.Struct("<BBd")
+_ONE_STRING = struct.Struct("<BBI")
 
 _RANGE, _NARROW, _WIDE = range(3)
 _HAS_NULLS = 1
 _INT_DTYPES = (np.dtype("<i1"), np.dtype("<i2"), np.dtype("<i4"), np.dtype("<i8"))
 # Below this many rows, finding the narrowest integer costs more than it saves.
 _NARROW_ROWS_MIN = 16
+# How a column of one row begins: its kind, no nulls, and what else is fixed.
+_INTEGER_HEAD = bytes([Kind.INT, 0, len(_INT_DTYPES) - 1])
+_STRING_KIND, _FLOAT_KIND = int(Kind.STRING), int(Kind.FLOAT)
+_ONE_ID = bytes([_RANGE]) + _U32.pack(1)
 
 _TAGS: dict[type, int] = {
     CreateNodes: 1,
@@ -97,6 +119,17 @@ _TAGS: dict[type, int] = {
     CreateConstraint: 11,
     DropConstraint: 12,
 }
+_CHANGE_TAGS: dict[type, int] = {
+    NewNode: _TAGS[CreateNodes],
+    NewRelationship: _TAGS[CreateRelationships],
+    NodeValue: _TAGS[SetNodeProperty],
+    RelationshipValue: _TAGS[SetRelationshipProperty],
+    LabelAdded: _TAGS[AddLabel],
+    LabelRemoved: _TAGS[RemoveLabel],
+    NodeDeleted: _TAGS[DeleteNodes],
+    RelationshipDeleted: _TAGS[DeleteRelationships],
+}
+_CHANGE_TYPES = {tag: kind for kind, tag in _CHANGE_TAGS.items()}
 _LATER_INDEX, _LATER_CONSTRAINT, _SEARCHED_INDEX = 13, 14, 15
 _CAPTURE, _LOG_SETTINGS = 16, 17
 _TYPES = {
@@ -116,16 +149,19 @@ def encode(write_set: WriteSet) -> bytes:
     Raises ``LimitError`` if they are too many for one log entry, or a part of it is larger than its
     field.
     """
-    operations = write_set.operations
+    steps: list[Any] = write_set.steps
     annexes = [
         (tag, data)
         for tag, data in ((_CAPTURE, write_set.capture), (_LOG_SETTINGS, write_set.log_settings))
         if data
     ]
-    out = bytearray(_HEADER.pack(_MAGIC, VERSION, 0, len(operations) + len(annexes)))
-    for op in operations:
+    out = bytearray(_HEADER.pack(_MAGIC, VERSION, 0, len(steps) + len(annexes)))
+    for step in steps:
         try:
-            _write_operation(out, op)
+            if type(step) in ENTITY_CHANGES:
+                _write_change(out, step)
+            else:
+                _write_operation(out, step)
         except struct.error as error:
             raise LimitError(
                 f"a name, list or number of this transaction is too large to be written: {error}"
@@ -140,6 +176,43 @@ def encode(write_set: WriteSet) -> bytes:
     return bytes(out)
 
 
+def _write_change(out: bytearray, change: EntityChange) -> None:
+    out += _ONE_ROW.pack(_CHANGE_TAGS[type(change)], _RANGE, 1, change.id)
+    if isinstance(change, (NodeValue, RelationshipValue)):
+        out += _encoded_name(change.key)
+        _write_one_value(out, change.value)
+    elif isinstance(change, (NewNode, NewRelationship)):
+        if isinstance(change, NewNode):
+            _write_names(out, change.labels)
+        else:
+            out += _encoded_name(change.type)
+            out += _IDS_RANGE.pack(_RANGE, 1, change.source)
+            out += _IDS_RANGE.pack(_RANGE, 1, change.target)
+        out += _U16.pack(len(change.properties))
+        for key, value in change.properties.items():
+            out += _encoded_name(key)
+            _write_one_value(out, value)
+    elif isinstance(change, (LabelAdded, LabelRemoved)):
+        out += _encoded_name(change.label)
+
+
+def _write_one_value(out: bytearray, value: Any) -> None:
+    """Append a property column of one row."""
+    kind = type(value)
+    if kind is int:
+        out += _INTEGER_HEAD
+        out += _I64.pack(value)
+    elif kind is str:
+        text = value.encode("utf-8", "surrogatepass")
+        out += _ONE_STRING.pack(_STRING_KIND, 0, len(text))
+        out += text
+    elif kind is float:
+        out += _ONE_FLOAT.pack(_FLOAT_KIND, 0, value)
+    else:
+        out += _VECTOR.pack(Kind.OBJECT, 0)
+        write_value(out, value)
+
+
 def _write_operation(out: bytearray, op: Operation) -> None:
     out.append(_tag(op))
     if isinstance(op, CreateNodes):
@@ -148,33 +221,33 @@ def _write_operation(out: bytearray, op: Operation) -> None:
         _write_properties(out, op.properties)
     elif isinstance(op, CreateRelationships):
         _write_ids(out, op.ids)
-        _write_name(out, op.type)
+        out += _encoded_name(op.type)
         _write_ids(out, op.sources)
         _write_ids(out, op.targets)
         _write_properties(out, op.properties)
     elif isinstance(op, (SetNodeProperty, SetRelationshipProperty)):
         _write_ids(out, op.ids)
-        _write_name(out, op.key)
+        out += _encoded_name(op.key)
         write_vector(out, op.values)
     elif isinstance(op, (AddLabel, RemoveLabel)):
         _write_ids(out, op.ids)
-        _write_name(out, op.label)
+        out += _encoded_name(op.label)
     elif isinstance(op, (DeleteNodes, DeleteRelationships)):
         _write_ids(out, op.ids)
     elif isinstance(op, (CreateIndex, CreateConstraint)):
         spec = op.spec
         out.append(op.if_not_exists)
         for name in (spec.resolved_name(), spec.kind, spec.entity, spec.label):
-            _write_name(out, name)
+            out += _encoded_name(name)
         _write_names(out, spec.properties)
         if isinstance(spec, ConstraintSpec) and _later(spec):
-            _write_name(out, spec.type)
+            out += _encoded_name(spec.type)
         elif isinstance(spec, IndexSpec) and spec.kind in SEARCHED:
             _write_names(out, spec.more_labels)
             write_options(out, spec.options)
     else:
         out.append(op.if_exists)
-        _write_name(out, op.name)
+        out += _encoded_name(op.name)
 
 
 def write_options(out: bytearray, options: Options) -> None:
@@ -200,22 +273,22 @@ def _later(spec: IndexSpec | ConstraintSpec) -> bool:
     return spec.entity != NODE or spec.kind not in known
 
 
-def _write_name(out: bytearray, name: str) -> None:
+@lru_cache(maxsize=4_096)
+def _encoded_name(name: str) -> bytes:
     encoded = name.encode("utf-8", "surrogatepass")
-    out += _U16.pack(len(encoded))
-    out += encoded
+    return _U16.pack(len(encoded)) + encoded
 
 
 def _write_names(out: bytearray, names: tuple[str, ...]) -> None:
     out += _U16.pack(len(names))
     for name in names:
-        _write_name(out, name)
+        out += _encoded_name(name)
 
 
 def _write_properties(out: bytearray, properties: dict[str, Vector]) -> None:
     out += _U16.pack(len(properties))
     for key, vector in properties.items():
-        _write_name(out, key)
+        out += _encoded_name(key)
         write_vector(out, vector)
 
 
@@ -314,13 +387,32 @@ def decode(data: bytes) -> WriteSet:
                 write_set.capture = reader.raw(reader.u32())
             elif tag == _LOG_SETTINGS:
                 write_set.log_settings = reader.raw(reader.u32())
+            elif tag in _CHANGE_TYPES and data.startswith(_ONE_ID, reader.position):
+                write_set.steps.append(_read_change(reader, _CHANGE_TYPES[tag]))
             else:
-                write_set.operations.append(_read_operation(reader, tag))
+                write_set.steps.append(_read_operation(reader, tag))
     except (struct.error, ValueError, IndexError, OverflowError) as error:
         raise CorruptionError(f"a write set is damaged: {error}") from error
     if reader.position != end:
         raise CorruptionError(f"{end - reader.position} bytes after the end of a write set")
     return write_set
+
+
+def _read_change(reader: Reader, kind: type) -> EntityChange:
+    entity = reader.one_id()
+    change: EntityChange
+    if kind is NodeValue or kind is RelationshipValue:
+        change = kind(entity, reader.name(), reader.one_value())
+    elif kind is NewNode:
+        change = NewNode(entity, reader.names(), reader.one_row())
+    elif kind is NewRelationship:
+        type_name, source, target = reader.name(), reader.one_id(), reader.one_id()
+        change = NewRelationship(entity, type_name, source, target, reader.one_row())
+    elif kind is LabelAdded or kind is LabelRemoved:
+        change = kind(entity, reader.name())
+    else:
+        change = kind(entity)
+    return change
 
 
 def _read_operation(reader: Reader, tag: int) -> Operation:
@@ -453,8 +545,6 @@ class Reader:
         if not 0 < count <= OPERATION_ROWS_MAX:
             raise CorruptionError(f"an operation of {count} rows")
         if form == _RANGE:
-            if count == 1:
-                return np.frombuffer(self.data, "<i8", 1, self.take(8)).astype(np.int64)
             first = self.i64()
             return np.arange(first, first + count, dtype=np.int64)
         if form == _NARROW:
@@ -462,6 +552,35 @@ class Reader:
         if form == _WIDE:
             return self.array("<i8", count).astype(np.int64)
         raise CorruptionError(f"unknown form {form} of an array of ids")
+
+    def one_id(self) -> int:
+        """An array of ids that has one row."""
+        form, count, entity = _IDS_RANGE.unpack_from(self.data, self.take(_IDS_RANGE.size))
+        if form != _RANGE or count != 1:
+            raise CorruptionError("relationships of a write set have not as many ends as ids")
+        return entity  # type: ignore[no-any-return]
+
+    def one_row(self) -> dict[str, Any]:
+        """The values in property columns of one row."""
+        return {self.name(): self.one_value() for _ in range(self.u16())}
+
+    def one_value(self) -> Any:
+        """The value in a property column of one row."""
+        data, start = self.data, self.position
+        if data.startswith(_INTEGER_HEAD, start):
+            return _I64.unpack_from(data, self.take(11) + 3)[0]
+        kind, has_nulls = data[start], data[start + 1]
+        if kind == _STRING_KIND and not has_nulls:
+            length = _ONE_STRING.unpack_from(data, start)[2]
+            self.take(_ONE_STRING.size + length)
+            return data[start + _ONE_STRING.size : self.position].decode("utf-8", "surrogatepass")
+        if kind == _FLOAT_KIND and not has_nulls:
+            return _ONE_FLOAT.unpack_from(data, self.take(_ONE_FLOAT.size))[2]
+        if kind == Kind.OBJECT:
+            value, self.position = read_value(data, start + _VECTOR.size)
+            self.take(0)
+            return value
+        return self.vector(1).to_list()[0]
 
     def properties(self, rows: int) -> dict[str, Vector]:
         return {self.name(): self.vector(rows) for _ in range(self.u16())}
@@ -496,11 +615,6 @@ class Reader:
         raise CorruptionError(f"unknown kind {tag} of a property column")
 
     def _strings(self, rows: int, nulls: BoolArray | None) -> Vector:
-        if rows == 1:
-            data = np.empty(1, dtype=object)
-            text = self.raw(self.u32()).decode("utf-8", "surrogatepass")
-            data[0] = None if nulls is not None and nulls.item(0) else text
-            return Vector(Kind.STRING, data)
         bounds = [0, *np.cumsum(self.array("<u4", rows), dtype=np.int64).tolist()]
         blob = self.raw(bounds[-1])
         spans = pairwise(bounds)

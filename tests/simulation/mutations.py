@@ -48,8 +48,10 @@ from rayft.actors.state_machine.writer import Writer
 from rayft.actors.storage.snapshots import SnapshotMeta
 from rayft.actors.storage.wal import WriteAheadLog
 from rayft.graph.storage import apply
+from rayft.graph.storage.entity_changes import RelationshipDeleted
 from rayft.graph.storage.state import State as Pieces
 from rayft.graph.storage.store import Root
+from rayft.graph.storage.write_set import DeleteRelationships
 from tests.simulation.simulation import Result, run_seed, run_with_witness
 from tests.simulation.world import SimulationFailure
 
@@ -361,22 +363,28 @@ def conflicts_not_looked_for(patch: Patch) -> None:
 
 
 def reverse_adjacency_stays(patch: Patch) -> None:
-    delete, own_adjacency = apply._delete_relationships, Pieces.own_adjacency
+    own_adjacency = Pieces.own_adjacency
 
     class Unchanged:
         def remove(self, nodes: Any, alive: Any) -> None:
             pass
 
-    def delete_(root: Any, op: Any, counters: Any) -> None:
-        def own(self: Pieces, adjacencies: list[Any], number: int) -> Any:
-            incoming = adjacencies is self.incoming
-            return Unchanged() if incoming else own_adjacency(self, adjacencies, number)
+        remove_one = remove
 
-        with pytest.MonkeyPatch.context() as inner:
-            inner.setattr(Pieces, "own_adjacency", own)
-            delete(root, op, counters)
+    def own(self: Pieces, adjacencies: list[Any], number: int) -> Any:
+        incoming = adjacencies is self.incoming
+        return Unchanged() if incoming else own_adjacency(self, adjacencies, number)
 
-    patch.setattr(apply, "_delete_relationships", delete_)
+    def mutated(delete: Any) -> Any:
+        def delete_(root: Any, step: Any, counters: Any) -> None:
+            with pytest.MonkeyPatch.context() as inner:
+                inner.setattr(Pieces, "own_adjacency", own)
+                delete(root, step, counters)
+
+        return delete_
+
+    for kind in (DeleteRelationships, RelationshipDeleted):
+        patch.setitem(apply._APPLIERS, kind, mutated(apply._APPLIERS[kind]))
 
 
 # ----------------------------------------------------------------- all of them

@@ -125,7 +125,7 @@ class _Capturing:
         for number, labels in enumerate(sets):
             group = ids[numbers == number]
             columns = self._columns(self._root.node_property, names, group)
-            self._found.operations.append(CreateNodes(group, labels, columns))
+            self._found.steps.append(CreateNodes(group, labels, columns))
 
     def _relationships(self, ids: IntArray, names: set[str] | None) -> None:
         if not len(ids):
@@ -136,7 +136,7 @@ class _Capturing:
             columns = self._columns(self._root.relationship_property, names, group)
             ends = self._root.relationship_ends(group)
             kind = self._root.type_name(number)
-            self._found.operations.append(CreateRelationships(group, kind, *ends, columns))
+            self._found.steps.append(CreateRelationships(group, kind, *ends, columns))
 
     def _columns(
         self, read: Callable[[IntArray, str], Vector], names: set[str] | None, ids: IntArray

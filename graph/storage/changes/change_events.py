@@ -72,7 +72,7 @@ class LoggedTransaction:
         if not self._before.graph.empty:
             old.apply(self._before.graph)
         new = old.fork()
-        new.apply(WriteSet(self._write_set.operations))
+        new.apply(WriteSet(self._write_set.steps))
         nodes, relationships = self._touched(_OF_NODES), self._touched(_OF_RELATIONSHIPS)
         nodes_there, relationships_there = new.nodes_alive(nodes), new.relationships_alive
         kept = relationships_there(relationships)

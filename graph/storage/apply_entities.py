@@ -1,0 +1,172 @@
+"""Applying the change of one entity to a root, cell by cell (see ``apply.py``).
+
+The change has been validated, and its names are in the catalog. An entity that is gone was deleted
+by an earlier step of the same write set, and its change is skipped.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Callable, Mapping, Sequence
+from typing import Any
+
+import numpy as np
+
+from rayft.graph.storage.columns import Column
+from rayft.graph.storage.entity_changes import (
+    LabelAdded,
+    LabelRemoved,
+    NewNode,
+    NewRelationship,
+    NodeDeleted,
+    NodeValue,
+    RelationshipDeleted,
+    RelationshipValue,
+)
+from rayft.graph.storage.index.entries import Index
+from rayft.graph.storage.index.reads import IndexReads
+from rayft.graph.storage.index.upkeep import entries_of_one, index_existing
+from rayft.graph.storage.schema import RELATIONSHIP
+from rayft.graph.storage.write_set import Counters
+
+__all__ = ["ENTITY_APPLIERS", "indexes_on"]
+
+
+def indexes_on(root: IndexReads, labels: tuple[str, ...]) -> Sequence[Index]:
+    """The indexes that concern nodes with these labels; one index may be on several of them."""
+    by_label = root.schema.by_label
+    if len(labels) == 1:
+        return by_label.get(labels[0], ())
+    return list(dict.fromkeys([index for label in labels for index in by_label.get(label, ())]))
+
+
+def _index_new(indexes: Sequence[Index], entity: int, properties: Mapping[str, Any]) -> None:
+    for index, key in entries_of_one(indexes, properties):
+        index.add_one(key, entity)
+
+
+def _index_changed(root: IndexReads, indexes: Sequence[Index], entity: int) -> None:
+    for index in indexes:
+        index_existing(root, index, np.array([entity]))
+
+
+def _put_properties(
+    root: IndexReads,
+    own_column: Callable[[int], Column],
+    change: NewNode | NewRelationship,
+    counters: Counters,
+) -> None:
+    key_ids = root.key_names.ids
+    for key, value in change.properties.items():
+        if value is not None:
+            own_column(key_ids[key]).put(change.id, value)
+            counters.properties_set += 1
+
+
+def _remove_properties(
+    columns: list[Column], own_column: Callable[[int], Column], entity: int
+) -> None:
+    for number, column in enumerate(columns):
+        if column.chunks and column.has(entity):
+            own_column(number).put(entity, None)
+
+
+def _create_node(root: IndexReads, change: NewNode, counters: Counters) -> None:
+    node = change.id
+    if node >= root.next_node_id:
+        root.next_node_id = node + 1
+    counters.nodes_created += 1
+    counters.labels_added += len(change.labels)
+    root.own_alive().add_one(node)
+    for label in change.labels:
+        root.own_label(root.label_names.ids[label]).add_one(node)
+    _put_properties(root, root.own_node_column, change, counters)
+    if indexes := indexes_on(root, change.labels):
+        _index_new(indexes, node, change.properties)
+
+
+def _create_relationship(root: IndexReads, change: NewRelationship, counters: Counters) -> None:
+    relationship, source, target = change.id, change.source, change.target
+    if relationship >= root.next_relationship_id:
+        root.next_relationship_id = relationship + 1
+    counters.relationships_created += 1
+    number = root.type_names.ids[change.type]
+    root.type_counts[number] += 1
+    root.loops[number] += source == target
+    table = root.own_table()
+    table.put(relationship, number, source, target)
+    root.own_adjacency(root.outgoing, number).add_one(source, relationship, target, table.mask)
+    root.own_adjacency(root.incoming, number).add_one(target, relationship, source, table.mask)
+    if change.properties:
+        _put_properties(root, root.own_relationship_column, change, counters)
+        if indexes := root.schema.by_type.get(change.type):
+            _index_new(indexes, relationship, change.properties)
+
+
+def _set_node_value(root: IndexReads, change: NodeValue, counters: Counters) -> None:
+    if change.id in root.alive:
+        column = root.own_node_column(root.key_names.ids[change.key])
+        counters.properties_set += column.put(change.id, change.value) or change.value is not None
+        _index_changed(root, root.schema.concerned(change.key), change.id)
+
+
+def _set_relationship_value(
+    root: IndexReads, change: RelationshipValue, counters: Counters
+) -> None:
+    if change.id in root.table:
+        column = root.own_relationship_column(root.key_names.ids[change.key])
+        counters.properties_set += column.put(change.id, change.value) or change.value is not None
+        _index_changed(root, root.schema.concerned(change.key, RELATIONSHIP), change.id)
+
+
+def _add_label(root: IndexReads, change: LabelAdded, counters: Counters) -> None:
+    number = root.label_names.ids[change.label]
+    if change.id in root.alive and change.id not in root.labels_members[number]:
+        root.own_label(number).add_one(change.id)
+        counters.labels_added += 1
+        _index_changed(root, root.schema.by_label.get(change.label, ()), change.id)
+
+
+def _remove_label(root: IndexReads, change: LabelRemoved, counters: Counters) -> None:
+    number = root.label_names.ids.get(change.label)
+    if number is not None and change.id in root.labels_members[number]:
+        root.own_label(number).remove_one(change.id)
+        counters.labels_removed += 1
+
+
+def _delete_node(root: IndexReads, change: NodeDeleted, counters: Counters) -> None:
+    node = change.id
+    if node not in root.alive:
+        return
+    for number, members in enumerate(root.labels_members):
+        if node in members:
+            root.own_label(number).remove_one(node)
+    _remove_properties(root.node_columns, root.own_node_column, node)
+    root.own_alive().remove_one(node)
+    counters.nodes_deleted += 1
+
+
+def _delete_relationship(root: IndexReads, change: RelationshipDeleted, counters: Counters) -> None:
+    row = root.table.get(change.id)
+    if row is None:
+        return
+    number, source, target = row
+    table = root.own_table()
+    table.erase_one(change.id)
+    _remove_properties(root.relationship_columns, root.own_relationship_column, change.id)
+    root.type_counts[number] -= 1
+    root.loops[number] -= source == target
+    root.own_adjacency(root.outgoing, number).remove_one(source, table.mask)
+    root.own_adjacency(root.incoming, number).remove_one(target, table.mask)
+    counters.relationships_deleted += 1
+
+
+ENTITY_APPLIERS: dict[type, Callable[[IndexReads, Any, Counters], None]] = {
+    NewNode: _create_node,
+    NewRelationship: _create_relationship,
+    NodeValue: _set_node_value,
+    RelationshipValue: _set_relationship_value,
+    LabelAdded: _add_label,
+    LabelRemoved: _remove_label,
+    NodeDeleted: _delete_node,
+    RelationshipDeleted: _delete_relationship,
+}

@@ -1,0 +1,195 @@
+"""A quick proof that a write set of single-entity changes is valid. Nothing is changed here.
+
+The functions here use no arrays, and only ever accept. A write set that they cannot vouch for goes
+to ``validate.py`` and ``constraints.py``, which decide, and which word every error. So a mistake
+here towards caution costs time, and nothing else.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Sequence
+from dataclasses import dataclass
+from typing import Any
+
+from rayft.graph.limits import ID_MAX
+from rayft.graph.storage.entity_changes import (
+    EntityChange,
+    LabelAdded,
+    LabelRemoved,
+    NewNode,
+    NewRelationship,
+    NodeDeleted,
+    NodeValue,
+    RelationshipDeleted,
+    RelationshipValue,
+)
+from rayft.graph.storage.index.entries import Index, complete
+from rayft.graph.storage.index.reads import IndexReads
+from rayft.graph.storage.keys import Key
+from rayft.graph.storage.schema import NODE, RELATIONSHIP, TYPE, ConstraintInfo, IndexInfo
+
+__all__ = ["have_required_properties", "surely_valid"]
+
+
+def surely_valid(root: IndexReads, changes: Sequence[EntityChange], partial: bool) -> bool:
+    """Whether ``root`` can certainly take the changes. ``partial`` is as for ``Root.apply``."""
+    if not _references_hold(root, changes, partial):
+        return False
+    if not root.schema.constraints:
+        return True
+    entities = _outcomes(root, changes)
+    if not entities:
+        return True
+    return _keys_are_free(root, entities) and (partial or _are_complete(root, entities))
+
+
+def have_required_properties(root: IndexReads, changes: Sequence[EntityChange]) -> bool:
+    """Whether the changed entities certainly have what constraints require of each by itself."""
+    return _are_complete(root, _outcomes(root, changes))
+
+
+def _references_hold(root: IndexReads, changes: Sequence[EntityChange], partial: bool) -> bool:
+    """Whether new ids are new, all other ids exist, and no deleted node keeps a relationship."""
+    alive, table = root.alive, root.table
+    nodes: set[int] = set()
+    relationships: set[int] = set()
+    deletes_nodes = False
+    for change in changes:
+        entity = change.id
+        if type(change) is NewNode:
+            if entity in nodes or not 0 <= entity < ID_MAX or entity in alive:
+                return False
+            nodes.add(entity)
+        elif type(change) is NewRelationship:
+            if entity in relationships or not 0 <= entity < ID_MAX or entity in table:
+                return False
+            for end in (change.source, change.target):
+                if end not in nodes and end not in alive:
+                    return False
+            relationships.add(entity)
+        elif type(change) is RelationshipValue or type(change) is RelationshipDeleted:
+            if entity not in relationships and entity not in table:
+                return False
+        elif entity not in nodes and entity not in alive:
+            return False
+        elif type(change) is NodeDeleted:
+            deletes_nodes = True
+    return partial or not deletes_nodes or _nothing_dangles(root, changes)
+
+
+def _nothing_dangles(root: IndexReads, changes: Sequence[EntityChange]) -> bool:
+    nodes = {change.id for change in changes if type(change) is NodeDeleted}
+    gone = {change.id for change in changes if type(change) is RelationshipDeleted}
+    for change in changes:
+        kept = type(change) is NewRelationship and change.id not in gone
+        if kept and not nodes.isdisjoint((change.source, change.target)):  # type: ignore[union-attr]
+            return False
+    for adjacency in (*root.outgoing, *root.incoming):
+        for node in nodes if adjacency.groups else ():
+            attached = adjacency.neighbourhood(node, root.table.mask)[0]
+            if len(attached) > len(gone) or not gone.issuperset(attached.tolist()):
+                return False
+    return True
+
+
+@dataclass(slots=True)
+class _Outcome:
+    """What the changes say about one entity. The root knows the rest, unless the entity is new."""
+
+    entity: str  # NODE or RELATIONSHIP
+    id: int
+    new: bool
+    labels: dict[str, bool]  # of a relationship: its type
+    values: dict[str, Any]
+    deleted: bool = False
+
+    def is_member(self, root: IndexReads, rule: IndexInfo | ConstraintInfo) -> bool:
+        if self.deleted or rule.entity != self.entity:
+            return False
+        said = self.labels.get(rule.label)
+        if said is not None:
+            return said
+        return not self.new and root.is_member(rule, self.id)
+
+    def values_of(self, root: IndexReads, rule: IndexInfo | ConstraintInfo) -> list[Any]:
+        found = []
+        for key in rule.properties:
+            if self.new or key in self.values:
+                found.append(self.values.get(key))
+                continue
+            number = root.key_id(key)
+            found.append(None if number is None else root.columns_of(rule)[number].value(self.id))
+        return found
+
+
+_Outcomes = dict[tuple[str, int], _Outcome]
+
+
+def _outcomes(root: IndexReads, changes: Sequence[EntityChange]) -> _Outcomes:
+    """The entities whose standing with some constraint the changes may alter."""
+    guarded = root.schema.guarded
+    found: _Outcomes = {}
+    for change in changes:
+        entity = change.id
+        if type(change) is NodeValue:
+            if change.key in guarded.keys:
+                _outcome(found, NODE, entity).values[change.key] = change.value
+        elif type(change) is NewNode:
+            if guarded.labels:  # a later change may add a label
+                labels = dict.fromkeys(change.labels, True)
+                found[NODE, entity] = _Outcome(NODE, entity, True, labels, {**change.properties})
+        elif type(change) is NewRelationship:
+            if change.type in guarded.types:
+                types, values = {change.type: True}, {**change.properties}
+                found[RELATIONSHIP, entity] = _Outcome(RELATIONSHIP, entity, True, types, values)
+        elif type(change) is RelationshipValue:
+            if change.key in guarded.relationship_keys:
+                _outcome(found, RELATIONSHIP, entity).values[change.key] = change.value
+        elif type(change) is LabelAdded or type(change) is LabelRemoved:
+            if change.label in guarded.labels:
+                _outcome(found, NODE, entity).labels[change.label] = type(change) is LabelAdded
+        else:
+            kind = NODE if type(change) is NodeDeleted else RELATIONSHIP
+            _outcome(found, kind, entity).deleted = True
+    return found
+
+
+def _outcome(found: _Outcomes, kind: str, entity: int) -> _Outcome:
+    outcome = found.get((kind, entity))
+    if outcome is None:
+        outcome = found[kind, entity] = _Outcome(kind, entity, False, {}, {})
+    return outcome
+
+
+def _keys_are_free(root: IndexReads, entities: _Outcomes) -> bool:
+    """Whether no two entities end with one key in the index of a uniqueness constraint."""
+    claimed: set[tuple[Index, Key]] = set()
+    for outcome in entities.values():
+        for index in root.schema.unique:
+            info = index.info
+            if outcome.new and info.label not in outcome.labels:
+                continue
+            if not outcome.is_member(root, info):
+                continue
+            key = index.key(outcome.values_of(root, info))
+            if key is None or not complete(index, key):
+                continue
+            if (index, key) in claimed:
+                return False
+            claimed.add((index, key))
+            # A present holder that is among the entities claims the key itself if it keeps it.
+            for holder in root.lookup_key(index, key):
+                if (info.entity, holder) not in entities:
+                    return False
+    return True
+
+
+def _are_complete(root: IndexReads, entities: _Outcomes) -> bool:
+    for rule in root.schema.required:
+        for outcome in entities.values():
+            if not outcome.is_member(root, rule):
+                continue
+            absent = [value is None for value in outcome.values_of(root, rule)]
+            if not all(absent) if rule.kind == TYPE else any(absent):
+                return False
+    return True
