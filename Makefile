@@ -5,7 +5,7 @@ PYTHON ?= python
 # How long what runs for a while does so.
 SECONDS ?= 60
 
-.PHONY: verify fix test slow libraries conformance differential referee fuzz fuzz-bolt simulate mutations nemesis soak hosts bench wheel
+.PHONY: verify fix test slow libraries conformance differential referee fuzz fuzz-bolt simulate mutations nemesis soak hosts bench
 
 verify:
 	$(PYTHON) -m ruff format --check .
@@ -92,8 +92,3 @@ hosts:
 bench:
 	$(PYTHON) benchmarks/load.py
 	$(PYTHON) benchmarks/failover.py
-
-# A wheel for this Python and this kind of machine, with the hot modules compiled. Needs a C compiler.
-WHEELS ?= dist
-wheel:
-	RAYFT_COMPILE=1 $(PYTHON) -m pip wheel --quiet --no-deps --wheel-dir "$(WHEELS)" .

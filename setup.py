@@ -1,40 +1,34 @@
-"""Compiles the hot modules to C, if ``RAYFT_COMPILE`` is 1 (``make wheel``).
+"""Says which folders become which packages. All else about the package is in pyproject.toml.
 
-All else about the package stands in pyproject.toml. Without the variable nothing is compiled,
-and no compiler is needed: the same files run as Python, only slower.
+``actors/``, ``graph/`` and ``bolt/`` are installed below ``rayft``. The links to them in ``rayft/``
+are for type checkers and editors; a build does without them, so it also works from an archive or a
+checkout that has no symbolic links.
 """
 
-from __future__ import annotations
+import shutil
 
-import os
-import sys
-from typing import Any
+from setuptools import find_packages, setup
+from setuptools.command.build_py import build_py
 
-from setuptools import setup
-
-# Each runs for every message of a client, between sockets and threads that are not worth compiling.
-COMPILED = [
-    "rayft/bolt/connection.py",
-    "rayft/bolt/framing.py",
-    "rayft/bolt/packer.py",
-    "rayft/bolt/packstream.py",
-]
-COMPILER = "mypy>=1.11,<2.6"
+FOLDERS = ("actors", "bolt", "graph")
 
 
-def extensions() -> list[Any]:
-    """What is to be compiled; nothing while pip only asks about the package."""
-    if {"egg_info", "dist_info"} & set(sys.argv):
-        return []
-    from mypyc.build import mypycify  # there by ``setup_requires``
+class BuildAfresh(build_py):
+    """Leaves out what the build of an earlier version has left in ``build/``."""
 
-    # Types are checked elsewhere. Not to look into other modules takes seconds, not a minute.
-    options = ["--config-file=", "--follow-imports=skip", "--ignore-missing-imports"]
-    extensions: list[Any] = mypycify([*options, *COMPILED], opt_level="3")
-    return extensions
+    def run(self) -> None:
+        if not self.editable_mode:
+            shutil.rmtree(self.build_lib, ignore_errors=True)
+        super().run()
 
 
-if os.environ.get("RAYFT_COMPILE") == "1":
-    setup(ext_modules=extensions(), setup_requires=[COMPILER])
-else:
-    setup()
+below_rayft = [*FOLDERS, *(f"{top}.{name}" for top in FOLDERS for name in find_packages(top))]
+setup(
+    packages=["rayft", *(f"rayft.{name}" for name in below_rayft), "actors", "actors.launch"],
+    package_dir={
+        "rayft": "rayft",
+        **{f"rayft.{top}": top for top in FOLDERS},
+        "actors": "compat/actors",  # see compat/README.md
+    },
+    cmdclass={"build_py": BuildAfresh},
+)

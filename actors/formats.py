@@ -28,7 +28,7 @@ format
 =======  ===========================================================================================
 
 What travels as a Python object, because it holds handles of actors, is a dataclass whose fields are
-only ever appended, with defaults (``set_fields``), under a name that does not change when the class
+only ever appended, with defaults (``appendable``), under a name that does not change when the class
 moves to another module (``pickled_names.py``).
 
 To add something to what servers say: give it a new kind, or append it where old readers skip it;
@@ -42,7 +42,7 @@ from __future__ import annotations
 from collections.abc import Sequence
 from dataclasses import MISSING, fields
 from functools import cache
-from typing import Any
+from typing import Any, TypeVar
 
 from rayft.graph.errors import GraphError
 
@@ -59,11 +59,13 @@ __all__ = [
     "SERIALIZABLE_TRANSACTIONS",
     "TIMED_ENTRIES",
     "WITNESSES",
+    "appendable",
     "installed_version",
     "outdated_text",
     "require",
-    "set_fields",
 ]
+
+_Class = TypeVar("_Class", bound=type)
 
 OLDEST = 1
 NEWEST = 3
@@ -112,11 +114,18 @@ def outdated_text(newest: int, in_force: int) -> str:
     )
 
 
-def set_fields(self: Any, state: Sequence[Any]) -> None:
-    """``__setstate__`` of a dataclass with slots, for what other versions have pickled.
+def appendable(cls: _Class) -> _Class:
+    """Let a frozen dataclass with slots read what other versions have pickled.
 
     A newer one's additional fields are left out; those that an older one lacks have their defaults.
+    This is a decorator because before Python 3.11.4, ``dataclass`` replaces a ``__setstate__`` that
+    the body of the class defines.
     """
+    cls.__setstate__ = _set_fields  # type: ignore[attr-defined]
+    return cls
+
+
+def _set_fields(self: Any, state: Sequence[Any]) -> None:
     for number, entry in enumerate(fields(self)):
         if number < len(state):
             value = state[number]

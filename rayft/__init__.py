@@ -6,6 +6,8 @@ their way to ``rayft.actors``, and would otherwise load the whole client at each
 
 from typing import TYPE_CHECKING
 
+from rayft.actors import pickled_names as _pickled_names  # noqa: F401  # for old pickles
+
 if TYPE_CHECKING:
     from rayft.actors.client.public_names import (
         ConfigurationError,

@@ -1,4 +1,4 @@
-"""``python -m actors.cli``: the same as ``memgraph_ha``. Crontabs of earlier releases call it."""
+"""``python -m rayft.actors.cli``: the same as ``memgraph_ha``. Scripts for the crontab call it."""
 
 from rayft.actors.cli import main
 

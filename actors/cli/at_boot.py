@@ -16,9 +16,10 @@ import os
 import shlex
 import shutil
 import subprocess
-import sys
 from collections.abc import Sequence
 from pathlib import Path
+
+from rayft.actors.cli.subcommand import PROGRAM
 
 __all__ = ["FLAG", "forget", "remember"]
 
@@ -38,7 +39,7 @@ def remember(arguments: Sequence[str], directory: Path) -> str:
     if shutil.which("crontab") is None:
         return "there is no crontab on this host"
     script = directory / "at_boot.sh"
-    words = [sys.executable, "-m", "rayft.actors.cli", "start", FLAG, *arguments]
+    words = [*PROGRAM, "start", FLAG, *arguments]
     lines = [f"cd {shlex.quote(os.getcwd())} || exit", *_variables(), f"exec {shlex.join(words)}"]
     try:
         directory.mkdir(mode=0o700, parents=True, exist_ok=True)

@@ -35,7 +35,7 @@ from typing import Any
 from rayft.actors.cli import at_boot
 from rayft.actors.cli.host_probe import is_of_this_host
 from rayft.actors.cli.hosts import stop_workers_in_background
-from rayft.actors.cli.subcommand import NOT_DONE_STATUS
+from rayft.actors.cli.subcommand import NOT_DONE_STATUS, PROGRAM
 from rayft.actors.config import is_loopback, load_coordination
 from rayft.actors.launch.options import BAD_CONFIGURATION_STATUS, check, parse
 from rayft.actors.launch.prctl import end_with_parent, set_name
@@ -169,7 +169,7 @@ def start(arguments: Sequence[str]) -> int:
     if not new:
         _compare(files, server_id, arguments)
     else:
-        daemon = [sys.executable, "-m", "rayft.actors.cli", "keep", *arguments]
+        daemon = [*PROGRAM, "keep", *arguments]
         subprocess.Popen(  # noqa: S603  # our own argument list, no shell
             daemon,
             stdin=subprocess.DEVNULL,
@@ -306,7 +306,7 @@ class _Daemon:
             os.replace(log, log.with_name(log.name + ".old"))
         with log.open("wb") as output:
             return subprocess.Popen(  # noqa: S603  # our own argument list, no shell
-                [sys.executable, "-m", "rayft.actors.cli", *self._arguments],
+                [*PROGRAM, *self._arguments],
                 stdin=subprocess.DEVNULL,
                 stdout=output,
                 stderr=output,

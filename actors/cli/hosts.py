@@ -37,7 +37,7 @@ import yaml
 
 from rayft.actors.cli.host_facts import HostFacts, differences
 from rayft.actors.cli.host_probe import is_of_this_host
-from rayft.actors.cli.subcommand import NOT_DONE_STATUS
+from rayft.actors.cli.subcommand import NOT_DONE_STATUS, PROGRAM
 from rayft.actors.errors import RayftError
 
 __all__ = [
@@ -325,8 +325,8 @@ def stop_workers_in_background(log: Path) -> None:
     if not is_of_this_host(launch.head):
         return  # it once was
     with log.open("ab") as output:
-        subprocess.Popen(
-            [sys.executable, "-m", "rayft.actors.cli", "stop-workers"],
+        subprocess.Popen(  # noqa: S603  # our own argument list, no shell
+            [*PROGRAM, "stop-workers"],
             stdin=subprocess.DEVNULL,
             stdout=output,
             stderr=output,

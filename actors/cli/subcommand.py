@@ -8,8 +8,10 @@ from collections.abc import Sequence
 
 import click
 
-__all__ = ["NOT_DONE_STATUS", "run_subcommand"]
+__all__ = ["NOT_DONE_STATUS", "PROGRAM", "run_subcommand"]
 
+# How one command starts another. With -P, no file of the working directory is taken for a module.
+PROGRAM = (sys.executable, "-P", "-m", "rayft.actors.cli")
 NOT_DONE_STATUS = 1
 # As if by the signal SIGPIPE, which ends other programs then.
 NOBODY_READS_STATUS = 141

@@ -27,7 +27,6 @@ import structlog
 from ray.exceptions import RayError
 from ray.util.scheduling_strategies import NodeAffinitySchedulingStrategy
 
-import rayft.actors.pickled_names  # noqa: F401
 from rayft.actors import limits
 from rayft.graph.algorithms.catalogue import Job, run_here
 from rayft.graph.cypher.runtime.budget import Budget, QueryLimits
@@ -117,9 +116,6 @@ def _run_in_thread(job: Job, memory_bytes_max: int) -> tuple[Mapping[str, Any], 
         return run_here(job, budget), budget.used_bytes
     except GraphError as error:
         return error
-
-
-_run.__module__ = "actors.algorithms"  # for ever: see pickled_names.py
 
 
 def _step_back() -> None:

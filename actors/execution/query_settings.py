@@ -7,9 +7,8 @@ from __future__ import annotations
 
 from dataclasses import dataclass
 
-import rayft.actors.pickled_names  # noqa: F401
 from rayft.actors import limits
-from rayft.actors.formats import set_fields
+from rayft.actors.formats import appendable
 
 __all__ = ["DEFAULT_QUERIES", "ISOLATION_LEVELS", "READ_LEVELS", "SERIALIZABLE", "QuerySettings"]
 
@@ -20,11 +19,10 @@ SERIALIZABLE = "serializable"
 ISOLATION_LEVELS = ("snapshot", SERIALIZABLE)
 
 
+@appendable
 @dataclass(frozen=True, slots=True)
 class QuerySettings:
     """The same on all servers, as far as the operator starts them alike."""
-
-    __module__ = "actors.query_settings"  # for ever: see pickled_names.py
 
     # No transaction runs longer; one whose client asks for less gets less.
     seconds_max: float = limits.QUERY_SECONDS_MAX
@@ -40,8 +38,6 @@ class QuerySettings:
     read_level: str = READ_LEVELS[0]
     # Of explicit transactions that do not name one.
     isolation_level: str = ISOLATION_LEVELS[0]
-
-    __setstate__ = set_fields  # the command that starts servers may be of another version
 
     def seconds(self, timeout_ms: int) -> float:
         """How long a transaction may run whose client asked for ``timeout_ms`` (0: for nothing)."""

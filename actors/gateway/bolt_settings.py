@@ -7,21 +7,19 @@ from __future__ import annotations
 
 from dataclasses import dataclass
 
-import rayft.actors.pickled_names  # noqa: F401
 from rayft.actors import limits
 from rayft.actors.auth.authentication_settings import NO_AUTHENTICATION, AuthenticationSettings
-from rayft.actors.formats import set_fields
+from rayft.actors.formats import appendable
 
 __all__ = ["CERT_FLAG", "DEFAULT_BOLT", "KEY_FLAG", "BoltSettings"]
 
 CERT_FLAG, KEY_FLAG = "--bolt_cert_file", "--bolt_key_file"
 
 
+@appendable
 @dataclass(frozen=True, slots=True)
 class BoltSettings:
     """The same on all hosts, as far as the operator starts them alike."""
-
-    __module__ = "actors.bolt_settings"  # for ever: see pickled_names.py
 
     # Where clients find the first server of this command, others at the next ports; empty and 0:
     # where it listens.
@@ -47,8 +45,6 @@ class BoltSettings:
     routing_table_seconds: int = limits.ROUTING_TABLE_SECONDS
     # Whether /metrics is for everybody, also where clients must say who they are.
     open_metrics: bool = False
-
-    __setstate__ = set_fields  # the command that starts gateways may be of another version
 
 
 DEFAULT_BOLT = BoltSettings()

@@ -18,7 +18,6 @@ import ray
 import structlog
 from ray.util import get_node_ip_address
 
-import rayft.actors.pickled_names  # noqa: F401
 from rayft.actors.execution.query_settings import DEFAULT_QUERIES, QuerySettings
 from rayft.actors.gateway.bolt_settings import DEFAULT_BOLT, BoltSettings
 from rayft.actors.rpc.introduction import Introduction
@@ -31,8 +30,6 @@ log = structlog.get_logger()
 
 class GatewayActor:
     """See the module."""
-
-    __module__ = "actors.gateway_actor"  # for ever: see pickled_names.py
 
     def __init__(
         self,

@@ -6,7 +6,7 @@ which looks at all of the host's processes every few seconds. Neither is started
 agent is ``quiet_agent.py`` instead. Ray Client has no port: programs reach the database by its own.
 Workers are forks of that agent (``worker_forks.py``).
 
-As a program, ``python -m actors.launch.lean_ray start ...`` is Ray's own command with this change.
+As a program, this module is Ray's own command (``ray start ...``) with this change.
 """
 
 from __future__ import annotations
@@ -17,7 +17,7 @@ import sys
 from pathlib import Path
 from typing import Any
 
-from rayft.actors.launch.quiet_agent import ADDRESS, PORT
+from rayft.actors.launch.quiet_agent import ADDRESS, PORT, SHARED
 from rayft.actors.launch.worker_forks import can_fork_workers, socket_path
 
 __all__ = ["leave_out_dashboard", "with_quiet_agent"]
@@ -66,7 +66,7 @@ def with_quiet_agent(command: list[str], *, alone: bool = False) -> list[str]:
         return command
     session, node = found[_SESSION], found[_NODE]
     program = str(_HERE / "quiet_agent.py")
-    agent = [sys.executable, program, session, node]
+    agent = [sys.executable, "-P", program, *([] if alone else [SHARED]), session, node]
     waiting = [sys.executable, "-I", "-S", program, "--until-asked", session, node]
     idle = [sys.executable, "-I", "-S", program, "--idle", session, node]
     start = [sys.executable, "-I", "-S", str(_HERE / "worker_start.py"), socket_path(session, node)]

@@ -27,6 +27,7 @@ PORTS = ("metrics_agent_port", "metrics_export_port", "dashboard_agent_listen_po
 IDLE_PORTS = ("runtime_env_agent_port",)
 ADDRESS = "--node-ip-address="
 PORT = "--runtime-env-agent-port="
+SHARED = "--shared"  # the node may run users' tasks, too
 LOOK_SECONDS = 2.0
 
 
@@ -69,7 +70,7 @@ def wait_until_asked(session: str, node: str, *command: str) -> None:
     os.execv(words[0], words)  # noqa: S606  # Ray's own command
 
 
-def serve(session: str, node: str) -> None:
+def serve(session: str, node: str, *, shared: bool) -> None:
     """Until the node ends."""
     from rayft.actors.launch.worker_forks import Forks, can_fork_workers, socket_path
 
@@ -86,6 +87,9 @@ def serve(session: str, node: str) -> None:
             time.sleep(LOOK_SECONDS)
         return
     signal.signal(signal.SIGCHLD, signal.SIG_IGN)  # workers that have ended leave nothing behind
+    if shared:
+        # Servers would import the driver without pandas, and users' tasks would inherit it so.
+        import neo4j  # noqa: F401
     forks.prepare()
     while os.getppid() == parent:
         forks.serve(LOOK_SECONDS)
@@ -99,6 +103,4 @@ if __name__ == "__main__":
     if sys.argv[1] == "--until-asked":
         wait_until_asked(*sys.argv[2:])
         sys.exit()
-    # The package that this file belongs to, whatever lies in the directory of the user's program.
-    sys.path[0] = str(Path(__file__).parents[3])
-    serve(*sys.argv[1:])
+    serve(*sys.argv[-2:], shared=SHARED in sys.argv)

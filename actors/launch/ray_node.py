@@ -38,6 +38,7 @@ from rayft.actors.launch.former_nodes import sign_off_former_nodes
 from rayft.actors.launch.lean_ray import leave_out_dashboard
 from rayft.actors.launch.prctl import end_with_parent
 from rayft.actors.launch.ray_token import choose_token, choose_token_for_embedded, keep_token
+from rayft.actors.pickled_names import use_released_names
 
 __all__ = [
     "NAMESPACE",
@@ -61,6 +62,7 @@ OBJECT_STORE_BYTES = 100 * 2**20
 LOOPBACK = "127.0.0.2"
 NODE_START_SECONDS_MAX = 60.0
 NODE_START_TRIES = 3
+WORKER_PATH = Path(__file__).with_name("worker_path")
 TIMED_OUT = "timed out during startup"  # Ray's words
 
 _COMMON = {
@@ -173,15 +175,17 @@ def connect_ray(address: str | None = None, **options: Any) -> None:
 
 
 def _job() -> Any:
-    """Hosts take actors' classes from the package that they have, not out of Ray's tables.
+    """The configuration of the database's Ray job, whose driver this process becomes.
 
-    A head that has started again forgets the classes of a program whose actors have all ended, and
-    then nobody could be told of those that it starts next.
+    Hosts take actors' classes from the package that they have, not out of Ray's tables, which is
+    what any ``code_search_path`` tells Ray. A head that has started again forgets the classes of a
+    program whose actors have all ended, and then nobody could be told of those that it starts next.
     """
     from ray.job_config import JobConfig
 
-    # What counts is that there is a path. This one has no modules, which would come before others.
-    return JobConfig(code_search_path=[sys.prefix])
+    use_released_names()
+    # For any other job than a client's, Ray puts the working directory before the search path.
+    return JobConfig(code_search_path=[str(WORKER_PATH)], _client_job=True)
 
 
 def is_running() -> bool:
@@ -375,6 +379,7 @@ def answers(head: Member) -> bool:
 def _command(member: Member, head: Member, temporary: Path, mark: str) -> list[str]:
     command = [
         sys.executable,
+        "-P",  # no file of the working directory takes the place of a module
         "-m",
         "rayft.actors.launch.lean_ray",  # Ray's own command
         "start",

@@ -166,7 +166,7 @@ def _become(request: dict[str, Any], files: list[int]) -> None:
         _forget_the_parent()
         program, *arguments = request["command"]
         sys.argv = [program, *arguments]
-        sys.path[0] = str(Path(program).parent)
+        sys.path.insert(0, str(Path(program).parent))
         runpy.run_path(program, run_name="__main__")
         status = 0
     except SystemExit as end:

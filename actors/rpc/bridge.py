@@ -32,6 +32,7 @@ from typing import Any
 import structlog
 from ray.exceptions import ActorDiedError, ActorUnavailableError, RayError
 
+from rayft.actors.pickled_names import BETWEEN_SERVERS
 from rayft.actors.rpc.connection import Connection
 from rayft.actors.rpc.dial import dial
 from rayft.actors.rpc.frames import Caller, FrameReader, Greeting, Kind, encode_frame
@@ -282,9 +283,10 @@ class _Loader(pickle.Unpickler):
     """Plain values, introductions and who they are of; nothing that could run code."""
 
     def find_class(self, module: str, name: str) -> Any:
-        if (module, name) == ("actors.transport", "Introduction"):
+        now = BETWEEN_SERVERS.get(module, {}).get(name, module)
+        if (now, name) == ("rayft.actors.rpc.introduction", "Introduction"):
             return Introduction
-        if (module, name) == (__name__, "RemoteActor"):
+        if (now, name) == (__name__, "RemoteActor"):
             return RemoteActor
         raise pickle.UnpicklingError(f"{module}.{name} is not expected here")
 

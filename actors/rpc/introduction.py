@@ -9,17 +9,15 @@ from collections.abc import Mapping
 from dataclasses import dataclass, field, fields
 from typing import Any
 
-import rayft.actors.pickled_names  # noqa: F401
 from rayft.actors import formats
 
 __all__ = ["Introduction"]
 
 
+@formats.appendable
 @dataclass(frozen=True, slots=True)
 class Introduction:
     """A server or a gateway, in one life of it, and how to reach it."""
-
-    __module__ = "actors.transport"  # for ever: see pickled_names.py
 
     kind: str  # "server" or "gateway"
     server_id: int  # the server it is, or belongs to
@@ -49,5 +47,3 @@ class Introduction:
         """From what ``describe`` returned; a newer version may say more than is known here."""
         known = {f.name for f in fields(Introduction)}
         return Introduction(handle=handle, **{k: v for k, v in description.items() if k in known})
-
-    __setstate__ = formats.set_fields

@@ -24,7 +24,6 @@ from typing import Any
 
 import ray
 
-import rayft.actors.pickled_names  # noqa: F401
 from rayft.actors.rpc.introduction import Introduction
 from rayft.actors.server.server_settings import ServerSettings
 
@@ -33,8 +32,6 @@ __all__ = ["ServerActor"]
 
 class ServerActor:
     """One Raft server. ``start`` must be called first."""
-
-    __module__ = "actors.server_actor"  # for ever: see pickled_names.py
 
     def __init__(self, settings: ServerSettings) -> None:
         from rayft.actors.server.server_process import ServerProcess

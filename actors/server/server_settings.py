@@ -4,18 +4,16 @@ from __future__ import annotations
 
 from dataclasses import dataclass
 
-import rayft.actors.pickled_names  # noqa: F401
 from rayft.actors import formats, limits
 from rayft.actors.execution.query_settings import DEFAULT_QUERIES, QuerySettings
 
 __all__ = ["ServerSettings"]
 
 
+@formats.appendable
 @dataclass(frozen=True, slots=True)
 class ServerSettings:
     """What a server is told when it is created."""
-
-    __module__ = "actors.assembly"  # for ever: see pickled_names.py
 
     server_id: int
     voters: tuple[int, ...]
@@ -34,5 +32,3 @@ class ServerSettings:
     channel_port: int = 0  # where it listens for other hosts; 0: they have no servers
     preferred_leaders: tuple[int, ...] = ()  # the most preferred first
     read_lease_ms: int = limits.READ_LEASE_MS  # see ``raft/lease.py``; 0: a round for all reads
-
-    __setstate__ = formats.set_fields  # the command that starts it may be of another version

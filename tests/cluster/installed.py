@@ -10,39 +10,62 @@ from __future__ import annotations
 import shutil
 import subprocess
 import sys
-import sysconfig
 import venv
 from collections.abc import Iterable
 from pathlib import Path
 
+import pytest
 from running import ROOT, Command, Place
 
-__all__ = ["Installed", "install"]
+__all__ = [
+    "Installed",
+    "build_wheel",
+    "copy_of_checkout",
+    "copy_of_release",
+    "install",
+    "new_environment",
+    "pip_install",
+]
 
 SECONDS_MAX = 300
 # Ray gives itself 30 s to start, which a busy machine may well take.
 RAY_START_TRIES = 3
 RAY_TOO_SLOW = "timed out during startup"
-_SOURCES = ("actors", "bolt", "graph", "rayft", "pyproject.toml", "README.md", "LICENSE")
+_SOURCES = ("actors", "bolt", "compat", "graph", "rayft")
+_SOURCES += ("pyproject.toml", "setup.py", "README.md", "LICENSE")
 
 
 def install(directory: Path, wheel: Path | None = None) -> Path:
     """The interpreter of a new environment with this wheel; None: one built from the checkout."""
-    if wheel is None:
-        wheel = _build(directory / "source")
-    environment = directory / "environment"
-    venv.create(environment, symlinks=True)
-    python = environment / "bin" / "python"
-    (packages,) = environment.glob("lib/python*/site-packages")
-    (packages / "tests.pth").write_text(sysconfig.get_path("purelib") + "\n")
-    # Compiled once, not by each of the processes that start at the same time.
-    install = ["install", "--compile", "--no-deps", "--no-index"]
-    _pip(["--python", str(python), *install, str(wheel)])
+    python = new_environment(directory)
+    pip_install(python, wheel or build_wheel(copy_of_checkout(directory / "source")))
     return python
 
 
-def _build(source: Path) -> Path:
-    """In a copy, because building leaves things behind."""
+def new_environment(directory: Path) -> Path:
+    """The interpreter of a new environment that has everything but Rayft."""
+    environment = directory / "environment"
+    venv.create(environment, symlinks=True)
+    (packages,) = environment.glob("lib/python*/site-packages")
+    ours = [path for path in sys.path if Path(path).name in ("site-packages", "dist-packages")]
+    (packages / "tests.pth").write_text("\n".join([*ours, ""]))
+    return environment / "bin" / "python"
+
+
+def pip_install(python: Path, *what: Path | str) -> None:
+    """Install Rayft, in the place of the version that the environment has."""
+    # pip would take the tests' own installation, which the path file shows it, for this one.
+    (others,) = python.parents[1].glob("lib/python*/site-packages/tests.pth")
+    paths = others.read_text()
+    there = list(others.parent.glob("rayft-*.dist-info"))
+    others.write_text(paths if there else "")
+    # Compiled once, not by each of the processes that start at the same time.
+    _pip(["--python", str(python), "install", "--compile", "--no-deps", *map(str, what)])
+    others.write_text(paths)
+
+
+def copy_of_checkout(source: Path) -> Path:
+    """What a build needs, because building leaves things behind."""
     source.mkdir()
     for name in _SOURCES:
         whole = ROOT / name
@@ -51,6 +74,21 @@ def _build(source: Path) -> Path:
             shutil.copytree(whole, source / name, symlinks=True, ignore=ignored)
         else:
             shutil.copy(whole, source)
+    return source
+
+
+def copy_of_release(commit: str, source: Path) -> Path:
+    """The files of a release, from the repository's history. Skips the test without them."""
+    archive = subprocess.run(["git", "archive", commit], cwd=ROOT, capture_output=True)
+    if archive.returncode:
+        pytest.skip(f"the repository's history lacks the release {commit}")
+    source.mkdir(exist_ok=True)
+    subprocess.run(["tar", "-x"], input=archive.stdout, cwd=source, check=True)
+    return source
+
+
+def build_wheel(source: Path) -> Path:
+    shutil.rmtree(source / "dist", ignore_errors=True)
     _pip(["wheel", "--no-deps", "--wheel-dir", str(source / "dist"), str(source)])
     (wheel,) = (source / "dist").glob("rayft-*.whl")
     return wheel

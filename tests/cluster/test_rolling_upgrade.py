@@ -5,22 +5,29 @@ The released version comes from the repository's own history.
 
 from __future__ import annotations
 
-import compileall
-import io
-import subprocess
-import sys
-import tarfile
+import os
+import signal
 import threading
+import tomllib
 from collections.abc import Iterator
 from pathlib import Path
 
 import neo4j
 import pytest
-from running import ROOT, SERVERS, Command, Commands, Place, connect, eventually, values
+from installed import (
+    Installed,
+    build_wheel,
+    copy_of_checkout,
+    copy_of_release,
+    install,
+    pip_install,
+)
+from running import ROOT, SERVERS, Command, Commands, connect, eventually, values
 
 pytestmark = pytest.mark.cluster
 
-RELEASES = ["ee5872e"]
+RELEASES = [pytest.param("ee5872e", marks=pytest.mark.slow), "f5bc10c"]
+VERSION = tomllib.loads((ROOT / "pyproject.toml").read_text())["project"]["version"]
 WRITERS = 3
 PAUSE_SECONDS = 0.1  # between two writes of a client: more would only slow the restarts down
 
@@ -42,27 +49,27 @@ with rayft.connect(sys.argv[1]) as db:
 """
 
 
-class Installation(Place):
-    """A place where programs run the version that is installed there, and not this one's files."""
+# Enough work for a task of its own (``limits.ALGORITHM_STEPS_HERE``).
+GRAPH = """
+UNWIND range(0, 1499) AS i CREATE (n:Stop) WITH collect(n) AS stops
+UNWIND range(0, 2999) AS i WITH stops[i / 2] AS a, stops[i % 1500] AS b CREATE (a)-[:NEXT]->(b)
+"""
+ALGORITHM = "CALL algo.betweenness({labels: ['Stop']}) YIELD score RETURN count(score)"
 
-    @property
-    def program(self) -> Path:
-        return self.path / "program"
 
-    def install(self, files: Path) -> None:
-        """In place of what is there, while it runs, as pip does."""
-        new = self.path / "new"
-        new.symlink_to(files)
-        new.rename(self.program)
+class Installation(Installed):
+    """One environment for three hosts, and the files of the release that it begins with."""
 
-    def environment(self) -> dict[str, str]:
-        return {**super().environment(), "PYTHONPATH": str(self.program)}
+    def __init__(self, release: Path, directory: Path) -> None:
+        super().__init__(install(directory, build_wheel(release)))
+        self.release = release
 
     def run(self, *flags: str, data: Path | None = None, folder: str = "") -> Command:
+        """The last host is started as the releases' daemons and scripts for the crontab do it."""
+        if folder != "host_3":
+            return super().run(*flags, data=data, folder=folder)
         directory = f"--durability_directory={data or self.data}"
-        return self.run_program(
-            [sys.executable, "-m", "rayft.actors.cli", *flags, directory], folder
-        )
+        return self.run_program([str(self.python), "-m", "actors.cli", *flags, directory], folder)
 
 
 class Load:
@@ -108,40 +115,36 @@ class Load:
 
 
 @pytest.fixture(params=RELEASES)
-def place(request: pytest.FixtureRequest) -> Iterator[Installation]:
+def place(request: pytest.FixtureRequest, tmp_path: Path) -> Iterator[Installation]:
     """With the released version installed."""
-    with Installation() as place:
-        files = ["actors", "bolt", "graph", "rayft.py"]
-        archive = subprocess.run(
-            ["git", "archive", request.param, *files], cwd=ROOT, capture_output=True
-        )
-        if archive.returncode:
-            pytest.skip(f"the repository's history lacks the release {request.param}")
-        with tarfile.open(fileobj=io.BytesIO(archive.stdout)) as released:
-            released.extractall(place.path / "released", filter="data")
-        # Else each of its processes would compile it, for ten seconds.
-        compileall.compile_dir(place.path / "released", quiet=2)
-        place.install(place.path / "released")
+    with Installation(copy_of_release(request.param, tmp_path / "release"), tmp_path) as place:
         yield place
 
 
-def test_rolling_upgrade(place: Installation) -> None:
+def test_rolling_upgrade(place: Installation, tmp_path: Path) -> None:
+    wheel = build_wheel(copy_of_checkout(tmp_path / "source"))
     commands = Commands(place, "--allow_user_functions")
     commands.start_all()
     run(place, REGISTER, commands)
+    with commands.driver(scheme="neo4j") as driver:
+        driver.execute_query(GRAPH)
     load = Load(commands)
     try:
         load.goes_on()
-        place.install(ROOT)
-        # The older command starts the newer server, which is the first among older ones.
-        follower = next(s for s in SERVERS if s != commands.wait_until_whole())
-        said = len(commands.running[follower].lines)
-        commands.kill(follower)
-        commands.running[follower].wait_for(f"^server {follower} has died", after=said)
-        commands.wait_until_whole()
+        pip_install(place.python, wheel)
+        leader = commands.wait_until_whole()
+        # The older server's task gets a worker of the newer version.
+        assert commands.read(leader, ALGORITHM) == [[1500]]
+        # The older command starts a newer server, and another a newer gateway, among older ones.
+        first, second = (server for server in SERVERS if server != leader)
+        replace(commands, "server", first)
+        replace(commands, "gateway", second)
+        assert versions(commands) == {first: VERSION, second: "0.1.0", leader: "0.1.0"}
         load.goes_on()
+        assert commands.read(first, ALGORITHM) == [[1500]]
         commands.restart()
         load.goes_on()
+        assert versions(commands) == dict.fromkeys(SERVERS, VERSION)
         assert run(place, CALL, commands) == "False, NodeTrue"
     finally:
         load.end()
@@ -155,10 +158,32 @@ def test_rolling_upgrade(place: Installation) -> None:
     commands.stop_all()
 
 
-def run(place: Place, text: str, commands: Commands) -> str:
+def replace(commands: Commands, kind: str, server: int) -> None:
+    """Kill a host's server or gateway, and wait until its command has started another."""
+    command = commands.running[server]
+    said = len(command.lines)
+    processes = commands.place.processes(commands.folder(server))
+    (process,) = (
+        p for p, name in processes.items() if name.startswith(f"ray::{kind.title()}Actor")
+    )
+    os.kill(process, signal.SIGKILL)
+    command.wait_for(f"^{kind} {server} has died", after=said)
+    commands.wait_until_whole()
+
+
+def versions(commands: Commands) -> dict[int, str]:
+    def probe() -> dict[int, str]:
+        with commands.driver(scheme="neo4j") as driver:
+            found = {row["id"]: row["version"] for row in driver.execute_query("SHOW SERVERS")[0]}
+        return found if all(found.values()) else {}
+
+    return eventually(probe, "each server has said its version")
+
+
+def run(place: Installation, text: str, commands: Commands) -> str:
     """The last line of a program that connects with the released version."""
-    path = f"PYTHONPATH={place.path / 'released'}"
+    path = f"PYTHONPATH={place.release}"
     address = f"127.0.0.1:{commands.rpc_port}"
-    program = place.run_program(["env", path, sys.executable, "-c", text, address])
+    program = place.run_program(["env", path, str(place.python), "-c", text, address])
     assert program.wait() == 0, program.output
     return program.lines[-1] if program.lines else ""

@@ -1,7 +1,6 @@
 """One object of each kind that servers and programs exchange as Python objects, through Ray.
 
-It imports by the first release's names, so it runs with the released package and with this one.
-To record what a released package writes, with that package on PYTHONPATH::
+To record what a release writes, run this file with its package installed::
 
     python tests/released/samples.py > tests/released/COMMIT/pickles.json
 """
@@ -13,22 +12,26 @@ import json
 from typing import Any
 
 import cloudpickle
+import numpy as np
 
 import rayft
 from rayft.actors.auth.authentication_settings import AuthenticationSettings
 from rayft.actors.backup.files import BackupRefused
 from rayft.actors.config import ConfigurationError
 from rayft.actors.errors import NoLeader
-from rayft.actors.execution.algorithms import _run
 from rayft.actors.execution.engine_factory import GraphReader
 from rayft.actors.execution.query_settings import QuerySettings
 from rayft.actors.gateway.bolt_settings import BoltSettings
 from rayft.actors.gateway.gateway_actor import GatewayActor
+from rayft.actors.launch.released_task import _run
+from rayft.actors.pickled_names import use_released_names
+from rayft.actors.rpc.bridge import RemoteActor
 from rayft.actors.rpc.introduction import Introduction
 from rayft.actors.server.server_actor import ServerActor
 from rayft.actors.server.server_settings import ServerSettings
 from rayft.actors.storage.backup_file import BackupHead
 from rayft.graph.algorithms.catalogue import Job
+from rayft.graph.algorithms.projection import Graph
 from rayft.graph.errors import LimitError
 from rayft.graph.values import NumberVector
 
@@ -44,7 +47,20 @@ def samples() -> dict[str, Any]:
     node = rayft.Node(1, ("Person",), {"name": "Ada"})
     other = rayft.Node(2, (), {})
     knows = rayft.Relationship(3, "KNOWS", 1, 2, {"since": 1833})
+    path = Graph(np.arange(3), np.array([0, 1], np.int32), np.array([1, 2], np.int32))
+    options = {"direction": "BOTH", "normalized": False, "sample": None}
     return {
+        "RemoteActor": Introduction(
+            "server",
+            3,
+            4,
+            RemoteActor("tcp:10.0.0.3:17003", 5),
+            exact_reads=True,
+            endpoints=("tcp:10.0.0.3:17003",),
+            secret=b"secret",
+            witness=True,
+        ),
+        "task": Job("betweenness", path, options, frozenset({"score"})),
         "Introduction": Introduction(
             *("gateway", 2, 7, None, "10.0.0.2:7687", 8, "fedcba9876543210", "0123456789abcdef"),
             *(((3, "aa"),), 2, "0.1.0", 1, True),
@@ -72,5 +88,6 @@ def samples() -> dict[str, Any]:
 
 
 if __name__ == "__main__":
+    use_released_names()
     pickles = {name: cloudpickle.dumps(sample) for name, sample in samples().items()}
     print(json.dumps({k: base64.b85encode(v).decode() for k, v in pickles.items()}, indent=1))

@@ -1,7 +1,7 @@
 """What released versions wrote can be read, and what they are sent names only what they have.
 
-``COMMIT/`` holds pickles (``samples.py``), a server's data directory and a backup, each written by
-the version of that commit. Never change them.
+``COMMIT/`` holds pickles (``samples.py``), a server's data directory and a backup (``record.py``),
+each written by the version of that commit. Never change them.
 """
 
 from __future__ import annotations
@@ -10,16 +10,21 @@ import base64
 import io
 import json
 import pickle
+import re
 import shutil
+import subprocess
 import sys
+import tomllib
 from pathlib import Path
 from typing import Any
 
 import cloudpickle
 import pytest
+from packaging.version import Version
 
 import rayft
 from rayft.actors.execution.user_code import read_registration
+from rayft.actors.pickled_names import NAMES, loads
 from rayft.actors.state_machine.recovery import Recovery
 from rayft.actors.state_machine.replica import Replica, load_root
 from rayft.actors.storage.backup_file import load_backup
@@ -29,35 +34,41 @@ from rayft.graph.storage.digest import digest
 from tests.released.samples import samples
 
 HERE = Path(__file__).parent
+ROOT = HERE.parents[1]
 RELEASES = [path.parent.name for path in HERE.glob("*/pickles.json")]
 
-# What ``import rayft`` has given since the first release.
-PUBLIC = {"ConfigurationError", "Database", "Node", "Path", "QueryError", "RayftError", "Record"}
-PUBLIC |= {"Relationship", "Result", "Transaction", "connect"}
+# What the database's processes exchange. Programs make the other samples.
+BETWEEN_SERVERS = ("Introduction", "RemoteActor", "ServerSettings", "BoltSettings")
 
-pytestmark = pytest.mark.parametrize("release", RELEASES)
+each_release = pytest.mark.parametrize("release", RELEASES)
+
+
+def program(text: str, directory: Path, data: Any = None) -> Any:
+    """The ``result`` of a new process that is given ``data``, and starts in a directory."""
+    frame = "import pickle, sys, rayft\ndata = pickle.load(sys.stdin.buffer)\n{}\n"
+    frame += "sys.stdout.buffer.write(pickle.dumps(result))"
+    done = subprocess.run(
+        [sys.executable, "-c", frame.format(text)],
+        input=pickle.dumps(data),
+        cwd=directory,
+        capture_output=True,
+        timeout=120,
+    )
+    assert done.returncode == 0, done.stderr.decode()
+    return pickle.loads(done.stdout)
 
 
 class Names(pickle.Unpickler):
-    """Notes the classes and functions that a pickle names."""
+    """Notes the classes that a pickle names."""
 
     def __init__(self, data: bytes) -> None:
         super().__init__(io.BytesIO(data))
         self.found: set[tuple[str, str]] = set()
+        self.load()
 
     def find_class(self, module: str, name: str) -> Any:
         self.found.add((module, name))
-        return super().find_class(module, name)
-
-
-def names(data: bytes) -> set[tuple[str, str]]:
-    reader = Names(data)
-    reader.load()
-    return {(module, name) for module, name in reader.found if _is_ours(module)}
-
-
-def _is_ours(module: str) -> bool:
-    return module.partition(".")[0] in ("actors", "graph", "bolt", "rayft")
+        return super().find_class(NAMES.get(module, {}).get(name, module), name)
 
 
 def pickles(release: str) -> dict[str, bytes]:
@@ -65,13 +76,12 @@ def pickles(release: str) -> dict[str, bytes]:
     return {name: base64.b85decode(text) for name, text in texts.items()}
 
 
+@each_release
 def test_python_objects_of_a_release_are_read(release: str) -> None:
     expected = samples()
-    recorded = pickles(release)
-    assert recorded.keys() == expected.keys()
-    for name, data in recorded.items():
+    for name, data in pickles(release).items():
         # Written anew, both give the same bytes: every field is where it was.
-        assert cloudpickle.dumps(pickle.loads(data)) == _settled(expected[name]), name
+        assert cloudpickle.dumps(loads(data)) == _settled(expected[name]), name
 
 
 def _settled(sample: Any) -> bytes:
@@ -79,22 +89,84 @@ def _settled(sample: Any) -> bytes:
     return cloudpickle.dumps(pickle.loads(cloudpickle.dumps(sample)))
 
 
-def test_a_release_reads_the_names_in_our_python_objects(release: str) -> None:
-    known = set().union(*map(names, pickles(release).values()))
-    known.add(("graph.values", "NumberVector"))  # it has that name there, too
-    known |= {("rayft", name) for name in PUBLIC}
-    for name, sample in samples().items():
-        sent = cloudpickle.dumps(sample)
-        assert names(sent) <= known, name
-        assert names(sent), name
+AS_A_SERVER = """
+import cloudpickle
+from rayft.actors.pickled_names import use_released_names
+use_released_names()
+from actors.gateway_actor import GatewayActor
+from actors.server_actor import ServerActor
+result = [cloudpickle.dumps(pickle.loads(one)) for one in data]
+result = result, ServerActor.__module__, GatewayActor.__module__
+"""
 
 
-def test_a_program_catches_the_error_of_its_own_task(release: str) -> None:
+def test_servers_write_the_names_of_the_releases_beside_files_of_the_user(tmp_path: Path) -> None:
+    for name in ("actors", "graph", "bolt"):
+        (tmp_path / f"{name}.py").write_text("raise SystemExit('a file of the user was run')")
+    received = [pickles(r)[n] for r in RELEASES for n in BETWEEN_SERVERS if n in pickles(r)]
+    sent, *modules = program(AS_A_SERVER, tmp_path, received)
+    assert [Names(data).found for data in sent] == [Names(data).found for data in received]
+    assert modules == ["actors.server_actor", "actors.gateway_actor"]
+
+
+SAVED = """
+try:
+    import graph
+except ModuleNotFoundError:
+    result = [pickle.dumps(pickle.loads(one)) for one in data]
+"""
+
+
+def test_a_program_loads_what_it_saved_with_a_release(tmp_path: Path) -> None:
+    kinds = ("values", "Record", "errors", "classes", "BackupHead")
+    saved = [pickles(release)[kind] for release in RELEASES for kind in kinds]
+    loaded = [_settled(pickle.loads(data)) for data in program(SAVED, tmp_path, saved)]
+    assert loaded == [_settled(samples()[kind]) for _ in RELEASES for kind in kinds]
+
+
+OWN_PACKAGES = """
+import importlib.util
+import rayft.actors.server.server_actor, rayft.actors.gateway.gateway_actor, rayft.actors.rpc.bridge
+rayft.connect
+assert not {"actors", "graph", "bolt"} & set(sys.modules)
+import actors, graph
+result = actors.OWNER, graph.OWNER, importlib.util.find_spec("graph.values")
+"""
+
+
+def test_the_users_packages_stay_the_users(tmp_path: Path) -> None:
+    for name in ("actors", "graph"):
+        (tmp_path / name).mkdir()
+        (tmp_path / name / "__init__.py").write_text("OWNER = 'user'")
+    assert program(OWN_PACKAGES, tmp_path) == ("user", "user", None)
+
+
+def test_the_task_of_an_old_server_gives_its_result_or_its_own_error() -> None:
+    task = loads(pickles("f5bc10c")["actors"])[2]
+    job = loads(pickles("f5bc10c")["task"])
+    columns, _ = task(job, 10**6)
+    assert list(columns["score"]) == [0, 1, 0]
+    sent = cloudpickle.dumps(task(job, 1))
+    assert b"rayft" not in sent and b"graph.errors" in sent and b"LimitError" in sent
+
+
+def test_the_version_is_above_those_of_all_releases() -> None:
+    """Otherwise ``pip install`` keeps the old code, and SHOW SERVERS cannot tell them apart."""
+    changelog = (ROOT / "CHANGELOG.md").read_text("utf-8")
+    released = re.findall(r"^## \[([\d.]+)\]\n\nCommit (\w+)", changelog, re.MULTILINE)
+    assert sorted(commit for _, commit in released) == sorted(RELEASES)
+    ours = tomllib.loads((ROOT / "pyproject.toml").read_text("utf-8"))["project"]["version"]
+    assert all(Version(ours) > Version(version) for version, _ in released)
+    assert f"This will be {ours}." in changelog
+
+
+def test_a_program_catches_the_error_of_its_own_task() -> None:
     error = rayft.QueryError("Neo.ClientError.X", "text", "not done")
     copy = pickle.loads(cloudpickle.dumps(error))
     assert (copy.code, str(copy), copy.outcome) == (error.code, "text", "not done")
 
 
+@each_release
 def test_the_data_of_a_release_opens_whole(release: str, tmp_path: Path) -> None:
     """Log, snapshot, users and functions; the backup was made when all was written."""
     shutil.copytree(HERE / release / "server_1", tmp_path / "server_1")

@@ -320,7 +320,7 @@ BREACHES: list[tuple[Rule, str, str]] = [
     (impure_import, "graph/storage/store.py", "if not TYPE_CHECKING:\n    pass\nimport uuid"),
     (impure_import, "bolt/connection.py", "import asyncio.streams"),
     (init_with_logic, "graph/__init__.py", "def f(): pass"),
-    (init_with_logic, "rayft/__init__.py", "x = 1"),
+    (init_with_logic, "bolt/__init__.py", "x = 1"),
     (bad_exports, "graph/x.py", "__all__ = ['b', 'a']\na = b = 1"),
     (bad_exports, "graph/x.py", "__all__ = ['a', 'B']\na = B = 1"),
     (bad_exports, "graph/x.py", "__all__ = ['a', 'a']\na = 1"),

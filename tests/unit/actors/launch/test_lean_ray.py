@@ -25,7 +25,8 @@ def test_a_node_gets_another_agent_and_workers_that_it_starts() -> None:
     assert same == node
     name, _, command = agent.partition("=")
     assert name == "--dashboard_agent_command"
-    assert shlex.split(command)[1:] == [str(LAUNCH / "quiet_agent.py"), "/tmp/a b", "17"]
+    program = str(LAUNCH / "quiet_agent.py")
+    assert shlex.split(command)[1:] == ["-P", program, "--shared", "/tmp/a b", "17"]
     name, _, command = workers.partition("=")
     assert name == "--python_worker_command"
     usual = ["setup_worker.py", "default_worker.py", "--x=1"]

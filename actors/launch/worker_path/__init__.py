@@ -1,0 +1,1 @@
+"""The first folder on the module path of the database's own Ray workers (``ray_node.py``)."""
