@@ -163,6 +163,8 @@ def _show_measured(node: dict[str, Any], measured: Measured, profile: Profile) -
 def _name(node: p.Plan) -> str:
     if isinstance(node, p.Expand) and node.into:
         return "Expand(Into)"
+    if isinstance(node, p.VariableExpand) and node.reach:
+        return "VarLengthExpand(Pruning)"
     if isinstance(node, _INDEXED):
         unique = "Unique" if isinstance(node, p.IndexSeek) and node.unique else ""
         return f"{node.entity.capitalize()}{unique}{type(node).__name__}"

@@ -10,6 +10,7 @@ from rayft.graph.cypher.operators import expand, rows
 from rayft.graph.cypher.operators.base import Operator
 from rayft.graph.cypher.operators.paths import variable
 from rayft.graph.cypher.operators.paths.ends import EndsOperator
+from rayft.graph.cypher.operators.paths.reach import ReachOperator
 from rayft.graph.cypher.operators.paths.shortest import ShortestPathOperator
 from rayft.graph.cypher.operators.paths.steps import Steps, StepValue
 from rayft.graph.cypher.planner.context import free_variables
@@ -108,8 +109,15 @@ def _variable_expand(
     steps = _steps(compiler, plan, columns)
     operator: Operator
     if plan.reach:
-        operator = variable.ReachOperator(
-            source, plan.source, plan.target, steps, reverse=plan.reverse
+        operator = ReachOperator(
+            source,
+            (plan.source, plan.target),
+            plan.length,
+            steps,
+            into=plan.into,
+            reverse=plan.reverse,
+            walks=plan.ends_like_walks,
+            pooled=plan.pooled,
         )
     else:
         operator = variable.VariableExpandOperator(
@@ -120,8 +128,11 @@ def _variable_expand(
             into=plan.into,
             reverse=plan.reverse,
             mode=plan.mode,
+            length=plan.length,
         )
     columns = {**columns, plan.target: Kind.NODE}
+    if plan.length is not None:
+        columns[plan.length] = Kind.INT
     if plan.relationship is not None:
         columns[plan.relationship] = Kind.OBJECT
     return operator, columns

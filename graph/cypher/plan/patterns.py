@@ -90,7 +90,9 @@ class VariableExpand(Plan):
 
     ``reverse``: the pattern is walked from its right end, so the list of relationships is turned
     round. ``test``: what each step must satisfy (see ``searches``). ``reach``: only the set of
-    nodes reached matters (a DISTINCT above), so each node is visited once.
+    nodes reached matters (a DISTINCT above), so one trail to each is enough. ``pooled``: nor does
+    it matter from which input row a node is reached. ``length``: a column for the number of
+    relationships, of which only the least for a row and a node matters.
     """
 
     input: Plan
@@ -107,6 +109,15 @@ class VariableExpand(Plan):
     distinct_from: tuple[str, ...] = ()
     reach: bool = False
     mode: PathMode | None = None
+    length: str | None = None
+    pooled: bool = False
+
+    @property
+    def ends_like_walks(self) -> bool:
+        """Whether the nodes reached would be the same if relationships could be used again."""
+        if self.mode is PathMode.WALK or self.minimum == 0:
+            return True
+        return self.minimum == 1 and self.direction is not Direction.BOTH
 
 
 @dataclass(frozen=True, slots=True)

@@ -53,6 +53,14 @@ class Estimates:
         hops = edge.maximum if edge.maximum is not None else edge.minimum + 4
         return float(min(max(degree, 1.1) ** min(hops, _HOPS_MAX), _ROWS_MAX))
 
+    def narrows_back(self, edge: Edge) -> bool:
+        """Whether paths branch less from the right end, as they do towards the root of a tree."""
+        ahead, back = (
+            self.statistics.degree(None, edge.types, SIDES[direction])
+            for direction in (edge.direction, flipped(edge.direction))
+        )
+        return back < ahead and not edge.forwards
+
     def closing(self, edge: Edge) -> float:
         """Relationships expected between two nodes that are both bound."""
         return self.fan_out(edge, edge.left) / self.nodes(edge.right)

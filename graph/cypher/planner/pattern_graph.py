@@ -264,6 +264,8 @@ def join_key(
 class Predicate:
     expression: Expression
     variables: frozenset[str]
+    # Edges whose steps are tested by it already: see ``step_predicates.py``.
+    tested: set[str] = field(default_factory=set)
 
 
 @dataclass

@@ -64,6 +64,7 @@ from rayft.graph.cypher.planner.pattern_graph import (
 )
 from rayft.graph.cypher.planner.predicates import factors
 from rayft.graph.cypher.planner.shortest import filtered_search, with_tests_inside
+from rayft.graph.cypher.planner.step_predicates import move_into_steps
 from rayft.graph.cypher.planner.unions import best_start
 from rayft.graph.cypher.syntax import (
     Binary,
@@ -314,6 +315,9 @@ class PatternSolver:
 
     def _apply_predicates(self) -> None:
         self._build_paths()
+        self._filter_bound()
+
+    def _filter_bound(self) -> None:
         waiting: list[Predicate] = []
         # Cheap tests first: those with a pattern inside run a plan of their own.
         for predicate in sorted(self.graph.predicates, key=lambda p: has_pattern(p.expression)):
@@ -498,6 +502,10 @@ class PatternSolver:
 
     def _expand(self, edge: Edge, distinct: tuple[str, ...]) -> None:
         reverse = edge.left not in self.bound
+        if edge.many:
+            move_into_steps(self.graph, edge, (*self.graph.edges, *self.solved), self.bound)
+            self._filter_bound()
+            reverse = reverse or (edge.right in self.bound and self.estimates.narrows_back(edge))
         source, target = (edge.right, edge.left) if reverse else (edge.left, edge.right)
         direction = flipped(edge.direction) if reverse else edge.direction
         into = target in self.bound

@@ -93,7 +93,7 @@ class _Pruner:
 
     def variable_expand(self, plan: p.VariableExpand, needed: Names) -> p.Plan:
         relationship = plan.relationship if plan.relationship in needed else None
-        below = needed - {plan.relationship or ""}
+        below = needed - {plan.relationship or "", plan.length or ""}
         if not plan.into:
             below -= {plan.target}
         below |= {plan.source} | set(plan.distinct_from) | _row(plan.test)

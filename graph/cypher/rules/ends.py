@@ -7,6 +7,8 @@ a node once for each hop instead, and its operator says why that is exact.
 A chain of ``Expand`` qualifies if nobody asks for what lies on the way: its inner nodes and its
 relationships but for the rule that no relationship is used twice. Walks are better where they are
 few, and below a LIMIT, since the first of them may be enough.
+
+If nobody asks for the beginning of a variable-length pattern either, one search serves all rows.
 """
 
 from __future__ import annotations
@@ -54,7 +56,18 @@ def _asked(plan: p.Plan) -> Names:
 def _below(plan: p.Plan, needed: Names) -> p.Plan:
     if isinstance(plan, _ROW_WISE):
         return replace(plan, input=_below(plan.input, needed | _asked(plan)))
+    if isinstance(plan, p.VariableExpand) and _may_pool(plan, needed):
+        return replace(plan, pooled=True)
     return _chain(plan, needed) if isinstance(plan, p.Expand) else plan
+
+
+def _may_pool(step: p.VariableExpand, needed: Names) -> bool:
+    """Whether one search from the nodes of all input rows gives all that is asked for."""
+    if not step.reach or not step.ends_like_walks or step.into or step.distinct_from:
+        return False
+    if not free_variables(step.test) <= set(p.STEP_COLUMNS) or step.input.rows <= 1:
+        return False
+    return isinstance(step.input, p.Prune) and needed.isdisjoint(step.input.names)
 
 
 def _chain(top: p.Expand, needed: Names) -> p.Plan:

@@ -1,11 +1,7 @@
 """Where duplicates do not matter, a variable-length pattern only needs the nodes it reaches.
 
 Enumerating trails takes time exponential in their length; reaching nodes level by level takes time
-linear in the graph. The two give the same *set* of (row, node) pairs if the shortest trail to any
-node is no shorter than the minimum, that is for a minimum of 0 or 1, with one exception: an
-undirected pattern with minimum 1 may come back to where it began over the same relationship, which
-is no trail, so the rule leaves it alone. With REPEATABLE ELEMENTS all this is no question: what can
-be reached in ``n + 1`` steps is next to what can be reached in ``n``.
+linear in the graph. ``operators/paths/reach.py`` says why that finds the ends of all trails.
 
 Duplicates do not matter below DISTINCT, below aggregates that ignore them, and below a test of
 existence, as long as only row-wise operators lie between. There, an OPTIONAL MATCH whose variables
@@ -19,7 +15,7 @@ from typing import Any
 
 from rayft.graph.cypher import plan as p
 from rayft.graph.cypher.planner.context import free_variables, is_random
-from rayft.graph.cypher.syntax import Direction, PathMode
+from rayft.graph.cypher.syntax import PathMode
 
 __all__ = ["IGNORE_DUPLICATES", "ignores_duplicates", "reach"]
 
@@ -35,7 +31,14 @@ _ROW_WISE = (
     p.ShortestPath,
     p.SelectPaths,
     p.Unwind,
+    p.AllNodesScan,
+    p.NodeLabelScan,
+    p.NodeUnion,
     p.IndexSeek,
+    p.IndexIn,
+    p.IndexRange,
+    p.IndexSearch,
+    p.BoundRelationship,
     p.IdSeek,
     p.AsEntity,
     p.BuildPath,
@@ -47,6 +50,10 @@ _ROW_WISE = (
     p.Recall,
     p.Sort,
 )
+# Trails of so few relationships, with bounds that differ by one at most, are enumerated.
+_SHORT_HOPS = 3
+# The search for trails that reach the lower bound recurses once for each of its relationships.
+_MINIMUM_MAX = 16
 # Aggregates that give the same for rows that come again.
 IGNORE_DUPLICATES = frozenset(("min", "max"))
 
@@ -66,6 +73,9 @@ def reach(plan: p.Plan, duplicates: bool = True) -> p.Plan:
         child = getattr(plan, name, None)
         if isinstance(child, p.Plan):
             changes[name] = reach(child, _matter(plan, name, matter))
+    if isinstance(plan, p.Stages):
+        *earlier, last = plan.parts
+        changes["parts"] = (*map(reach, earlier), reach(last, duplicates))
     if isinstance(plan, p.Union):
         changes["parts"] = tuple(reach(part, duplicates) for part in plan.parts)
     return replace(plan, **changes) if changes else plan
@@ -95,12 +105,13 @@ def _matter(plan: p.Plan, name: str, matter: bool) -> bool:
 
 
 def _fits(plan: p.VariableExpand) -> bool:
-    if plan.relationship is not None or plan.into or plan.distinct_from:
+    """Whether a search can find the ends, and is likely to do less than the enumeration."""
+    if plan.relationship is not None or plan.mode is PathMode.ACYCLIC:
         return False
-    if plan.mode not in (None, PathMode.WALK) or p.WALKED in free_variables(plan.test):
+    if p.WALKED in free_variables(plan.test) or (plan.into and plan.mode is PathMode.WALK):
         return False
-    return (
-        plan.mode is PathMode.WALK
-        or plan.minimum == 0
-        or (plan.minimum == 1 and plan.direction is not Direction.BOTH)
-    )
+    if plan.ends_like_walks:
+        return not plan.into or plan.maximum is None or plan.maximum > 1
+    # Each relationship of the lower bound takes another round of searches.
+    short = plan.maximum is not None and plan.maximum <= min(plan.minimum + 1, _SHORT_HOPS)
+    return plan.minimum <= _MINIMUM_MAX and not short

@@ -10,6 +10,7 @@ from rayft.graph.cypher.rules.consecutive_creates import consecutive_creates
 from rayft.graph.cypher.rules.count_store import count_store
 from rayft.graph.cypher.rules.degrees import degrees
 from rayft.graph.cypher.rules.ends import ends
+from rayft.graph.cypher.rules.least_lengths import least_lengths
 from rayft.graph.cypher.rules.reach import reach
 from rayft.graph.cypher.rules.row_order import row_order
 from rayft.graph.cypher.rules.semi_apply import semi_apply
@@ -21,7 +22,14 @@ from rayft.graph.cypher.rules.walk import bottom_up
 __all__ = ["rewrite_plan"]
 
 # Each looks at one node whose inputs have been rewritten already.
-_RULES: tuple[Callable[[Plan], Plan], ...] = (semi_apply, top, count_store, row_order, by_value)
+_RULES: tuple[Callable[[Plan], Plan], ...] = (
+    semi_apply,
+    top,
+    count_store,
+    row_order,
+    by_value,
+    least_lengths,
+)
 
 
 def rewrite_plan(plan: Plan, names: tuple[str, ...]) -> Plan:

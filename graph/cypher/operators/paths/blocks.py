@@ -48,11 +48,22 @@ class TrailsOperator(Operator):
     """Input rows with each trail that begins at a node of theirs.
 
     ``lists``: what a block has besides relationships. ``width``: relationships in a repetition.
+    ``length``: a column for the number of relationships.
     """
 
     __slots__ = (
-        *("input", "into", "lists", "maximum", "minimum", "mode"),
-        *("relationships", "reverse", "source", "target", "width"),
+        "input",
+        "into",
+        "length",
+        "lists",
+        "maximum",
+        "minimum",
+        "mode",
+        "relationships",
+        "reverse",
+        "source",
+        "target",
+        "width",
     )
 
     def __init__(
@@ -67,6 +78,7 @@ class TrailsOperator(Operator):
         width: int = 1,
         lists: tuple[tuple[str, Kind], ...] = (),
         mode: PathMode | None = None,
+        length: str | None = None,
     ) -> None:
         self.input = input
         self.source, self.target = ends
@@ -77,6 +89,7 @@ class TrailsOperator(Operator):
         self.width = width
         self.lists = lists
         self.mode = mode
+        self.length = length
 
     @abstractmethod
     def following(self, execution: Execution, chunk: Chunk, block: Block) -> Iterable[Block]:
@@ -142,6 +155,8 @@ class TrailsOperator(Operator):
                 added[self.relationships] = relationship_lists(self._as_read(part.trail))
             for matrix, (name, kind) in zip(part.lists, self.lists, strict=True):
                 added[name] = _lists(matrix[:, ::-1] if self.reverse else matrix, kind)
+            if self.length is not None:
+                added[self.length] = Vector(Kind.INT, np.full(len(part.rows), part.trail.shape[1]))
             if not self.into:
                 added[self.target] = Vector(Kind.NODE, part.nodes)
             yield pick(chunk, part.rows, added)

@@ -1,0 +1,273 @@
+"""The nodes at which the trails of a pattern end, found without enumerating the trails.
+
+A shortest path is a trail. So a node whose distance lies between the pattern's bounds is a result,
+and a breadth-first search finds all of these. What remains are the nodes that are *nearer* than the
+lower bound, the start itself among them: they are results only if a longer trail leads to them.
+
+1. The search follows walks, and so comes to the near nodes again. Those that it does not come to
+   are no results. With ``REPEATABLE ELEMENTS`` all others are. So they are in a directed pattern
+   with the lower bound 1, where the shortest walk back to the start is a cycle.
+2. Any other near node is *undecided*, and ``_Detours`` decides it exactly. A trail to it begins
+   with one of the start's relationships, and goes on in the graph without that relationship. That
+   is the same question with bounds that are lower by one. At the lower bound 0 the distance answers
+   it.
+
+Step 2 ends when no node is undecided. In a graph with many cycles the first few searches decide all
+of them, and in a graph with few cycles the searches see different parts of it. At worst it makes a
+search for each trail up to the lower bound, and no search costs more than the trails that it saves.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Iterator
+
+import numpy as np
+
+from rayft.graph.cypher.operators.base import Execution, Operator, arange, entity_ids, pick
+from rayft.graph.cypher.operators.paths.frontiers import (
+    NO_PAIRS,
+    Frontiers,
+    Origins,
+    Stepper,
+    distances_between,
+)
+from rayft.graph.cypher.operators.paths.steps import Steps
+from rayft.graph.storage.adjacency import spans
+from rayft.graph.storage.distinct import among, distinct
+from rayft.graph.values.vector import Chunk, IntArray, Kind, Vector
+
+__all__ = ["ReachOperator"]
+
+# Searches that run together should reach about so many pairs, which take 32 MB.
+_PAIRS_MAX = 1 << 22
+# For so few nodes, a search from both ends for each is cheaper than one search for all of them.
+_TARGETS_MAX = 4
+_UNBOUNDED = 1 << 62
+
+Reached = tuple[IntArray, IntArray, IntArray]  # rows of the chunk, nodes, lengths of the trails
+
+
+class ReachOperator(Operator):
+    """Input rows with the nodes that a trail leads to; with ``into``, those that have a trail.
+
+    A row and a node come once. With ``length`` they may come again with a shorter length, and the
+    last one is the least. ``walks``: each walk's end is also a trail's end, or walks are wanted.
+    ``pooled``: nobody asks which input row a node was reached from.
+    """
+
+    __slots__ = (
+        "input",
+        "into",
+        "length",
+        "pooled",
+        "reverse",
+        "source",
+        "steps",
+        "target",
+        "walks",
+    )
+
+    def __init__(
+        self,
+        input: Operator,
+        ends: tuple[str, str],
+        length: str | None,
+        steps: Steps,
+        *,
+        into: bool,
+        reverse: bool,
+        walks: bool,
+        pooled: bool,
+    ) -> None:
+        assert not steps.greedy and (not pooled or (walks and steps.alike and not into))
+        self.input = input
+        self.source, self.target = ends
+        self.length = length
+        self.steps = steps
+        self.into = into
+        self.reverse = reverse
+        self.walks = walks
+        self.pooled = pooled
+
+    def run(self, execution: Execution) -> Iterator[Chunk]:
+        for chunk in self.input.stream(execution):
+            execution.budget.check()
+            for rows, nodes, lengths in self._reached(execution, chunk):
+                for start in range(0, len(rows), execution.chunk_rows):
+                    page = slice(start, start + execution.chunk_rows)
+                    added = {self.target: Vector(Kind.NODE, nodes[page])}
+                    if self.length is not None:
+                        added[self.length] = Vector(Kind.INT, lengths[page])
+                    yield pick(chunk, rows[page], added)
+
+    def _reached(self, execution: Execution, chunk: Chunk) -> Iterator[Reached]:
+        sources, valid = entity_ids(chunk.columns[self.source], Kind.NODE)
+        usable = execution.context.root.nodes_alive(sources)
+        usable = usable if valid is None else usable & valid
+        targets = NO_PAIRS
+        if self.into:
+            targets, valid = entity_ids(chunk.columns[self.target], Kind.NODE)
+            usable = usable if valid is None else usable & valid
+        rows = np.flatnonzero(usable)
+        stepper = Stepper(execution, self.steps, chunk, reverse=self.reverse)
+        if self.pooled and len(rows) > 1 and execution.argument.length == 1:
+            origins = Origins.at(rows[:1], sources[rows[:1]])
+            yield from self._everywhere(stepper, origins, distinct(sources[rows]))
+            return
+        for batch in _batches(stepper, len(rows), _PAIRS_MAX // stepper.width):
+            origins = Origins.at(rows[batch], sources[rows[batch]])
+            if self.into:
+                each = arange(len(origins.rows))
+                detours = _Detours(stepper, origins.rows, targets[origins.rows], self.length)
+                yield from detours.search(origins, each, each, each)
+            else:
+                yield from self._everywhere(stepper, origins)
+
+    def _everywhere(
+        self, stepper: Stepper, origins: Origins, pool: IntArray | None = None
+    ) -> Iterator[Reached]:
+        """All that the origins reach. ``pool``: the nodes at which the only search begins."""
+        steps, frontiers = self.steps, Frontiers(stepper, origins)
+        if pool is not None:
+            frontiers.pairs = frontiers.nodes = pool
+            frontiers.searches = np.zeros(len(pool), dtype=np.int64)
+        near = NO_PAIRS
+        undecided: list[IntArray] = []
+        length = 0
+        while len(frontiers.pairs):
+            searches, nodes = frontiers.searches, frontiers.nodes
+            if length >= steps.minimum:
+                frontiers.remember()
+                if len(near):
+                    again = among(frontiers.pairs, near)
+                    undecided.append(frontiers.pairs[again])
+                    searches, nodes = searches[~again], nodes[~again]
+                yield origins.rows[searches], nodes, np.full(len(nodes), length)
+            elif not self.walks:
+                near = distinct(np.concatenate((near, frontiers.pairs)))
+            if length == steps.maximum:
+                break
+            frontiers.advance()
+            length += 1
+        frontiers.close()
+        if any(map(len, undecided)):
+            searches, nodes = np.divmod(np.concatenate(undecided), stepper.width)
+            detours = _Detours(stepper, origins.rows[searches], nodes, self.length)
+            yield from detours.step_aside(origins, searches, arange(len(nodes)))
+
+
+class _Detours:
+    """Looks for trails that are long enough to some *goals*: a row of the chunk and a node each.
+
+    ``_limits`` has the greatest length that is still of interest for each goal. A goal is decided
+    when that is below the pattern's lower bound. Methods take goals by their numbers, in ``goals``,
+    and beside each in ``owners`` the trail that might lead on to it.
+    """
+
+    __slots__ = ("_least", "_limits", "_minimum", "_nodes", "_rows", "_stepper")
+
+    def __init__(
+        self, stepper: Stepper, rows: IntArray, nodes: IntArray, length: str | None
+    ) -> None:
+        maximum = stepper.steps.maximum
+        self._stepper = stepper
+        self._rows = rows
+        self._nodes = nodes
+        self._least = length is not None
+        self._minimum = stepper.steps.minimum
+        self._limits = np.full(
+            len(rows), min(_UNBOUNDED if maximum is None else maximum, _UNBOUNDED)
+        )
+
+    def step_aside(self, trails: Origins, owners: IntArray, goals: IntArray) -> Iterator[Reached]:
+        """Decide goals that are too near to the ends of ``trails``, by one more step of each."""
+        order = np.lexsort((self._nodes[goals], owners))
+        owners, goals = owners[order], goals[order]
+        needed = distinct(owners)
+        pieces = self._stepper.follow(trails, needed, trails.nodes[needed])
+        parents, relationships, nodes = map(np.concatenate, zip(*pieces, strict=True))
+        # The first step of every trail comes before the second of any: it may make that needless.
+        turns = np.argsort(arange(len(parents)) - np.searchsorted(parents, parents), kind="stable")
+        for batch in _batches(self._stepper, len(turns), len(needed)):
+            undecided = self._limits[goals] >= self._minimum
+            owners, goals = owners[undecided], goals[undecided]
+            if not len(goals):
+                return
+            steps = turns[batch]
+            steps = steps[among(parents[steps], distinct(owners))]
+            if len(steps):
+                longer = trails.longer(parents[steps], relationships[steps], nodes[steps])
+                yield from self.search(longer, parents[steps], owners, goals)
+
+    def search(
+        self, trails: Origins, parents: IntArray, owners: IntArray, goals: IntArray
+    ) -> Iterator[Reached]:
+        """Search from each of ``trails`` for the goals whose owner is its parent.
+
+        The goals are in the order of their owners, and those of one owner in that of their nodes.
+        """
+        starts = np.searchsorted(owners, parents)
+        counts = np.searchsorted(owners, parents, "right") - starts
+        if counts.max() <= _TARGETS_MAX:
+            searches, goals = np.repeat(arange(len(parents)), counts), goals[spans(starts, counts)]
+            limits = self._limits[goals] - trails.length
+            found = distances_between(
+                self._stepper, trails.take(searches), self._nodes[goals], limits
+            )
+            searches, goals, distances = searches[found >= 0], goals[found >= 0], found[found >= 0]
+        else:
+            searches, goals, distances = self._distances(trails, parents, counts, owners, goals)
+        lengths = distances + trails.length
+        near = lengths < self._minimum
+        yield self._decided(goals[~near], lengths[~near])
+        near &= self._limits[goals] >= self._minimum
+        if near.any():
+            yield from self.step_aside(trails, searches[near], goals[near])
+
+    def _distances(
+        self,
+        trails: Origins,
+        parents: IntArray,
+        missing: IntArray,
+        owners: IntArray,
+        goals: IntArray,
+    ) -> tuple[IntArray, IntArray, IntArray]:
+        """Searches, goals that they reach and distances; a search has ``missing`` goals."""
+        width, limit = self._stepper.width, int(self._limits[goals].max()) - trails.length
+        wanted = owners * width + self._nodes[goals]
+        frontiers = Frontiers(self._stepper, trails)
+        found: list[tuple[IntArray, IntArray, IntArray]] = []
+        while True:
+            frontiers.remember()
+            pairs = parents[frontiers.searches] * width + frontiers.nodes
+            hits = among(pairs, wanted)
+            searches = frontiers.searches[hits]
+            reached = goals[np.searchsorted(wanted, pairs[hits])]
+            found.append((searches, reached, np.full(len(searches), len(found))))
+            missing = missing - np.bincount(searches, minlength=len(missing))
+            frontiers.keep(missing > 0)
+            if len(found) > limit or not len(frontiers.pairs):
+                break
+            frontiers.advance()
+        frontiers.close()
+        searches, reached, distances = map(np.concatenate, zip(*found, strict=True))
+        return searches, reached, distances
+
+    def _decided(self, goals: IntArray, lengths: IntArray) -> Reached:
+        """Note trails that were found, and give the shortest to each goal if it is news."""
+        order = np.lexsort((lengths, goals))
+        goals, lengths = goals[order], lengths[order]
+        new = (np.diff(goals, prepend=-1) != 0) & (lengths <= self._limits[goals])
+        goals, lengths = goals[new], lengths[new]
+        self._limits[goals] = lengths - 1 if self._least else -1
+        return self._rows[goals], self._nodes[goals], lengths
+
+
+def _batches(stepper: Stepper, count: int, size: int) -> Iterator[slice]:
+    """Cut ``count`` searches into batches that grow from ``size`` while they reach few pairs."""
+    start, size = 0, max(size, 1)
+    while start < count:
+        visited = stepper.visited
+        yield slice(start, start + size)
+        start += size
+        size = max(min(4 * size, size * _PAIRS_MAX // (stepper.visited - visited + 1)), 1)
