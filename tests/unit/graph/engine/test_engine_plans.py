@@ -256,7 +256,8 @@ def test_deadline() -> None:
         "UNWIND range(1, 900) AS x UNWIND range(1, 900) AS y WITH x, y UNWIND [1, 2] AS z RETURN z",
         "MATCH (a:N), (b:N), (c:N), (d:N) RETURN count(*)",
         "MATCH (:N)-[*]->(:N) RETURN count(*)",
-        "MATCH (a:N) WHERE NOT (a)-[*2..]->(:M) RETURN a",
+        "MATCH (a:N) WHERE NOT EXISTS { (a)-[r*2..]->(b) WHERE size(r) > b.i } RETURN a",
+        "MATCH (a:N) WHERE NOT (a)-[*16..]-(:M) RETURN a",
         "UNWIND range(1, 100) AS i MATCH (a:N), (b:N), (c:N) SET a.x = b.x + i",
         # One chunk of rows, each of which may take long.
         "WITH [1] AS s, [2] AS t UNWIND range(1, 8000) AS i RETURN count(s = t)",
