@@ -25,6 +25,7 @@ format
          log entries say when they were proposed, and how far the log is archived;
          rows by columns (``bolt/columns.py``); leases for reads; witnesses; a change log;
          serializable transactions; a default language
+4        users' functions that require a right
 =======  ===========================================================================================
 
 What travels as a Python object, because it holds handles of actors, is a dataclass whose fields are
@@ -55,6 +56,7 @@ __all__ = [
     "NEWEST",
     "OLDEST",
     "READ_LEASES",
+    "RESTRICTED_FUNCTIONS",
     "SEARCHED_INDEXES",
     "SERIALIZABLE_TRANSACTIONS",
     "TIMED_ENTRIES",
@@ -68,7 +70,7 @@ __all__ = [
 _Class = TypeVar("_Class", bound=type)
 
 OLDEST = 1
-NEWEST = 3
+NEWEST = 4
 # From here on element ids have the long form: before, a server may run that does not read it.
 ELEMENT_IDS = 3
 # From here on a log's file holds records that say how far it is committed: a version before refuses
@@ -94,6 +96,8 @@ CHANGE_LOG = 3
 SERIALIZABLE_TRANSACTIONS = 3
 # From here on the log and snapshots may say which version of Cypher is the default.
 DEFAULT_LANGUAGE = 3
+# From here on a user's function may require a right.
+RESTRICTED_FUNCTIONS = 4
 
 
 def require(needed: int, in_force: int, what: str) -> None:

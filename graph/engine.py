@@ -28,7 +28,6 @@ from rayft.graph.cypher.analysis.analysis import Access, Analysed, analyse
 from rayft.graph.cypher.analysis.base import ProcedureSignature
 from rayft.graph.cypher.apoc.periodic import SUMMARIES, Unfolded, periodic_call, unfold
 from rayft.graph.cypher.apoc.procedures import APOC_PROCEDURES
-from rayft.graph.cypher.apoc.support.statements import refuse_calls
 from rayft.graph.cypher.functions.definition import Functions
 from rayft.graph.cypher.functions.registry import arities
 from rayft.graph.cypher.memgraph.procedures import MEMGRAPH_PROCEDURES
@@ -233,7 +232,8 @@ class Engine:
         assert isinstance(statement, Query), "only a query calls"
         unfolded = unfold(statement, context)
         analysed = analyse(unfolded.query, functions=self._functions, procedures=self._signatures)
-        refuse_calls(analysed.calls)
+        for name in analysed.calls:  # now, so that no batch is committed before the refusal
+            context.budget.require(self._procedures[name].right, name)
         shape = Shape(analysed, self._procedures, self._own)
         shape.pieces = pieces_of(shape)
         return replace(prepared, shape=shape, fields=analysed.columns, literals={}), unfolded

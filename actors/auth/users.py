@@ -18,10 +18,10 @@ from __future__ import annotations
 import json
 from collections.abc import Iterable, Mapping
 from dataclasses import dataclass, field, fields, replace
-from enum import Enum, auto
 from typing import Any
 
 from rayft.actors.auth.passwords import is_hash
+from rayft.graph.rights import Right
 
 __all__ = [
     "CLUSTER",
@@ -29,7 +29,6 @@ __all__ = [
     "NOBODY",
     "ROLES",
     "USERS_MAX",
-    "Right",
     "User",
     "UserChange",
     "Users",
@@ -42,16 +41,6 @@ CLUSTER = 1  # the first entry of a log is a leader's own, so no user has it
 # All of them are in the memory of every server, and in the heads of snapshots.
 USERS_MAX = 10_000
 NAME_CHARS_MAX = 64
-
-
-class Right(Enum):
-    """What a role may allow."""
-
-    READ = auto()
-    WRITE = auto()  # nodes, relationships, their labels, types and properties
-    LOAD = auto()  # files of the import directory
-    SCHEMA = auto()  # indexes and constraints
-    ADMINISTER = auto()  # users, servers, backups, other people's transactions
 
 
 _EDITOR = frozenset({Right.READ, Right.WRITE, Right.LOAD})

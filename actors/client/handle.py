@@ -385,6 +385,7 @@ class Database:
         name: str | None = None,
         *,
         columns: Sequence[str] | Mapping[str, type] | None = None,
+        right: str = "read",
     ) -> str:
         """Let queries call a Python function, on whichever server they run; its name in Cypher.
 
@@ -397,6 +398,7 @@ class Database:
             name: the function's own, if none is given; may have dots.
             columns: a procedure's, or a mapping of them to their types; each row is a tuple of
                 values, or a dictionary. Without them there is one, ``value``.
+            right: what a user needs to call it: read, write, load, schema or administer.
 
         Raises:
             ValueError: it cannot be called from Cypher. QueryError: it was not registered.
@@ -405,7 +407,7 @@ class Database:
 
         if inspect.iscoroutinefunction(function) or inspect.isasyncgenfunction(function):
             raise ValueError("Cypher cannot call an async function: define it without async")
-        name, registration = make_registration(function, name, columns)
+        name, registration = make_registration(function, name, columns, right)
         self._register(name, registration)
         return name
 

@@ -45,7 +45,10 @@ _END = object()
 
 
 class GraphReader:
-    """What a procedure may see of the graph: queries that read, over the state it was called on."""
+    """What a procedure may see of the graph: queries that read, over the state it was called on.
+
+    They have the rights of the user who called the procedure.
+    """
 
     __slots__ = ("_run",)
 
@@ -97,7 +100,7 @@ def _function(registration: Registration, code: _Code) -> Function:
     described = describe_function(
         registration.name, names, len(registration.defaults), registration.description
     )
-    return user_function(described, least, most, call)
+    return user_function(described, least, most, call, registration.right)
 
 
 def _procedure(
@@ -122,6 +125,7 @@ def _procedure(
         call,
         defaults=registration.defaults,
         description=registration.description,
+        right=registration.right,
     )
 
 
@@ -186,7 +190,7 @@ def _read(
         budget.check()  # raises
         return False
 
-    limits = QueryLimits(cancelled=cancelled)
+    limits = QueryLimits(cancelled=cancelled, authorize=budget.require)
     transaction = Transaction(engine, root, None, read_only=True, limits=limits, **surroundings)
     result = transaction.run(engine.prepare(text), parameters)
     for count, columns in result.chunks():

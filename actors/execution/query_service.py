@@ -13,6 +13,7 @@ import traceback
 import uuid
 from collections.abc import Callable, Hashable, Mapping, Sequence
 from dataclasses import dataclass, replace
+from functools import partial
 from typing import Any
 
 import structlog
@@ -49,6 +50,7 @@ from rayft.graph.errors import (
     GraphError,
     LimitError,
 )
+from rayft.graph.rights import Authorize, Right
 from rayft.graph.storage.store import IdAllocator, Root
 
 __all__ = ["Executed", "PendingRequest", "QueryService"]
@@ -200,7 +202,8 @@ class QueryService:
                 "The query is not valid UTF-8.", code="Neo.ClientError.Request.Invalid"
             ) from error
         item.prepared = self.engine.prepare(text)
-        self.guard.check_rights(request, rights_for(item.prepared))
+        for right, procedure in rights_for(item.prepared).items():
+            self.guard.authorize(request.login, right, procedure)
         self.decode(item)
 
     @staticmethod
@@ -265,7 +268,9 @@ class QueryService:
         try:
             if not item.prepared.batchable or not item.prepared.shape.executable(root).batchable:
                 return None
-            cursor = self._open(item, root, index, self._limits(deadline, lambda: item.cancelled))
+            authorize = partial(self.guard.authorize, item.request.login)
+            brief = self._limits(deadline, lambda: item.cancelled, authorize)
+            cursor = self._open(item, root, index, brief)
             reply = self._whole_reply(item, cursor, bookmark_of(index))
         except Exception:
             reply = None
@@ -454,7 +459,12 @@ class QueryService:
     ) -> None:
         """Nothing of the transaction has happened yet: give it another root."""
         opened.version, opened.index, opened.locked = version, index, 0
-        query_limits = self._limits(opened.deadline, lambda: opened.cancelled)
+
+        def authorize(right: Right, procedure: str) -> None:
+            self.guard.authorize(opened.request.login, right, procedure)
+            opened.rights |= {right}  # COMMIT checks them again
+
+        query_limits = self._limits(opened.deadline, lambda: opened.cancelled, authorize)
         if opened.request.serializable and allocator is not None:
             recording = Recording(self.engine, allocator, query_limits, self._now, self._chance)
             opened.recording, opened.transaction = recording, recording.begin(root)
@@ -492,7 +502,7 @@ class QueryService:
                         "implicit transaction, but tried to execute in an explicit transaction.",
                         code="Neo.DatabaseError.Transaction.TransactionStartFailed",
                     )
-                opened.rights |= rights_for(item.prepared)
+                opened.rights |= set(rights_for(item.prepared))
                 if opened.recording is None:
                     result = opened.transaction.run(item.prepared, item.parameters)
                 else:
@@ -640,24 +650,33 @@ class QueryService:
         status = Status.PARTIAL if full else Status.MORE
         return Reply(request.id, status, cursor.index, rows, head, body)
 
-    def _limits(self, deadline: float, cancelled: Callable[[], bool] | None) -> QueryLimits:
+    def _limits(
+        self, deadline: float, cancelled: Callable[[], bool], authorize: Authorize
+    ) -> QueryLimits:
         return QueryLimits(
             clock=self._clock,
             deadline_s=deadline,
             cancelled=cancelled,
             memory_bytes_max=self.settings.bytes_max,
+            authorize=authorize,
         )
 
     def limits_of(self, item: PendingRequest) -> QueryLimits:
         """What one request may use."""
-        return self._limits(item.deadline, lambda: item.cancelled)
+        authorize = partial(self.guard.authorize, item.request.login)
+        return self._limits(item.deadline, lambda: item.cancelled, authorize)
 
     def shared_limits(self, items: Sequence[PendingRequest]) -> QueryLimits:
         """Of requests that run together: a run that is ended by one is repeated one by one."""
         if len(items) == 1:
             return self.limits_of(items[0])
+
+        def authorize(right: Right, procedure: str) -> None:
+            for item in items:
+                self.guard.authorize(item.request.login, right, procedure)
+
         deadline = min(item.deadline for item in items)
-        return self._limits(deadline, lambda: any(item.cancelled for item in items))
+        return self._limits(deadline, lambda: any(item.cancelled for item in items), authorize)
 
     def surroundings(self) -> dict[str, Any]:
         """What a statement sees of the world: the time, and chance."""

@@ -3,7 +3,8 @@
 Every request of a gateway passes the ``Guard`` of the server that it reaches, before anything else
 is done with it, and every query does again once it is parsed. The guard knows the users as of the
 last log entry that was applied here, so what changes there counts from the next request on. A
-request that is not in the table is refused.
+request that is not in the table is refused. A procedure names its own right, and the engine asks
+``Guard.authorize`` at each call, so a statement inside a string has no more rights than its user.
 
 The refusals are those that drivers know. ``AuthorizationExpired`` makes a driver throw the
 connection away and log on again; it is said of a login whose password was changed, or whose user
@@ -16,16 +17,15 @@ from collections.abc import Iterable, Mapping
 from enum import Enum, auto
 from typing import TypeAlias
 
-from rayft.actors.auth.users import CLUSTER, NOBODY, Right, User, Users
+from rayft.actors.auth.users import CLUSTER, NOBODY, User, Users
 from rayft.actors.errors import NotLeader
 from rayft.actors.rpc.requests import Op, Request
 from rayft.bolt import status as codes
-from rayft.graph.cypher.apoc.support.statements import SCHEMA_CALLS
-from rayft.graph.cypher.procedures.change_procedures import ADMIN_CALLS
 from rayft.graph.cypher.procedures.load_csv import LOAD_CSV
 from rayft.graph.cypher.syntax import Mode
 from rayft.graph.engine import Prepared
 from rayft.graph.errors import GraphError
+from rayft.graph.rights import Right
 
 __all__ = ["OPERATIONS", "Guard", "Whoever", "rights_for"]
 
@@ -89,30 +89,20 @@ _ROLES = {
 }
 
 
-def rights_for(prepared: Prepared) -> frozenset[Right]:
-    """What a query takes. To see a plan takes no more than reading."""
+def rights_for(prepared: Prepared) -> dict[Right, str]:
+    """The rights that the text of a query shows it to need, each with the procedure that needs it.
+
+    The name is empty for the right that reading or writing takes. A plan needs only reading.
+    """
     if prepared.mode is Mode.EXPLAIN:
-        return _READ
-    called = prepared.shape.analysed.calls
-    if not called:
-        return _KINDS[prepared.kind]
-    further = [right for name, right in _CALLS.items() if name in called]
-    return _KINDS[prepared.kind].union(further)
+        return {Right.READ: ""}
+    shape = prepared.shape
+    needed = {shape.procedures[name].right: name for name in shape.analysed.calls}
+    needed.pop(Right.READ, None)
+    return {_KINDS[prepared.kind]: ""} | needed
 
 
-_READ = frozenset({Right.READ})
-# What some calls take besides.
-_CALLS = {
-    LOAD_CSV: Right.LOAD,
-    **dict.fromkeys(SCHEMA_CALLS, Right.SCHEMA),
-    **dict.fromkeys(ADMIN_CALLS, Right.ADMINISTER),
-}
-_KINDS = {
-    "read": _READ,
-    "show": _READ,
-    "write": frozenset({Right.WRITE}),
-    "schema": frozenset({Right.SCHEMA}),
-}
+_KINDS = {"read": Right.READ, "show": Right.READ, "write": Right.WRITE, "schema": Right.SCHEMA}
 
 
 class Guard:
@@ -146,6 +136,11 @@ class Guard:
         """Whether whoever asks has all these rights. Raises as ``check`` does."""
         if request.login != CLUSTER:
             self._check_rights(self._user(request.login), needed)
+
+    def authorize(self, login: int, right: Right, procedure: str = "") -> None:
+        """Check one right, which ``procedure`` requires if it is named. Raises as ``check``."""
+        if login != CLUSTER:
+            self._check_rights(self._user(login), (right,), procedure)
 
     def administers(self, request: Request) -> bool:
         """Whether whoever asks may see and end what others run."""
@@ -181,7 +176,7 @@ class Guard:
             code=codes.AUTHORIZATION_EXPIRED,
         )
 
-    def _check_rights(self, user: User, needed: Iterable[Right]) -> None:
+    def _check_rights(self, user: User, needed: Iterable[Right], procedure: str = "") -> None:
         for right in needed:  # none: the transaction in which the password is changed
             if user.change_required:
                 raise GraphError(
@@ -191,8 +186,9 @@ class Guard:
                 )
             if right not in user.rights:
                 has = f"has {', '.join(user.roles)}" if user.roles else "has no role"
+                task = _TASKS[right] if procedure in ("", LOAD_CSV) else f"Calling {procedure}"
                 raise GraphError(
-                    f"{_TASKS[right]} needs the role {_ROLES[right]}, or a higher one; "
+                    f"{task} needs the role {_ROLES[right]}, or a higher one; "
                     f"'{user.name}' {has}. Nothing was done.{self._missing_administrator()}",
                     code=codes.FORBIDDEN,
                 )

@@ -21,7 +21,6 @@ from operator import attrgetter
 from typing import Any
 
 from rayft.actors import limits
-from rayft.actors.auth.users import Right
 from rayft.actors.bookmarks import bookmark_of
 from rayft.actors.execution.pending_request import PendingRequest
 from rayft.actors.execution.recording import Recording
@@ -36,6 +35,7 @@ from rayft.graph.engine import Result, Transaction
 from rayft.graph.errors import CypherArgumentError, CypherTypeError, GraphError
 from rayft.graph.notifications import UNKNOWN_TYPE, Notification
 from rayft.graph.result import statistics_map
+from rayft.graph.rights import Right
 from rayft.graph.storage.write_set import Counters
 from rayft.graph.values.vector import Vector
 

@@ -26,6 +26,7 @@ from rayft.bolt.limits import RESULTS
 from rayft.bolt.packer import Packer
 from rayft.bolt.packstream import unpack
 from rayft.graph.errors import GraphError
+from rayft.graph.rights import Right
 
 __all__ = ["READER", "Registration", "check_name", "make_registration", "read_registration"]
 
@@ -55,6 +56,7 @@ class Registration:
     description: str
     python: str
     code: bytes
+    right: Right  # what a user needs to call it
 
     def load(self) -> Callable[..., Any]:
         """The function itself. Raises ``GraphError`` if it cannot be had here."""
@@ -83,12 +85,16 @@ def make_registration(
     function: Callable[..., Any],
     name: str | None,
     columns: Sequence[str] | Mapping[str, type] | None,
+    right: str = Right.READ.value,
 ) -> tuple[str, bytes]:
     """The name of a function, and its registration.
 
     Raises ``ValueError``: it cannot be called from Cypher; ``TypeError``: it cannot be shipped.
     """
     name = check_name(str(name or getattr(function, "__name__", "")))
+    rights = [each.value for each in Right]
+    if right not in rights:
+        raise ValueError(f"{right!r} is not a right: use one of {', '.join(rights)}")
     procedure = columns is not None or inspect.isgeneratorfunction(function)
     inputs, defaults, more, reads = _signature(function, name, procedure)
     if columns is None:
@@ -104,8 +110,12 @@ def make_registration(
         "reads": reads,
         "description": (inspect.getdoc(function) or "").partition("\n")[0],
         "python": _PYTHON,
-        "code": _code(function),
     }
+    if right == Right.READ.value:
+        record["code"] = _code(function)
+    else:
+        # A server of format 3 finds no code and refuses it, instead of letting everybody call it.
+        record["restricted"] = {"right": right, "code": _code(function)}
     return name, _PACKER.pack(record)
 
 
@@ -154,6 +164,7 @@ def read_registration(record: bytes) -> Registration:
     """Raises ``ValueError`` for bytes that ``make_registration`` did not make."""
     value, _ = unpack(record, 0, RESULTS)
     try:
+        body = dict(value).get("restricted") or {"right": Right.READ.value, "code": value["code"]}
         return Registration(
             check_name(value["name"]),
             bool(value["procedure"]),
@@ -164,7 +175,8 @@ def read_registration(record: bytes) -> Registration:
             bool(value["reads"]),
             str(value["description"]),
             str(value["python"]),
-            bytes(value["code"]),
+            bytes(body["code"]),
+            Right(body["right"]),
         )
     except (KeyError, TypeError) as error:
         raise ValueError(f"a registration is damaged: {error!r}") from error

@@ -24,7 +24,7 @@ from rayft.actors.auth.user_changes import (
     change_record,
     refused,
 )
-from rayft.actors.auth.users import ROLES, Right
+from rayft.actors.auth.users import ROLES
 from rayft.actors.errors import OLDER
 from rayft.actors.gateway.replies import answer_of_any, check_reply
 from rayft.actors.gateway.router import Router, ServerLost
@@ -35,6 +35,7 @@ from rayft.bolt import status as codes
 from rayft.bolt.packer import Packer
 from rayft.graph.cypher.literals import quoted_name
 from rayft.graph.errors import GraphError
+from rayft.graph.rights import Right
 
 __all__ = ["Held", "catch_up", "change_users", "gather_about_users"]
 

@@ -77,18 +77,22 @@ class Batches:
                 "rayft.transaction_id. Nothing was done; run it without one.",
                 code="Neo.ClientError.Statement.ArgumentError",
             )
-        item.on_root = lambda root, index: self._begin(item, root, index)
+        item.on_root = lambda root, index: self._run_reads(lambda: self._begin(item, root, index))
 
     def _begin(self, item: PendingRequest, root: Root, index: int) -> None:
+        """In a reader thread: the strings of apoc.periodic.iterate are parsed here."""
         assert item.prepared is not None
-        statement = BatchedStatement(
-            item.prepared,
-            item.parameters,
-            limits=self._service.limits_of(item),
-            **self._service.surroundings(),
-        )
-        run = _Run(item, statement, root, index)
-        self._run_reads(lambda: self._go_on(run, lambda: None))
+        try:
+            statement = BatchedStatement(
+                item.prepared,
+                item.parameters,
+                limits=self._service.limits_of(item),
+                **self._service.surroundings(),
+            )
+        except Exception as error:
+            self._service.reply(item, self._service.failed(item, error))
+        else:
+            self._go_on(_Run(item, statement, root, index), lambda: None)
 
     def _go_on(self, run: _Run, learn: Callable[[], None]) -> None:
         """In a reader thread: take in what became of the last step, and find the next."""

@@ -24,6 +24,7 @@ from rayft.bolt import status as codes
 from rayft.graph.cypher.functions.reserved import RESERVED_NAMES
 from rayft.graph.cypher.procedures.procedures import BUILT_IN
 from rayft.graph.errors import GraphError
+from rayft.graph.rights import Right
 
 __all__ = ["EngineChanges"]
 
@@ -82,6 +83,9 @@ class EngineChanges:
                 )
             return
         found = read_registration(registration)
+        if found.right is not Right.READ:
+            what = "A function that requires a right"
+            formats.require(formats.RESTRICTED_FUNCTIONS, self._replica.format, what)
         if name in BUILT_IN if found.procedure else name.lower() in RESERVED_NAMES:
             raise GraphError(
                 f"`{name}` is built in: choose another name.", code=codes.STATEMENT_ARGUMENT_ERROR

@@ -34,7 +34,7 @@ __all__ = ["FORMATS", "FORMAT_VERSION", "SnapshotMeta", "SnapshotStore", "mark_o
 
 FORMAT_VERSION = 5
 # The format of files by that of the log.
-FORMATS = {1: 3, 2: 4, 3: FORMAT_VERSION}
+FORMATS = {1: 3, 2: 4, 3: FORMAT_VERSION, 4: FORMAT_VERSION}
 
 _MAGIC = b"RFTSNAP1"
 # A file is synced each time that it has grown by this: the log's own syncs, on the same disk, must

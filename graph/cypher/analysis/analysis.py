@@ -242,7 +242,16 @@ class _Analysis(SubqueryAnalysis):
                         clause.position,
                     )
             else:
-                wrote = wrote or _updates(clause)
+                wrote = wrote or self._updates(clause)
+
+    def _updates(self, clause: Clause) -> bool:
+        """Whether a clause updates, or a subquery or a procedure in it does."""
+        if isinstance(clause, CallSubquery):
+            return any(self._updates(each) for part in clause.query.parts for each in part.clauses)
+        if isinstance(clause, CallProcedure):
+            signature = (self.procedures or {}).get(clause.name)
+            return signature is not None and signature.writes
+        return isinstance(clause, UPDATING)
 
     # ------------------------------------------------------------------ reading clauses
 
@@ -451,13 +460,6 @@ class _Analysis(SubqueryAnalysis):
         if command.returns is None:
             return tuple(self.scope)
         return tuple(self.projection(Return(command.returns), self.scope, {}))
-
-
-def _updates(clause: Clause) -> bool:
-    """Whether a clause updates, or a subquery in it does."""
-    if isinstance(clause, CallSubquery):
-        return any(_updates(inner) for part in clause.query.parts for inner in part.clauses)
-    return isinstance(clause, UPDATING)
 
 
 def _name(clause: Clause) -> str:

@@ -14,6 +14,7 @@ from rayft.graph.cypher.procedures.procedures import Call
 from rayft.graph.cypher.procedures.schema_commands import schema_write_set
 from rayft.graph.cypher.syntax import SchemaCommand
 from rayft.graph.errors import SchemaError
+from rayft.graph.rights import Right
 from rayft.graph.storage.schema import (
     KEY,
     LABEL,
@@ -87,6 +88,7 @@ def distinct_values(call: Call, label: str, key: str) -> Iterator[Any]:
     "what is missing, and drops all other indexes and constraints, unless the last argument is "
     "false.",
     writes=True,
+    right=Right.SCHEMA,
 )
 def assert_schema(call: Call, indexes: Wanted, constraints: Wanted, drop: bool) -> Iterator[Any]:
     root, step = call.changes.root, WriteSet()

@@ -13,6 +13,7 @@ from rayft.graph.cypher.procedures.procedures import Call
 from rayft.graph.cypher.procedures.schema_commands import schema_write_set
 from rayft.graph.cypher.procedures.schema_procedures import joined_labels
 from rayft.graph.cypher.syntax import SchemaCommand
+from rayft.graph.rights import Right
 from rayft.graph.storage.schema import EXISTS, LABEL, NODE, RANGE, UNIQUE
 
 __all__ = ["SCHEMAS"]
@@ -121,6 +122,7 @@ def schema_graph(call: Call, include_properties: bool) -> Iterator[Any]:
     "Creates the indexes and constraints on nodes that are missing, and drops the others unless "
     "the last argument is false: {Person: ['', 'id']}, {Person: [['name', 'surname']]}.",
     writes=True,
+    right=Right.SCHEMA,
 )
 def assert_schema(
     call: Call, indexes: Any, unique: Any, existing: Any, drop: bool

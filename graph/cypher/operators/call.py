@@ -41,6 +41,7 @@ class ProcedureCallOperator(Operator):
         self.yields = yields
 
     def run(self, execution: Execution) -> Iterator[Chunk]:
+        execution.budget.require(self.procedure.right, self.procedure.name)
         context = execution.context
         wanted = frozenset([name for name, _ in self.yields])
         if not self.procedure.writes:

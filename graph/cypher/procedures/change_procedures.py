@@ -13,6 +13,7 @@ from rayft.graph.cypher.procedures.change_selectors import check_selectors, is_s
 from rayft.graph.cypher.procedures.procedures import Call, Procedure, Procedures
 from rayft.graph.cypher.runtime.references import objects
 from rayft.graph.errors import GraphError
+from rayft.graph.rights import Right
 from rayft.graph.storage.changes.change_events import LoggedTransaction
 from rayft.graph.storage.changes.change_log import FULL, OFF
 from rayft.graph.storage.store import Root
@@ -20,17 +21,12 @@ from rayft.graph.values import UUID
 from rayft.graph.values.vector import Chunk
 
 __all__ = [
-    "ADMIN_CALLS",
     "CHANGE_PROCEDURES",
     "INVALID",
     "identifier",
     "metadata_list",
 ]
 
-CHANGE_QUERY: Final = "db.cdc.query"
-CHANGE_RECORDS: Final = "rayft.changes.records"
-# For administrators only: they show what others did, and what has been deleted since.
-ADMIN_CALLS: Final = (CHANGE_QUERY, CHANGE_RECORDS)
 DISABLED: Final = "Neo.DatabaseError.ChangeDataCapture.Disabled"
 INVALID: Final = "Neo.ClientError.ChangeDataCapture.InvalidIdentifier"
 
@@ -197,19 +193,21 @@ CHANGE_PROCEDURES: Procedures = {
             description="The identifier from which on all changes that are kept can be read.",
         ),
         Procedure(
-            CHANGE_QUERY,
+            "db.cdc.query",
             (("from", "string"), ("selectors", "list of map")),
             _CHANGE,
             compute=_query,
             defaults=("", ()),
             description="Changes of nodes and relationships behind an identifier, in their order.",
+            right=Right.ADMINISTER,  # it shows what others did, and what was deleted since
         ),
         Procedure(
-            CHANGE_RECORDS,
+            "rayft.changes.records",
             (("from", "string"),),
             _RECORD,
             compute=_records,
             description="Transactions behind an identifier, for a database that follows this one.",
+            right=Right.ADMINISTER,
         ),
         Procedure(
             "rayft.changes.status",

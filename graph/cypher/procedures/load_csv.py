@@ -19,6 +19,7 @@ import numpy as np
 from rayft.graph.cypher.procedures.procedures import Call, Procedure
 from rayft.graph.cypher.runtime.references import objects
 from rayft.graph.errors import CypherArgumentError, CypherTypeError, GraphError
+from rayft.graph.rights import Right
 from rayft.graph.values.vector import Chunk, Kind, Vector
 
 __all__ = ["LOAD_CSV", "NO_FILES", "CsvForm", "CsvLines", "CsvSource", "load_csv"]
@@ -81,7 +82,8 @@ def load_csv(source: CsvSource) -> Procedure:
 
     inputs = ("file", "headers", "delimiter", "quote", "empty", "ignore_bad")
     outputs = (("row", "any"), ("linenumber", "integer"), ("file", "string"))
-    return Procedure(LOAD_CSV, tuple((name, "any") for name in inputs), outputs, compute=compute)
+    untyped = tuple((name, "any") for name in inputs)
+    return Procedure(LOAD_CSV, untyped, outputs, compute=compute, right=Right.LOAD)
 
 
 def _map(names: list[str], row: list[Any]) -> dict[str, Any]:

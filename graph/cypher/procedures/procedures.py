@@ -18,6 +18,7 @@ from rayft.graph.cypher.runtime.budget import Budget
 from rayft.graph.cypher.runtime.references import NodeRef, PathRef, RelationshipRef, tighten
 from rayft.graph.cypher.runtime.semantics import type_name
 from rayft.graph.errors import CypherSemanticError, CypherTypeError
+from rayft.graph.rights import Right
 from rayft.graph.storage.schema import NODE, RELATIONSHIP
 from rayft.graph.values.vector import Chunk
 
@@ -86,6 +87,9 @@ class Procedure:
     ``inputs`` and ``outputs`` are (name, kind) pairs; kinds as in ``kinds.py``.
     ``defaults`` are the values of the last inputs where a call leaves them out. One that ``writes``
     is given with ``rows`` or ``compute``, and finds ``call.changes``.
+
+    ``right`` is what a user needs to call it, besides the right to write if it ``writes``. It is
+    checked at each call, also in a statement that is a string (``graph/rights.py``).
     """
 
     name: str
@@ -97,6 +101,7 @@ class Procedure:
     defaults: tuple[Any, ...] = ()
     description: str = ""
     writes: bool = False
+    right: Right = Right.READ
 
     @property
     def columns(self) -> tuple[str, ...]:

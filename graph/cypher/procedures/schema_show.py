@@ -17,7 +17,6 @@ from rayft.graph.cypher.functions.registry import descriptions
 from rayft.graph.cypher.literals import quoted_name
 from rayft.graph.cypher.memgraph.searching import VECTOR_INFO, vector_indexes
 from rayft.graph.cypher.parser.show import CONSTRAINTS_25
-from rayft.graph.cypher.procedures.change_procedures import ADMIN_CALLS
 from rayft.graph.cypher.procedures.dump_database import dump_database
 from rayft.graph.cypher.procedures.procedures import Call, Procedure, Procedures
 from rayft.graph.cypher.procedures.show_functions import (
@@ -28,6 +27,7 @@ from rayft.graph.cypher.procedures.show_functions import (
 )
 from rayft.graph.cypher.procedures.tool_procedures import CONFIGURATION, schema_info
 from rayft.graph.cypher.syntax import server_tables
+from rayft.graph.rights import Right
 from rayft.graph.storage.index.entries import Index
 from rayft.graph.storage.schema import (
     EXISTS,
@@ -393,7 +393,7 @@ def _procedure_row(procedure: Procedure) -> Row:
     return (
         *(procedure.name, procedure.description, "WRITE" if procedure.writes else "READ"),
         *(False, signature(procedure)),
-        *(arguments, results, procedure.name in ADMIN_CALLS),
+        *(arguments, results, procedure.right is Right.ADMINISTER),
         *(None, None, False, None, {"deprecated": False}),
     )
 

@@ -23,6 +23,7 @@ from rayft.graph.cypher.runtime.budget import Budget
 from rayft.graph.cypher.runtime.evaluation import Context
 from rayft.graph.cypher.runtime.references import NodeRef, RelationshipRef, materialise, tighten
 from rayft.graph.errors import CypherTypeError
+from rayft.graph.rights import Right
 from rayft.graph.values import UUID, Node, NumberVector, Relationship
 from rayft.graph.values.vector import Chunk
 
@@ -51,12 +52,20 @@ RowsCall = Callable[[Any, Budget, tuple[Any, ...]], Iterable[tuple[Any, ...]]]
 
 
 def user_function(
-    description: Description, least: int, most: int | None, call: ScalarCall
+    description: Description,
+    least: int,
+    most: int | None,
+    call: ScalarCall,
+    right: Right = Right.READ,
 ) -> Function:
-    """A function of ``least`` to ``most`` arguments (None: any number); nulls are passed on."""
+    """A function of ``least`` to ``most`` arguments (None: any number); nulls are passed on.
+
+    ``right`` is checked at each call.
+    """
     name = description.name
 
     def run(context: Context, *arguments: Any) -> Any:
+        context.budget.require(right, name)
         values = tuple(materialise(argument, context.root) for argument in arguments)
         return cypher_value(name, call(context.deadline_check, values))
 
@@ -77,6 +86,7 @@ def user_procedure(
     *,
     defaults: tuple[Any, ...] = (),
     description: str = "",
+    right: Right = Right.READ,
 ) -> Procedure:
     """A procedure whose rows are taken as they come; inputs and outputs as in ``Procedure``."""
 
@@ -91,7 +101,13 @@ def user_procedure(
         yield _chunk(outputs, rows)
 
     return Procedure(
-        name, inputs, outputs, compute=compute, defaults=defaults, description=description
+        name,
+        inputs,
+        outputs,
+        compute=compute,
+        defaults=defaults,
+        description=description,
+        right=right,
     )
 
 

@@ -19,6 +19,7 @@ from dataclasses import dataclass
 from math import inf
 
 from rayft.graph.errors import LimitError
+from rayft.graph.rights import Authorize, Right
 from rayft.graph.values.vector import CHUNK_ROWS, Chunk, Kind, Vector
 
 __all__ = ["Budget", "QueryLimits", "chunk_bytes", "vector_bytes"]
@@ -32,7 +33,7 @@ _OBJECT_BYTES = 64
 
 @dataclass(frozen=True, slots=True)
 class QueryLimits:
-    """What one statement may use."""
+    """What one statement may use, and what it may call."""
 
     # Gives seconds that only grow (time.monotonic); None: no deadline.
     clock: Callable[[], float] | None = None
@@ -44,6 +45,8 @@ class QueryLimits:
     memory_bytes_max: int = 1 << 30
     # Rows in a chunk; smaller only in tests.
     chunk_rows: int = CHUNK_ROWS
+    # Checks the rights of the user at each call of a procedure; None: everything is allowed.
+    authorize: Authorize | None = None
 
     def validate(self) -> None:
         """Raises ValueError for limits that make no sense."""
@@ -59,6 +62,7 @@ class Budget:
     """The running account of one statement. Not shared between threads."""
 
     __slots__ = (
+        "_authorize",
         "_cancelled",
         "_clock",
         "_deadline",
@@ -70,6 +74,7 @@ class Budget:
     )
 
     def __init__(self, limits: QueryLimits) -> None:
+        self._authorize = limits.authorize
         self._time = limits.clock
         self._clock = limits.clock if limits.deadline_s is not None else None
         self._deadline = limits.deadline_s or 0.0
@@ -94,6 +99,12 @@ class Budget:
             )
         if self._cancelled is not None and self._cancelled():
             raise LimitError("The transaction was terminated.", code=TERMINATED)
+
+    def require(self, right: Right, name: str, /) -> None:
+        """Raises GraphError if the user lacks the right that the procedure ``name`` requires."""
+        # Whoever runs a statement at all may read.
+        if right is not Right.READ and self._authorize is not None:
+            self._authorize(right, name)
 
     @contextmanager
     def timebox(self, seconds: float) -> Iterator[None]:

@@ -27,6 +27,7 @@ from rayft.graph.cypher.runtime.deleted_relationships import DeletedRelationship
 from rayft.graph.cypher.runtime.references import boxed, tighten
 from rayft.graph.cypher.temporal.values import Moment
 from rayft.graph.errors import CypherArgumentError, GraphError
+from rayft.graph.rights import Right
 from rayft.graph.storage.value_codes import Coded
 from rayft.graph.values import Node, Relationship
 from rayft.graph.values.element_ids import node_element_id, relationship_element_id
@@ -95,7 +96,7 @@ class Graph(Protocol):
 
 
 class Budget(Protocol):
-    """Memory of one statement."""
+    """Memory and rights of one statement."""
 
     lent_bytes: int
 
@@ -110,6 +111,9 @@ class Budget(Protocol):
 
     def release(self, size_bytes: int, /) -> None:
         """Count memory as given back."""
+
+    def require(self, right: Right, name: str, /) -> None:
+        """Raises GraphError if the user lacks the right that the function ``name`` requires."""
 
 
 class _NoBudget:
@@ -126,6 +130,9 @@ class _NoBudget:
 
     def release(self, size_bytes: int, /) -> None:
         """Nothing is counted."""
+
+    def require(self, right: Right, name: str, /) -> None:
+        """Everything is allowed."""
 
 
 def _no_deadline() -> None:

@@ -30,6 +30,7 @@ from rayft.graph.cypher.procedures.procedures import Call, Procedure
 from rayft.graph.cypher.runtime.references import NodeRef, PathRef, RelationshipRef
 from rayft.graph.cypher.runtime.semantics import type_name
 from rayft.graph.errors import CypherArgumentError, CypherTypeError, GraphError
+from rayft.graph.rights import Right
 from rayft.graph.values import Node, Relationship
 
 __all__ = ["FAILED", "Collected", "Namespace", "failure"]
@@ -222,7 +223,7 @@ class Namespace:
         return note
 
     def procedure(
-        self, signature: str, text: str, *, writes: bool = False
+        self, signature: str, text: str, *, writes: bool = False, right: Right = Right.READ
     ) -> Callable[[AnyFunction], AnyFunction]:
         """Declare a procedure: a function of a ``Call`` and the arguments that gives tuples."""
         head, _, result = signature.partition(") :: (")
@@ -251,6 +252,7 @@ class Namespace:
                 defaults=tuple(arguments.defaults),
                 description=text,
                 writes=writes,
+                right=right,
             )
             return implementation
 

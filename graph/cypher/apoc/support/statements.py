@@ -1,34 +1,24 @@
 """Statements that run within another one: those of ``apoc.cypher``, ``apoc.when`` and ``apoc.do``.
 
-They read and change the same transaction, and share its limits. What a statement is given as
-parameters it may also use as variables, like in Neo4j.
+They read and change the same transaction, and share its limits and its user's rights. What a
+statement is given as parameters it may also use as variables, like in Neo4j.
 """
 
 from __future__ import annotations
 
-from collections.abc import Collection, Iterator, Mapping
+from collections.abc import Iterator, Mapping
 from dataclasses import replace
 from typing import Any
 
 from rayft.graph.cypher.literals import quoted_name
 from rayft.graph.cypher.operators.base import ONE_ROW, Execution
-from rayft.graph.cypher.procedures.load_csv import LOAD_CSV
 from rayft.graph.cypher.runtime.references import boxed
 from rayft.graph.cypher.syntax import Mode
 from rayft.graph.errors import CypherArgumentError, LimitError
 
-__all__ = ["SCHEMA_CALLS", "refuse_calls", "run_statement", "with_variables"]
+__all__ = ["run_statement", "with_variables"]
 
-# What changes indexes and constraints in a query that may do something else, too.
-SCHEMA_CALLS = ("apoc.schema.assert", "schema.assert")
 FORBIDDEN = "Neo.ClientError.Security.Forbidden"
-_REFUSED = {
-    LOAD_CSV: (
-        "LOAD CSV",
-        "write it in the query itself, with CALL { ... } IN TRANSACTIONS for batches.",
-    ),
-    **{name: (name, "call it in the query itself.") for name in SCHEMA_CALLS},
-}
 # A statement that runs itself must come to an end, before the stack does.
 _NESTING_MAX = 10
 
@@ -39,27 +29,14 @@ def with_variables(text: str, names: Mapping[str, Any]) -> str:
     return f"WITH {items} {text}" if items else text
 
 
-def refuse_calls(calls: Collection[str]) -> None:
-    """What a user may do is judged by the statement that was sent, not by strings in it.
-
-    Raises:
-        CypherArgumentError: a statement that is a string calls for more than to read and write.
-    """
-    for name, instead in _REFUSED.items():
-        if name in calls:
-            raise CypherArgumentError(
-                f"{instead[0]} cannot be in a statement that is a string: {instead[1]}",
-                code=FORBIDDEN,
-            )
-
-
 def run_statement(
     execution: Execution, text: str, parameters: Mapping[str, Any] | None, *, writes: bool
 ) -> Iterator[dict[str, Any]]:
     """The rows of a statement, as maps of values of the engine.
 
     Raises:
-        GraphError: it is wrong, or it changes the graph where only reading is allowed.
+        GraphError: it is wrong, it changes the graph where only reading is allowed, or it calls
+            what the user may not call.
     """
     context, given = execution.context, dict(parameters or {})
     if context.nesting >= _NESTING_MAX:
@@ -73,7 +50,6 @@ def run_statement(
             "Only a statement that reads or writes data can run within another one: run indexes, "
             "constraints, EXPLAIN and IN TRANSACTIONS by themselves."
         )
-    refuse_calls(prepared.shape.analysed.calls)
     if prepared.kind == "write" and not writes:
         raise CypherArgumentError(
             "This procedure only reads: use apoc.cypher.doIt, apoc.do.when or apoc.do.case to"

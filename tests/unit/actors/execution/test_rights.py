@@ -6,13 +6,14 @@ from typing import Any
 
 import pytest
 
-from rayft.actors.auth.users import CLUSTER, NOBODY, ROLES, Right, User, Users
+from rayft.actors.auth.users import CLUSTER, NOBODY, ROLES, User, Users
 from rayft.actors.errors import NotLeader
 from rayft.actors.execution.rights import _KINDS, OPERATIONS, Guard, Whoever, rights_for
 from rayft.actors.rpc.requests import Op, Request
 from rayft.graph.cypher.analysis.analysis import Access
 from rayft.graph.engine import Engine
 from rayft.graph.errors import GraphError
+from rayft.graph.rights import Right
 
 HASH = "$scrypt$ln=1,r=1,p=1$AAAA$AAAA"
 ADA, BOB, EVE, KAY, OLD, NEW = range(10, 16)
@@ -103,6 +104,7 @@ STATEMENTS: list[tuple[str, set[Right]]] = [
     ("PROFILE CREATE (n)", {Right.WRITE}),
     ("CREATE (n)", {Right.WRITE}),
     ("MATCH (n) SET n.x = 1", {Right.WRITE}),
+    ("MATCH (n) CALL db.create.setNodeVectorProperty(n, 'v', [1.0])", {Right.WRITE}),
     ("MATCH (n) REMOVE n.x", {Right.WRITE}),
     ("MATCH (n) DETACH DELETE n", {Right.WRITE}),
     ("MERGE (n:A) RETURN n", {Right.WRITE}),
@@ -130,7 +132,7 @@ def test_every_kind_of_statement_has_a_rule() -> None:
 
 @pytest.mark.parametrize(("text", "rights"), STATEMENTS)
 def test_what_a_statement_takes(text: str, rights: set[Right]) -> None:
-    assert rights_for(Engine().prepare(text)) == rights
+    assert set(rights_for(Engine().prepare(text))) == rights
 
 
 @pytest.mark.parametrize(

@@ -13,6 +13,7 @@ from typing import Any
 import pytest
 from machines import GATEWAY, Machines
 
+from rayft.actors.auth.users import User, Users
 from rayft.actors.execution.engine_factory import CALL_FAILED, FORBIDDEN, GraphReader
 from rayft.actors.execution.pending_request import PendingRequest
 from rayft.actors.execution.query_service import QueryService
@@ -312,3 +313,33 @@ def test_functions_leave_the_servers_own_procedures_alone() -> None:
             service.engine, Root.empty(), None, **service.surroundings(), read_only=True
         )
         assert transaction.run(prepared).rows() == [("mine",)]
+
+
+def test_requests_that_run_together_keep_their_own_rights() -> None:
+    cluster = Cluster()
+    assert cluster.change(*make_registration(treble, None, None, "schema")).status is Status.DONE
+    service, replica = cluster.leader.service, cluster.leader.machine.replica
+    users = [User("ada", "", 10, ("admin",)), User("bob", "", 11, ("editor",))]
+    service.guard.learn(Users(users), 100)
+    logins = (10, 11, 10)
+    expected = [Status.DONE, Status.FAILED, Status.DONE]
+
+    reads = [cluster.request(Op.RUN, "RETURN treble(1)", login=n, count=-1) for n in logins]
+    items = [PendingRequest(GATEWAY, read, cluster.now + 600, cluster.now) for read in reads]
+    for item in items:
+        service.prepare(item)
+    replies = service.read_batch(items, replica.view(), replica.applied_index)
+    assert [reply.status for reply in replies] == expected
+
+    writes = [cluster.request(Op.RUN, "CREATE ({x: treble(1)})", login=n) for n in logins]
+    cluster.submit(*writes)
+    assert [status is Status.FAILED for status in cluster.done(*writes)] == [False, True, False]
+    assert cluster.nodes() == 2
+
+
+def test_a_restricted_function_waits_until_all_servers_check_its_right() -> None:
+    cluster = Cluster()
+    cluster.leader.machine.replica.format = 3
+    refused = cluster.change(*make_registration(treble, None, None, "administer"))
+    assert b"a server of this cluster runs an older version" in refused.body
+    assert cluster.register(treble).status is Status.DONE

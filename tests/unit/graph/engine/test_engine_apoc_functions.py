@@ -80,9 +80,8 @@ def test_help() -> None:
         "CALL apoc.cypher.run('CALL apoc.cypher.run($x, {}) YIELD value RETURN 1', {x: $load})",
     ],
 )
-def test_strings_read_no_files(text: str) -> None:
-    """Who may read files is judged by the statement that was sent."""
-    with pytest.raises(GraphError, match="LOAD CSV cannot be"):
+def test_strings_read_no_files_without_an_import_directory(text: str) -> None:
+    with pytest.raises(GraphError, match="--import_directory"):
         Graph().run(text, load="LOAD CSV FROM 'file:///a.csv' AS row RETURN row")
 
 
@@ -102,7 +101,8 @@ def test_a_timebox_gives_the_rows_that_came_in_time() -> None:
     assert 0 < graph.value(text, inner=slow) < 1_000_000
 
 
-def test_a_schema_is_not_changed_by_a_string() -> None:
-    text = "CALL apoc.cypher.doIt('CALL apoc.schema.assert({}, {}) YIELD label RETURN label', {})"
-    with pytest.raises(GraphError, match="call it in the query itself"):
-        Graph().run(f"{text} YIELD value RETURN value")
+def test_a_string_may_change_the_schema() -> None:
+    graph = Graph()
+    inner = "CALL apoc.schema.assert({A: ['x']}, {}) YIELD label RETURN label"
+    graph.run("CALL apoc.cypher.doIt($inner, {})", inner=inner)
+    assert graph.value("SHOW RANGE INDEXES YIELD labelsOrTypes") == ["A"]

@@ -1,0 +1,29 @@
+"""Rights: what a statement or a procedure may require of the user who runs it.
+
+The engine knows no users. Each procedure names the right that it requires, and each call asks the
+``Authorize`` function of the running statement (``QueryLimits.authorize``). A statement inside a
+string shares the budget of the statement that runs it, and so asks the same function.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Callable
+from enum import Enum
+from typing import TypeAlias
+
+__all__ = ["Authorize", "Right"]
+
+
+class Right(Enum):
+    """What a role may allow. The values are the names that users write."""
+
+    READ = "read"
+    WRITE = "write"  # nodes, relationships, their labels, types and properties
+    LOAD = "load"  # files of the import directory
+    SCHEMA = "schema"  # indexes and constraints
+    ADMINISTER = "administer"  # users, servers, backups, changes, other users' transactions
+
+
+# Takes a right and the name of the procedure or function that requires it. Raises GraphError if
+# the user lacks the right.
+Authorize: TypeAlias = Callable[[Right, str], None]
