@@ -1,4 +1,4 @@
-"""A database that follows another one: a copy of its graph, and then its transactions in order.
+"""A standby: a cluster that gets a copy of another one's graph, and then its transactions in order.
 
 ::
 
@@ -11,6 +11,10 @@
 
 Nothing is remembered in this process. The position is a part of the graph here, and changes with
 it. So whoever is lost, on either side or in between, no transaction is left out or applied twice.
+
+The source's followers are asked first, to spare its leader. But a follower may be dead, or behind
+the standby, so whatever it fails to answer the leader is asked. The position is always read from
+the standby's leader. Only a leader's refusal ends the following; all else is tried again.
 """
 
 from __future__ import annotations
@@ -18,18 +22,21 @@ from __future__ import annotations
 import time
 from collections.abc import Callable, Iterator
 from dataclasses import dataclass
+from functools import partial
 from pathlib import Path
 from tempfile import TemporaryDirectory
-from typing import Any, Final
+from typing import Any, Final, TypeVar
 
 import neo4j
 from neo4j.exceptions import DriverError, Neo4jError
 
 from rayft.actors.backup.files import receive_backup, send_backup
+from rayft.actors.storage.backup_file import BackupHead
+from rayft.bolt import status as codes
 from rayft.bolt.limits import AUTHENTICATED
 from rayft.graph.cypher.procedures.change_procedures import INVALID
 
-__all__ = ["RETRY_SECONDS", "Followed", "Follower", "NotFollowing", "is_passing"]
+__all__ = ["NotFollowing", "Progress", "Standby"]
 
 # What is applied together. A message to a server has at most 16 MiB.
 BATCH_BYTES: Final = 4 * 2**20
@@ -37,8 +44,13 @@ BATCH_RECORDS: Final = 1_000
 RECORD_BYTES_MAX: Final = AUTHENTICATED.message_bytes_max - 65_536
 POLL_SECONDS: Final = 0.25
 RETRY_SECONDS: Final = 1.0
+FETCH_ROWS: Final = 100
+# After a follower has failed. Each attempt at a dead one may cost a timeout.
+LEADER_ONLY_SECONDS: Final = 30.0
 
 _STATUS: Final = "CALL rayft.changes.status() YIELD mode, newest, following"
+
+T = TypeVar("T")
 
 
 class NotFollowing(Exception):
@@ -46,19 +58,19 @@ class NotFollowing(Exception):
 
 
 @dataclass(frozen=True, slots=True)
-class Followed:
-    """How far the follower is: transactions behind, and for how many seconds already."""
+class Progress:
+    """How many transactions the standby is behind, and for how many seconds already."""
 
     transactions: int
     seconds: float
     applied: int  # since it was started
 
 
-class Follower:
-    """See the module.
+class Standby:
+    """Keeps one cluster up to date with another.
 
     Args:
-        source: a driver for the database that is followed, at ``address``.
+        source: a driver for the cluster that is followed, at ``address``.
         target: a driver for the one that follows.
     """
 
@@ -67,17 +79,44 @@ class Follower:
         self._address = address
         self._target = target
         self._applied = 0
-        self._level_at = time.monotonic()  # when nothing was missing last
+        self._claimed = False  # whether this object has stopped the target's writes
+        self._caught_up_at = time.monotonic()
+        self._leader_only_until = 0.0
+
+    def run(self, *, replace: bool, report: Callable[[str], None]) -> Iterator[Progress]:
+        """Begin, and then follow without end, however long servers of either side are away.
+
+        Raises ``NotFollowing``, or the ``Neo4jError`` of a refusal that waiting cannot mend.
+        """
+        begun, last_failure = False, ""
+        while True:
+            try:
+                if not begun:
+                    self.begin(replace=replace, report=report)
+                    begun = True
+                for progress in self.follow():
+                    last_failure = ""
+                    yield progress
+            except (DriverError, Neo4jError) as error:
+                if not _is_transient(error):
+                    raise
+                failure = str(getattr(error, "message", None) or error).partition("\n")[0]
+                if failure != last_failure:
+                    report(f"trying again: {failure}")
+                last_failure = failure
+                time.sleep(RETRY_SECONDS)
 
     # ----------------------------------------------------------------- beginning
 
     def begin(self, *, replace: bool, report: Callable[[str], None]) -> None:
-        """Copy the graph, unless that was done before.
+        """Copy the graph, unless that was done before. It may be called again after an error.
 
         Raises ``NotFollowing``, and what the driver raises: clients can write here again only after
         ``take_over``.
         """
         mode, _, following = _row(self._target, _STATUS)
+        if self._claimed and not following:  # its clients may have written since
+            raise NotFollowing("it has taken over while the graph was being copied")
         if following and mode != "OFF" and not replace:
             report("going on")  # if this is another database, it will not know the position
             return
@@ -88,16 +127,19 @@ class Follower:
             report(f"{self._address} captures changes from now on")
         values = {"source": self._address, "replace": replace}
         _run(self._target, "CALL rayft.follow.begin($source, $replace)", values)
+        self._claimed = True
         self._copy(report)
 
     def _copy(self, report: Callable[[str], None]) -> None:
         with TemporaryDirectory(prefix="rayft-follow-") as folder:
             file = Path(folder) / "copy.backup"
-            with self._source.session(default_access_mode=neo4j.READ_ACCESS) as session:
+
+            def back_up(session: neo4j.Session) -> BackupHead:
                 # Any server may make the backup, but not one that captures no changes yet.
                 session.run("CALL db.cdc.current()").consume()
-                rows = session.run("BACKUP DATABASE")
-                head = receive_backup(file, (row["part"] for row in rows))
+                return receive_backup(file, (row["part"] for row in session.run("BACKUP DATABASE")))
+
+            head = self._read_source(back_up)
             with self._target.session() as session:
 
                 def step(statement: str, values: dict[str, Any]) -> list[list[Any]]:
@@ -116,59 +158,94 @@ class Follower:
 
     # ----------------------------------------------------------------- following
 
-    def follow(self) -> Iterator[Followed]:
-        """Apply what comes; how far this is, after each batch and each look in vain.
+    def follow(self) -> Iterator[Progress]:
+        """Apply what comes, and yield after each batch and each poll.
 
         Errors of either side are raised as they come. Then it can be called again.
         """
         while True:
-            (since,) = _row(self._target, "CALL db.cdc.current()")
-            try:
-                records = self._records(since)
-            except Neo4jError as error:
-                if error.code != INVALID:
-                    raise
-                raise NotFollowing(
-                    f"{self._address} does not have the next changes any more ({error.message}). "
-                    "Copy its graph again with --replace"
-                ) from None
+            since = self._position()
+            records = self._next_records(since)
             if records:
-                values = {"from": since, "records": records}
-                _run(self._target, "CALL rayft.follow.apply($from, $records)", values)
-                self._applied += len(records)
+                self._apply(since, records)
             yield self._progress()
             if not records:
                 time.sleep(POLL_SECONDS)
 
-    def _records(self, since: str) -> list[bytes]:
-        found: list[bytes] = []
-        size = 0
-        options: dict[str, Any] = {"default_access_mode": neo4j.READ_ACCESS, "fetch_size": 100}
-        with self._source.session(**options) as session:
-            for row in session.run("CALL rayft.changes.records($since)", since=since):
-                size += len(row["record"])
-                if len(row["record"]) > RECORD_BYTES_MAX:
-                    raise NotFollowing(
-                        f"a transaction of {len(row['record']) >> 20} MiB is too large to be sent. "
-                        "Copy the graph again with --replace"
-                    )
-                if found and size > BATCH_BYTES:
-                    break
-                found.append(row["record"])
-                if len(found) >= BATCH_RECORDS:
-                    break
-        return found
+    def _position(self) -> str:
+        return str(_row(self._target, "CALL db.cdc.current()")[0])
 
-    def _progress(self) -> Followed:
-        behind = max(0, _row(self._source, _STATUS)[1] - _row(self._target, _STATUS)[1])
+    def _next_records(self, since: str) -> list[bytes]:
+        try:
+            return self._read_source(partial(_records, since=since))
+        except Neo4jError as error:
+            if error.code != INVALID:
+                raise
+            raise NotFollowing(
+                f"{self._address} does not have the next changes any more ({error.message}). "
+                "Copy its graph again with --replace"
+            ) from None
+
+    def _apply(self, since: str, records: list[bytes]) -> None:
+        try:
+            values = {"from": since, "records": records}
+            _run(self._target, "CALL rayft.follow.apply($from, $records)", values)
+        except Neo4jError as error:
+            # An attempt whose answer was lost may have been committed after the position was read.
+            late = error.code == codes.STATEMENT_ARGUMENT_ERROR and self._position() != since
+            if not late or not _row(self._target, _STATUS)[2]:
+                raise
+        else:
+            self._applied += len(records)
+
+    def _progress(self) -> Progress:
+        newest = self._read_source(lambda session: session.run(_STATUS).single(strict=True)[1])
+        behind = max(0, newest - _row(self._target, _STATUS)[1])
         now = time.monotonic()
         if not behind:
-            self._level_at = now
-        return Followed(behind, now - self._level_at, self._applied)
+            self._caught_up_at = now
+        return Progress(behind, now - self._caught_up_at, self._applied)
+
+    def _read_source(self, read: Callable[[neo4j.Session], T]) -> T:
+        """Read from one of the source's followers, or from its leader if that fails."""
+        if time.monotonic() >= self._leader_only_until:
+            try:
+                return self._read_in_mode(neo4j.READ_ACCESS, read)
+            except (DriverError, Neo4jError):
+                self._leader_only_until = time.monotonic() + LEADER_ONLY_SECONDS
+        try:
+            return self._read_in_mode(neo4j.WRITE_ACCESS, read)
+        except (DriverError, Neo4jError):
+            self._leader_only_until = 0.0
+            raise
+
+    def _read_in_mode(self, mode: str, read: Callable[[neo4j.Session], T]) -> T:
+        with self._source.session(default_access_mode=mode, fetch_size=FETCH_ROWS) as session:
+            return read(session)
+
+
+def _records(session: neo4j.Session, since: str) -> list[bytes]:
+    """One batch of the transactions behind the identifier ``since``."""
+    found: list[bytes] = []
+    size = 0
+    for row in session.run("CALL rayft.changes.records($since)", since=since):
+        size += len(row["record"])
+        if len(row["record"]) > RECORD_BYTES_MAX:
+            raise NotFollowing(
+                f"a transaction of {len(row['record']) >> 20} MiB is too large to be sent. "
+                "Copy the graph again with --replace"
+            )
+        if found and size > BATCH_BYTES:
+            break
+        found.append(row["record"])
+        if len(found) >= BATCH_RECORDS:
+            break
+    return found
 
 
 def _row(driver: neo4j.Driver, query: str) -> list[Any]:
-    with driver.session(default_access_mode=neo4j.READ_ACCESS) as session:
+    """The only row of a query, from the leader."""
+    with driver.session() as session:
         return session.run(query).single(strict=True).values()
 
 
@@ -185,9 +262,10 @@ def _run(driver: neo4j.Driver, query: str, values: dict[str, Any] | None = None)
         session.run(query, values or {}).consume()
 
 
-def is_passing(error: Exception) -> bool:
-    """Whether it may be better a moment later: a server was lost, or there is no leader."""
-    if isinstance(error, Neo4jError):
-        unknown = error.code.endswith("TransactionCommitFailed")  # the position tells
-        return error.is_retryable() or unknown
-    return isinstance(error, DriverError)
+def _is_transient(error: DriverError | Neo4jError) -> bool:
+    """Whether waiting may help. Every step can be repeated, even if it may have been done."""
+    if isinstance(error, DriverError) or error.is_retryable():
+        return True
+    code = error.code or ""
+    ended_early = code.startswith(("Neo.ClientError.Transaction.", "Neo.TransientError."))
+    return ended_early or code.startswith("Neo.DatabaseError.")

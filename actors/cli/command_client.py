@@ -1,5 +1,7 @@
 """How the commands about a running cluster reach it: over Bolt, as its clients do.
 
+All of them take the same flags and environment variables (``client/cluster_address.py``).
+
 Exit status of all of them: 0 done; 1 certainly not done; 2 called wrongly; 3 unknown whether done.
 """
 
@@ -8,7 +10,7 @@ from __future__ import annotations
 import logging
 import os
 import sys
-from collections.abc import Iterator
+from collections.abc import Callable, Iterator
 from contextlib import contextmanager
 from typing import Any
 
@@ -18,11 +20,18 @@ from neo4j.exceptions import AuthError, DriverError, Neo4jError
 
 from rayft.actors.addresses import join_host_port, parse_address
 from rayft.actors.cli.subcommand import NOT_DONE_STATUS
+from rayft.actors.client.cluster_address import (
+    ADDRESS_VARIABLES,
+    DEFAULT_PORT,
+    PASSWORD_VARIABLE,
+    USERNAME_VARIABLE,
+    ClusterAddress,
+)
 from rayft.actors.config import ConfigurationError, read_text
 from rayft.actors.launch.flags import flags
 
 __all__ = [
-    "ClusterAddress",
+    "Address",
     "Failed",
     "HostPort",
     "NotNow",
@@ -30,6 +39,7 @@ __all__ = [
     "address_option",
     "cluster_option",
     "connected",
+    "new_driver",
 ]
 
 # What the driver logs, these commands say in their own words.
@@ -42,13 +52,7 @@ _LIMITS: dict[str, Any] = {
     "connection_acquisition_timeout": CONNECT_SECONDS_MAX,
     "telemetry_disabled": True,
 }
-# The names that cypher-shell knows.
-USERNAME_VARIABLE, PASSWORD_VARIABLE = "NEO4J_USERNAME", "NEO4J_PASSWORD"
-# Encrypted; the last for certificates that no authority has signed.
-SCHEMES = ("bolt", "bolt+s", "bolt+ssc")
-# Those that find the other servers of the cluster, too.
-ROUTING_SCHEMES = ("neo4j", "neo4j+s", "neo4j+ssc")
-DEFAULT_CLUSTER = "neo4j://127.0.0.1:7687"
+DEFAULT_ADDRESS = f"127.0.0.1:{DEFAULT_PORT}"
 
 
 class Failed(click.ClickException):
@@ -84,23 +88,30 @@ def _keep(context: click.Context, parameter: click.Parameter, value: str | None)
     context.meta[f"{__name__}.{parameter.name}"] = value
 
 
-class Address(HostPort):
-    """The same, with a scheme if one is given."""
+class Address(click.ParamType[str]):
+    """The address of any server, in the form that ``connected`` takes.
 
-    def __init__(self, schemes: tuple[str, ...] = SCHEMES) -> None:
-        self._schemes = schemes
+    A ``routed`` command goes on with other servers, unless the scheme is ``bolt``. The others talk
+    to the named server under any scheme, because they must work while the cluster has no leader.
+    """
+
+    name = "address"
+
+    def __init__(self, *, routed: bool) -> None:
+        self._routed = routed
 
     def convert(self, value: Any, param: Any, ctx: Any) -> str:
-        scheme, separator, place = str(value).rpartition("://")
-        if separator and scheme not in self._schemes:
-            known = ", ".join(f"{name}://" for name in self._schemes)
-            self.fail(f"the scheme '{scheme}://' is unknown; use one of {known}", param, ctx)
-        spelling = super().convert(place, param, ctx)
-        return str(value) if separator else spelling  # a certificate may be for that name
+        try:
+            address = ClusterAddress.parse(str(value))
+        except ValueError as error:
+            self.fail(str(error), param, ctx)
+        if not self._routed:
+            return str(address.direct())
+        return str(address) if address.scheme else f"neo4j://{address}"
 
 
 # A decorator: who logs on, for ``connected``.
-login_options = flags(
+_login_options = flags(
     click.option(
         "-u",
         "--username",
@@ -120,60 +131,39 @@ login_options = flags(
         callback=_keep,
         help="File that contains only the password.",
     ),
-)
-
-# A decorator: the command takes an ``address``, and who logs on there.
-address_option = flags(
     click.option(
-        "--address",
-        metavar="HOST:PORT",
-        type=Address(),
-        default="127.0.0.1:7687",
-        show_default=True,
-        help="Bolt address of any server of the cluster. If connections must be encrypted: "
-        "bolt+s://HOST:PORT, or bolt+ssc://HOST:PORT for a self-signed certificate.",
+        "-p",
+        "--password",
+        metavar="PASSWORD",
+        expose_value=False,
+        callback=_keep,
+        help="The password. Other users of this machine can see it here: prefer --password_file.",
     ),
-    login_options,
 )
 
 
-class ClusterAddress(Address):
-    """The address of any server; without a scheme, the others are found from it."""
-
-    def __init__(self) -> None:
-        super().__init__((*ROUTING_SCHEMES, *SCHEMES))
-
-    def convert(self, value: Any, param: Any, ctx: Any) -> str:
-        address = super().convert(value, param, ctx)
-        return address if "://" in address else f"neo4j://{address}"
-
-
-# A decorator: the password as cypher-shell takes it.
-password_option = click.option(
-    "-p",
-    "--password",
-    metavar="PASSWORD",
-    expose_value=False,
-    callback=_keep,
-    help="The password. Other users of this machine can see it here: prefer --password_file.",
-)
-
-
-# A decorator: the ``address`` of a cluster, and who logs on there. Another server is used if one
-# fails.
-cluster_option = flags(
-    click.option(
+def _address_flag(*, routed: bool) -> Callable[[Any], Any]:
+    return click.option(
         "-a",
         "--address",
         metavar="URI",
-        type=ClusterAddress(),
-        default=DEFAULT_CLUSTER,
+        type=Address(routed=routed),
+        default=DEFAULT_ADDRESS,
         show_default=True,
-        envvar=["NEO4J_URI", "NEO4J_ADDRESS"],
-        help="Address of any server of the cluster. neo4j+s:// encrypts.",
-    ),
-    login_options,
-    password_option,
+        envvar=ADDRESS_VARIABLES,
+        show_envvar=True,
+        help="Address of any server of the cluster: HOST:PORT or neo4j://HOST:PORT. neo4j+s:// "
+        "encrypts, and neo4j+ssc:// accepts a self-signed certificate.",
+    )
+
+
+# A decorator: the ``address`` of the server that the command talks to, and who logs on there.
+address_option = flags(_address_flag(routed=False), _login_options)
+
+# A decorator: the same for a command that uses another server if one fails, and its ``database``.
+cluster_option = flags(
+    _address_flag(routed=True),
+    _login_options,
     click.option(
         "-d",
         "--database",
@@ -193,7 +183,7 @@ def connected(address: str, *, ask_name: bool = False) -> Iterator[neo4j.Driver]
     meta, name = click.get_current_context().meta, f"{__name__}.username"
     if ask_name and not meta.get(name) and _wants_login(address):
         meta[name] = click.prompt("User name", err=True)
-    with neo4j.GraphDatabase.driver(_url(address), **_LIMITS, auth=_credentials()) as driver:
+    with new_driver(address) as driver:
         try:
             driver.verify_connectivity()
         except AuthError as error:
@@ -208,6 +198,11 @@ def connected(address: str, *, ask_name: bool = False) -> Iterator[neo4j.Driver]
                 "encryption. Nothing was done."
             ) from None
         yield driver
+
+
+def new_driver(address: str) -> neo4j.Driver:
+    """A driver with this command's login. It connects when it is first used."""
+    return neo4j.GraphDatabase.driver(_url(address), **_LIMITS, auth=_credentials())
 
 
 def _wants_login(address: str) -> bool:

@@ -11,11 +11,11 @@ from collections.abc import Sequence
 from typing import Final
 
 import click
-import neo4j
 from neo4j.exceptions import DriverError, Neo4jError
 
-from rayft.actors.backup.standby import RETRY_SECONDS, Followed, Follower, NotFollowing, is_passing
-from rayft.actors.cli.command_client import ClusterAddress, Failed, cluster_option, connected
+from rayft.actors.backup.files import BackupRefused
+from rayft.actors.backup.standby import NotFollowing, Progress, Standby
+from rayft.actors.cli.command_client import Address, Failed, cluster_option, connected, new_driver
 from rayft.actors.cli.subcommand import run_subcommand
 
 __all__ = ["follow"]
@@ -30,7 +30,7 @@ def follow(arguments: Sequence[str]) -> int:
 
 
 @click.command(context_settings={"max_content_width": 100})
-@click.argument("source", type=ClusterAddress(), required=False)
+@click.argument("source", type=Address(routed=True), required=False)
 @cluster_option
 @click.option(
     "--replace",
@@ -58,64 +58,51 @@ def _follow(
     """
     if take_over is (source is not None):
         raise click.UsageError("give either SOURCE or --take-over")
-    with connected(address) as target:
-        try:
-            if source is None:
-                followed = Follower(target, "", target).take_over()
-                click.echo(f"{address} does not follow {followed} any more, and takes writes")
-                return
-            signal.signal(signal.SIGTERM, signal.default_int_handler)
-            with connected(source) as driver:
-                try:
-                    _keep_following(Follower(driver, source, target), replace)
-                except KeyboardInterrupt:
-                    _say("stopped")
-        except NotFollowing as error:
-            raise Failed(f"{address} cannot follow: {error}.") from None
-        except (DriverError, Neo4jError) as error:
-            raise Failed(str(getattr(error, "message", None) or error)) from None
+    try:
+        if source is None:
+            with connected(address) as target:
+                followed = Standby(target, "", target).take_over()
+            click.echo(f"{address} does not follow {followed} any more, and takes writes")
+        else:
+            _keep_following(source, address, replace)
+    except (NotFollowing, BackupRefused) as error:
+        raise Failed(f"{address} cannot follow: {error}.") from None
+    except (DriverError, Neo4jError) as error:
+        raise Failed(str(getattr(error, "message", None) or error)) from None
 
 
-def _keep_following(follower: Follower, replace: bool) -> None:
-    follower.begin(replace=replace, report=_say)
+def _keep_following(source: str, address: str, replace: bool) -> None:
+    signal.signal(signal.SIGTERM, signal.default_int_handler)
     lag = _Lag()
-    while True:
+    with new_driver(source) as followed, new_driver(address) as target:
         try:
-            for followed in follower.follow():
-                lag.show(followed)
-        except (DriverError, Neo4jError) as error:
-            if not is_passing(error):
-                raise
-            lag.lost(error)
-            time.sleep(RETRY_SECONDS)
+            for progress in Standby(followed, source, target).run(replace=replace, report=lag.say):
+                lag.show(progress)
+        except KeyboardInterrupt:
+            lag.say("stopped")
 
 
 class _Lag:
-    """Tells how far the follower is, now and then, and when that is news."""
+    """Tells how far the standby is, now and then, and when that is news."""
 
     def __init__(self) -> None:
         self._said = ""
         self._at = -REPORT_SECONDS
 
-    def show(self, followed: Followed) -> None:
+    def show(self, progress: Progress) -> None:
         """What has changed is printed after ``REPORT_SECONDS`` at the latest."""
-        if followed.transactions:
-            behind = f"{followed.transactions:,} transactions, {followed.seconds:.0f} s behind"
+        if progress.transactions:
+            behind = f"{progress.transactions:,} transactions, {progress.seconds:.0f} s behind"
         else:
             behind = "up to date"
-        text = f"{behind}, {followed.applied:,} transactions applied"
+        text = f"{behind}, {progress.applied:,} transactions applied"
         now = time.monotonic()
-        caught_up = not followed.transactions and not self._said.startswith("up to date")
+        caught_up = not progress.transactions and not self._said.startswith("up to date")
         if text != self._said and (caught_up or now - self._at >= REPORT_SECONDS):
-            self._said, self._at = text, now
-            _say(text)
+            self._at = now
+            self.say(text)
 
-    def lost(self, error: neo4j.exceptions.GqlError | Exception) -> None:
-        text = f"trying again: {str(error).splitlines()[0]}"
-        if text != self._said:
-            self._said = text
-            _say(text)
-
-
-def _say(text: str) -> None:
-    click.echo(f"{time.strftime('%H:%M:%S')} {text}", err=True)
+    def say(self, text: str) -> None:
+        """Print a line with the time of day."""
+        self._said = text
+        click.echo(f"{time.strftime('%H:%M:%S')} {text}", err=True)

@@ -129,7 +129,7 @@ class Endpoint:
 
 
 class BoltConnection:
-    """See the module. One thread uses it at a time.
+    """A connection that has logged on. One thread uses it at a time.
 
     Raises:
         ConnectionLost: the server cannot be reached, or is none (``NotBolt``).
@@ -169,7 +169,9 @@ class BoltConnection:
         if protocol is None or version[:2] != b"\0\0":
             raise NotBolt("no Bolt server answers there", sent=False)
         self.dialect: Dialect = protocol.dialect
-        hints = self.succeeded().get("hints", {})
+        hello = self.succeeded()
+        hints = hello.get("hints", {})
+        self.is_rayft = COLUMNS_PATCH in hello.get("patch_bolt", ())
         self.succeeded()
         self._socket.settimeout(hints.get("connection.recv_timeout_seconds", ANSWER_SECONDS_MAX))
 

@@ -26,7 +26,7 @@ RETRY_SECONDS_MIN, RETRY_SECONDS_MAX = 0.05, 0.5
 
 
 class ConnectionPool:
-    """See the module. Threads may share it."""
+    """The connections of one handle. Threads may share it."""
 
     def __init__(self, place: Place, first: BoltConnection | None = None) -> None:
         self.place = place

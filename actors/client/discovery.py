@@ -1,4 +1,12 @@
-"""Finding a database: ``connect`` looks at an address, at Ray, and at this host.
+"""Finding a database: where ``connect`` looks, and in which order.
+
+1. The address that it is given, or the one in RAYFT_ADDRESS.
+2. The program's own database: an embedded one, or the one on the Ray cluster that it is part of.
+3. The address in NEO4J_URI, unless that is no Rayft: a program may use Neo4j, too.
+4. The Ray cluster in RAY_ADDRESS, this user's databases on this host, and the usual port.
+
+If an address or an embedded database does not answer, the search ends: the next database that it
+would find is not the one that was meant.
 
 A ``Place`` says where a database is, in a way that survives its restart: it is asked for endpoints
 whenever a connection is to be made. Places can be pickled, for handles that go into Ray's tasks.
@@ -11,7 +19,6 @@ import time
 from collections.abc import Mapping, Sequence
 from dataclasses import dataclass, field
 from typing import Any, Protocol
-from urllib.parse import urlsplit
 
 from rayft.actors.addresses import parse_address
 from rayft.actors.client.bolt_connection import (
@@ -21,27 +28,26 @@ from rayft.actors.client.bolt_connection import (
     NotBolt,
     Refused,
 )
+from rayft.actors.client.cluster_address import (
+    ADDRESS_VARIABLE,
+    DEFAULT_PORT,
+    PASSWORD_VARIABLE,
+    USERNAME_VARIABLE,
+    ClusterAddress,
+    address_variable,
+    environment_login,
+)
+from rayft.actors.client.embedded_registry import embedded_names
 from rayft.actors.client.errors import NotReachable, QueryError
 from rayft.actors.rpc import ray_registry
 from rayft.actors.rpc.local_sockets import found_sockets, port_of, private_directory
 from rayft.bolt import status as codes
 
-__all__ = ["ADDRESS_VARIABLE", "AnyOf", "Fixed", "HostPlace", "Place", "find", "secret_endpoint"]
+__all__ = ["AnyOf", "Fixed", "HostPlace", "Place", "find", "secret_endpoint"]
 
-ADDRESS_VARIABLE = "RAYFT_ADDRESS"
-DEFAULT_PORT = 7687
 SEARCH_SECONDS_MAX = 4.5
 TRY_SECONDS_MAX = 2.0
 _NO_TOKEN: Mapping[str, str] = {"scheme": "none"}
-# What a scheme means: whether other gateways are learnt, and the encryption.
-_SCHEMES = {
-    "bolt": (False, ""),
-    "bolt+s": (False, "verified"),
-    "bolt+ssc": (False, "trusted"),
-    "neo4j": (True, ""),
-    "neo4j+s": (True, "verified"),
-    "neo4j+ssc": (True, "trusted"),
-}
 
 
 class Place(Protocol):
@@ -135,14 +141,8 @@ def find(address: str | None, auth: Any) -> tuple[Place, BoltConnection]:
         NotReachable: there is none; says where it was looked for, and what to do.
         QueryError: it does not let this program in.
     """
-    search = _Search(token_of(auth))
-    given = address or os.environ.get(ADDRESS_VARIABLE, "")
-    if given:
-        name = "" if address else f"{ADDRESS_VARIABLE}="
-        found = search.at(given, name)
-    else:
-        search.note(f"{ADDRESS_VARIABLE} is not set")
-        found = search.in_ray() or search.on_this_host()
+    search = _Search(auth)
+    found = search.at(address) if address else search.anywhere()
     if found is None:
         raise NotReachable(
             "No Rayft database was found. Looked for: " + "; ".join(search.notes) + ". Start one "
@@ -155,38 +155,67 @@ def find(address: str | None, auth: Any) -> tuple[Place, BoltConnection]:
 class _Search:
     """One call of ``connect``, which has little time, and tells what it has seen."""
 
-    def __init__(self, token: Mapping[str, str]) -> None:
+    def __init__(self, auth: Any) -> None:
         self.notes: list[str] = []
-        self._token = token
+        # The sockets of this user need no login, so the one in the environment is not used there.
+        self._local_token = token_of(auth)
+        self._token = token_of(environment_login() if auth is None else auth)
         self._deadline = time.monotonic() + SEARCH_SECONDS_MAX
 
     def note(self, text: str) -> None:
         self.notes.append(text)
 
-    def at(self, address: str, name: str) -> tuple[Place, BoltConnection] | None:
-        """At an address that was given: a URL of Bolt, or host:port of a gateway or Ray's head."""
-        scheme, separator, rest = address.rpartition("://")
-        if separator and scheme not in _SCHEMES:
-            known = ", ".join(f"{one}://" for one in _SCHEMES)
-            raise NotReachable(f"{name}{address}: the scheme is unknown; use one of {known}")
-        routed, encryption = _SCHEMES[scheme] if separator else (True, "")
+    def anywhere(self) -> tuple[Place, BoltConnection] | None:
+        """Search without an address, in the order that the module gives."""
+        variable = address_variable()
+        if variable == ADDRESS_VARIABLE:
+            return self.at(os.environ[variable], variable)
+        self.note(f"{ADDRESS_VARIABLE} is not set")
+        if names := embedded_names():
+            return self.embedded(names)
+        in_ray = ray_registry.ray_is_used()
+        if in_ray and (found := self._first(RayPlace(), "the Ray cluster of this program")):
+            return found
+        if variable:
+            found = self.at(os.environ[variable], variable)
+            if found is None or found[1].is_rayft:
+                return found
+            found[1].close()
+            self.note(f"{variable} names a database that is not Rayft")
+        return (None if in_ray else self.at_ray_address()) or self.on_this_host()
+
+    def at(self, text: str, variable: str = "") -> tuple[Place, BoltConnection] | None:
+        """At a URL of Bolt, or at host:port of a gateway or of Ray's head."""
         try:
-            parts = urlsplit(f"//{rest}")
-            host, port = parts.hostname or "", parts.port or DEFAULT_PORT
+            address = ClusterAddress.parse(text)
         except ValueError as error:
-            raise NotReachable(f"{name}{address} is not an address: {error}") from None
-        endpoint = Endpoint(host, port, self._token, encryption)
+            raise NotReachable(f"{variable or 'address'}: {error}") from None
+        if variable:
+            self.note(f"{variable}={address}")
+        endpoint = Endpoint(address.host, address.port, self._token, address.encryption)
         connection = self._try(endpoint)
         if connection is not None:
-            return Fixed((endpoint,), routed), connection
-        if separator:
+            return Fixed((endpoint,), address.is_routed), connection
+        if address.scheme:
             return None
-        return self._first(RayPlace(f"{host}:{port}"), f"Ray's head at {host}:{port}")
+        return self._first(RayPlace(str(address)), f"Ray's head at {address}")
 
-    def in_ray(self) -> tuple[Place, BoltConnection] | None:
-        """On the Ray cluster that the program is part of, or is meant for."""
-        if ray_registry.ray_is_used():
-            return self._first(RayPlace(), "the Ray cluster of this program")
+    def embedded(self, names: Sequence[str]) -> tuple[Place, BoltConnection]:
+        """At the database that this program has started."""
+        if len(names) > 1:
+            raise NotReachable(
+                "This program has several embedded databases: pass on the handle of one of them."
+            )
+        found = self._first(HostPlace(names[0], self._local_token), "the embedded database")
+        if found is None:
+            raise NotReachable(
+                "The embedded database of this program does not answer here. It has stopped, or it "
+                "runs on another host or as another user. To use another one, give its address."
+            )
+        return found
+
+    def at_ray_address(self) -> tuple[Place, BoltConnection] | None:
+        """On the Ray cluster that the program is meant for."""
         address = os.environ.get("RAY_ADDRESS", "")
         if address and "://" not in address and ":" in address:
             return self._first(RayPlace(address), f"RAY_ADDRESS={address}")
@@ -198,7 +227,7 @@ class _Search:
         alive: dict[str, tuple[int, BoltConnection]] = {}
         for database, paths in found_sockets().items():
             for path in paths:
-                connection = self._try(Endpoint(str(path), 0, self._token), quiet=True)
+                connection = self._try(Endpoint(str(path), 0, self._local_token), quiet=True)
                 if connection is not None:
                     alive[database] = port_of(path), connection
                     break
@@ -215,7 +244,7 @@ class _Search:
             for database, (_, connection) in alive.items():
                 if database != chosen:
                     connection.close()
-            return HostPlace(chosen, self._token), alive[chosen][1]
+            return HostPlace(chosen, self._local_token), alive[chosen][1]
         self.note(f"this user runs no database on this host (looked in {private_directory()})")
         endpoint = Endpoint("127.0.0.1", DEFAULT_PORT, self._token)
         connection = self._try(endpoint)
@@ -261,6 +290,7 @@ def refused(error: Refused, endpoint: Endpoint) -> QueryError:
     text = error.message
     if error.code == codes.UNAUTHORIZED and endpoint.token.get("scheme") == "none":
         text += (
-            " A user name and password are needed: rayft.connect(..., auth=('user', 'password'))."
+            " A user name and password are needed: rayft.connect(..., auth=('user', 'password')), "
+            f"or the variables {USERNAME_VARIABLE} and {PASSWORD_VARIABLE}."
         )
     return QueryError(error.code, f"{endpoint}: {text}")

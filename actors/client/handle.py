@@ -29,6 +29,7 @@ from pathlib import Path
 from typing import TYPE_CHECKING, Any, Concatenate, ParamSpec, TypeVar, overload
 
 from rayft.actors.backup.files import receive_backup, send_backup
+from rayft.actors.client import embedded_registry
 from rayft.actors.client.asynchronous import Aside
 from rayft.actors.client.bolt_connection import Endpoint
 from rayft.actors.client.changes import Changes
@@ -477,6 +478,7 @@ class Database:
         self._aside.close()
         owned, self._owned = self._owned, None
         if owned is not None:
+            embedded_registry.unregister(owned.name)
             owned.stop()
 
     def __enter__(self) -> Database:
@@ -721,13 +723,15 @@ def connect(
     """A handle to a database.
 
     Without arguments it is looked for in this order: at the address in the environment variable
-    RAYFT_ADDRESS; on the Ray cluster that this program is part of; on this host.
+    RAYFT_ADDRESS; in this program, if it has an embedded database; on the Ray cluster that this
+    program is part of; at the address in NEO4J_URI; on this host.
 
     Args:
         address: ``bolt://host:port`` or ``neo4j://host:port`` of a server (``+s`` and ``+ssc`` as
             with Neo4j's drivers), or host:port of the Ray cluster that the database runs on.
-        auth: (user, password), where the database asks for them. Programs of the user who runs it
-            need none on its own host, nor do programs inside its Ray cluster.
+        auth: (user, password), where the database asks for them. By default they are read from
+            NEO4J_USERNAME and NEO4J_PASSWORD. Programs of the user who runs it need none on its
+            own host, nor do programs inside its Ray cluster.
         directory: start a database inside this program instead, three servers with their data
             there; it is stopped by ``close``, and when the program ends.
         port: of the embedded servers: Bolt listens on 127.0.0.1 at this port and the next two.
@@ -747,4 +751,5 @@ def connect(
     from rayft.actors.launch.embedded import EmbeddedDatabase
 
     embedded = EmbeddedDatabase(directory, port, allow_user_functions)
+    embedded_registry.register(embedded.name)
     return Database._made(ConnectionPool(HostPlace(embedded.name)), embedded)

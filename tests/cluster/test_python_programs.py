@@ -297,6 +297,39 @@ def test_an_embedded_database_beside_a_ray(python: Path) -> None:
         place.wait_until_empty()
 
 
+# The other database is at the usual port, as far as the task knows.
+EMBEDS_BESIDE_ANOTHER = """
+import sys
+import rayft
+joins, port, usual_port = sys.argv[1], int(sys.argv[2]), int(sys.argv[3])
+if joins == "before":
+    import ray
+    ray.init()
+with rayft.connect(directory=f"embedded_{joins}", port=port) as db:
+    db.query("CREATE (:Embedded)")
+    import ray
+    ray.init(ignore_reinit_error=True)
+
+    @ray.remote
+    def count():
+        from rayft.actors.client import discovery
+        discovery.DEFAULT_PORT = usual_port
+        with rayft.connect() as found:
+            return found.query("MATCH (n:Embedded) RETURN count(n)").single()[0]
+
+    assert ray.get(count.remote()) == 1
+assert ray.get(count.remote()) == 0
+"""
+
+
+@pytest.mark.parametrize("joins", [pytest.param("before", marks=pytest.mark.slow), "after"])
+def test_a_task_finds_its_programs_embedded_database(
+    database: Cluster, place: Installed, users_ray: str, joins: str
+) -> None:
+    ports = str(free_ports(3)), str(database.first_port)
+    place.check(f"embeds_{joins}", EMBEDS_BESIDE_ANOTHER, joins, *ports, ray=users_ray)
+
+
 NOTHING_THERE = """
 import sys, time, rayft
 begun = time.monotonic()

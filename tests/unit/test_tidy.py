@@ -44,6 +44,7 @@ LAZY_EXPORTS = "rayft/__init__.py"
 # Ray stays behind few doors, so that all the rest is tested without it.
 RAY_FILES = {
     "actors/execution/algorithms.py",  # heavy algorithms are tasks
+    "actors/client/embedded_registry.py",
     "actors/client/ray_datasets.py",
     "actors/cli/main.py",
     "actors/cli/cloud.py",

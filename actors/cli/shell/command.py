@@ -16,7 +16,7 @@ from typing import Any, Final
 import click
 
 from rayft.actors.cli.command_client import (
-    ClusterAddress,
+    Address,
     Failed,
     Unknown,
     cluster_option,
@@ -40,7 +40,7 @@ def shell(arguments: Sequence[str]) -> int:
 
 
 @click.command(context_settings={"max_content_width": 100})
-@click.argument("uri", type=ClusterAddress(), required=False)
+@click.argument("uri", type=Address(routed=True), required=False)
 @cluster_option
 @click.option(
     "-c",

@@ -160,7 +160,7 @@ def test_commands_without_a_server(
     assert restore_command([str(path), nobody]) == 1
     assert "not a valid backup" in capsys.readouterr().err
     assert backup_command([]) == restore_command([]) == 2
-    assert backup_command(["x", "--address=nowhere"]) == 2
+    assert backup_command(["x", "--address=127.0.0.1:nowhere"]) == 2
     assert restore_command(["--help"]) == 0
 
 

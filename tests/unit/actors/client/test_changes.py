@@ -1,4 +1,4 @@
-"""Changes for a program, on real servers and gateways in one process; and a second database."""
+"""Changes for a program, on real servers and gateways in one process."""
 
 from __future__ import annotations
 
@@ -7,10 +7,8 @@ from collections.abc import Iterator
 
 import pytest
 from bolt_cluster import BoltCluster
-from neo4j.exceptions import ClientError, DriverError, Neo4jError
 
 import rayft
-from rayft.actors.backup.standby import Follower, NotFollowing, is_passing
 
 ENABLE = "ALTER DATABASE neo4j SET OPTION txLogEnrichment 'DIFF'"
 
@@ -49,50 +47,3 @@ def test_changes_for_a_program(cluster: BoltCluster) -> None:
             raise AssertionError
 
         assert asyncio.run(first()) == found[0]
-
-
-def test_a_second_cluster_follows(cluster: BoltCluster) -> None:
-    query = (
-        "MATCH (a) OPTIONAL MATCH (a)-[r]->(b) RETURN elementId(a), a.x, r.y, b.x ORDER BY id(a)"
-    )
-    with (
-        BoltCluster() as other,
-        cluster.driver(scheme="neo4j") as source,
-        other.driver(scheme="neo4j") as target,
-    ):
-        other.leader()
-        source.execute_query("CREATE (:F {x: 1})")
-        said: list[str] = []
-        with pytest.raises(NotFollowing, match="the same cluster"):
-            Follower(source, "neo4j://there", source).begin(replace=True, report=said.append)
-        follower = Follower(source, "neo4j://there", target)
-        follower.begin(replace=False, report=said.append)
-        assert "copied" in said[-1]
-        source.execute_query("MATCH (f:F) CREATE (f)-[:R {y: [1.5]}]->(:F {x: 2})")
-        source.execute_query("CREATE INDEX FOR (f:F) ON (f.x)")
-        wait_until_level(follower)
-        again = Follower(source, "neo4j://there", target)  # nothing was remembered here
-        again.begin(replace=False, report=said.append)
-        assert said[-1] == "going on"
-        cluster.kill(cluster.leader())
-        source.execute_query("MATCH (f:F {x: 2}) SET f.x = 3")
-        wait_until_level(again)
-        rows = target.execute_query(query).records
-        assert rows and rows == source.execute_query(query).records
-        with pytest.raises(ClientError, match="follows the one at neo4j://there"):
-            target.execute_query("CREATE ()")
-        assert again.take_over() == "neo4j://there"
-        target.execute_query("CREATE ()")
-        with pytest.raises(NotFollowing, match="does not follow"):
-            again.take_over()
-
-
-def wait_until_level(follower: Follower) -> None:
-    """As the command does, whatever is lost meanwhile."""
-    while True:
-        try:
-            for followed in follower.follow():
-                if not followed.transactions:
-                    return
-        except (DriverError, Neo4jError) as error:
-            assert is_passing(error)
