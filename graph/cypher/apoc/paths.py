@@ -67,7 +67,7 @@ def _least(config: Config) -> None:
 )
 def subgraph_nodes(call: Call, start: Any, config: Config) -> Iterator[Any]:
     _least(config)
-    found = _paths(call, start, config, uniqueness="NODE_GLOBAL", bfs=True)
+    found = _paths(call, start, config, uniqueness="NODE_GLOBAL")
     yield from _or_null(((NodeRef(path.nodes[-1]),) for path in found), config, 1)
 
 
@@ -78,7 +78,7 @@ def subgraph_nodes(call: Call, start: Any, config: Config) -> Iterator[Any]:
 )
 def subgraph_all(call: Call, start: Any, config: Config) -> Iterator[Any]:
     _least(config)
-    found = _paths(call, start, config, uniqueness="NODE_GLOBAL", bfs=True)
+    found = _paths(call, start, config, uniqueness="NODE_GLOBAL")
     nodes = [NodeRef(path.nodes[-1]) for path in found]
     yield nodes, [RelationshipRef(id) for id in between(call.root, nodes)]
 
@@ -98,7 +98,7 @@ def between(root: Any, nodes: Sequence[Any]) -> list[int]:
 )
 def spanning_tree(call: Call, start: Any, config: Config) -> Iterator[Any]:
     _least(config)
-    found = _paths(call, start, config, uniqueness="NODE_GLOBAL", bfs=True)
+    found = _paths(call, start, config, uniqueness="NODE_GLOBAL")
     yield from _or_null(((path,) for path in found), config, 1)
 
 

@@ -4,15 +4,17 @@ https://neo4j.com/docs/apoc/current/graph-querying/expand-paths-config/
 
 A filter of labels has a letter before each: ``+`` or nothing (only through these), ``-`` (never
 through these), ``>`` (paths end here, and go on), ``/`` (paths end here, and stop). Commas separate
-the steps of a sequence that repeats, in filters of relationships too.
+the steps of a sequence that repeats, in filters of relationships too. Below ``minLevel`` no path
+ends or stops, but ``+`` and ``-`` apply. With ``beginSequenceAtStart: false`` the first filter of
+relationships is used once, and the sequence begins at the node that it leads to.
 """
 
 from __future__ import annotations
 
 from collections import deque
-from collections.abc import Iterator, Mapping, Sequence
-from dataclasses import dataclass, field
-from typing import Any
+from collections.abc import Iterable, Iterator, Mapping, Sequence
+from dataclasses import dataclass
+from typing import Any, NamedTuple
 
 import numpy as np
 
@@ -31,125 +33,157 @@ _UNIQUENESS = frozenset(
 _PATH_BYTES = 200
 
 
+class _Verdict(NamedTuple):
+    """What a filter says of a path: whether it is a result, and whether it is extended."""
+
+    included: bool
+    continued: bool
+
+
+_PRUNED = _Verdict(False, False)
+
+
 @dataclass(frozen=True, slots=True)
-class _Labels:
+class _LabelFilter:
     """One step of a filter of labels; a label may be several, as in ``A:B``."""
 
     allowed: tuple[tuple[str, ...], ...] = ()
     denied: tuple[tuple[str, ...], ...] = ()
     ends: tuple[tuple[str, ...], ...] = ()
-    last: tuple[tuple[str, ...], ...] = ()
+    terminators: tuple[tuple[str, ...], ...] = ()
 
     @staticmethod
-    def of(text: str) -> _Labels:
+    def of(text: str) -> _LabelFilter:
         found: dict[str, list[tuple[str, ...]]] = {"+": [], "-": [], ">": [], "/": []}
         for part in filter(None, (part.strip() for part in text.split("|"))):
             sign = part[0] if part[0] in found else "+"
             names = tuple(filter(None, part.removeprefix(sign).split(":")))
             found[sign].append(names)
-        return _Labels(*(tuple(found[sign]) for sign in "+->/"))
+        return _LabelFilter(*(tuple(found[sign]) for sign in "+->/"))
 
-    def judge(self, labels: frozenset[str], ends_below: bool) -> tuple[bool, bool]:
-        """Whether a path to a node with these labels is given, and whether it goes on.
+    def judge(self, labels: frozenset[str], ends_only: bool, too_short: bool) -> _Verdict:
+        """The verdict on a path to a node with these labels.
 
-        ``ends_below``: some step names where paths end, so only those are given.
+        Args:
+            ends_only: some step names where paths end, so no other path is a result.
+            too_short: the path is shorter than ``minLevel``.
         """
 
         def has(groups: tuple[tuple[str, ...], ...]) -> bool:
             return any(group == ("*",) or labels.issuperset(group) for group in groups)
 
         if has(self.denied):
-            return False, False
-        if has(self.last):
-            return True, False
-        through = not self.allowed or has(self.allowed)
+            return _PRUNED
+        if has(self.terminators):
+            return _Verdict(True, too_short)
         if has(self.ends):
-            return True, through
-        return through and not ends_below, through
+            return _Verdict(True, True)
+        return _Verdict(not ends_only, True) if not self.allowed or has(self.allowed) else _PRUNED
 
 
-def _ids(root: Any, given: Any) -> frozenset[int] | None:
-    return None if given is None else frozenset(node.id for node in nodes_of(root, given))
+def _ids(root: Any, *given: Any) -> frozenset[int]:
+    """The nodes of the first of some settings that names any."""
+    found = (frozenset(node.id for node in nodes_of(root, nodes)) for nodes in given)
+    return next(filter(None, found), frozenset())
 
 
-@dataclass(slots=True)
+def _filters(config: Mapping[str, Any], from_start: bool) -> tuple[list[str], list[str]]:
+    """The steps of the filter of labels, and those of the filter of relationships."""
+    sequence = str(config.get("sequence") or "").strip()
+    if not sequence:
+        labels, types = (config.get(name) or "" for name in ("labelFilter", "relationshipFilter"))
+        return str(labels).split(","), str(types).split(",")
+    parts = sequence.split(",")
+    even, odd = parts[::2], parts[1::2] or [""]
+    return (even, odd) if from_start else (odd, even)
+
+
+def _optional(config: Mapping[str, Any], name: str) -> int | None:
+    """A number that is -1, or left out, where there is no limit."""
+    value = int(config.get(name, -1))
+    return None if value < 0 else value
+
+
+@dataclass(frozen=True, slots=True)
 class Expansion:
-    """What a configuration asks for."""
+    """What a configuration asks for. An empty set of nodes is no filter."""
 
     steps: list[list[Step]]
-    labels: list[_Labels]
-    least: int = 0
-    most: int | None = None
-    uniqueness: str = "RELATIONSHIP_PATH"
-    breadth_first: bool = True
-    filter_start: bool = False
-    limit: int | None = None
-    optional: bool = False
-    from_start: bool = True
-    end_nodes: frozenset[int] | None = None
-    last_nodes: frozenset[int] | None = None
-    allowed: frozenset[int] | None = None
-    denied: frozenset[int] = field(default_factory=frozenset)
+    labels: list[_LabelFilter]
+    min_level: int
+    max_level: int | None
+    uniqueness: str
+    breadth_first: bool
+    filter_start: bool
+    limit: int | None
+    from_start: bool
+    end_nodes: frozenset[int]
+    terminators: frozenset[int]
+    allowed: frozenset[int]
+    denied: frozenset[int]
 
     @staticmethod
-    def of(root: Any, config: Mapping[str, Any] | None) -> Expansion:
+    def of(root: Any, config: Mapping[str, Any]) -> Expansion:
         """Raises ``ValueError`` for what is not understood."""
-        given = {"minLevel": -1, "maxLevel": -1, "limit": -1, **(config or {})}
-        steps = [steps_of(part) for part in str(given.get("relationshipFilter") or "").split(",")]
-        labels = [_Labels.of(part) for part in str(given.get("labelFilter") or "").split(",")]
-        if given.get("sequence"):
-            # Labels and relationships by turns.
-            parts = [part.strip() for part in str(given["sequence"]).split(",")]
-            labels = [_Labels.of(part) for part in parts[::2]]
-            steps = [steps_of(part) for part in parts[1::2]] or [steps_of("")]
-        uniqueness = str(given.get("uniqueness") or "RELATIONSHIP_PATH").upper()
+        from_start = bool(config.get("beginSequenceAtStart", True))
+        labels, types = _filters(config, from_start)
+        uniqueness = str(config.get("uniqueness") or "RELATIONSHIP_PATH").upper()
         if uniqueness not in _UNIQUENESS:
             raise ValueError(
                 f"`{uniqueness}` is no uniqueness: use {', '.join(sorted(_UNIQUENESS))}."
             )
-        allowed = given.get("allowlistNodes", given.get("whitelistNodes")) or None
-        denied = given.get("denylistNodes", given.get("blacklistNodes"))
         return Expansion(
-            steps,
-            labels,
-            max(int(given["minLevel"]), 0),
-            None if int(given["maxLevel"]) < 0 else int(given["maxLevel"]),
-            uniqueness,
-            bool(given.get("bfs", True)),
-            bool(given.get("filterStartNode", False)),
-            None if int(given["limit"]) < 0 else int(given["limit"]),
-            bool(given.get("optional", False)),
-            bool(given.get("beginSequenceAtStart", True)),
-            _ids(root, given.get("endNodes") or None),
-            _ids(root, given.get("terminatorNodes") or None),
-            _ids(root, allowed),
-            _ids(root, denied) or frozenset(),
+            steps=[steps_of(part) for part in types],
+            labels=[_LabelFilter.of(part) for part in labels],
+            min_level=_optional(config, "minLevel") or 0,
+            max_level=_optional(config, "maxLevel"),
+            uniqueness=uniqueness,
+            breadth_first=bool(config.get("bfs", True)),
+            filter_start=bool(config.get("filterStartNode", False)),
+            limit=_optional(config, "limit"),
+            from_start=from_start,
+            end_nodes=_ids(root, config.get("endNodes")),
+            terminators=_ids(root, config.get("terminatorNodes")),
+            allowed=_ids(root, config.get("allowlistNodes"), config.get("whitelistNodes")),
+            denied=_ids(root, config.get("denylistNodes"), config.get("blacklistNodes")),
         )
 
-    def judge(self, root: Any, path: PathRef) -> tuple[bool, bool]:
-        """Whether a path is given, and whether it goes on."""
+    def steps_at(self, depth: int) -> list[Step]:
+        """The relationships that may follow so many others."""
+        if self.from_start or len(self.steps) == 1:
+            return self.steps[depth % len(self.steps)]
+        return self.steps[1 + (depth - 1) % (len(self.steps) - 1) if depth else 0]
+
+    def judge(self, root: Any, path: PathRef) -> _Verdict:
+        """What all filters together say of a path."""
         depth, node = len(path.relationships), path.nodes[-1]
-        given, on = True, self.most is None or depth < self.most
-        if depth or self.filter_start:
-            place = depth if self.from_start else depth - 1
-            if place >= 0:
-                ends_below = any(step.ends or step.last for step in self.labels)
-                labels = frozenset(root.labels_of(node))
-                given, through = self.labels[place % len(self.labels)].judge(labels, ends_below)
-                on = on and through
-            if node in self.denied or (self.allowed is not None and node not in self.allowed):
-                return False, False
-        elif any(step.ends or step.last for step in self.labels):
-            given = False
-        if self.end_nodes is not None or self.last_nodes is not None:
-            last = self.last_nodes is not None and node in self.last_nodes
-            wanted = last or (self.end_nodes is not None and node in self.end_nodes)
-            given, on = given and wanted, on and not last
-        return given and depth >= self.least, on
+        labels, nodes = self._by_labels(root, node, depth), self._by_nodes(node, depth)
+        below_max = self.max_level is None or depth < self.max_level
+        return _Verdict(
+            labels.included and nodes.included and depth >= self.min_level,
+            labels.continued and nodes.continued and below_max,
+        )
+
+    def _by_labels(self, root: Any, node: int, depth: int) -> _Verdict:
+        ends_only = any(step.ends or step.terminators for step in self.labels)
+        if not depth and not (self.filter_start and self.from_start):
+            return _Verdict(not ends_only, True)
+        step = self.labels[(depth if self.from_start else depth - 1) % len(self.labels)]
+        return step.judge(frozenset(root.labels_of(node)), ends_only, depth < self.min_level)
+
+    def _by_nodes(self, node: int, depth: int) -> _Verdict:
+        ends_only = bool(self.end_nodes or self.terminators)
+        if not depth and not self.filter_start:
+            return _Verdict(not ends_only, True)
+        is_end = node in self.end_nodes or node in self.terminators
+        if node in self.denied or (self.allowed and node not in self.allowed and not is_end):
+            return _PRUNED
+        stops = node in self.terminators and depth >= self.min_level
+        return _Verdict(is_end or not ends_only, not stops)
 
 
 class _Seen:
-    """What paths may not have twice."""
+    """What paths may not have twice. ``RECENT`` remembers as much as ``GLOBAL``."""
 
     def __init__(self, uniqueness: str) -> None:
         self.what, _, self.where = uniqueness.partition("_")
@@ -164,8 +198,6 @@ class _Seen:
             return True
         if self.where == "PATH":
             return items[-1] not in items[:-1]
-        if self.where == "RECENT":
-            return items[-1:] != items[-2:-1]
         key = (len(path.relationships), items[-1]) if self.where == "LEVEL" else items[-1]
         if key in self._found:
             return False
@@ -178,22 +210,26 @@ def expand(call: Call, start: Sequence[NodeRef], wanted: Expansion) -> Iterator[
     root = call.root
     seen = _Seen(wanted.uniqueness)
     waiting: deque[PathRef] = deque()
-    for node in start:
-        path = PathRef((node.id,), ())
-        if seen.fresh(path):
-            waiting.append(path)
+
+    def add(paths: Iterable[PathRef]) -> None:
+        # Depth first, a path is taken when its turn comes: a longer one may be there before it.
+        added = list(filter(seen.fresh, paths)) if wanted.breadth_first else list(paths)[::-1]
+        call.budget.charge(sum([_PATH_BYTES + 16 * len(path.nodes) for path in added]))
+        waiting.extend(added)
+
+    add(PathRef((node.id,), ()) for node in start)
     found = 0
     while waiting and (wanted.limit is None or found < wanted.limit):
         call.budget.check()
         path = waiting.popleft() if wanted.breadth_first else waiting.pop()
-        given, on = wanted.judge(root, path)
-        if given:
+        if not wanted.breadth_first and not seen.fresh(path):
+            continue
+        verdict = wanted.judge(root, path)
+        if verdict.included:
             found += 1
             yield path
-        if on:
-            longer = [next for next in _longer(root, path, wanted) if seen.fresh(next)]
-            call.budget.charge((_PATH_BYTES + 16 * len(path.nodes)) * len(longer))
-            waiting.extend(longer if wanted.breadth_first else reversed(longer))
+        if verdict.continued:
+            add(_longer(root, path, wanted))
 
 
 def _longer(root: Any, path: PathRef, wanted: Expansion) -> Iterator[PathRef]:
@@ -201,7 +237,7 @@ def _longer(root: Any, path: PathRef, wanted: Expansion) -> Iterator[PathRef]:
     node = np.array(path.nodes[-1:], dtype=np.int64)
     # No path goes back at once by the relationship that it came by.
     taken = set(path.relationships[-1:])
-    for step in wanted.steps[len(path.relationships) % len(wanted.steps)]:
+    for step in wanted.steps_at(len(path.relationships)):
         _, relationships, others = root.expand(node, step.direction, step.types)
         for id, other in zip(relationships.tolist(), others.tolist(), strict=True):
             if id not in taken:

@@ -29,11 +29,9 @@ def steps_of(text: str | None) -> list[Step]:
     """``KNOWS>|<LIKES|HATES``: out, in and both ways; one any way if the text is empty."""
     found = []
     for part in (text or "").split("|"):
-        name = part.strip()
-        direction = "out" if name.endswith(">") else "in" if name.startswith("<") else "both"
-        if name.startswith("<") and name.endswith(">"):
-            direction = "both"
-        plain = name.removeprefix("<").removesuffix(">").strip().strip("`").removeprefix(":")
+        inward, outward = "<" in part, ">" in part  # before or behind the name
+        direction = "both" if inward == outward else "in" if inward else "out"
+        plain = part.strip().strip("<>: ").strip("`")
         found.append(Step(plain or None, direction))
     return found
 

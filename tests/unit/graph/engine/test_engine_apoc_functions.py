@@ -9,7 +9,7 @@ from __future__ import annotations
 from dataclasses import replace
 
 import pytest
-from engine_support import Graph, answer_to, lines
+from engine_support import Graph, answer_to, lines, shown
 
 from rayft.graph.errors import GraphError
 from rayft.graph.storage.digest import digest
@@ -32,6 +32,19 @@ def test_procedures() -> None:
             wrong.append(f"{statement}: {answer}, not {wanted}")
     assert not wrong, "\n".join(wrong)
     assert digest(graph.replayed()) == graph.digest(), "the write sets say something else"
+
+
+def test_filters_and_levels_of_path_expansion() -> None:
+    graph, wrong = Graph(), []
+    for text, *wanted in lines("apoc_paths.tsv"):
+        if not wanted:
+            graph = Graph(text)
+            continue
+        rows = graph.run(f"MATCH (x) WITH x ORDER BY x.i WITH collect(x) AS n CALL {text}")
+        answer = " ".join(sorted(map(shown, rows))) or "-"
+        if [answer] != wanted:
+            wrong.append(f"{text}: {answer}, not {wanted}")
+    assert not wrong, "\n".join(wrong)
 
 
 @pytest.mark.parametrize(
