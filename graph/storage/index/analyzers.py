@@ -4,12 +4,14 @@ The standard ones cut texts into words as Unicode's rules do (UAX #29): Han char
 one by one, letters and digits together, with what may stand inside of them (``can't``, ``3.14``,
 ``example.com``). Analyzers of languages reduce words to their stems with Snowball's algorithms.
 English ones leave out the commonest words (``standard-no-stop-words`` keeps them).
+
+Case is folded as Lucene folds it (``case_folding.py``). A term of a query that is not cut into
+words, such as ``İst*``, is only *normalised*, by the analyzer's own rule.
 """
 
 from __future__ import annotations
 
 import re
-import unicodedata
 from collections.abc import Callable
 from dataclasses import dataclass
 from functools import cache, partial
@@ -17,6 +19,9 @@ from typing import Final
 
 import regex
 import Stemmer
+
+from rayft.graph.storage.index import case_folding
+from rayft.graph.storage.index.case_folding import lower
 
 __all__ = ["ANALYZERS", "DEFAULT_ANALYZER", "Analyzer", "find_analyzer"]
 
@@ -51,59 +56,88 @@ _ADDRESSES = regex.compile(
     rf"\w+://\S*[\w/]|[\w.+-]+@[\w-]+(?:\.[\w-]+)+|{_WORDS.pattern}", regex.V1
 )
 _CJK_RUNS = regex.compile(r"[\p{Han}\p{Hiragana}\p{Katakana}\p{Hangul}ー]+")
-_POSSESSIVE = re.compile(r"['\u2019]s$")
+# Articles, pronouns and endings that an apostrophe joins to a word, and that are no part of it.
+_CLITICS: Final = {
+    language: re.compile(pattern.replace("'", "['\u2019]"))
+    for language, pattern in {
+        "catalan": "^[dlmnst]'",
+        "english": "'s$",
+        "french": "^(?:[cdjlmnst]|(?:jus|lors|puis|quoi)?qu)'",
+        "irish": "^[bdm]'",
+        "italian": "^(?:[cdlmstv]|un|gl|coll|pell|(?:a|da|de|ne|su)(?:gl|ll))'",
+        "turkish": "'.*",
+    }.items()
+}
+# Languages with rules of their own for case.
+_FOLDINGS: Final = {
+    "greek": case_folding.lower_greek,
+    "irish": case_folding.lower_irish,
+    "turkish": case_folding.lower_turkish,
+}
+# The stems of German have no umlauts, so patterns must have none either.
+_NORMALISERS: Final = {**_FOLDINGS, "german": case_folding.lower_german}
+
+
+def _tokens(text: str) -> list[str]:
+    """The words of a text, in the case that they have there."""
+    return (_ASCII_WORDS if text.isascii() else _WORDS).findall(text)  # type: ignore[no-any-return]
 
 
 def _words(text: str) -> list[str]:
-    if text.isascii():
-        return _ASCII_WORDS.findall(text.lower())
-    return _WORDS.findall(text.lower())  # type: ignore[no-any-return]
+    return _tokens(lower(text))
 
 
 def _letters(text: str) -> list[str]:
-    return _LETTERS.findall(text.lower())  # type: ignore[no-any-return]
+    return _LETTERS.findall(lower(text))  # type: ignore[no-any-return]
 
 
 def _addresses(text: str) -> list[str]:
-    return _ADDRESSES.findall(text.lower())  # type: ignore[no-any-return]
+    return _ADDRESSES.findall(lower(text))  # type: ignore[no-any-return]
 
 
 def _pairs(text: str) -> list[str]:
     """Words, and of Chinese, Japanese and Korean each two neighbouring characters."""
-    text = unicodedata.normalize("NFKC", text).lower()
+    text = case_folding.lower_narrow(text)
     found: list[str] = []
     end = 0
     for run in _CJK_RUNS.finditer(text):
-        found += _words(text[end : run.start()])
+        found += _tokens(text[end : run.start()])
         characters, end = run[0], run.end()
         found += [characters[i : i + 2] for i in range(max(len(characters) - 1, 1))]
-    return found + _words(text[end:])
+    return found + _tokens(text[end:])
 
 
 def _folded(text: str) -> list[str]:
-    """Words without accents."""
-    plain = unicodedata.normalize("NFKD", text.replace("ß", "ss").replace("æ", "ae"))
-    return _words("".join([c for c in plain if not unicodedata.combining(c)]))
+    """Words whose Latin letters are those of ASCII."""
+    return [case_folding.ascii_letters(word) for word in _words(text)]
 
 
-def _stemmed(algorithm: str, stop_words: frozenset[str]) -> Split:
+def _stemmed(language: str, algorithm: str, stop_words: frozenset[str]) -> Split:
     stem = Stemmer.Stemmer(algorithm).stemWords
+    fold = _FOLDINGS.get(language, lower)
+    clitics = _CLITICS.get(language)
 
     def split(text: str) -> list[str]:
-        words = [_POSSESSIVE.sub("", word) for word in _words(text) if word not in stop_words]
-        return stem(words)  # type: ignore[no-any-return]
+        words = [fold(word) for word in _tokens(text)]
+        if clitics is not None:
+            words = [clitics.sub("", word) for word in words]
+        return stem([word for word in words if word not in stop_words])  # type: ignore[no-any-return]
 
     return split
 
 
 @dataclass(frozen=True)
 class Analyzer:
-    """``split`` gives the terms of a text in their order, those of ``stop_words`` included."""
+    """``make`` returns what gives the terms of a text, those of ``stop_words`` included.
+
+    ``normalize`` is applied to wildcard, fuzzy and regular terms of a query, and to its ranges.
+    """
 
     name: str
     description: str
     make: Callable[[], Split]
     stop_words: frozenset[str] = frozenset()
+    normalize: Callable[[str], str] = lower
 
 
 def _plain(split: Split) -> Callable[[], Split]:
@@ -127,14 +161,21 @@ _LANGUAGES = {
 ANALYZERS: Final = {
     analyzer.name: analyzer
     for analyzer in (
-        Analyzer("cjk", "Chinese, Japanese and Korean by pairs of characters.", _plain(_pairs)),
+        Analyzer(
+            "cjk",
+            "Chinese, Japanese and Korean by pairs of characters.",
+            _plain(_pairs),
+            normalize=case_folding.lower_narrow,
+        ),
         Analyzer(
             "english",
             "English words by their stems, without the commonest.",
-            lambda: _stemmed("porter", STOP_WORDS),
+            lambda: _stemmed("english", "porter", STOP_WORDS),
             STOP_WORDS,
         ),
-        Analyzer("keyword", "The whole text as one term.", lambda: lambda text: [text]),
+        Analyzer(
+            "keyword", "The whole text as one term.", lambda: lambda text: [text], normalize=str
+        ),
         Analyzer("simple", "Runs of letters.", _plain(_letters)),
         Analyzer(
             "standard", "Words, without the commonest in English.", _plain(_words), STOP_WORDS
@@ -151,13 +192,17 @@ ANALYZERS: Final = {
         ),
         Analyzer("url_or_email", "Words; addresses stay whole.", _plain(_addresses), STOP_WORDS),
         Analyzer(
-            "whitespace", "What stands between blanks, as it stands there.", _plain(str.split)
+            "whitespace",
+            "What stands between blanks, as it stands there.",
+            _plain(str.split),
+            normalize=str,
         ),
         *[
             Analyzer(
                 language,
                 f"{language.capitalize()} words by their stems.",
-                partial(_stemmed, algorithm, frozenset()),
+                partial(_stemmed, language, algorithm, frozenset()),
+                normalize=_NORMALISERS.get(language, lower),
             )
             for language, algorithm in _LANGUAGES.items()
         ],

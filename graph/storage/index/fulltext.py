@@ -20,7 +20,7 @@ from rapidfuzz.process import extract_iter
 from rayft.graph.errors import CypherArgumentError
 from rayft.graph.storage.distinct import among
 from rayft.graph.storage.index import lucene as q
-from rayft.graph.storage.index.analyzers import find_analyzer
+from rayft.graph.storage.index.analyzers import ANALYZERS, DEFAULT_ANALYZER, find_analyzer
 from rayft.graph.storage.index.reads import IndexReads
 from rayft.graph.storage.index.words import Documents, Field, FulltextIndex, Scores
 from rayft.graph.storage.schema import EVERY, IndexInfo
@@ -65,7 +65,8 @@ def find_texts(
     """
     index = root.serving_index(info)
     assert isinstance(index, FulltextIndex), "only a full-text index knows words"
-    search, parsed = _Search(index, check, analyzer), q.parse_query(query)
+    name = analyzer or str(dict(info.options).get("fulltext.analyzer", DEFAULT_ANALYZER))
+    search, parsed = _Search(index, check, name), q.parse_query(query, ANALYZERS[name].normalize)
     seen: set[int] = set()
     size = _VERIFIED_ROWS if wanted is None else wanted + _SPARE
     found, whole = None, False

@@ -15,6 +15,7 @@ with a. Source: Apache Lucene's documentation of its classic query parser.
 from __future__ import annotations
 
 import re
+from collections.abc import Callable
 from dataclasses import dataclass, replace
 from enum import Enum
 
@@ -26,6 +27,8 @@ __all__ += ["Range", "Words", "parse_query"]
 # A query is read recursively, and each part of it costs a search.
 _DEPTH_MAX = 100
 _CLAUSES_MAX = 1_024
+
+Normalize = Callable[[str], str]
 
 
 class Occur(Enum):
@@ -119,13 +122,17 @@ _RANGE = re.compile(
     re.DOTALL,
 )
 _ESCAPED = re.compile(r"\\(.)", re.DOTALL)
+_UNESCAPED = re.compile(r"(\\.)|[^\\]+", re.DOTALL)
 _PARTS = re.compile(r"\\(.)|([*?])|([^\\*?]+)", re.DOTALL)
 _WILDCARDS = {"*": ".*", "?": "."}
 
 
-def parse_query(text: str) -> Query:
-    """The tree of a query. Raises ``CypherArgumentError`` that says where it cannot be read."""
-    parser = _Parser(text)
+def parse_query(text: str, normalize: Normalize) -> Query:
+    """The tree of a query. Raises ``CypherArgumentError`` that says where it cannot be read.
+
+    ``normalize`` folds the case of terms that the analyzer does not cut into words.
+    """
+    parser = _Parser(text, normalize)
     found = parser.group(None, 0)
     if parser.kind != "end":
         raise parser.unexpected()
@@ -135,7 +142,8 @@ def parse_query(text: str) -> Query:
 class _Parser:
     """``kind``, ``value``: the token that is next."""
 
-    def __init__(self, text: str) -> None:
+    def __init__(self, text: str, normalize: Normalize) -> None:
+        self._normalize = normalize
         self._text = text
         self._end = 0
         self._start = 0
@@ -212,9 +220,10 @@ class _Parser:
         elif kind == "quoted":
             found = Phrase(field, text=_plain(value), slop=int(self._tilde(0)))
         elif kind == "regex":
-            found = Pattern(field, expression=value.replace("\\/", "/"))
+            literal = _UNESCAPED.sub(lambda part: part[1] or self._normalize(part[0]), value)
+            found = Pattern(field, expression=literal.replace("\\/", "/"))
         elif kind == "range":
-            found = _range(field, value)
+            found = _range(field, value, self._normalize)
         else:
             found = self._term(field, value)
         return self._boosted(found)
@@ -236,7 +245,7 @@ class _Parser:
     def _term(self, field: str | None, value: str) -> Query:
         if self.kind == "fuzzy":
             edits = self._tilde(2)
-            text = _plain(value).lower()
+            text = self._normalize(_plain(value))
             if edits % 1:  # how alike, from 0 to 1, in older versions
                 edits = (1 - edits) * len(text)
             return Fuzzy(field, text=text, edits=min(int(edits), 2))
@@ -245,22 +254,24 @@ class _Parser:
             return Words(field, text=_plain(value))
         expression = "".join(
             [
-                _WILDCARDS.get(part[2]) or re.escape((part[1] or part[3]).lower())
+                _WILDCARDS.get(part[2]) or re.escape(self._normalize(part[1] or part[3]))
                 for part in _PARTS.finditer(value)
             ]
         )
-        return Pattern(field, expression=expression, prefix=_plain(value[: wild[0]]).lower())
+        return Pattern(
+            field, expression=expression, prefix=self._normalize(_plain(value[: wild[0]]))
+        )
 
 
 def _plain(text: str) -> str:
     return _ESCAPED.sub(r"\1", text)
 
 
-def _range(field: str | None, text: str) -> Query:
+def _range(field: str | None, text: str, normalize: Normalize) -> Query:
     match = _RANGE.match(text)
     assert match is not None, "the token has this form"
     low, high = (
-        None if bound == "*" else _plain(bound.strip('"')).lower() for bound in match.groups()
+        None if bound == "*" else normalize(_plain(bound.strip('"'))) for bound in match.groups()
     )
     return Range(
         field, low=low, high=high, low_inclusive=text[0] == "[", high_inclusive=text[-1] == "]"

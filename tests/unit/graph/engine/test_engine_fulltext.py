@@ -6,7 +6,7 @@ import random
 from typing import Any
 
 import pytest
-from engine_support import Graph
+from engine_support import Graph, lines
 
 from rayft.graph.errors import GraphError
 from rayft.graph.storage.digest import digest
@@ -181,6 +181,19 @@ def test_what_cannot_be_read() -> None:
         with pytest.raises(GraphError) as refused:
             Graph(f"{INDEX} OPTIONS {{indexConfig: {{{config}}}}}")
         assert refused.value.code == f"Neo.ClientError.{code}"
+
+
+CASED_TEXTS, CASED_QUERIES, *CASED_ANSWERS = lines("fulltext_case.tsv")
+
+
+@pytest.mark.parametrize("answers", CASED_ANSWERS, ids=lambda answers: answers[0])
+def test_case_is_folded_as_by_lucene(answers: list[str]) -> None:
+    analyzer, *expected = answers
+    graph = Graph(f"{INDEX} OPTIONS {{indexConfig: {{`fulltext.analyzer`: '{analyzer}'}}}}")
+    graph.run("UNWIND range(0, size($t) - 1) AS i CREATE (:F {id: i, t: $t[i]})", t=CASED_TEXTS)
+    for query, wanted in zip(CASED_QUERIES, expected, strict=True):
+        found = ",".join(map(str, sorted(ids(graph, query)))) or "-"
+        assert wanted in (found, "?"), query
 
 
 def test_analyzers() -> None:

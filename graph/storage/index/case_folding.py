@@ -1,0 +1,87 @@
+"""How analyzers fold case, accents and width, with the results of Lucene's filters.
+
+Lucene lowers each character by itself. ``str.lower`` differs in two places: it makes two characters
+of ``İ``, and it looks at the neighbours of ``Σ``.
+"""
+
+from __future__ import annotations
+
+import re
+import unicodedata
+from functools import cache
+from typing import Final
+
+__all__ = [
+    "ascii_letters",
+    "lower",
+    "lower_german",
+    "lower_greek",
+    "lower_irish",
+    "lower_narrow",
+    "lower_turkish",
+]
+
+_DOTLESS_I: Final = "\u0131"
+_GREEK: Final = str.maketrans("άέήίϊΐόύϋΰώς", "αεηιιιουυυωσ")
+_GERMAN: Final = str.maketrans({"ä": "a", "ö": "o", "ü": "u", "ß": "ss"})
+_WRITTEN_UMLAUT: Final = re.compile(r"(?<=[ao])e|(?<=(?<![aeiouyq])u)e")
+_IRISH_PREFIX: Final = re.compile("^([nt])(?=[AEIOUÁÉÍÓÚ])")
+_OTHER_WIDTH: Final = re.compile("[\uff01-\uff5e\uff65-\uff9f]+")
+
+# Unicode names most Latin letters after those of ASCII: LATIN SMALL LETTER L WITH STROKE.
+_LATIN_NAME: Final = re.compile(
+    r"LATIN (?:SMALL |CAPITAL )?(?:LETTER|LIGATURE) "
+    r"(?:(?:SMALL CAPITAL|DOTLESS|LONG|OPEN|TURNED|REVERSED|SCRIPT|BARRED|INSULAR) )*"
+    r"([A-Z]{1,2})(?: WITH .*| BAR| DIGRAPH)?"
+)
+_OTHER_LATIN: Final = {"ß": "ss", "þ": "th", "ð": "d", "ŋ": "n", "ĸ": "q", "ə": "a", "ŉ": "n"}
+
+
+def lower(text: str) -> str:
+    """Lower case, character by character."""
+    if text.isascii():
+        return text.lower()
+    return text.replace("İ", "i").replace("Σ", "\u03c3").lower()
+
+
+def lower_turkish(text: str) -> str:
+    """Lower case in which ``I`` has no dot, unless a combining one follows."""
+    return lower(text.replace("I\u0307", "i").replace("I", _DOTLESS_I))
+
+
+def lower_greek(text: str) -> str:
+    """Lower case without accents and without the final form of sigma."""
+    return lower(text).translate(_GREEK)
+
+
+def lower_irish(word: str) -> str:
+    """Lower case in which a hyphen sets off the prefix that a capital did: ``nAthair``."""
+    return lower(_IRISH_PREFIX.sub(r"\1-", word))
+
+
+def lower_german(text: str) -> str:
+    """Lower case without umlauts, also where they are written as ``ae``, ``oe`` and ``ue``."""
+    return _WRITTEN_UMLAUT.sub("", lower(text)).translate(_GERMAN)
+
+
+def lower_narrow(text: str) -> str:
+    """Lower case, with full-width ASCII and half-width Katakana in their usual widths."""
+    return lower(_OTHER_WIDTH.sub(lambda run: unicodedata.normalize("NFKC", run[0]), text))
+
+
+def ascii_letters(word: str) -> str:
+    """A word in lower case with ASCII for its Latin letters. Other scripts keep their marks."""
+    if word.isascii():
+        return word
+    return "".join(map(_ascii_letter, unicodedata.normalize("NFC", word)))
+
+
+@cache  # one entry for each character of Unicode at most
+def _ascii_letter(character: str) -> str:
+    if character in _OTHER_LATIN:
+        return _OTHER_LATIN[character]
+    named = _LATIN_NAME.fullmatch(unicodedata.name(character, ""))
+    if named is not None:
+        return named[1].lower()
+    plain = unicodedata.normalize("NFKD", character)
+    return plain.lower() if plain.isascii() else character
