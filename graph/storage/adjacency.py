@@ -23,7 +23,7 @@ Whatever the history, entries come out in one order: by row, then by relationshi
 
 from __future__ import annotations
 
-from collections.abc import Callable
+from collections.abc import Callable, Sequence
 from itertools import pairwise
 from typing import Any
 
@@ -31,12 +31,14 @@ import numpy as np
 import numpy.typing as npt
 
 from rayft.graph.storage.chunked import CHUNK_BITS, CHUNK_IDS, CHUNK_MASK, Epoch, pieces
+from rayft.graph.storage.relationships import RelationshipTable
 from rayft.graph.values.vector import BoolArray, IntArray
 
-__all__ = ["Adjacency", "Alive", "Edges", "spans"]
+__all__ = ["Adjacency", "Alive", "Edges", "Incident", "spans"]
 
 Alive = Callable[[IntArray], BoolArray]  # which relationship ids exist in the asking root
 Edges = tuple[IntArray, IntArray, IntArray]  # rows, relationship ids, neighbour ids
+Incident = tuple[Sequence[int], Sequence[int]]  # of one node: relationship ids, neighbour ids
 
 _TAIL_FIRST = 16
 _TAIL_MAX = 1_024
@@ -45,7 +47,10 @@ _DEAD_SPARE = 256
 _ENTRIES_PER_PIECE = 2_048
 # Entries that merging a group moves in the time that one node read from several runs loses.
 _ENTRIES_PER_READ = 128
+# A node with more entries in a run gives views of them: the reader may want only the first few.
+_LISTED_MAX = 256
 _EMPTY: IntArray = np.empty(0, dtype=np.int64)
+_NOT_INCIDENT: Incident = ((), ())
 
 
 def spans(starts: IntArray, counts: IntArray) -> IntArray:
@@ -59,12 +64,14 @@ def spans(starts: IntArray, counts: IntArray) -> IntArray:
 class _Run:
     """CSR over the 4,096 nodes of a group; ``offsets`` index into the whole arrays."""
 
-    __slots__ = ("neighbours", "offsets", "relationships")
+    __slots__ = ("neighbours", "offsets", "relationships", "views")
 
     def __init__(self, offsets: IntArray, neighbours: IntArray, relationships: IntArray) -> None:
         self.offsets = offsets
         self.neighbours = neighbours
         self.relationships = relationships
+        # A memoryview gives single elements and short slices faster than NumPy does.
+        self.views = (offsets.data, relationships.data, neighbours.data)
 
     def __len__(self) -> int:
         return self.offsets.item(CHUNK_IDS) - self.offsets.item(0)
@@ -110,16 +117,19 @@ def _merged(parts: list[Edges]) -> Edges:
 class _Group:
     """The entries of 4,096 nodes. ``dead`` counts entries whose relationship is deleted.
 
-    ``scattered`` counts reads of nodes whose entries were in several places.
+    ``scattered`` counts reads of nodes whose entries were in several places. ``recent`` is the
+    tail by node, for reads of single nodes: the first such read makes it, and single writes keep
+    it up to date.
     """
 
-    __slots__ = ("dead", "epoch", "runs", "scattered", "size", "tail", "tail_count")
+    __slots__ = ("dead", "epoch", "recent", "runs", "scattered", "size", "tail", "tail_count")
 
     def __init__(self, epoch: Epoch | None) -> None:
         self.epoch = epoch
         self.runs: tuple[_Run, ...] = ()
         self.tail: IntArray | None = None  # rows: local node, relationship, neighbour
         self.tail_count = 0
+        self.recent: dict[int, tuple[tuple[int, int], ...]] | None = None
         self.size = 0
         self.dead = 0
         self.scattered = 0
@@ -129,6 +139,7 @@ class _Group:
         twin.runs = self.runs
         twin.tail = None if self.tail is None else self.tail.copy()
         twin.tail_count = self.tail_count
+        twin.recent = None if self.recent is None else self.recent.copy()
         twin.size = self.size
         twin.dead = self.dead
         return twin
@@ -146,6 +157,8 @@ class _Group:
         tail[2, count] = neighbour
         self.tail_count = count + 1
         self.size += 1
+        if self.recent is not None:
+            self.recent[local] = (*self.recent.get(local, ()), (relationship, neighbour))
 
     def append(
         self, local: IntArray, relationships: IntArray, neighbours: IntArray, alive: Alive
@@ -153,6 +166,7 @@ class _Group:
         added = len(local)
         count = self.tail_count
         self.size += added
+        self.recent = None
         if count + added > _TAIL_MAX:
             self._seal(local, relationships, neighbours, alive)
             return
@@ -188,7 +202,7 @@ class _Group:
         added = (local, relationships, neighbours)
         parts = [_ordered(_concatenated([tail, added]))]
         size = len(parts[0][0])
-        self.tail, self.tail_count = None, 0
+        self.tail, self.tail_count, self.recent = None, 0, None
         runs = list(self.runs)
         while runs and size * 2 >= len(runs[-1]):
             parts.insert(0, runs.pop().entries())
@@ -233,7 +247,7 @@ class _Group:
         self.dead += count
         if 2 * self.dead > self.size + _DEAD_SPARE or self.dead == self.size:
             entries = self.entries(alive)
-            self.tail, self.tail_count, self.dead = None, 0, 0
+            self.tail, self.tail_count, self.recent, self.dead = None, 0, None, 0
             self.size = len(entries[0])
             self.runs = (_Run.of(*entries),) if self.size else ()
 
@@ -266,6 +280,17 @@ class _Group:
             order = relationships.argsort()
             relationships, neighbours = relationships[order], neighbours[order]
         return relationships, neighbours
+
+    def in_tail(self, local: int) -> tuple[tuple[int, int], ...]:
+        """Relationship and neighbour of one node's entries in the tail, dead ones included."""
+        recent = self.recent
+        if recent is None:
+            recent = {}
+            columns = [column.tolist() for column in self._tail_entries()]
+            for node, relationship, neighbour in zip(*columns, strict=True):
+                recent[node] = (*recent.get(node, ()), (relationship, neighbour))
+            self.recent = recent  # published when complete: other threads read this group too
+        return recent.get(local, ())
 
     def degrees(self, local: IntArray, alive: Alive) -> IntArray:
         """Entries of many nodes, counted."""
@@ -441,19 +466,59 @@ class Adjacency:
             group = self.groups[node >> CHUNK_BITS] = group.merged(alive)
         return group.neighbourhood(node & CHUNK_MASK, alive)
 
-    def degree(self, node: int, alive: Alive) -> int:
-        """Entries of one node."""
+    def incident(self, node: int, table: RelationshipTable) -> Incident:
+        """As ``neighbourhood``, in Python's own integers."""
+        group = self.groups.get(node >> CHUNK_BITS)
+        if group is None:
+            return _NOT_INCIDENT
+        local = node & CHUNK_MASK
+        relationships: list[int] = []
+        neighbours: list[int] = []
+        unordered = False
+        for run in group.runs:
+            offsets, of_relationships, of_neighbours = run.views
+            low, high = offsets[local], offsets[local + 1]
+            if low == high:
+                continue
+            if high - low > _LISTED_MAX:
+                many = self.neighbourhood(node, table.mask)
+                return many[0].data, many[1].data
+            if relationships:
+                unordered = unordered or relationships[-1] > of_relationships[low]
+                relationships += of_relationships[low:high].tolist()
+                neighbours += of_neighbours[low:high].tolist()
+            else:
+                relationships = of_relationships[low:high].tolist()
+                neighbours = of_neighbours[low:high].tolist()
+        if group.tail_count:
+            for relationship, neighbour in group.in_tail(local):
+                # Transactions do not commit in the order in which they took their ids.
+                unordered = unordered or bool(relationships and relationships[-1] > relationship)
+                relationships.append(relationship)
+                neighbours.append(neighbour)
+        if unordered or (group.dead and not all(map(table.__contains__, relationships))):
+            pairs = zip(relationships, neighbours, strict=True)
+            live = sorted([pair for pair in pairs if pair[0] in table])
+            return [pair[0] for pair in live], [pair[1] for pair in live]
+        return relationships, neighbours
+
+    def degree(self, node: int, table: RelationshipTable) -> int:
+        """The number of live entries of one node."""
+        group = self.groups.get(node >> CHUNK_BITS)
+        if group is not None and group.dead:
+            return len(self.incident(node, table)[0])
+        return self.entry_count(node)
+
+    def entry_count(self, node: int) -> int:
+        """The number of entries of one node, dead ones included: an upper bound of its degree."""
         group = self.groups.get(node >> CHUNK_BITS)
         if group is None:
             return 0
         local = node & CHUNK_MASK
-        if group.dead:
-            return len(group.neighbourhood(local, alive)[0])
-        total = 0
+        total = len(group.in_tail(local)) if group.tail_count else 0
         for run in group.runs:
-            total += run.offsets.item(local + 1) - run.offsets.item(local)
-        if group.tail_count and group.tail is not None:
-            total += int(np.count_nonzero(group.tail[0, : group.tail_count] == local))
+            offsets = run.views[0]
+            total += offsets[local + 1] - offsets[local]
         return total
 
     def degree_max(self, count: int) -> int:

@@ -14,6 +14,7 @@ import numpy as np
 
 from rayft.graph.errors import GraphError
 from rayft.graph.storage.adjacency import Adjacency, Edges
+from rayft.graph.storage.chunked import CHUNK_BITS, CHUNK_MASK
 from rayft.graph.storage.columns import Column
 from rayft.graph.storage.state import State
 from rayft.graph.storage.value_codes import Coded
@@ -163,9 +164,9 @@ class Reads(State):
 
     def labels_of(self, node_id: int) -> tuple[str, ...]:
         """Labels of one node in the order of the catalog."""
-        members = self.labels_members
-        names = self.label_names.names
-        return tuple([name for name, m in zip(names, members, strict=True) if node_id in m])
+        number = node_id >> CHUNK_BITS
+        pairs = zip(self.label_names.names, self.labels_members, strict=True)
+        return tuple([name for name, m in pairs if number in m.chunks and node_id in m])
 
     def label_sets(self, ids: IntArray) -> tuple[IntArray, list[tuple[str, ...]]]:
         """The different sets of labels that nodes have, and which of them each node has."""
@@ -396,7 +397,7 @@ class Reads(State):
                 sides.append(self.incoming[number])
         if len(ids) == 1:
             node = ids.item(0)
-            return np.array([sum([side.degree(node, alive) for side in sides])], dtype=np.int64)
+            return np.array([sum([side.degree(node, self.table) for side in sides])], np.int64)
         total = np.zeros(len(ids), dtype=np.int64)
         for side in sides:
             if side.groups:
@@ -463,11 +464,11 @@ def _interleaved(parts: list[Edges], count: int) -> Edges:
 
 def _properties(names: tuple[str, ...], columns: list[Column], owner: int) -> dict[str, Any]:
     result: dict[str, Any] = {}
+    number, offset = owner >> CHUNK_BITS, owner & CHUNK_MASK
     for name, column in zip(names, columns, strict=True):
-        if column.chunks:
-            value = column.value(owner)
-            if value is not None:
-                result[name] = value
+        # Most keys belong to entities of other kinds, so the common case is to find no value.
+        if number in column.chunks and column.chunks[number].arrays[0].item(offset):
+            result[name] = column.value(owner)
     return result
 
 

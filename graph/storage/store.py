@@ -3,7 +3,8 @@
     state.py           the pieces and how they are shared
       reads.py         scans, properties, entities, topology
         index/reads.py lookups in indexes
-          store.py     Root: fork and apply
+          single/reads.py  one node or relationship at a time, for generated code
+            store.py   Root: fork and apply
     validate.py, apply.py, schema_changes.py   what ``Root.apply`` does
 
 ``Root.apply`` is the only function that changes a root. ``Root.fork`` gives a second root with
@@ -22,7 +23,7 @@ import threading
 from rayft.graph.storage.apply import apply
 from rayft.graph.storage.constraints import check_required
 from rayft.graph.storage.entity_checks import have_required_properties
-from rayft.graph.storage.index.reads import IndexReads
+from rayft.graph.storage.single.reads import SingleReads
 from rayft.graph.storage.validate import check_connected
 from rayft.graph.storage.write_set import Counters, WriteSet
 
@@ -63,7 +64,7 @@ class IdAllocator:
             self._next_relationship = max(self._next_relationship, next_relationship)
 
 
-class Root(IndexReads):
+class Root(SingleReads):
     """One state of the graph."""
 
     __slots__ = ()

@@ -6,6 +6,6 @@ refers to a missing column fails here and not in the middle of a run.
 """
 
 from rayft.graph.cypher.compiler.base import walk
-from rayft.graph.cypher.compiler.compile import compile_plan
+from rayft.graph.cypher.compiler.compile import compile_plan, compile_with_columns
 
-__all__ = ["compile_plan", "walk"]
+__all__ = ["compile_plan", "compile_with_columns", "walk"]

@@ -9,7 +9,7 @@ from rayft.graph.cypher.operators.base import Operator
 from rayft.graph.cypher.plan import Plan
 from rayft.graph.cypher.procedures.procedures import Procedures
 
-__all__ = ["compile_plan"]
+__all__ = ["compile_plan", "compile_with_columns"]
 
 _METHODS: Methods = {
     **scans.METHODS,
@@ -29,4 +29,11 @@ def compile_plan(
 
     ``functions``: besides the built-in ones. ``columns``: of the rows that it begins with, if any.
     """
-    return Compiler(plan, procedures, functions, _METHODS).compile(plan, columns or {})[0]
+    return compile_with_columns(plan, procedures, functions, columns or {})[0]
+
+
+def compile_with_columns(
+    plan: Plan, procedures: Procedures, functions: Functions, columns: Columns
+) -> tuple[Operator, Columns]:
+    """The operators of a plan that begins with ``columns``, and the columns that they give."""
+    return Compiler(plan, procedures, functions, _METHODS).compile(plan, columns)

@@ -254,7 +254,12 @@ def property_of(value: Any, key: str, context: Context) -> Any:
     if isinstance(value, dict):
         return value.get(key)
     if isinstance(value, (NodeRef, RelationshipRef)):
-        return boxed(property_vector(tighten([value]), key, context))[0]
+        root = context.root
+        reader = root.node_reader if isinstance(value, NodeRef) else root.relationship_reader
+        stored = reader(key)(value.id)
+        if stored is None and context.check_deleted:
+            check_alive(tighten([value]), np.ones(1, np.bool_), context)
+        return stored
     if semantics.is_temporal(value):
         found = values.component(value, key)
         if found is None:

@@ -23,13 +23,18 @@ from rayft.graph.errors import CypherArgumentError, CypherTypeError
 from rayft.graph.values.vector import Chunk, Kind, Vector
 
 __all__ = [
+    "OPEN_END",
     "IndexNode",
     "ListNode",
     "MapNode",
     "MapProjectionNode",
+    "Members",
     "MembershipNode",
     "SliceNode",
+    "element_of",
+    "is_member",
     "properties_of",
+    "slice_of",
 ]
 
 
@@ -143,10 +148,11 @@ class IndexNode(Compiled):
             if isinstance(key, str) and len(subject) == length:
                 return property_vector(subject, key, context)
         pairs = zip(boxed(subject, length), boxed(index, length), strict=True)
-        return tighten([_element(value, key, context) for value, key in pairs])
+        return tighten([element_of(value, key, context) for value, key in pairs])
 
 
-def _element(value: Any, key: Any, context: Context) -> Any:
+def element_of(value: Any, key: Any, context: Context) -> Any:
+    """``value[key]`` of one value."""
     if value is None or key is None:
         return None
     if isinstance(value, list) or type(value) is tuple:
@@ -181,19 +187,21 @@ class SliceNode(Compiled):
     def evaluate(self, chunk: Chunk, context: Context) -> Vector:
         length = chunk.length
         subjects = boxed(self.subject.operand(chunk, context), length)
-        missing = [_MISSING] * length
+        missing = [OPEN_END] * length
         starts = (
             missing if self.start is None else boxed(self.start.operand(chunk, context), length)
         )
         stops = missing if self.stop is None else boxed(self.stop.operand(chunk, context), length)
         rows = zip(subjects, starts, stops, strict=True)
-        return objects(counted((_slice(*row) for row in rows), context))
+        return objects(counted((slice_of(*row) for row in rows), context))
 
 
-_MISSING: Any = object()
+# Stands for an end of a slice that is not given.
+OPEN_END: Any = object()
 
 
-def _slice(value: Any, start: Any, stop: Any) -> list[Any] | None:
+def slice_of(value: Any, start: Any, stop: Any) -> list[Any] | None:
+    """``value[start..stop]`` of one value."""
     if value is None or start is None or stop is None:
         return None
     return list(semantics.as_list(value)[_end(start) : _end(stop)])
@@ -201,7 +209,7 @@ def _slice(value: Any, start: Any, stop: Any) -> list[Any] | None:
 
 def _end(value: Any) -> int | None:
     """An end of a slice: a Float without its fraction, since JavaScript's numbers are Floats."""
-    if value is _MISSING:
+    if value is OPEN_END:
         return None
     if type(value) is not int and (type(value) is not float or not math.isfinite(value)):
         raise CypherTypeError(
@@ -212,8 +220,11 @@ def _end(value: Any) -> int | None:
 
 # ----------------------------------------------------------------------------- membership
 
+# Values of these types are their own group keys.
+_OWN_KEYS = frozenset((int, str, NodeRef, RelationshipRef))
 
-class _Members:
+
+class Members:
     """A list prepared for IN: hash keys for scalars, the rest one by one.
 
     For a scalar, equality and equivalence agree (but for NaN and null), so a look-up in a set of
@@ -228,7 +239,9 @@ class _Members:
         self.others: list[Any] = []
         self.null = False
         for item in items:
-            if item is None:
+            if type(item) in _OWN_KEYS:
+                self.keys.add(item)
+            elif item is None:
                 self.null = True
             elif isinstance(item, dict) or semantics.rank_of(item) == semantics.LIST:
                 self.others.append(item)
@@ -236,6 +249,8 @@ class _Members:
                 self.keys.add(semantics.group_key(item))
 
     def contains(self, value: Any) -> bool | None:
+        if type(value) in _OWN_KEYS:
+            return True if value in self.keys else None if self.null else False
         if value is None:
             return None if self.size else False
         if isinstance(value, dict) or semantics.rank_of(value) == semantics.LIST:
@@ -285,7 +300,7 @@ class MembershipNode(BinaryNode):
                 found[row] = member
         return bool_vector(found)
 
-    def _constant(self, left: Vector, members: _Members | None, length: int) -> Vector:
+    def _constant(self, left: Vector, members: Members | None, length: int) -> Vector:
         if members is None:
             return Vector.nulls(Kind.BOOL, length)
         if left.kind is Kind.INT or left.kind is Kind.STRING:
@@ -306,31 +321,31 @@ class MembershipNode(BinaryNode):
         return bool_vector(found if len(found) == length else found * length)
 
 
-def _members(items: Any) -> tuple[_Members | None]:
+def _members(items: Any) -> tuple[Members | None]:
     """The prepared list, boxed so that a null list can be cached as well."""
     if items is None:
         return (None,)
-    return (_Members(semantics.as_list(items)),)
+    return (Members(semantics.as_list(items)),)
 
 
 def _are_members(values: list[Any], lists: list[Any], context: Context) -> list[bool | None]:
     """``value IN items`` for each row. A list that stands in row after row is hashed once."""
     found: list[bool | None] = []
     before: Any = None
-    members: _Members | None = None
+    members: Members | None = None
     for piece in in_pieces(zip(values, lists, strict=True), context):
         for value, items in piece:
             if items is None or items is not before:
                 before, members = items, None
-                found.append(_is_member(value, items))
+                found.append(is_member(value, items))
                 continue
             if members is None:
-                members = _Members(semantics.as_list(items))
+                members = Members(semantics.as_list(items))
             found.append(members.contains(value))
     return found
 
 
-def _is_member(value: Any, items: Any) -> bool | None:
+def is_member(value: Any, items: Any) -> bool | None:
     """``value IN items`` for one row: ``any(equals)``, three-valued."""
     if items is None:
         return None

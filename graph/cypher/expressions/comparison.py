@@ -28,7 +28,13 @@ from rayft.graph.cypher.runtime.references import boxed
 from rayft.graph.cypher.runtime.semantics import UNORDERED, compare, equals
 from rayft.graph.values.vector import BoolArray, Chunk, Kind, Vector
 
-__all__ = ["CompareNode", "StringPredicateNode", "compare_vectors"]
+__all__ = [
+    "SCALAR_COMPARISONS",
+    "STRING_TESTS",
+    "CompareNode",
+    "StringPredicateNode",
+    "compare_vectors",
+]
 
 EXACT_FLOAT_INT = 2**53
 
@@ -43,10 +49,6 @@ _PYTHON: dict[str, Pair] = {
     ">": operators.gt,
     ">=": operators.ge,
 }
-
-
-def _equal(a: Any, b: Any) -> bool | None:
-    return equals(a, b)
 
 
 def _unequal(a: Any, b: Any) -> bool | None:
@@ -82,7 +84,7 @@ def _greater_or_equal(a: Any, b: Any) -> bool | None:
 
 
 SCALAR_COMPARISONS: dict[str, Callable[[Any, Any], bool | None]] = {
-    "=": _equal,
+    "=": equals,
     "<>": _unequal,
     "<": _less,
     "<=": _less_or_equal,
@@ -188,7 +190,7 @@ def _strings(operator: str, left: Vector, right: Vector, length: int) -> Vector:
 
 # Strings looked at to see whether a column has few different ones.
 _SAMPLE = 256
-_STRING_TESTS: dict[str, Callable[[str, str], bool]] = {
+STRING_TESTS: dict[str, Callable[[str, str], bool]] = {
     "STARTS_WITH": str.startswith,
     "ENDS_WITH": str.endswith,
     "CONTAINS": str.__contains__,
@@ -226,7 +228,7 @@ class StringPredicateNode(BinaryNode):
 
     def __init__(self, operator: str, left: Compiled, right: Compiled) -> None:
         super().__init__(left, right)
-        self.test = _STRING_TESTS[operator]
+        self.test = STRING_TESTS[operator]
 
     def evaluate(self, chunk: Chunk, context: Context) -> Vector:
         test = self.test

@@ -9,7 +9,7 @@ from rayft.graph.cypher.runtime.references import boxed, tighten
 from rayft.graph.values.element_ids import node_number, relationship_number
 from rayft.graph.values.vector import Chunk, Kind, Vector
 
-__all__ = ["NumbersAsked"]
+__all__ = ["NumbersAsked", "numbers_asked"]
 
 # What no entity has.
 _NOBODY = -1
@@ -18,27 +18,29 @@ _NOBODY = -1
 class NumbersAsked(Compiled):
     """Element ids as numbers, in lists too; what is no id of this database and kind becomes -1."""
 
-    __slots__ = ("inner", "read")
+    __slots__ = ("inner", "kind")
 
     def __init__(self, inner: Compiled, kind: Kind) -> None:
         super().__init__(inner)
         self.inner = inner
-        self.read = node_number if kind is Kind.NODE else relationship_number
+        self.kind = kind
 
     def evaluate(self, chunk: Chunk, context: Context) -> Vector:
         database = context.root.database
         values = boxed(self.inner.evaluate(chunk, context), chunk.length)
-        return tighten([self._numbers(value, database) for value in values])
+        return tighten([numbers_asked(value, self.kind, database) for value in values])
 
-    def _numbers(self, value: Any, database: str) -> Any:
-        if value is None:
-            return None
-        if type(value) is str:
-            number = self.read(value, database)
-            return _NOBODY if number is None else number
-        if type(value) is list or type(value) is tuple:
-            return [
-                self._numbers(v, database) if v is None or type(v) is str else _NOBODY
-                for v in value
-            ]
-        return _NOBODY
+
+def numbers_asked(value: Any, kind: Kind, database: str) -> Any:
+    """What ``NumbersAsked`` gives for one value."""
+    if value is None:
+        return None
+    if type(value) is str:
+        number = (node_number if kind is Kind.NODE else relationship_number)(value, database)
+        return _NOBODY if number is None else number
+    if type(value) is list or type(value) is tuple:
+        return [
+            numbers_asked(item, kind, database) if item is None or type(item) is str else _NOBODY
+            for item in value
+        ]
+    return _NOBODY

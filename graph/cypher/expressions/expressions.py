@@ -72,6 +72,8 @@ __all__ = [
     "Scope",
     "compile_equated",
     "compile_expression",
+    "is_element_id",
+    "junction_operands",
     "true_rows",
 ]
 
@@ -159,10 +161,10 @@ def _unary(expression: syntax.Unary, scope: Scope) -> Compiled:
 def _binary(expression: syntax.Binary, scope: Scope) -> Compiled:
     operator = expression.operator
     if operator in ("AND", "OR"):
-        operands = [compile_expression(e, scope) for e in _junction(expression, operator)]
+        operands = [compile_expression(e, scope) for e in junction_operands(expression, operator)]
         return JunctionNode(operator == "AND", operands, variables_in(expression))
     if operator in ("=", "<>", "IN"):
-        if _is_element_id(expression.left) and _element_id_of(expression.left, scope) is None:
+        if is_element_id(expression.left) and _element_id_of(expression.left, scope) is None:
             return _either_form(expression, scope)
         left, right = compile_equated(expression.left, expression.right, scope, scope)
     else:
@@ -202,14 +204,14 @@ def compile_equated(
 
 def _element_id_of(expression: syntax.Expression, scope: Scope) -> Kind | None:
     """Of ``elementId(x)``: whether x is a node or a relationship, if that is known."""
-    if not _is_element_id(expression):
+    if not is_element_id(expression):
         return None
     subject = expression.arguments[0]
     kind = scope.kinds.get(subject.name) if isinstance(subject, syntax.Variable) else None
     return kind if kind is Kind.NODE or kind is Kind.RELATIONSHIP else None
 
 
-def _is_element_id(expression: syntax.Expression) -> TypeGuard[syntax.FunctionCall]:
+def is_element_id(expression: syntax.Expression) -> TypeGuard[syntax.FunctionCall]:
     return (
         isinstance(expression, syntax.FunctionCall)
         and expression.name.lower() == "elementid"
@@ -237,7 +239,7 @@ def _number_of(expression: syntax.Expression, scope: Scope) -> Compiled:
     return _call(replace(expression, name="id"), scope)
 
 
-def _junction(expression: syntax.Expression, operator: str) -> list[syntax.Expression]:
+def junction_operands(expression: syntax.Expression, operator: str) -> list[syntax.Expression]:
     """The operands of a chain of one operator, left to right, without recursion."""
     operands: list[syntax.Expression] = []
     stack = [expression]

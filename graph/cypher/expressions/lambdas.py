@@ -28,7 +28,7 @@ from rayft.graph.cypher.runtime.references import boxed, objects, tighten
 from rayft.graph.cypher.runtime.semantics import as_list
 from rayft.graph.values.vector import CHUNK_ROWS, Chunk, IntArray, Kind, Vector
 
-__all__ = ["ComprehensionNode", "OncePerRow", "QuantifierNode", "ReduceNode"]
+__all__ = ["ComprehensionNode", "OncePerRow", "QuantifierNode", "ReduceNode", "quantify"]
 
 PIECE_ROWS = CHUNK_ROWS
 
@@ -180,20 +180,23 @@ class QuantifierNode(Compiled):
                 falses += np.bincount(rows[valid & ~true], minlength=length)
                 nulls += np.bincount(rows[~valid], minlength=length)
         counts = zip(lists, trues.tolist(), falses.tolist(), nulls.tolist(), strict=True)
+        name = self.quantifier
         return bool_vector(
-            [None if items is None else self._decide(t, f, n) for items, t, f, n in counts]
+            [None if items is None else quantify(name, t, f, n) for items, t, f, n in counts]
         )
 
-    def _decide(self, trues: int, falses: int, nulls: int) -> bool | None:
-        if self.quantifier == "all":
-            return False if falses else None if nulls else True
-        if self.quantifier == "any":
-            return True if trues else None if nulls else False
-        if self.quantifier == "none":
-            return False if trues else None if nulls else True
-        if trues > 1:
-            return False
-        return None if nulls else trues == 1
+
+def quantify(quantifier: str, trues: int, falses: int, nulls: int) -> bool | None:
+    """The value of a quantifier whose predicate was true, false and null so many times."""
+    if quantifier == "all":
+        return False if falses else None if nulls else True
+    if quantifier == "any":
+        return True if trues else None if nulls else False
+    if quantifier == "none":
+        return False if trues else None if nulls else True
+    if trues > 1:
+        return False
+    return None if nulls else trues == 1
 
 
 class ReduceNode(Compiled):

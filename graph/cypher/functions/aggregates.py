@@ -38,7 +38,7 @@ from rayft.graph.cypher.functions.definition import argument_error, wrong_type
 from rayft.graph.cypher.runtime.evaluation import Budget
 from rayft.graph.cypher.runtime.grouping import Grouper
 from rayft.graph.cypher.runtime.references import boxed, tighten
-from rayft.graph.cypher.runtime.semantics import order_key
+from rayft.graph.cypher.runtime.semantics import group_key, order_key
 from rayft.graph.cypher.syntax.trees import GQL_NAMES
 from rayft.graph.errors import CypherSemanticError
 from rayft.graph.storage.sorting import sorted_in_pieces
@@ -98,6 +98,9 @@ class CountAggregate(Aggregate):
     def finish(self, state: State, group_count: int) -> Vector:
         assert isinstance(state, self.CountState)
         return Vector(Kind.INT, grown(state.counts, group_count)[:group_count])
+
+    def of_values(self, values: list[Any]) -> Any:
+        return len(values)
 
 
 class ExtremeAggregate(Aggregate):
@@ -198,6 +201,9 @@ class ExtremeAggregate(Aggregate):
         best = grown(state.best, group_count)[:group_count]
         return Vector(state.kind, best, None if seen.all() else seen)
 
+    def of_values(self, values: list[Any]) -> Any:
+        return (max if self.greatest else min)(values, key=order_key, default=None)
+
 
 class ListsState(State):
     """The values of each group, in the order they came."""
@@ -240,6 +246,9 @@ class CollectAggregate(Aggregate):
         return Vector.objects(
             [lists[group] if group < len(lists) else [] for group in range(group_count)]
         )
+
+    def of_values(self, values: list[Any]) -> Any:
+        return values
 
 
 class PercentileAggregate(Aggregate):
@@ -359,6 +368,12 @@ class DistinctAggregate(Aggregate):
         assert isinstance(state, self.DistinctState)
         state.grouper.close()
         return self.inner.finish(state.inner, group_count)
+
+    def of_values(self, values: list[Any]) -> Any:
+        first: dict[Any, Any] = {}
+        for value in values:
+            first.setdefault(group_key(value), value)
+        return self.inner.of_values(list(first.values()))
 
 
 def make_aggregate(name: str, distinct: bool = False) -> Aggregate:

@@ -11,6 +11,8 @@ from __future__ import annotations
 from collections import Counter
 from collections.abc import Sequence
 from fractions import Fraction
+from functools import reduce
+from operator import add
 from typing import Any
 
 import numpy as np
@@ -172,6 +174,14 @@ class SumAggregate(Aggregate):
                 return Vector(Kind.FLOAT, state.floats[:group_count])
         return tighten([_sum(state.total(group, "sum")) for group in range(group_count)])
 
+    def of_values(self, values: list[Any]) -> Any:
+        types = set(map(type, values))
+        if types <= {int}:
+            return _sum(sum(values))
+        if types == {float}:
+            return reduce(add, values, 0.0)  # from Python 3.12 on, sum() rounds in another way
+        return super().of_values(values)
+
 
 def _sum(total: Any) -> Any:
     if type(total) is tuple:
@@ -204,6 +214,13 @@ class AverageAggregate(SumAggregate):
             else:
                 results.append(float(total / count))
         return tighten(results)
+
+    def of_values(self, values: list[Any]) -> Any:
+        if not values:
+            return None
+        if set(map(type, values)) == {int}:
+            return sum(values) / len(values)
+        return Aggregate.of_values(self, values)
 
 
 class DeviationState(State):

@@ -9,6 +9,7 @@ import numpy as np
 import numpy.typing as npt
 
 from rayft.graph.cypher.runtime.evaluation import Budget
+from rayft.graph.cypher.runtime.references import boxed, tighten
 from rayft.graph.values.vector import IntArray, Kind, Vector
 
 __all__ = ["Aggregate", "State", "add_counts", "grown", "present"]
@@ -55,6 +56,15 @@ class Aggregate:
     def finish(self, state: State, group_count: int) -> Vector:
         """One value for each group."""
         raise NotImplementedError
+
+    def of_values(self, values: list[Any]) -> Any:
+        """The aggregate of one argument over one group, none of whose ``values`` is null.
+
+        A subclass overrides this only to spare the common cases the fixed cost of NumPy.
+        """
+        state = self.create()
+        self.update(state, np.zeros(len(values), dtype=np.int64), 1, [tighten(values)])
+        return boxed(self.finish(state, 1))[0]
 
 
 def grown(array: npt.NDArray[Any], count: int) -> npt.NDArray[Any]:

@@ -145,7 +145,8 @@ def _types(context: Context, arguments: Sequence[Vector], length: int) -> Vector
 def relationship_type(context: Context, value: Any) -> str | None:
     if not isinstance(value, RelationshipRef):
         raise wrong_type("type", "a Relationship", value)
-    return type_names(np.array([value.id], np.int64), context)[0]
+    entry: tuple[str, int, int] | None = context.root.relationship_entry(value.id)
+    return type_names(np.array([value.id], np.int64), context)[0] if entry is None else entry[0]
 
 
 @FAMILY.add("properties", 1, needs_context=True)
@@ -179,7 +180,7 @@ def _degree(name: str, direction: str) -> Callable[[Context, Any], int]:
     def degree(context: Context, value: Any) -> int:
         if not isinstance(value, NodeRef):
             raise wrong_type(name, "a Node", value)
-        return int(context.root.degree(np.array([value.id], np.int64), direction)[0])
+        return int(context.root.node_degree(value.id, direction, None))
 
     return degree
 
@@ -212,6 +213,9 @@ def _ends(context: Context, ids: IntArray, end: int) -> IntArray:
 def _end_of(context: Context, value: Any, end: int, name: str) -> NodeRef:
     if not isinstance(value, RelationshipRef):
         raise wrong_type(name, "a Relationship", value)
+    entry = context.root.relationship_entry(value.id)
+    if entry is not None:
+        return NodeRef(entry[1 + end])
     return NodeRef(_ends(context, np.array([value.id], np.int64), end).item(0))
 
 

@@ -28,6 +28,8 @@ __all__ = [
     "PruneOperator",
     "RecallOperator",
     "UnwindOperator",
+    "path_through",
+    "unwound",
 ]
 
 
@@ -174,7 +176,7 @@ class UnwindOperator(Operator):
         rows: list[int] = []
         values: list[Any] = []
         for row, value in enumerate(lists):
-            members = _members(value)
+            members = unwound(value)
             for start in range(0, len(members), size):
                 part = members[start : start + size]
                 rows.extend([row] * len(part))
@@ -204,7 +206,7 @@ class UnwindOperator(Operator):
         return boxed(self.source.evaluate(chunk, context))[0]
 
     def _one(self, chunk: Chunk, value: Any, execution: Execution) -> Iterator[Chunk]:
-        members = _members(value)
+        members = unwound(value)
         size = execution.chunk_rows
         for start in range(0, len(members), size):
             execution.budget.check()
@@ -224,7 +226,8 @@ class UnwindOperator(Operator):
         return pick(chunk, positions, {self.variable: tighten(values)})
 
 
-def _members(value: Any) -> Any:
+def unwound(value: Any) -> Any:
+    """The elements for which UNWIND gives a row."""
     if value is None:
         return ()
     return value if type(value) in (list, tuple, range) else (value,)
@@ -277,7 +280,7 @@ class BuildPathOperator(Operator):
             relationships = [boxed(chunk.columns[name]) for name in self.relationships]
             ends = _ends(root, relationships)
             paths = [
-                _path([n[row] for n in nodes], [r[row] for r in relationships], ends)
+                path_through([n[row] for n in nodes], [r[row] for r in relationships], ends)
                 for row in range(chunk.length)
             ]
             found = chunk.with_columns({self.variable: Vector.objects(paths)})
@@ -298,9 +301,10 @@ def _ends(root: Any, columns: list[list[Any]]) -> dict[int, tuple[int, int]]:
     return dict(zip(ordered.tolist(), pairs, strict=True))
 
 
-def _path(
+def path_through(
     nodes: list[int | None], steps: list[Any], ends: dict[int, tuple[int, int]]
 ) -> PathRef | None:
+    """The path over ``steps``: relationships, or lists of those whose ``ends`` are given."""
     if any(n is None for n in nodes) or any(s is None for s in steps):
         return None
     at: Any = nodes[0]

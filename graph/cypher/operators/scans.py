@@ -20,6 +20,7 @@ __all__ = [
     "NodeScanOperator",
     "RelationshipScanOperator",
     "cross",
+    "denoted_id",
 ]
 
 _INT64_MAX = 2**63 - 1
@@ -116,14 +117,14 @@ def _ids_asked(
         if members is None:
             continue
         wanted = sorted(
-            {number for m in as_list(members) if (number := _as_id(m, number_of)) is not None}
+            {number for m in as_list(members) if (number := denoted_id(m, number_of)) is not None}
         )
         rows.extend([row] * len(wanted))
         ids.extend(wanted)
     return np.array(rows, dtype=np.int64), np.array(ids, dtype=np.int64)
 
 
-def _as_id(value: Any, number_of: Callable[[str], int | None]) -> int | None:
+def denoted_id(value: Any, number_of: Callable[[str], int | None]) -> int | None:
     """The id that a value denotes: an integer, an equal float, or an element id."""
     if isinstance(value, bool):
         return None

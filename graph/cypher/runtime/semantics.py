@@ -177,6 +177,8 @@ def equals(a: Any, b: Any, work: Work | None = None) -> bool | None:
     cls = type(a)
     if cls is type(b) and (cls is str or cls is int or cls is bool or cls is float):
         return bool(a == b)
+    if cls is NodeRef:
+        return type(b) is NodeRef and a.id == b.id
     rank = rank_of(a)
     if rank != rank_of(b):
         return False
@@ -218,6 +220,9 @@ def compare(a: Any, b: Any, work: Work | None = None) -> int | None:
     """-1, 0 or 1; ``UNORDERED`` where NaN takes part; ``None`` where the values do not compare."""
     if a is None or b is None:
         return None
+    cls = type(a)
+    if cls is type(b) and (cls is int or cls is str):
+        return -1 if a < b else 1 if a > b else 0
     rank = rank_of(a)
     if rank != rank_of(b):
         return None

@@ -49,6 +49,18 @@ class FakeRoot:
         values = [self.relationship_data.get(int(i), none)[3].get(key) for i in ids]
         return Vector.from_values(values)
 
+    def node_reader(self, key: str) -> Any:
+        return lambda node: self.node_data.get(node, ((), {}))[1].get(key)
+
+    def relationship_reader(self, key: str) -> Any:
+        return lambda number: self.relationship_property([number], key).to_list()[0]
+
+    def relationship_entry(self, number: int) -> tuple[str, int, int] | None:
+        return self.relationship_data[number][:3] if number in self.relationship_data else None
+
+    def node_degree(self, node: int, direction: str, types: Any) -> int:
+        return int(self.degree([node], direction, types)[0])
+
     def nodes_alive(self, ids: Any) -> Any:
         return np.array([int(i) in self.node_data for i in ids], dtype=np.bool_)
 

@@ -1,0 +1,1 @@
+"""The graph one node or relationship at a time, in plain Python values."""

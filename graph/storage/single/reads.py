@@ -1,0 +1,159 @@
+"""Reads of single nodes and relationships, in plain Python values.
+
+This is all that generated code (``cypher/codegen``) knows of the storage. A statement first asks
+for *accessors*: functions for one property key, one label, or one way to expand. Names are thus
+looked up once for a run and not once for a row. An accessor is valid until its root is changed.
+
+``Overlay`` offers the same methods for a root with uncommitted changes beside it.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Callable, Iterator, Sequence
+from functools import partial
+from typing import Any
+
+from rayft.graph.storage.adjacency import Adjacency, Incident
+from rayft.graph.storage.index.reads import IndexReads
+from rayft.graph.storage.schema import RANGE
+
+__all__ = ["OPPOSITE", "Expander", "SingleReads"]
+
+Expander = Callable[[int], Incident]
+OPPOSITE = {"out": "in", "in": "out", "both": "both"}
+
+# Up to this many relationships of a node are looked through without a look at the other end.
+_FEW_RELATIONSHIPS = 32
+# More relationships of one node are joined as arrays.
+_JOINED_MAX = 256
+_FIRST_PAGE_ROWS = 64
+
+
+def _no_value(owner: int) -> None:
+    return None
+
+
+def _no_member(node: int) -> bool:
+    return False
+
+
+class SingleReads(IndexReads):
+    """The reads of a root that take and give single values."""
+
+    __slots__ = ()
+
+    # accessors
+
+    def node_reader(self, key: str) -> Callable[[int], Any]:
+        """A function from a node to its value of one property, or None."""
+        number = self.key_names.ids.get(key)
+        return _no_value if number is None else self.node_columns[number].value
+
+    def relationship_reader(self, key: str) -> Callable[[int], Any]:
+        """A function from a relationship to its value of one property, or None."""
+        number = self.key_names.ids.get(key)
+        return _no_value if number is None else self.relationship_columns[number].value
+
+    def label_test(self, label: str) -> Callable[[int], bool]:
+        """A function that tells whether a node has the label."""
+        number = self.label_names.ids.get(label)
+        return _no_member if number is None else self.labels_members[number].__contains__
+
+    def expander(self, direction: str, types: tuple[str, ...] | None) -> Expander:
+        """A function from a node to its relationships and neighbours, in the order of ``expand``.
+
+        The caller must not change the two sequences.
+        """
+        sides, table = self._sides(direction, types), self.table
+        if len(sides) == 1:
+            incident = sides[0][0].incident
+            return lambda node: incident(node, table)
+        return partial(self._incident, sides, direction, types)
+
+    def seeker(
+        self, entity: str, label: str, keys: tuple[str, ...]
+    ) -> Callable[[tuple[Any, ...]], list[int]]:
+        """A function from values of ``keys`` to the ids that an index has for them, ascending."""
+        info = self.find_index(label, keys, RANGE, entity)
+        assert info is not None, f"the plan is older than the schema: no index on :{label}"
+        return partial(self.index_lookup_one, info)
+
+    # single entities
+
+    def has_node(self, node: int) -> bool:
+        return node in self.alive
+
+    def relationship_entry(self, relationship: int) -> tuple[str, int, int] | None:
+        """Type, source and target of a relationship; None if it does not exist."""
+        row = self.table.get(relationship)
+        return None if row is None else (self.type_names.names[row[0]], row[1], row[2])
+
+    def node_degree(self, node: int, direction: str, types: tuple[str, ...] | None) -> int:
+        """The number of relationships of a node; ``both`` counts a loop once."""
+        sides = self._sides(direction, types)
+        if any(repeats_loops for _, repeats_loops in sides):
+            return len(self._incident(sides, direction, types, node)[0])
+        return sum([side.degree(node, self.table) for side, _ in sides])
+
+    def between(
+        self, source: int, target: int, direction: str, types: tuple[str, ...] | None
+    ) -> tuple[list[int], int]:
+        """The relationships from one node to another, and how many were looked at to find them.
+
+        They are looked for at the end that has fewer.
+        """
+        sides = self._sides(direction, types)
+        count = sum([side.entry_count(source) for side, _ in sides])
+        if count > _FEW_RELATIONSHIPS:
+            others = self._sides(OPPOSITE[direction], types)
+            if sum([side.entry_count(target) for side, _ in others]) < count:
+                source, target, direction, sides = target, source, OPPOSITE[direction], others
+        relationships, neighbours = self._incident(sides, direction, types, source)
+        if target not in neighbours:
+            return [], len(neighbours)
+        pairs = zip(relationships, neighbours, strict=True)
+        return [relationship for relationship, end in pairs if end == target], len(neighbours)
+
+    def each_node(self, label: str | None) -> Iterator[int]:
+        """All nodes, or those with a label, ascending; they are read as they are asked for."""
+        start: int | None = 0
+        page = _FIRST_PAGE_ROWS
+        while start is not None:
+            ids, start = self.scan_nodes(label, start, page)
+            yield from ids.tolist()
+            page *= 4
+
+    def _sides(self, direction: str, types: tuple[str, ...] | None) -> list[tuple[Adjacency, bool]]:
+        """The adjacencies to read, each with whether it repeats loops that another one gives."""
+        sides: list[tuple[Adjacency, bool]] = []
+        for number in self._type_numbers(types):
+            if direction != "in":
+                sides.append((self.outgoing[number], False))
+            if direction != "out":
+                sides.append(
+                    (self.incoming[number], direction == "both" and self.loops[number] > 0)
+                )
+        return sides
+
+    def _incident(
+        self,
+        sides: Sequence[tuple[Adjacency, bool]],
+        direction: str,
+        types: tuple[str, ...] | None,
+        node: int,
+    ) -> Incident:
+        relationships: list[int] = []
+        neighbours: list[int] = []
+        for side, repeats_loops in sides:
+            found, ends = side.incident(node, self.table)
+            if len(found) > _JOINED_MAX:
+                _, all_found, all_ends = self._expand_one(
+                    node, direction, self._type_numbers(types)
+                )
+                return all_found.data, all_ends.data
+            if repeats_loops and node in ends:
+                found = [each for each, end in zip(found, ends, strict=True) if end != node]
+                ends = [end for end in ends if end != node]
+            relationships += found
+            neighbours += ends
+        return relationships, neighbours
