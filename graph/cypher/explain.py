@@ -217,7 +217,10 @@ def _details(node: p.Plan) -> str:
         kind = "POINT" if isinstance(node, p.IndexArea) else "RANGE"
         if isinstance(node, p.IndexSearch):
             kind = node.kind.upper()
-        return f"{kind} INDEX {node.variable}:{node.label}({', '.join(_index_tests(node))})"
+        text = f"{kind} INDEX {node.variable}:{node.label}({', '.join(_index_tests(node))})"
+        if isinstance(node, p.IndexRange) and node.ordered:
+            text += " DESC" if node.descending else " ASC"
+        return text
     if isinstance(node, p.Create):
         return ", ".join([n.variable for n in node.nodes] + [r.type for r in node.relationships])
     parts = []
@@ -248,12 +251,19 @@ def _index_tests(
     if isinstance(node, p.IndexSearch):
         return [f"{node.key} {node.comparison} {shown(node.value)}"]
     tests = [f"{k} = {shown(v)}" for k, v in zip(node.keys, node.equal, strict=False)]
-    key = node.keys[len(node.equal)]
-    if node.low is not None:
-        tests.append(f"{key} >{'=' if node.low_inclusive else ''} {shown(node.low)}")
-    if node.high is not None:
-        tests.append(f"{key} <{'=' if node.high_inclusive else ''} {shown(node.high)}")
-    return tests
+    keys = node.keys[len(node.equal) :]
+    for sign, bound, ties, inclusive in (
+        (">", node.low, node.low_ties, node.low_inclusive),
+        ("<", node.high, node.high_ties, node.high_inclusive),
+    ):
+        if bound is not None:
+            left, right = ", ".join(keys[: 1 + len(ties)]), ", ".join(map(shown, (bound, *ties)))
+            if ties:
+                left, right = f"({left})", f"({right})"
+            tests.append(f"{left} {sign}{'=' if inclusive else ''} {right}")
+    if node.prefix is not None:
+        tests.append(f"{keys[0]} STARTS WITH {shown(node.prefix)}")
+    return tests or list(keys)
 
 
 def _item(name: str, expression: s.Expression) -> str:

@@ -26,8 +26,13 @@ from rayft.graph.storage.entity_changes import (
 )
 from rayft.graph.storage.entity_checks import surely_valid
 from rayft.graph.storage.index.reads import IndexReads
-from rayft.graph.storage.index.upkeep import index_created, index_existing, sweep_indexes
-from rayft.graph.storage.schema import RELATIONSHIP
+from rayft.graph.storage.index.upkeep import (
+    entries_before,
+    index_created,
+    sweep_indexes,
+    update_entries,
+)
+from rayft.graph.storage.schema import NODE, RELATIONSHIP
 from rayft.graph.storage.schema_changes import apply_schema
 from rayft.graph.storage.validate import dangling, validate
 from rayft.graph.storage.write_set import (
@@ -116,7 +121,7 @@ def _create_nodes(root: IndexReads, op: CreateNodes, counters: Counters) -> None
         column.write(parts, vector, fresh=True)
         counters.properties_set += column.count - before
     for index in indexes_on(root, op.labels):
-        index_created(index, op)
+        index_created(root, index, op)
 
 
 def _set_node_property(root: IndexReads, op: SetNodeProperty, counters: Counters) -> None:
@@ -125,10 +130,10 @@ def _set_node_property(root: IndexReads, op: SetNodeProperty, counters: Counters
     ids, vector = _alive_only(ids, vector, root.nodes_alive(ids))
     if not len(ids):
         return
+    before = entries_before(root, root.schema.concerned(op.key), ids)
     column = root.own_node_column(root.key_names.ids[op.key])
     counters.properties_set += _write_column(column, ids, vector)
-    for index in root.schema.concerned(op.key):
-        index_existing(root, index, ids)
+    update_entries(root, before)
 
 
 def _write_column(column: Column, ids: IntArray, vector: Vector) -> int:
@@ -168,16 +173,18 @@ def _add_label(root: IndexReads, op: AddLabel, counters: Counters) -> None:
     ids = ids[root.nodes_alive(ids)]
     if not len(ids):
         return
+    before = entries_before(root, root.schema.by_label.get(op.label, ()), ids)
     counters.labels_added += root.own_label(root.label_names.ids[op.label]).add(pieces(ids))
-    for index in root.schema.by_label.get(op.label, ()):
-        index_existing(root, index, ids)
+    update_entries(root, before)
 
 
 def _remove_label(root: IndexReads, op: RemoveLabel, counters: Counters) -> None:
     number = root.label_names.ids.get(op.label)
     if number is not None:
         ids = distinct(op.ids)
+        before = entries_before(root, root.schema.by_label.get(op.label, ()), ids)
         counters.labels_removed += root.own_label(number).discard(pieces(ids))
+        update_entries(root, before)
 
 
 def _delete_nodes(root: IndexReads, op: DeleteNodes, counters: Counters) -> None:
@@ -186,6 +193,7 @@ def _delete_nodes(root: IndexReads, op: DeleteNodes, counters: Counters) -> None
     if not len(ids):
         return
     parts = pieces(ids)
+    before = entries_before(root, root.schema.ordered_on(NODE), ids)
     for number, members in enumerate(root.labels_members):
         if members.count:
             root.own_label(number).discard(parts)
@@ -193,6 +201,7 @@ def _delete_nodes(root: IndexReads, op: DeleteNodes, counters: Counters) -> None
         if column.chunks:
             root.own_node_column(number).clear(parts)
     root.own_alive().discard(parts)
+    update_entries(root, before)
     counters.nodes_deleted += len(ids)
 
 
@@ -221,7 +230,7 @@ def _create_relationships(root: IndexReads, op: CreateRelationships, counters: C
         column.write(parts, vector, fresh=True)
         counters.properties_set += column.count - before
     for index in root.schema.by_type.get(op.type, ()):
-        index_created(index, op)
+        index_created(root, index, op)
 
 
 def _set_relationship_property(
@@ -232,10 +241,10 @@ def _set_relationship_property(
     ids, vector = _alive_only(ids, vector, root.relationships_alive(ids))
     if not len(ids):
         return
+    before = entries_before(root, root.schema.concerned(op.key, RELATIONSHIP), ids)
     column = root.own_relationship_column(root.key_names.ids[op.key])
     counters.properties_set += _write_column(column, ids, vector)
-    for index in root.schema.concerned(op.key, RELATIONSHIP):
-        index_existing(root, index, ids)
+    update_entries(root, before)
 
 
 def _alive_only(ids: IntArray, vector: Vector, alive: BoolArray) -> tuple[IntArray, Vector]:
@@ -252,6 +261,7 @@ def _delete_relationships(root: IndexReads, op: DeleteRelationships, counters: C
     if not len(ids):
         return
     parts = pieces(ids)
+    before = entries_before(root, root.schema.ordered_on(RELATIONSHIP), ids)
     table = root.own_table()
     table.erase(parts)
     for column_number, column in enumerate(root.relationship_columns):
@@ -264,6 +274,7 @@ def _delete_relationships(root: IndexReads, op: DeleteRelationships, counters: C
         root.loops[number] -= int(np.count_nonzero(starts == ends))
         root.own_adjacency(root.outgoing, number).remove(starts, table.mask)
         root.own_adjacency(root.incoming, number).remove(ends, table.mask)
+    update_entries(root, before)
     counters.relationships_deleted += len(ids)
 
 

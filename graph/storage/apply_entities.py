@@ -9,8 +9,6 @@ from __future__ import annotations
 from collections.abc import Callable, Mapping, Sequence
 from typing import Any
 
-import numpy as np
-
 from rayft.graph.storage.columns import Column
 from rayft.graph.storage.entity_changes import (
     LabelAdded,
@@ -24,7 +22,12 @@ from rayft.graph.storage.entity_changes import (
 )
 from rayft.graph.storage.index.entries import Index
 from rayft.graph.storage.index.reads import IndexReads
-from rayft.graph.storage.index.upkeep import entries_of_one, index_existing
+from rayft.graph.storage.index.upkeep import (
+    enter_one,
+    entries_before,
+    entries_of_one,
+    update_entries,
+)
 from rayft.graph.storage.schema import RELATIONSHIP
 from rayft.graph.storage.write_set import Counters
 
@@ -39,14 +42,11 @@ def indexes_on(root: IndexReads, labels: tuple[str, ...]) -> Sequence[Index]:
     return list(dict.fromkeys([index for label in labels for index in by_label.get(label, ())]))
 
 
-def _index_new(indexes: Sequence[Index], entity: int, properties: Mapping[str, Any]) -> None:
+def _index_new(
+    root: IndexReads, indexes: Sequence[Index], entity: int, properties: Mapping[str, Any]
+) -> None:
     for index, key in entries_of_one(indexes, properties):
-        index.add_one(key, entity)
-
-
-def _index_changed(root: IndexReads, indexes: Sequence[Index], entity: int) -> None:
-    for index in indexes:
-        index_existing(root, index, np.array([entity]))
+        enter_one(root, index, key, entity)
 
 
 def _put_properties(
@@ -81,7 +81,7 @@ def _create_node(root: IndexReads, change: NewNode, counters: Counters) -> None:
         root.own_label(root.label_names.ids[label]).add_one(node)
     _put_properties(root, root.own_node_column, change, counters)
     if indexes := indexes_on(root, change.labels):
-        _index_new(indexes, node, change.properties)
+        _index_new(root, indexes, node, change.properties)
 
 
 def _create_relationship(root: IndexReads, change: NewRelationship, counters: Counters) -> None:
@@ -99,37 +99,42 @@ def _create_relationship(root: IndexReads, change: NewRelationship, counters: Co
     if change.properties:
         _put_properties(root, root.own_relationship_column, change, counters)
         if indexes := root.schema.by_type.get(change.type):
-            _index_new(indexes, relationship, change.properties)
+            _index_new(root, indexes, relationship, change.properties)
 
 
 def _set_node_value(root: IndexReads, change: NodeValue, counters: Counters) -> None:
     if change.id in root.alive:
+        before = entries_before(root, root.schema.concerned(change.key), change.id)
         column = root.own_node_column(root.key_names.ids[change.key])
         counters.properties_set += column.put(change.id, change.value) or change.value is not None
-        _index_changed(root, root.schema.concerned(change.key), change.id)
+        update_entries(root, before)
 
 
 def _set_relationship_value(
     root: IndexReads, change: RelationshipValue, counters: Counters
 ) -> None:
     if change.id in root.table:
+        before = entries_before(root, root.schema.concerned(change.key, RELATIONSHIP), change.id)
         column = root.own_relationship_column(root.key_names.ids[change.key])
         counters.properties_set += column.put(change.id, change.value) or change.value is not None
-        _index_changed(root, root.schema.concerned(change.key, RELATIONSHIP), change.id)
+        update_entries(root, before)
 
 
 def _add_label(root: IndexReads, change: LabelAdded, counters: Counters) -> None:
     number = root.label_names.ids[change.label]
     if change.id in root.alive and change.id not in root.labels_members[number]:
+        before = entries_before(root, root.schema.by_label.get(change.label, ()), change.id)
         root.own_label(number).add_one(change.id)
         counters.labels_added += 1
-        _index_changed(root, root.schema.by_label.get(change.label, ()), change.id)
+        update_entries(root, before)
 
 
 def _remove_label(root: IndexReads, change: LabelRemoved, counters: Counters) -> None:
     number = root.label_names.ids.get(change.label)
     if number is not None and change.id in root.labels_members[number]:
+        before = entries_before(root, root.schema.by_label.get(change.label, ()), change.id)
         root.own_label(number).remove_one(change.id)
+        update_entries(root, before)
         counters.labels_removed += 1
 
 
@@ -139,7 +144,10 @@ def _delete_node(root: IndexReads, change: NodeDeleted, counters: Counters) -> N
         return
     for number, members in enumerate(root.labels_members):
         if node in members:
+            indexes = root.schema.by_label.get(root.label_names.names[number], ())
+            before = entries_before(root, indexes, node)
             root.own_label(number).remove_one(node)
+            update_entries(root, before)
     _remove_properties(root.node_columns, root.own_node_column, node)
     root.own_alive().remove_one(node)
     counters.nodes_deleted += 1
@@ -150,8 +158,11 @@ def _delete_relationship(root: IndexReads, change: RelationshipDeleted, counters
     if row is None:
         return
     number, source, target = row
+    indexes = root.schema.by_type.get(root.type_names.names[number], ())
+    before = entries_before(root, indexes, change.id)
     table = root.own_table()
     table.erase_one(change.id)
+    update_entries(root, before)
     _remove_properties(root.relationship_columns, root.own_relationship_column, change.id)
     root.type_counts[number] -= 1
     root.loops[number] -= source == target

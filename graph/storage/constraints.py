@@ -21,7 +21,8 @@ import numpy as np
 
 from rayft.graph.errors import ConstraintError, RequiredPropertyError
 from rayft.graph.storage.distinct import among, distinct
-from rayft.graph.storage.index.entries import Index, complete
+from rayft.graph.storage.index.entries import Index
+from rayft.graph.storage.index.ranges import complete
 from rayft.graph.storage.index.reads import IndexReads
 from rayft.graph.storage.index.upkeep import created_keys
 from rayft.graph.storage.keys import Key
@@ -33,13 +34,11 @@ from rayft.graph.storage.write_set import (
     CreateRelationships,
     DeleteNodes,
     DeleteRelationships,
-    SetNodeProperty,
-    SetRelationshipProperty,
     WriteSet,
 )
 from rayft.graph.values.vector import IntArray, Kind, Vector
 
-__all__ = ["check_free", "check_required", "check_unique", "check_values"]
+__all__ = ["check_required", "check_unique", "check_values"]
 
 _SCAN_ROWS = 16_384
 
@@ -54,8 +53,7 @@ def check_unique(root: IndexReads, write_set: WriteSet, changed: set[str]) -> No
     """
     for index in root.schema.unique:
         if index.info.entity in changed:
-            if not _check_one(root, index, write_set):
-                _check_outcome(root, index, write_set)
+            _check_outcome(root, index, write_set)
         else:
             _check_creations(root, index, write_set)
 
@@ -67,9 +65,14 @@ def _check_creations(root: IndexReads, index: Index, write_set: WriteSet) -> Non
         keys = created_keys(index, op)
         if keys is not None:
             _claim(root, index, write_set, claims, keys, op.ids.tolist())
-    if claims and not index.entries.isdisjoint(claims):
-        for key in claims:
-            check_free(root, index, key)
+    for other in _holders(root, index, claims)[:1].tolist():
+        raise _taken(index, other, _present(root, index, other))
+
+
+def _holders(root: IndexReads, index: Index, claims: dict[Key, int]) -> IntArray:
+    """The entities of the root that have a key which is claimed, in the order of the claims."""
+    keys: list[Any] = list(claims)
+    return root.ranges[index.info.name].lookup(keys, unique=True)[1]
 
 
 def _creations(
@@ -84,13 +87,6 @@ def _creations(
             yield op
 
 
-def check_free(root: IndexReads, index: Index, key: Key) -> None:
-    """Raise ``ConstraintError`` if something in the root has ``key``."""
-    if complete(index, key):
-        for other in root.lookup_key(index, key):
-            raise _taken(index, other, _present(root, index, other))
-
-
 def _claim(
     root: IndexReads,
     index: Index,
@@ -100,28 +96,11 @@ def _claim(
     owners: list[int],
 ) -> None:
     for key, owner in zip(keys, owners, strict=True):
-        if key is not None and claims.setdefault(key, owner) != owner and complete(index, key):
+        if complete(key) and claims.setdefault(key, owner) != owner:
             first = claims[key]
             found = outcome(root, write_set, index.info)
             assert found is not None, "what claims a key is in the write set"
             raise _taken(index, first, found.values_of(first))
-
-
-def _check_one(root: IndexReads, index: Index, write_set: WriteSet) -> bool:
-    """The commonest change, one new value of one entity; False: it is something else."""
-    op = write_set.operations[0]
-    kind = SetNodeProperty if index.info.entity == NODE else SetRelationshipProperty
-    if len(write_set.operations) > 1 or not (isinstance(op, kind) and index.single):
-        return False
-    if len(op.ids) > 1:
-        return False
-    if op.key == index.info.properties[0]:
-        owner, key = op.ids.item(0), index.keys([op.values])[0]
-        if key is not None and root.is_member(index.info, owner):
-            for other in root.lookup_key(index, key):
-                if other != owner:
-                    raise _taken(index, other, _present(root, index, other))
-    return True
 
 
 def _check_outcome(root: IndexReads, index: Index, write_set: WriteSet) -> None:
@@ -132,21 +111,14 @@ def _check_outcome(root: IndexReads, index: Index, write_set: WriteSet) -> None:
     claims: dict[Key, int] = {}
     keys = index.keys(found.vectors())
     _claim(root, index, write_set, claims, keys, found.ids[found.members].tolist())
-    if not claims or index.entries.isdisjoint(claims):
+    holders = _holders(root, index, claims)
+    if not len(holders):
         return
     kind = DeleteNodes if index.info.entity == NODE else DeleteRelationships
     gone = [op.ids for op in write_set.operations if isinstance(op, kind)]
     judged = distinct(np.concatenate([found.ids, *gone]))
-    for key, owner in claims.items():
-        if not complete(index, key):
-            continue
-        for other in root.lookup_key(index, key):
-            if other != owner and not _has(judged, other):
-                raise _taken(index, other, _present(root, index, other))
-
-
-def _has(ids: IntArray, one: int) -> bool:
-    return bool(among(np.array([one]), ids)[0])
+    for other in holders[~among(holders, judged)][:1].tolist():
+        raise _taken(index, other, _present(root, index, other))
 
 
 def _present(root: IndexReads, index: Index, owner: int) -> list[Any]:

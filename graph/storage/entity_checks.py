@@ -23,7 +23,8 @@ from rayft.graph.storage.entity_changes import (
     RelationshipDeleted,
     RelationshipValue,
 )
-from rayft.graph.storage.index.entries import Index, complete
+from rayft.graph.storage.index.entries import Index
+from rayft.graph.storage.index.ranges import complete
 from rayft.graph.storage.index.reads import IndexReads
 from rayft.graph.storage.keys import Key
 from rayft.graph.storage.schema import NODE, RELATIONSHIP, TYPE, ConstraintInfo, IndexInfo
@@ -172,7 +173,7 @@ def _keys_are_free(root: IndexReads, entities: _Outcomes) -> bool:
             if not outcome.is_member(root, info):
                 continue
             key = index.key(outcome.values_of(root, info))
-            if key is None or not complete(index, key):
+            if not complete(key):
                 continue
             if (index, key) in claimed:
                 return False

@@ -4,8 +4,8 @@
 exactly if Cypher's ``=`` says they are equal: 1 and 1.0 are one key, true and 1 are not, NaN has
 no key since it equals nothing, lists compare element by element, and zoned values are equal if
 they are the same moment in the same zone (``graph.cypher.temporal.values`` knows what that is;
-``rayft.graph.cypher.runtime.semantics`` builds ``=`` on the same functions). Indexes and uniqueness
-constraints rest on it.
+``rayft.graph.cypher.runtime.semantics`` builds ``=`` on the same functions). Text and point indexes
+rest on it; range indexes have keys that also have an order (``index/sort_keys.py``).
 
 Never let ``neo4j.time`` compare, hash or print a value with a ``zoneinfo`` zone: it hands itself to
 ``ZoneInfo.utcoffset``, which in CPython reads the fields of a native ``datetime`` without looking
@@ -17,7 +17,6 @@ from __future__ import annotations
 from collections.abc import Hashable, Sequence
 from typing import Any
 
-import numpy as np
 from neo4j.spatial import Point
 from neo4j.time import Date, DateTime, Duration, Time
 
@@ -27,9 +26,8 @@ from rayft.graph.errors import CypherArgumentError, CypherTypeError, LimitError
 from rayft.graph.limits import LIST_LENGTH_MAX, VALUE_BYTES_MAX
 from rayft.graph.storage.property_types import type_of
 from rayft.graph.values import UUID, NumberVector
-from rayft.graph.values.vector import Kind, Vector
 
-__all__ = ["INT64_MAX", "INT64_MIN", "Key", "key_of", "keys_of", "property_value", "tuple_key"]
+__all__ = ["INT64_MAX", "INT64_MIN", "Key", "key_of", "property_value"]
 
 Key = Hashable
 
@@ -80,24 +78,6 @@ def _structured_key(value: Any) -> Key | None:
     if isinstance(value, Duration):
         return ("duration", value.months, value.days, value.seconds, value.nanoseconds)
     raise CypherTypeError(f"a value of type {type(value).__name__} cannot be compared as a key")
-
-
-def keys_of(vector: Vector) -> list[Key | None]:
-    """The key of each row, None for null."""
-    kind = vector.kind
-    if kind is Kind.STRING or kind is Kind.INT:
-        return vector.to_list()
-    if kind is Kind.FLOAT and not np.isnan(vector.data).any():
-        return vector.to_list()
-    return [key_of(value) for value in vector.to_list()]
-
-
-def tuple_key(values: tuple[Any, ...]) -> Key | None:
-    """The key of an index entry: of one value for one property, else of all of them together."""
-    if len(values) == 1:
-        return key_of(values[0])
-    keys = [key_of(value) for value in values]
-    return None if None in keys else tuple(keys)
 
 
 _NUMBERS = frozenset([int, float])

@@ -193,7 +193,9 @@ class Schema:
         "filled",
         "guarded",
         "indexes",
+        "ordered",
         "required",
+        "shared",
         "unique",
     )
 
@@ -213,6 +215,8 @@ class Schema:
             for index in self.indexes.values()
             if index.info.properties and index is self._by_form[_form(index.info)]
         ]
+        self.ordered = [index for index in self.filled if index.ordered]
+        self.shared = [index for index in self.filled if not index.ordered]
         self.by_label = _grouped(self.filled, NODE, lambda info: info.labels)
         self.by_key = _grouped(self.filled, NODE, lambda info: info.properties)
         self.by_type = _grouped(self.filled, RELATIONSHIP, lambda info: info.labels)
@@ -247,6 +251,10 @@ class Schema:
         """The indexes whose entries depend on a property."""
         by_key = self.by_key if entity == NODE else self.by_relationship_key
         return by_key.get(key) or by_key.get(EVERY, [])
+
+    def ordered_on(self, entity: str) -> list[Index]:
+        """The range indexes on nodes, or on relationships."""
+        return [index for index in self.ordered if index.info.entity == entity]
 
     def replaced(self, index: Index) -> Schema:
         """With another ``Index`` object of the same name."""

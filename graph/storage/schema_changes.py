@@ -22,9 +22,11 @@ from rayft.graph.errors import (
 )
 from rayft.graph.limits import INDEX_PROPERTIES_MAX, INDEXES_MAX
 from rayft.graph.storage.constraints import check_values
-from rayft.graph.storage.index.entries import Index, complete
+from rayft.graph.storage.index.entries import Index
+from rayft.graph.storage.index.ranges import complete
 from rayft.graph.storage.index.reads import IndexReads
-from rayft.graph.storage.index.upkeep import build_index
+from rayft.graph.storage.index.sorted_entries import SortedEntries
+from rayft.graph.storage.index.upkeep import build_index, range_entries
 from rayft.graph.storage.property_types import joined_types, shown_value
 from rayft.graph.storage.schema import (
     EXISTS,
@@ -85,7 +87,7 @@ def apply_schema(root: IndexReads, write_set: WriteSet, counters: Counters) -> N
     Raises ``SchemaError`` (exists already, is not there), ``ConstraintError`` (the data breaks a
     new constraint), ``LimitError``, ``GraphError`` (data operations in the same write set).
     """
-    schema = root.schema
+    schema, ranges = root.schema, root.ranges
     names: dict[str, list[str]] = {NODE: [], RELATIONSHIP: [], "key": []}
     for op in write_set.operations:
         if isinstance(op, CreateIndex):
@@ -100,7 +102,7 @@ def apply_schema(root: IndexReads, write_set: WriteSet, counters: Counters) -> N
             counters.indexes_removed += changed is not schema
         elif isinstance(op, DropConstraint):
             absent = op.if_exists and op.name not in schema.constraints
-            changed = schema if absent else _without_constraint(root, schema, op.name)
+            changed = schema if absent else schema.without_constraint(op.name)
             counters.constraints_removed += changed is not schema
         else:
             raise GraphError(
@@ -110,9 +112,13 @@ def apply_schema(root: IndexReads, write_set: WriteSet, counters: Counters) -> N
         if isinstance(op, (CreateIndex, CreateConstraint)) and op.spec.label:
             names[op.spec.entity] += _labels(op.spec)
             names["key"] += op.spec.properties
+        known, ranges = ranges, range_entries(root, changed, ranges)
+        for index in changed.unique:
+            if index.info.name not in known:
+                _check_unique(root, index, ranges[index.info.name])
         schema = changed
     root.add_names(names[NODE], names[RELATIONSHIP], names["key"])
-    root.schema = schema
+    root.schema, root.ranges = schema, ranges
 
 
 def _labels(spec: IndexSpec | ConstraintSpec) -> tuple[str, ...]:
@@ -186,14 +192,7 @@ def _create_constraint(root: IndexReads, schema: Schema, op: CreateConstraint) -
     if not info.indexed:
         return schema.with_constraint(info, None)
     owned = IndexInfo(name, UNIQUE, spec.entity, spec.label, spec.properties, constraint=name)
-    index = build_index(root, owned)
-    for key, owners in index.entries.items():
-        if not isinstance(owners, int) and complete(index, key):
-            raise _duplicates(root, info, owners)
-    covered = schema.find(spec.label, spec.properties, RANGE, spec.entity)
-    if covered is not None:
-        schema = schema.replaced(Index(covered.info))
-    return schema.with_constraint(info, index)
+    return schema.with_constraint(info, build_index(root, owned))
 
 
 def _constraint_is_there(schema: Schema, info: ConstraintInfo, op: CreateConstraint) -> bool:
@@ -223,14 +222,12 @@ def _constraint_is_there(schema: Schema, info: ConstraintInfo, op: CreateConstra
     raise _exists(schema, op.spec, named)
 
 
-def _without_constraint(root: IndexReads, schema: Schema, name: str) -> Schema:
-    """Without the constraint; an index that it covered is filled."""
-    info = schema.constraints.get(name)
-    schema = schema.without_constraint(name)
-    left = None
-    if info is not None and info.indexed:
-        left = schema.find(info.label, info.properties, RANGE, info.entity)
-    return schema if left is None else schema.replaced(build_index(root, left.info))
+def _check_unique(root: IndexReads, index: Index, entries: SortedEntries) -> None:
+    """Raise ``ConstraintError`` if two entries of a new constraint's index have the same key."""
+    for key in entries.repeated_keys():
+        owners = entries.ids_with(key)
+        if complete(root.entry_key(index, owners[0])):
+            raise _duplicates(root, index.info, owners)
 
 
 def _check_data(root: IndexReads, info: ConstraintInfo) -> None:
@@ -244,7 +241,7 @@ def _check_data(root: IndexReads, info: ConstraintInfo) -> None:
             raise _refused(info, error.message) from None
 
 
-def _duplicates(root: IndexReads, info: ConstraintInfo, owners: list[int]) -> ConstraintError:
+def _duplicates(root: IndexReads, info: IndexInfo, owners: list[int]) -> ConstraintError:
     what, name = ("Node", "label") if info.entity == NODE else ("Relationship", "type")
     one, other = sorted(owners)[:2]
     values = [column.to_list()[0] for column in root.values_of(info, np.array([one]))]
@@ -255,7 +252,7 @@ def _duplicates(root: IndexReads, info: ConstraintInfo, owners: list[int]) -> Co
     )
 
 
-def _refused(info: ConstraintInfo, reason: str) -> ConstraintError:
+def _refused(info: ConstraintInfo | IndexInfo, reason: str) -> ConstraintError:
     return ConstraintError(
         f"Unable to create constraint {info.name!r}: {reason}",
         code="Neo.DatabaseError.Schema.ConstraintCreationFailed",

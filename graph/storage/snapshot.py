@@ -48,8 +48,7 @@ from rayft.graph.storage.changes.change_log import ChangeLog, log_parts, with_pa
 from rayft.graph.storage.chunked import CHUNK_BITS, CHUNK_IDS, Chunked
 from rayft.graph.storage.columns import NULL, OBJECT, STRING, TAGS, Column
 from rayft.graph.storage.distinct import distinct
-from rayft.graph.storage.index.entries import Index
-from rayft.graph.storage.index.upkeep import Saved, build_index
+from rayft.graph.storage.index.upkeep import Saved, build_index, range_entries
 from rayft.graph.storage.relationships import DEAD
 from rayft.graph.storage.schema import (
     LABEL,
@@ -486,14 +485,9 @@ class _Loader:
         if not self.begun:
             raise CorruptionError("a snapshot image without a META section")
         root = self.root
-        unique = {(i.entity, i.label, i.properties) for i in self.indexes if i.kind == UNIQUE}
-        indexes = {
-            info.name: Index(info)  # covered
-            if info.kind == RANGE and (info.entity, info.label, info.properties) in unique
-            else build_index(root, info, saved)
-            for info in self.indexes
-        }
+        indexes = {info.name: build_index(root, info, saved) for info in self.indexes}
         root.schema = Schema(indexes, {rule.name: rule for rule in self.constraints})
+        root.ranges = range_entries(root, root.schema, {})
         return root
 
 

@@ -16,6 +16,7 @@ from rayft.graph.storage.catalog import Names
 from rayft.graph.storage.changes.change_log import ChangeLog
 from rayft.graph.storage.chunked import Epoch
 from rayft.graph.storage.columns import Column
+from rayft.graph.storage.index.sorted_entries import SortedEntries
 from rayft.graph.storage.relationships import RelationshipTable
 from rayft.graph.storage.schema import Schema
 
@@ -42,6 +43,7 @@ class State:
         "next_relationship_id",
         "node_columns",
         "outgoing",
+        "ranges",
         "relationship_columns",
         "schema",
         "table",
@@ -64,6 +66,7 @@ class State:
         self.type_counts: list[int] = []
         self.loops: list[int] = []  # relationships from a node to itself, by type
         self.schema = Schema()
+        self.ranges: dict[str, SortedEntries] = {}  # the entries of range indexes, by name
         self.next_node_id = 0
         self.next_relationship_id = 0
         # The UUID in element ids. Whoever owns the root sets it, before others see the root.
@@ -94,6 +97,7 @@ class State:
         self.type_counts = parent.type_counts.copy()
         self.loops = parent.loops.copy()
         self.schema = parent.schema
+        self.ranges = parent.ranges.copy()
         self.next_node_id = parent.next_node_id
         self.next_relationship_id = parent.next_relationship_id
         self.database = parent.database

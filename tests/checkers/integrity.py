@@ -23,12 +23,13 @@ from functools import partial
 from typing import Any
 
 import numpy as np
+from neo4j.spatial import Point
 
 from rayft.graph.errors import RequiredPropertyError
 from rayft.graph.storage.constraints import check_values
-from rayft.graph.storage.index.entries import complete
-from rayft.graph.storage.keys import Key
-from rayft.graph.storage.schema import TEXT
+from rayft.graph.storage.index.ranges import RangeShape
+from rayft.graph.storage.keys import Key, key_of
+from rayft.graph.storage.schema import POINT, SEARCHED, TEXT
 from rayft.graph.storage.store import Root
 from rayft.graph.values.vector import IntArray
 from tests.checkers.history import Verdict, verdict
@@ -40,6 +41,14 @@ _PAGE = 50_000
 _SHOWN = 8
 
 _Scan = Callable[[int, int], tuple[IntArray, int | None]]
+
+
+def tuple_key(values: tuple[Any, ...]) -> Key | None:
+    """A key that is equal for equal values of an index's properties; None: they equal nothing."""
+    keys = [key_of(value) for value in values]
+    if None in keys:
+        return None
+    return keys[0] if len(keys) == 1 else tuple(keys)
 
 
 def check_integrity(root: Root, *, singles_max: int = SINGLES_MAX) -> Verdict:
@@ -226,24 +235,28 @@ class _Audit:
     def check_indexes(self) -> None:
         root = self.root
         for info in root.indexes():
-            if not info.properties:
-                continue  # a label's index is its scan
+            if not info.properties or info.kind in SEARCHED:
+                continue  # a label's index is its scan, and the others answer no lookups
             members = _scanned(partial(root.scan_members, info))
             columns = [values.to_list() for values in root.values_of(info, members)]
-            index = root.schema.indexes[info.name]
-            keys = root.entry_keys(index, members)
             wanted: dict[Key, list[int]] = defaultdict(list)
             probes: dict[Key, tuple[Any, ...]] = {}
             rows = zip(*columns, strict=True)
-            for member, key, values in zip(members.tolist(), keys, rows, strict=True):
-                if key is not None and complete(index, key):
+            taken = {TEXT: str, POINT: Point}.get(info.kind, object)
+            for member, values in zip(members.tolist(), rows, strict=True):
+                key = tuple_key(values)
+                if key is not None and isinstance(values[0], taken):
                     wanted[key].append(member)
                     probes[key] = values
             self._check_lookups(info, wanted, probes)
             if info.constraint is not None:
                 several = [(probes[key], ids) for key, ids in wanted.items() if len(ids) > 1]
                 self._equal(f"constraint {info.constraint!r}: keys twice", several[:_SHOWN], [])
-            if len(info.properties) == 1 and info.kind != TEXT:
+            if taken is not object:
+                continue
+            present = sum(value is not None for value in columns[0])
+            self._equal(f"index {info.name!r}: entries", root.index_size(info), present)
+            if len(info.properties) == 1:
                 self._check_range(info, wanted)
         names = {info.constraint for info in root.indexes() if info.constraint}
         owners = {info.name for info in root.constraints() if info.indexed}
@@ -263,6 +276,11 @@ class _Audit:
     def _check_lookups(
         self, info: Any, wanted: dict[Key, list[int]], probes: dict[Key, tuple[Any, ...]]
     ) -> None:
+        if info.kind in (TEXT, POINT):
+            for key, values in list(probes.items())[:: self._step(len(probes))]:
+                one = self.root.index_lookup_one(info, values)
+                self._equal(f"index {info.name!r} at {values!r}", one, wanted[key])
+            return
         places, found = self.root.index_lookup(info, list(probes.values()))
         by_probe: list[list[int]] = [[] for _ in probes]
         for place, node in zip(places.tolist(), found.tolist(), strict=True):
@@ -282,10 +300,9 @@ class _Audit:
             middle: Any = keys[len(keys) // 2]
             below = [node for key in keys if key < middle for node in wanted[key]]
             above = [node for key in keys if not key < middle for node in wanted[key]]
-            for what, found, ids in (
-                ("below", self.root.index_range(info, None, False, middle, False), below),
-                ("from", self.root.index_range(info, middle, True, None, False), above),
+            for what, shape, ids in (
+                ("below", RangeShape(high=1), below),
+                ("from", RangeShape(low=1, low_inclusive=True), above),
             ):
-                self._same_ids(
-                    f"index {info.name!r}, {what} {middle!r}", found, np.array(sorted(ids))
-                )
+                found = list(self.root.index_walk(info, shape, [middle]))
+                self._equal(f"index {info.name!r}, {what} {middle!r}", found, ids)

@@ -17,8 +17,9 @@ from collections import Counter, defaultdict
 from collections.abc import Callable, Mapping, Sequence
 from typing import Any
 
-from rayft.graph.storage.keys import Key, tuple_key
+from rayft.graph.storage.keys import Key
 from tests.checkers.history import Verdict, verdict
+from tests.checkers.integrity import tuple_key
 
 __all__ = ["Run", "check_integrity_by_queries"]
 

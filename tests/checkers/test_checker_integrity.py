@@ -11,6 +11,7 @@ import pytest
 from neo4j.time import DateTime
 
 from rayft.graph.engine import Engine, Transaction
+from rayft.graph.storage.index.upkeep import enter_one
 from rayft.graph.storage.store import IdAllocator, Root
 from tests.checkers.integrity import check_integrity
 from tests.checkers.integrity_queries import Run, check_integrity_by_queries
@@ -181,16 +182,22 @@ def property_count(root: Root) -> None:
     column.counts[2] += 1
 
 
+def _remove_entries(root: Root, rows: slice) -> None:
+    """Take some of the people who share an age out of the index."""
+    info = next(one for one in root.indexes() if one.properties == ("age",))
+    entries = root.ranges[info.name]
+    key = next(entries.repeated_keys())
+    for person in entries.ids_with(key)[rows]:
+        entries = entries.without_one(key, person)
+    root.ranges[info.name] = entries
+
+
 def index_entry_missing(root: Root) -> None:
-    index = next(one for one in root.schema.indexes.values() if one.info.properties == ("age",))
-    value, _ = next(index.entries.items())
-    index.entries._layers[0].pop(value)
+    _remove_entries(root, slice(None))
 
 
 def index_entry_incomplete(root: Root) -> None:
-    index = next(one for one in root.schema.indexes.values() if one.info.properties == ("age",))
-    entry = next(entry for _, entry in index.entries.items() if isinstance(entry, list))
-    del entry[:]
+    _remove_entries(root, slice(1))
 
 
 def key_twice(root: Root) -> None:
@@ -199,7 +206,7 @@ def key_twice(root: Root) -> None:
     index = next(one for one in root.schema.indexes.values() if one.info.constraint)
     for city in cities[:2]:
         column.put(city, 777)
-        index.add_one(777, city)
+        enter_one(root, index, index.key([777]), city)
 
 
 def required_property_missing(root: Root) -> None:

@@ -72,10 +72,8 @@ def _index_range(
 ) -> tuple[Operator, Columns]:
     source, columns = compiler.compile(plan.input, outer)
     members = _members(plan, *plan.keys)
-    equal = tuple(compiler.expression(value, columns) for value in plan.equal)
-    low = (compiler.optional(plan.low, columns), plan.low_inclusive)
-    high = (compiler.optional(plan.high, columns), plan.high_inclusive)
-    operator = index_scans.IndexRangeOperator(source, members, equal, low, high)
+    given = tuple(compiler.expression(value, columns) for value in plan.given)
+    operator = index_scans.IndexRangeOperator(source, members, given, plan.shape)
     return operator, {**columns, plan.variable: members.vector}
 
 

@@ -9,8 +9,9 @@ Chunks that come out are at most ``execution.chunk_rows`` long and never empty.
 
 from __future__ import annotations
 
-from collections.abc import Iterable, Iterator, Sequence
+from collections.abc import Iterator, Sequence
 from dataclasses import dataclass, field, replace
+from itertools import repeat
 from typing import TYPE_CHECKING, Any
 
 import numpy as np
@@ -34,6 +35,7 @@ __all__ = [
     "concat_vectors",
     "entity_ids",
     "growing",
+    "page_sizes",
     "pages",
     "pick",
     "slices",
@@ -42,8 +44,8 @@ __all__ = [
 
 # The input of a statement that stands alone.
 ONE_ROW = Chunk({}, 1)
-# With how many rows work below a LIMIT begins.
-SOON_ROWS = 1
+# By how much each piece of work below a LIMIT is larger than the one before.
+_GROWTH = 4
 
 
 @dataclass(slots=True)
@@ -63,8 +65,9 @@ class Execution:
     partition: str | None = None
     # Hidden columns that every row carries on: the partitions of this and of outer plans.
     carried: tuple[str, ...] = ()
-    # A LIMIT above may stop the run after few rows: begin with small pieces of work.
-    soon: bool = False
+    # A LIMIT or EXISTS above may stop the run after so many rows, so work begins with pieces of
+    # that size (``page_sizes``). 0: all rows are needed.
+    soon: int = 0
     # The greatest number of repetitions for now, while shortest paths are looked for; ``cut`` tells
     # for which rows of the argument it turned anything away (None: for all).
     hops_max: int | None = None
@@ -100,13 +103,25 @@ class Execution:
             self, argument=argument, partition=row, carried=(row, *self.carried), hops_max=None
         )
 
-    def limited(self) -> Execution:
-        """The same run for what lies below a LIMIT."""
+    def limited(self, rows: int) -> Execution:
+        """The same run for an input of which ``rows`` rows may be enough; 0: all are needed."""
+        if rows == self.soon:
+            return self
         # By hand, since ``replace`` takes longer than a step of the query.
         return Execution(
-            *(self.context, self.budget, self.argument, self.chunk_rows, self.writer, self.profile),
-            *(self.partition, self.carried, True, self.hops_max, self.cut),
-            previous=self.previous,
+            self.context,
+            self.budget,
+            self.argument,
+            self.chunk_rows,
+            self.writer,
+            self.profile,
+            self.partition,
+            self.carried,
+            rows,
+            self.hops_max,
+            self.cut,
+            self.part,
+            self.previous,
         )
 
     def alone(self) -> Execution:
@@ -139,24 +154,42 @@ class ArgumentOperator(Operator):
         yield from slices(execution.argument, execution.chunk_rows)
 
 
-def pages(count: int, size: int, execution: Execution) -> Sequence[slice]:
-    """``count`` rows cut by ``size``, and small at first if they may never all be asked for."""
-    rows = min(SOON_ROWS, size) if execution.soon else size
-    if count <= rows:
-        return (slice(0, count),) if count else ()
-    found, start = [], 0
+def page_sizes(execution: Execution, least: int = 1) -> Iterator[int]:
+    """The sizes of an operator's pieces of work, without end: they grow from small below a LIMIT.
+
+    ``least``: so many rows cost the operator no more than one.
+    """
+    if not execution.soon:
+        return repeat(execution.chunk_rows)
+    return _grown(max(execution.soon, least), execution.chunk_rows)
+
+
+def _grown(rows: int, rows_max: int) -> Iterator[int]:
+    while rows < rows_max:
+        yield rows
+        rows *= _GROWTH
+    yield from repeat(rows_max)
+
+
+def pages(count: int, sizes: Iterator[int]) -> Iterator[slice]:
+    """``count`` rows, cut into pieces of the next ``sizes``."""
+    start = 0
     while start < count:
-        found.append(slice(start, start + rows))
-        start, rows = start + rows, min(8 * rows, size)
-    return found
+        page = slice(start, start + next(sizes))
+        yield page
+        start = page.stop
 
 
-def growing(chunk: Chunk, execution: Execution) -> Iterable[Chunk]:
-    """The chunk, in pieces that grow from small ones if its rows may never all be asked for."""
-    if not execution.soon or chunk.length <= SOON_ROWS:
-        return (chunk,)
-    cuts = pages(chunk.length, chunk.length, execution)
-    return (chunk.slice(page.start, page.stop) for page in cuts)
+def growing(chunks: Iterator[Chunk], execution: Execution, least: int = 1) -> Iterator[Chunk]:
+    """The same rows, in chunks no larger than ``page_sizes``."""
+    return _cut(chunks, page_sizes(execution, least)) if execution.soon else chunks
+
+
+def _cut(chunks: Iterator[Chunk], sizes: Iterator[int]) -> Iterator[Chunk]:
+    for chunk in chunks:
+        for page in pages(chunk.length, sizes):
+            whole = page.start == 0 and page.stop >= chunk.length
+            yield chunk if whole else chunk.slice(page.start, page.stop)
 
 
 def slices(chunk: Chunk, rows: int) -> Iterator[Chunk]:

@@ -13,7 +13,15 @@ from typing import Any
 import numpy as np
 
 from rayft.graph.cypher.expressions.labels import given_names
-from rayft.graph.cypher.operators.base import Execution, Operator, entity_ids, growing, pages, pick
+from rayft.graph.cypher.operators.base import (
+    Execution,
+    Operator,
+    entity_ids,
+    growing,
+    page_sizes,
+    pages,
+    pick,
+)
 from rayft.graph.cypher.runtime.evaluation import Compiled
 from rayft.graph.cypher.runtime.references import RelationshipRef, boxed
 from rayft.graph.cypher.syntax import Direction
@@ -138,21 +146,20 @@ class ExpandOperator(Operator):
         self.distinct_from = distinct_from
 
     def run(self, execution: Execution) -> Iterator[Chunk]:
-        root, size = execution.context.root, execution.chunk_rows
+        root, sizes = execution.context.root, page_sizes(execution)
         types = self.types
-        for whole in self.input.stream(execution):
+        for given in growing(self.input.stream(execution), execution):
             if self.names is not None and self.names.fixed(execution.context):
                 types = given_names(self.names.value(execution.context)) or None
-            for chunk in growing(whole, execution):
-                execution.budget.check()
-                chunk, ids = self._begin(chunk)
-                if not len(ids):
-                    continue
-                for found in expand_pieces(root, ids, self.direction, types):
-                    for page in pages(len(found[0]), size, execution):
-                        output = self._output(chunk, *[array[page] for array in found])
-                        if output.length:
-                            yield output
+            execution.budget.check()
+            chunk, ids = self._begin(given)
+            if not len(ids):
+                continue
+            for found in expand_pieces(root, ids, self.direction, types):
+                for page in pages(len(found[0]), sizes):
+                    output = self._output(chunk, *[array[page] for array in found])
+                    if output.length:
+                        yield output
 
     def _begin(self, chunk: Chunk) -> tuple[Chunk, IntArray]:
         """The rows that have a node to begin with, and the nodes."""

@@ -1,8 +1,8 @@
 """Leaves that find nodes or relationships through an index, for each row of their input.
 
 An index is named by what it is on, and looked up in the root that the query runs on. What an index
-cannot tell is scanned for instead, and a filter above decides: ranges of lists, and text indexes
-asked for what is no string.
+cannot tell is scanned for instead, and a filter above decides: text indexes asked for what is no
+string. Below a LIMIT, ranges and keys that many entities share are read in pages that begin small.
 """
 
 from __future__ import annotations
@@ -14,12 +14,21 @@ from typing import Any
 import numpy as np
 from neo4j.spatial import Point
 
-from rayft.graph.cypher.operators.base import Execution, Operator, pick, slices
+from rayft.graph.cypher.operators.base import (
+    Execution,
+    Operator,
+    growing,
+    page_sizes,
+    pages,
+    pick,
+    slices,
+)
 from rayft.graph.cypher.runtime.evaluation import Compiled
-from rayft.graph.cypher.runtime.references import NodeRef, PathRef, RelationshipRef, boxed
-from rayft.graph.cypher.runtime.semantics import as_list
+from rayft.graph.cypher.runtime.references import boxed
+from rayft.graph.cypher.runtime.semantics import as_list, group_key
 from rayft.graph.storage.distinct import distinct
 from rayft.graph.storage.index.point_keys import box_around
+from rayft.graph.storage.index.ranges import RangeShape
 from rayft.graph.storage.schema import NODE, POINT, RANGE, TEXT, IndexInfo
 from rayft.graph.values.vector import Chunk, IntArray, Kind, Vector
 
@@ -32,10 +41,10 @@ __all__ = [
     "Members",
 ]
 
-# What an index can never hold, though a query may compare with it.
-_SCALARS = frozenset((int, str, float, bool))
 _TAKEN: dict[str, type] = {TEXT: str, POINT: Point}
-_NOT_STORED = (dict, NodeRef, RelationshipRef, PathRef)
+# Below a LIMIT, keys are read one by one and in pages if each has so many entities on average.
+# Else they are looked up so many at a time, at first.
+_PAGED_ROWS = 64
 
 
 class Members:
@@ -62,66 +71,16 @@ class Members:
         self, chunk: Chunk, row: int, ids: IntArray, execution: Execution
     ) -> Iterator[Chunk]:
         """One row of a chunk with each of ``ids``."""
-        if len(ids):
-            rows = np.full(len(ids), row, dtype=np.int64)
-            found = pick(chunk, rows, {self.variable: Vector(self.vector, ids)})
-            yield from slices(found, execution.chunk_rows)
-
-
-class IndexSeekOperator(Operator):
-    """Index equality, one probe for each input row."""
-
-    __slots__ = ("input", "members", "values")
-
-    def __init__(self, input: Operator, members: Members, values: tuple[Compiled, ...]) -> None:
-        self.input = input
-        self.members = members
-        self.values = values
-
-    def run(self, execution: Execution) -> Iterator[Chunk]:
-        context, members = execution.context, self.members
-        root = context.root
-        index = members.index(root)
-        fixed = all(value.fixed(context) for value in self.values)
-        for chunk in self.input.stream(execution):
-            execution.budget.check()
-            if fixed and chunk.length == 1:
-                found = [value.value(context) for value in self.values]
-                probes = [tuple([v if _storable(v) else None for v in found])]
-            else:
-                columns = [probe_values(v.evaluate(chunk, context)) for v in self.values]
-                probes = list(zip(*columns, strict=True))
-            rows, ids = root.index_lookup(index, probes)
-            if not len(ids):
-                continue
-            vector = Vector(members.vector, ids)
-            if chunk.length == 1 and len(ids) == 1:
-                yield Chunk({**chunk.columns, members.variable: vector}, 1)
-            else:
-                joined = pick(chunk, rows, {members.variable: vector})
-                yield from slices(joined, execution.chunk_rows)
-
-
-def probe_values(vector: Vector) -> list[Any]:
-    """Values to look up; ``None`` (found nowhere) for what is null or cannot be stored."""
-    if vector.kind is Kind.NODE or vector.kind is Kind.RELATIONSHIP:
-        return [None] * len(vector)
-    values = vector.to_list()
-    if vector.kind is Kind.OBJECT:
-        return [None if not _storable(v) else v for v in values]
-    return values
-
-
-def _storable(value: Any) -> bool:
-    if type(value) in _SCALARS:
-        return True
-    if isinstance(value, (list, tuple)):
-        return all(v is not None and not isinstance(v, (list, *_NOT_STORED)) for v in value)
-    return not isinstance(value, _NOT_STORED)
+        found = {self.variable: Vector(self.vector, ids)}
+        if chunk.columns:
+            joined = pick(chunk, np.full(len(ids), row, dtype=np.int64), found)
+        else:
+            joined = Chunk(found, len(ids))
+        return slices(joined, execution.chunk_rows)
 
 
 class _RowsOperator(Operator):
-    """Asks an index for each row of the input on its own. Predicates are checked again above."""
+    """Asks an index for each row of the input on its own."""
 
     __slots__ = ("given", "input", "members")
 
@@ -132,32 +91,86 @@ class _RowsOperator(Operator):
 
     @abstractmethod
     def found(
-        self, root: Any, index: IndexInfo, values: list[Any], page: int
+        self, execution: Execution, index: IndexInfo, values: list[Any]
     ) -> Iterator[IntArray]:
         """The ids for a row with these ``values`` of what is ``given``."""
 
-    def read(self, vector: Vector) -> list[Any]:
-        """The values of a chunk in the form that ``found`` takes."""
-        return boxed(vector)
-
     def run(self, execution: Execution) -> Iterator[Chunk]:
-        context, page = execution.context, execution.chunk_rows
-        root = context.root
-        index = self.members.index(root)
+        index = self.members.index(execution.context.root)
         for chunk in self.input.stream(execution):
-            columns = [self.read(value.evaluate(chunk, context)) for value in self.given]
-            for row in range(chunk.length):
+            yield from self._row_by_row(execution, index, chunk)
+
+    def _row_by_row(self, execution: Execution, index: IndexInfo, chunk: Chunk) -> Iterator[Chunk]:
+        context = execution.context
+        columns = [
+            [value.value(context)] * chunk.length
+            if value.fixed(context)
+            else boxed(value.evaluate(chunk, context))
+            for value in self.given
+        ]
+        for row in range(chunk.length):
+            execution.budget.check()
+            for ids in self.found(execution, index, [column[row] for column in columns]):
                 execution.budget.check()
-                for ids in self.found(root, index, [column[row] for column in columns], page):
-                    execution.budget.check()
+                if len(ids):
                     yield from self.members.joined(chunk, row, ids, execution)
 
 
-def _everything(root: Any, index: IndexInfo, page: int) -> Iterator[IntArray]:
+def _with_key(execution: Execution, index: IndexInfo, values: list[Any]) -> Iterator[IntArray]:
+    """All that has one key, in pages."""
+    found: Iterator[IntArray] = execution.context.root.index_pages(
+        index, RangeShape(equal=len(values)), values, page_sizes(execution)
+    )
+    return found
+
+
+def _worth_paging(execution: Execution, index: IndexInfo, keys: int) -> bool:
+    """Whether so many keys are better read one by one, since a LIMIT may end that early."""
+    if not execution.soon or index.constraint is not None:
+        return False
+    root = execution.context.root
+    return bool(keys == 1 or root.index_size(index) > _PAGED_ROWS * root.index_distinct(index))
+
+
+class IndexSeekOperator(_RowsOperator):
+    """Index equality, one probe for each input row."""
+
+    __slots__ = ()
+
+    def found(
+        self, execution: Execution, index: IndexInfo, values: list[Any]
+    ) -> Iterator[IntArray]:
+        return _with_key(execution, index, values)
+
+    def run(self, execution: Execution) -> Iterator[Chunk]:
+        context, members = execution.context, self.members
+        root = context.root
+        index = members.index(root)
+        fixed = all(value.fixed(context) for value in self.given)
+        for chunk in growing(self.input.stream(execution), execution, _PAGED_ROWS):
+            execution.budget.check()
+            if _worth_paging(execution, index, chunk.length):
+                yield from self._row_by_row(execution, index, chunk)
+            elif fixed and chunk.length == 1:
+                found = root.index_lookup_one(index, [value.value(context) for value in self.given])
+                ids = np.array(found, dtype=np.int64)
+                if len(found) == 1:
+                    yield Chunk({**chunk.columns, members.variable: Vector(members.vector, ids)}, 1)
+                else:
+                    yield from members.joined(chunk, 0, ids, execution)
+            else:
+                columns = [value.evaluate(chunk, context) for value in self.given]
+                rows, ids = root.index_lookup_rows(index, columns)
+                joined = pick(chunk, rows, {members.variable: Vector(members.vector, ids)})
+                yield from slices(joined, execution.chunk_rows)
+
+
+def _everything(execution: Execution, index: IndexInfo) -> Iterator[IntArray]:
     """All that has the label or type, where the index cannot tell."""
+    sizes = page_sizes(execution)
     start: int | None = 0
     while start is not None:
-        ids, start = root.scan_members(index, start, page)
+        ids, start = execution.context.root.scan_members(index, start, next(sizes))
         yield ids
 
 
@@ -167,52 +180,39 @@ class IndexInOperator(_RowsOperator):
     __slots__ = ()
 
     def found(
-        self, root: Any, index: IndexInfo, values: list[Any], page: int
+        self, execution: Execution, index: IndexInfo, values: list[Any]
     ) -> Iterator[IntArray]:
-        members = values[0]
-        if members is None:
+        root, members = execution.context.root, as_list(values[0])
+        if not execution.soon:
+            yield distinct(root.index_lookup(index, [(value,) for value in members])[1])
             return
-        probes = [(v,) for v in as_list(members) if v is not None and _storable(v)]
-        yield distinct(root.index_lookup(index, probes)[1])
-
-
-Side = tuple[Compiled | None, bool]  # a bound, if there is one, and whether it belongs to the range
+        members = list({group_key(value): value for value in members}.values())
+        if _worth_paging(execution, index, len(members)):
+            for value in members:
+                yield from _with_key(execution, index, [value])
+            return
+        for page in pages(len(members), page_sizes(execution, _PAGED_ROWS)):
+            yield distinct(root.index_lookup(index, [(value,) for value in members[page]])[1])
 
 
 class IndexRangeOperator(_RowsOperator):
-    """Some values, then a range."""
+    """A range of an index, in its order."""
 
-    __slots__ = ("equal", "high", "high_inclusive", "low", "low_inclusive")
+    __slots__ = ("shape",)
 
     def __init__(
-        self,
-        input: Operator,
-        members: Members,
-        equal: tuple[Compiled, ...],
-        low: Side,
-        high: Side,
+        self, input: Operator, members: Members, given: tuple[Compiled, ...], shape: RangeShape
     ) -> None:
-        given = tuple(value for value in (*equal, low[0], high[0]) if value is not None)
         super().__init__(input, members, given)
-        self.equal = len(equal)
-        self.low, self.low_inclusive = low[0] is not None, low[1]
-        self.high, self.high_inclusive = high[0] is not None, high[1]
-
-    def read(self, vector: Vector) -> list[Any]:
-        return probe_values(vector)
+        self.shape = shape
 
     def found(
-        self, root: Any, index: IndexInfo, values: list[Any], page: int
+        self, execution: Execution, index: IndexInfo, values: list[Any]
     ) -> Iterator[IntArray]:
-        if None in values:
-            return  # nothing is equal to null, or less or greater
-        equal, bounds = tuple(values[: self.equal]), values[self.equal :]
-        if any(type(bound) in (list, tuple) for bound in bounds):
-            yield from _everything(root, index, page)
-            return
-        low = bounds[0] if self.low else None
-        high = bounds[-1] if self.high else None
-        yield root.index_range(index, low, self.low_inclusive, high, self.high_inclusive, equal)
+        found: Iterator[IntArray] = execution.context.root.index_pages(
+            index, self.shape, values, page_sizes(execution)
+        )
+        return found
 
 
 class IndexSearchOperator(_RowsOperator):
@@ -225,20 +225,17 @@ class IndexSearchOperator(_RowsOperator):
         super().__init__(input, members, (value,))
         self.comparison = comparison
 
-    def read(self, vector: Vector) -> list[Any]:
-        return probe_values(vector)
-
     def found(
-        self, root: Any, index: IndexInfo, values: list[Any], page: int
+        self, execution: Execution, index: IndexInfo, values: list[Any]
     ) -> Iterator[IntArray]:
-        value = values[0]
+        root, value = execution.context.root, values[0]
         if self.comparison != "=":
             if type(value) is str:
-                yield root.index_search(index, self.comparison, value)
+                yield from root.index_search(index, self.comparison, value, page_sizes(execution))
         elif isinstance(value, _TAKEN[self.members.kind]):
             yield np.array(root.index_lookup_one(index, (value,)), dtype=np.int64)
         elif value is not None:
-            yield from _everything(root, index, page)
+            yield from _everything(execution, index)
 
 
 class IndexAreaOperator(_RowsOperator):
@@ -253,14 +250,15 @@ class IndexAreaOperator(_RowsOperator):
         self.shape = shape
 
     def found(
-        self, root: Any, index: IndexInfo, values: list[Any], page: int
+        self, execution: Execution, index: IndexInfo, values: list[Any]
     ) -> Iterator[IntArray]:
+        root = execution.context.root
         first, second = values
         if first is None or second is None:
             return
         if not isinstance(first, Point):
             # The function above refuses it, if there is a row to refuse.
-            yield from _everything(root, index, page)
+            yield from _everything(execution, index)
         elif self.shape == "box":
             if isinstance(second, Point) and len(first) == len(second):
                 yield root.index_area(index, first, (first, second))

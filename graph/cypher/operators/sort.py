@@ -275,7 +275,7 @@ class LimitOperator(Operator):
         )
         if window.finished() and not self.exhaust:
             return
-        rest: Execution | None = execution if self.exhaust else execution.limited()
+        rest: Execution | None = execution.limited(self._wanted(window, execution))
         while rest is not None:
             begun, rest = rest, None
             for chunk in self.input.stream(begun):
@@ -289,6 +289,12 @@ class LimitOperator(Operator):
                         break
                 if window.finished() and not self.exhaust:
                     return
+
+    def _wanted(self, window: Window, execution: Execution) -> int:
+        """How many rows of the input may be enough; 0: all are needed."""
+        if self.exhaust or not (window.limits or execution.soon):
+            return 0
+        return max(window.limits or (execution.soon,)) + max(window.skips or (0,))
 
 
 def _behind(execution: Execution, chunk: Chunk, window: Window) -> Execution | None:

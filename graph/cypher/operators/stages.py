@@ -24,7 +24,7 @@ class StagesOperator(Operator):
     def run(self, execution: Execution) -> Iterator[Chunk]:
         held: list[Chunk] = []
         for part in self.parts[:-1]:
-            rows = consume(part, replace(execution, previous=held, soon=False))
+            rows = consume(part, replace(execution, previous=held, soon=0))
             execution.budget.release(sum(map(chunk_bytes, held)))
             held = rows
         yield from self.parts[-1].stream(replace(execution, previous=held))

@@ -6,6 +6,7 @@ from dataclasses import dataclass
 
 from rayft.graph.cypher.plan.base import Plan
 from rayft.graph.cypher.syntax import Direction, Expression
+from rayft.graph.storage.index.ranges import RangeShape
 
 # ``equal``: a key and the value that it must have, so that not all nodes need to be looked at; a
 # filter above has the last word.
@@ -86,26 +87,60 @@ class IndexIn(Plan):
 class IndexRange(Plan):
     """What has the values ``equal`` for the first of ``keys``, and the next key in a range.
 
-    Either bound may be missing, and both if there is something in ``equal``.
+    Rows come in the order of the index for each input row. Either bound may be missing. A filter
+    above has the last word on the bounds.
+
+    Attributes:
+        prefix: in place of bounds, a string that the next key starts with.
+        low_ties, high_ties: bounds of further keys, each where all keys before it equal theirs.
+            ``low_inclusive`` and ``high_inclusive`` concern the last bound of their side.
+        missing: see ``RangeShape``.
+        ordered: the plan above relies on the order of the rows.
     """
 
     input: Plan
     variable: str
     label: str
     keys: tuple[str, ...]
-    equal: tuple[Expression, ...]
-    low: Expression | None
-    low_inclusive: bool
-    high: Expression | None
-    high_inclusive: bool
+    equal: tuple[Expression, ...] = ()
+    low: Expression | None = None
+    low_inclusive: bool = False
+    high: Expression | None = None
+    high_inclusive: bool = False
     entity: str = "node"
+    prefix: Expression | None = None
+    low_ties: tuple[Expression, ...] = ()
+    high_ties: tuple[Expression, ...] = ()
+    descending: bool = False
+    missing: int = 0
+    ordered: bool = False
+
+    @property
+    def given(self) -> tuple[Expression, ...]:
+        """The expressions whose values complete ``shape``."""
+        values = (*self.equal, self.low, *self.low_ties, self.high, *self.high_ties, self.prefix)
+        return tuple(value for value in values if value is not None)
+
+    @property
+    def shape(self) -> RangeShape:
+        return RangeShape(
+            equal=len(self.equal),
+            low=0 if self.low is None else 1 + len(self.low_ties),
+            low_inclusive=self.low_inclusive,
+            high=0 if self.high is None else 1 + len(self.high_ties),
+            high_inclusive=self.high_inclusive,
+            prefix=self.prefix is not None,
+            descending=self.descending,
+            missing=self.missing,
+        )
 
 
 @dataclass(frozen=True, slots=True)
 class IndexSearch(Plan):
     """What has a string for ``key`` for which ``comparison value`` holds.
 
-    ``comparison``: ``STARTS WITH``, ``ENDS WITH``, ``CONTAINS`` or ``=``; ``kind``: the index's.
+    ``comparison``: ``STARTS WITH``, ``ENDS WITH``, ``CONTAINS`` or ``=``; ``kind``: the index's,
+    which is ``text`` or ``point``.
     """
 
     input: Plan

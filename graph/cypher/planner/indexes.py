@@ -211,6 +211,16 @@ def _worse(index: IndexUse) -> float:
 
 def _search(wanted: _Wanted, comparison: str, value: Expression) -> Callable[[Plan, float], Plan]:
     index = wanted.index
+    if index.kind == "range":
+        return lambda plan, rows: IndexRange(
+            plan,
+            wanted.variable,
+            wanted.label,
+            index.keys,
+            entity=wanted.entity,
+            prefix=value,
+            rows=rows,
+        )
     return lambda plan, rows: IndexSearch(
         *(plan, wanted.variable, wanted.label, index.keys[0], comparison, value, index.kind),
         entity=wanted.entity,

@@ -70,7 +70,7 @@ class _Pruner:
 
     def scan(self, plan: Any, needed: Names) -> p.Plan:
         made = {plan.variable, getattr(plan, "source", ""), getattr(plan, "target", "")}
-        asked = ("value", "values", "names", "equal", "low", "high")
+        asked = ("value", "values", "names", "equal", "given")
         values = [getattr(plan, key, None) for key in asked]
         return self.below(plan, (needed - made) | _free(values))
 

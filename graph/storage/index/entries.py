@@ -1,4 +1,7 @@
-"""The entries of an index: ids of nodes or relationships by key.
+"""What all indexes share, and the entries of text and point indexes: ids by key.
+
+Range indexes keep their entries in each root (``ranges.py``). All other kinds are shared by roots,
+in the way that this page describes.
 
 *Superset.* An index maps a key (``keys.py``) to the entities that have, had, or in some root not
 seen here will have, that key. The invariant: **an index holds at least every entry of every root
@@ -13,17 +16,12 @@ its later forks, which add to it; every other root still refers to the old objec
 nobody has done anything. So no reader is disturbed and the invariant holds with no coordination;
 the old index is freed with the last root that refers to it.
 
-*Keys.* One property: its value's key; text and point indexes have strings and points only. Several
-properties: a tuple of their keys, with None for what is missing, if the first is there. So an index
-on (a, b) finds what has an ``a`` and no ``b``, and uniqueness looks at keys without a None
-(``complete``).
-
 *Filling.* An index over many texts or vectors is filled by a thread (``upkeep.py``), since that
 takes seconds and writes must go on. Whoever searches it waits until it has all of them (``wait``).
 
 Threads: writers take the index's lock (roots of several threads may share it); readers need none,
 since a dictionary lookup and a list copy are atomic. Who asks for more than one key waits while the
-order over the keys (``key_orders.py``) takes in what is new; writers do not wait for that.
+order over the keys (``text_keys.py``) takes in what is new; writers do not wait for that.
 """
 
 from __future__ import annotations
@@ -35,34 +33,32 @@ from typing import Any
 from neo4j.spatial import Point
 
 from rayft.graph.errors import GraphError
-from rayft.graph.storage.index.key_orders import Prefixes, SortedRuns, Texts
 from rayft.graph.storage.index.point_keys import Points
-from rayft.graph.storage.keys import Key, key_of, keys_of
+from rayft.graph.storage.index.text_keys import Texts
+from rayft.graph.storage.keys import Key, key_of
 from rayft.graph.storage.layers import SLICE_KEYS, Layers
-from rayft.graph.storage.schema import POINT, TEXT, IndexInfo
+from rayft.graph.storage.schema import POINT, IndexInfo
 from rayft.graph.values.vector import Kind, Vector
 
-__all__ = ["GARBAGE_SPARE", "RECENT", "Index", "complete"]
+__all__ = ["GARBAGE_SPARE", "RECENT", "Index"]
 
 GARBAGE_SPARE = 4_096
 # Vector and full-text indexes look for an entry among so many of the latest before they add it.
 RECENT = 65_536
 
-Order = SortedRuns | Prefixes | Texts | Points
+Order = Texts | Points
 # Between two looks at whether a search that waits for an index has run out of time.
 _WAIT_SECONDS = 0.1
 # Threads that wait for indexes at one time. A server has few for reads, and needs some for others.
 _WAITING_MAX = 2
 _waiting = threading.BoundedSemaphore(_WAITING_MAX)
 
-_ORDERS: dict[str, type[Order]] = {TEXT: Texts, POINT: Points}
-_TAKEN: dict[str, type] = {TEXT: str, POINT: Point}
-
 
 class Index:
     """Ids by key: an int for one entity, a list (with repeats, unordered) for several."""
 
     partial = False  # whether an entity without the first property may have an entry
+    ordered = False  # whether it is a range index, whose entries are in the root
 
     __slots__ = (
         "__weakref__",
@@ -85,7 +81,7 @@ class Index:
     def __init__(self, info: IndexInfo) -> None:
         self.info = info
         self.single = len(info.properties) == 1
-        self.taken = _TAKEN.get(info.kind)  # the only class of values that have entries, if any
+        self.taken = Point if info.kind == POINT else str  # the class of values that have entries
         self.unique = info.constraint is not None
         self.entries: Layers[Key, int | list[int]] = Layers()
         self.size = 0
@@ -97,30 +93,19 @@ class Index:
         self._lock = threading.Lock()
         self._fresh: list[Any] = []  # distinct keys that the order does not have yet
         self._order_lock = threading.Lock()
-        self._order: Order = _ORDERS.get(info.kind, SortedRuns if self.single else Prefixes)()
+        self._order: Order = Points() if info.kind == POINT else Texts()
 
     # keys
 
     def key(self, values: Sequence[Any]) -> Key | None:
         """The key of an entity with these values of the index's properties; None: no entry."""
-        if self.single:
-            value = values[0]
-            if self.taken is not None and not isinstance(value, self.taken):
-                return None
-            return key_of(value)
-        keys = tuple([key_of(value) for value in values])
-        return None if keys[0] is None else keys
+        return key_of(values[0]) if isinstance(values[0], self.taken) else None
 
     def keys(self, columns: Sequence[Vector]) -> list[Key | None]:
         """The key of each row; one column for each property of the index."""
-        taken = self.taken
-        if taken is not None and not (taken is str and columns[0].kind is Kind.STRING):
-            values = columns[0].to_list()
-            return [key_of(value) if isinstance(value, taken) else None for value in values]
-        keys = [keys_of(column) for column in columns]
-        if self.single:
-            return keys[0]
-        return [None if row[0] is None else row for row in zip(*keys, strict=True)]
+        if self.taken is str and columns[0].kind is Kind.STRING:
+            return columns[0].to_list()
+        return [self.key((value,)) for value in columns[0].to_list()]
 
     # writes
 
@@ -240,8 +225,3 @@ class Index:
                     fresh, self._fresh = self._fresh, []
                 self._order.add(fresh)
             return self._order
-
-
-def complete(index: Index, key: Key | None) -> bool:
-    """Whether a key has a value for every property, so that uniqueness concerns it."""
-    return key is not None and (index.single or None not in key)  # type: ignore[operator]

@@ -1,15 +1,16 @@
-"""Lookups in indexes, verified against the asking root.
+"""Lookups in indexes.
 
-An index holds a superset (``index_entries.py``), so every candidate is checked here: the node has
-the label (the relationship is of the type) and the key in *this* root. A handle given out by one
-root is only a description; the entries are found by name in the root that is asked, since roots may
-refer to different objects.
+A range index has exactly the entries of the root that is asked. Text and point indexes hold a
+superset (``entries.py``), so each of their candidates is checked here: the node has the label (the
+relationship is of the type) and the key in *this* root. An ``IndexInfo`` is only a description; the
+entries are found by its name in the root that is asked.
 """
 
 from __future__ import annotations
 
 import operator
-from collections.abc import Callable, Sequence
+from collections.abc import Callable, Iterator, Sequence
+from itertools import chain, islice, repeat
 from typing import Any
 
 import numpy as np
@@ -19,20 +20,21 @@ from rayft.graph.errors import SchemaError
 from rayft.graph.storage.columns import OBJECT, STRING, Column
 from rayft.graph.storage.distinct import distinct
 from rayft.graph.storage.index.entries import Index
-from rayft.graph.storage.index.key_orders import Prefixes, SortedRuns, Texts, family, next_text
 from rayft.graph.storage.index.point_keys import Box, Points
+from rayft.graph.storage.index.ranges import RangeIndex, RangeShape
+from rayft.graph.storage.index.sort_keys import END, equality_key, equality_keys, sort_key
+from rayft.graph.storage.index.sorted_entries import NO_ENTRIES, SortedEntries
+from rayft.graph.storage.index.text_keys import Texts
 from rayft.graph.storage.index.vectors import VectorIndex
 from rayft.graph.storage.index.words import all_texts
-from rayft.graph.storage.keys import Key, key_of, tuple_key
+from rayft.graph.storage.keys import Key
 from rayft.graph.storage.reads import Reads
-from rayft.graph.storage.schema import NODE, RANGE, TEXT, ConstraintInfo, IndexInfo
-from rayft.graph.values.vector import BoolArray, IntArray, Vector
+from rayft.graph.storage.schema import NODE, RANGE, ConstraintInfo, IndexInfo
+from rayft.graph.values.vector import CHUNK_ROWS, BoolArray, IntArray, Vector
 
 __all__ = ["IndexReads"]
 
 _EMPTY: IntArray = np.empty(0, dtype=np.int64)
-# From here on, a candidate is cheaper to verify as a vector than one by one.
-_VECTOR_ROWS_MIN = 24
 
 
 class IndexReads(Reads):
@@ -56,149 +58,135 @@ class IndexReads(Reads):
         return None if index is None else index.info
 
     def index_distinct(self, index: IndexInfo) -> int:
-        """Estimate of the number of distinct keys (an upper bound, garbage included)."""
-        return len(self.serving_index(index).entries)
+        """An estimate of the number of distinct keys."""
+        owner = self.serving_index(index)
+        if isinstance(owner, RangeIndex):
+            return owner.distinct_keys(self.ranges[owner.info.name])
+        return len(owner.entries)
 
     def index_size(self, index: IndexInfo) -> int:
-        """Estimate of the number of indexed nodes or relationships (an upper bound)."""
-        return self.live_max(self.serving_index(index))
+        """The number of indexed nodes or relationships; an upper bound but for a range index."""
+        owner = self.serving_index(index)
+        return self.ranges[owner.info.name].size if owner.ordered else self.live_max(owner)
+
+    def range_entries(self, index: IndexInfo) -> SortedEntries:
+        """The entries of a range index. Raises ``SchemaError`` if the index has gone."""
+        return self.ranges.get(index.name) or self.ranges[self.serving_index(index).info.name]
 
     # equality
 
     def index_lookup(
         self, index: IndexInfo, values: Sequence[tuple[Any, ...]]
     ) -> tuple[IntArray, IntArray]:
-        """Members whose properties equal each probe, as (probe number, id) pairs.
+        """Members of a range index whose properties equal each probe, as (probe number, id) pairs.
 
         Pairs are ordered by probe, then by id. A probe with a null (or NaN) finds nothing.
         """
-        owner = self.serving_index(index)
-        if len(values) == 1:
-            found_ids = self.lookup_key(owner, tuple_key(values[0]))
-            return np.zeros(len(found_ids), dtype=np.int64), np.array(found_ids, dtype=np.int64)
-        single = owner.single
-        keys = [key_of(v[0]) for v in values] if single else [tuple_key(v) for v in values]
-        rows: list[int] = []
-        ids: list[int] = []
-        for row, found in enumerate(owner.entries.get_many(keys)):
-            if found is None:
-                continue
-            if isinstance(found, int):
-                rows.append(row)
-                ids.append(found)
-            else:
-                several = sorted(set(found.copy()))
-                rows += [row] * len(several)
-                ids += several
-        return self._verified(owner, keys, rows, ids)
+        keys = list(map(equality_key, values))
+        return self.range_entries(index).lookup(keys, index.constraint is not None)
 
-    def index_lookup_one(self, index: IndexInfo, values: tuple[Any, ...]) -> list[int]:
-        """Members whose properties equal one probe, ascending: the shortest path there is."""
-        return self.lookup_key(self.serving_index(index), tuple_key(values))
+    def index_lookup_rows(
+        self, index: IndexInfo, columns: Sequence[Vector]
+    ) -> tuple[IntArray, IntArray]:
+        """``index_lookup`` with a probe for each row of ``columns``."""
+        keys = equality_keys(columns)
+        return self.range_entries(index).lookup(keys, index.constraint is not None)
 
-    def lookup_key(self, index: Index, key: Key | None) -> list[int]:
-        """Members that have ``key`` in this root, ascending."""
+    def index_lookup_one(self, index: IndexInfo, values: Sequence[Any]) -> list[int]:
+        """Members whose properties equal any Cypher values, ascending. It does not use NumPy."""
+        entries = self.ranges.get(index.name)
+        if entries is None:
+            owner = self.serving_index(index)
+            return self.lookup_key(
+                owner, equality_key(values) if owner.ordered else owner.key(values)
+            )
+        key = equality_key(values)
+        return [] if key is None else entries.ids_with(key, index.constraint is not None)
+
+    def lookup_key(self, index: Index, key: Any) -> list[int]:
+        """Members that have a key of ``index`` (or None) in this root, ascending."""
         if key is None:
             return []
-        found = index.entries.get(key)
-        if found is None:
-            return []
-        if isinstance(found, int):
-            return [found] if self.matches(index, key, found) else []
-        several = sorted(set(found.copy()))
-        if len(several) < _VECTOR_ROWS_MIN:
-            return [owner for owner in several if self.matches(index, key, owner)]
-        rows = [0] * len(several)
-        return self._verified(index, [key], rows, several)[1].tolist()  # type: ignore[no-any-return]
+        if index.ordered:
+            return self.ranges[index.info.name].ids_with(key, index.unique)
+        found: list[int] = self._holding(index, [key]).tolist()
+        return found
 
-    def matches(self, index: Index, key: Key, owner: int) -> bool:
-        """Whether ``owner`` is one of the index's members and has exactly this key."""
-        return self.is_member(index.info, owner) and self.entry_key(index, owner) == key
+    # ranges
 
-    def _verified(
-        self, index: Index, keys: Sequence[Key | None], rows: list[int], ids: list[int]
-    ) -> tuple[IntArray, IntArray]:
-        if not ids:
-            return _EMPTY, _EMPTY
-        if len(ids) < _VECTOR_ROWS_MIN:
-            good = [self.matches(index, keys[r], i) for r, i in zip(rows, ids, strict=True)]
-            kept = [position for position, ok in enumerate(good) if ok]
-            found_rows = np.array([rows[position] for position in kept], dtype=np.int64)
-            return found_rows, np.array([ids[position] for position in kept], dtype=np.int64)
-        found = np.array(ids, dtype=np.int64)
-        row_ids = np.array(rows, dtype=np.int64)
-        mask = self.members(index.info, found)
-        current = self.entry_keys(index, found)
-        wanted = [keys[row] for row in rows]
-        mask &= np.fromiter(map(operator.eq, wanted, current), np.bool_, len(rows))
-        return row_ids[mask], found[mask]
+    def index_walk(
+        self, index: IndexInfo, shape: RangeShape, values: Sequence[Any]
+    ) -> Iterator[int]:
+        """The members in a range, in the order of the index and one at a time.
 
-    # ranges, prefixes, texts
+        ``values`` are any Cypher values, as many as ``shape`` says. What is written to this root
+        later does not change the entries that are read.
+        """
+        entries = self.range_entries(index)
+        found = entries.walk(*shape.bounds(values), shape.descending)
+        if not shape.missing or entries.size == self._member_count(index):
+            return found
+        pages = self._missing(index, shape, repeat(CHUNK_ROWS))
+        missing = chain.from_iterable(ids.tolist() for ids in pages)
+        return chain(missing, found) if shape.descending else chain(found, missing)
 
-    def index_range(
-        self,
-        index: IndexInfo,
-        low: Any,
-        low_inclusive: bool,
-        high: Any,
-        high_inclusive: bool,
-        equal: tuple[Any, ...] = (),
-    ) -> IntArray:
-        """Members with a property between two values, as ``<`` orders them. Ids ascending.
+    def index_pages(
+        self, index: IndexInfo, shape: RangeShape, values: Sequence[Any], sizes: Iterator[int]
+    ) -> Iterator[IntArray]:
+        """``index_walk`` in arrays, each about as long as the next of ``sizes``, or empty."""
+        entries = self.range_entries(index)
+        found = entries.pages(*shape.bounds(values), shape.descending, sizes)
+        if not shape.missing or entries.size == self._member_count(index):
+            return found
+        missing = self._missing(index, shape, sizes)
+        return chain(missing, found) if shape.descending else chain(found, missing)
 
-        ``equal`` are the values of the properties before that one; None stands for no bound. There
-        is a bound or, for an index on several properties, something in ``equal``. Where nothing can
-        be between (null, NaN, two types) nothing is found.
+    def _member_count(self, index: IndexInfo) -> int:
+        return (self.label_count if index.entity == NODE else self.type_count)(index.label)
+
+    def _missing(
+        self, index: IndexInfo, shape: RangeShape, sizes: Iterator[int]
+    ) -> Iterator[IntArray]:
+        """The members that have no entry, found by a scan that ends with the last of them."""
+        left = self._member_count(index) - self.range_entries(index).size
+        ordered = NO_ENTRIES
+        start: int | None = 0
+        while left and start is not None:
+            ids, start = self.scan_members(index, start, next(sizes))
+            read = self.node_property if index.entity == NODE else self.relationship_property
+            ids = ids[read(ids, index.properties[0]).null_mask()]
+            left -= len(ids)
+            if shape.missing > 1 and len(ids):
+                columns = [read(ids, name).to_list() for name in index.properties[1:]]
+                keys = [b"".join(map(sort_key, row)) for row in zip(*columns, strict=True)]
+                ordered, ids = ordered.with_many(keys, ids), _EMPTY
+            yield ids
+        if ordered.size:
+            yield from ordered.pages(b"", END, shape.descending, sizes)
+
+    # texts and points
+
+    def index_search(
+        self, index: IndexInfo, comparison: str, text: str, sizes: Iterator[int]
+    ) -> Iterator[IntArray]:
+        """Members of a text index for whose string ``comparison`` holds, in arrays.
+
+        Args:
+            comparison: ``STARTS WITH``, ``ENDS WITH`` or ``CONTAINS``.
+            sizes: of how many different strings each array is.
         """
         owner = self.serving_index(index)
-        if (low is None and high is None and not equal) or len(equal) >= len(index.properties):
-            raise SchemaError(f"index {index.name!r} cannot answer this range")
-        bounds = [key_of(bound) for bound in (low, high) if bound is not None]
-        begin = tuple([key_of(value) for value in equal])
-        families = {family(bound) for bound in bounds}
-        if None in families or None in begin or len(families) > 1:
-            return _EMPTY
-        low = None if low is None else bounds[0]
-        high = None if high is None else bounds[-1]
-        name = next(iter(families), None)
-
-        def inside(key: Any) -> bool:
-            return (name is None or family(key) == name) and _within(
-                key, low, low_inclusive, high, high_inclusive
-            )
-
         order = owner.order()
-        place = len(begin)
-        if isinstance(order, Prefixes):
-            keys = [key for key in order.beginning(begin) if inside(key[place])]
-            candidates = owner.candidates(keys)
-        else:
-            assert isinstance(order, SortedRuns), "a text index answers no ranges"
-            candidates = owner.candidates(order.between(low, low_inclusive, high, high_inclusive))
-        ids = self._still_members(index, candidates)
-        current = self.entry_keys(owner, ids)
-        if owner.single:
-            good = [inside(key) for key in current]
-        else:
-            tuples = [key if isinstance(key, tuple) else () for key in current]
-            good = [bool(key) and key[:place] == begin and inside(key[place]) for key in tuples]
-        return ids[np.array(good, dtype=np.bool_)]
+        assert isinstance(order, Texts), "only a text index knows how strings go on"
+        holds, found = _COMPARISONS[comparison], order.search(comparison, text)
+        while keys := list(islice(found, next(sizes))):
+            yield self._holding(owner, [key for key in keys if holds(key, text)])
 
-    def index_search(self, index: IndexInfo, comparison: str, text: str) -> IntArray:
-        """Members whose property is a string for which ``comparison`` holds. Ids ascending.
-
-        ``comparison``: ``STARTS WITH``; of a text index also ``ENDS WITH`` and ``CONTAINS``.
-        """
-        owner = self.serving_index(index)
-        if index.kind != TEXT:
-            assert comparison == "STARTS WITH", "only a text index knows how strings go on"
-            return self.index_range(index, text, True, next_text(text), False)
-        order = owner.order()
-        assert isinstance(order, Texts)
-        ids = self._still_members(index, owner.candidates(order.search(comparison, text)))
-        holds = _COMPARISONS[comparison]
-        good = [key is not None and holds(key, text) for key in self.entry_keys(owner, ids)]
-        return ids[np.array(good, dtype=np.bool_)]
+    def _holding(self, index: Index, keys: Sequence[Key]) -> IntArray:
+        """The members of a text or point index that have one of ``keys``, ascending."""
+        ids = self._still_members(index.info, index.candidates(keys))
+        wanted = set(keys)
+        return ids[np.array([key in wanted for key in self.entry_keys(index, ids)], dtype=np.bool_)]
 
     def index_area(self, index: IndexInfo, system: Point, box: Box) -> IntArray:
         """At least all members whose property is a point in a box. Ids ascending.
@@ -326,9 +314,3 @@ _COMPARISONS: dict[str, Callable[[Any, str], bool]] = {
     "ENDS WITH": str.endswith,
     "STARTS WITH": str.startswith,
 }
-
-
-def _within(key: Any, low: Any, low_inclusive: bool, high: Any, high_inclusive: bool) -> bool:
-    if low is not None and not (key >= low if low_inclusive else key > low):
-        return False
-    return high is None or bool(key <= high if high_inclusive else key < high)

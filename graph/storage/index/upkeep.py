@@ -1,25 +1,32 @@
-"""What a write adds to indexes, and when an index is made anew.
+"""What a write does to indexes, and when an index is made anew.
 
-Nothing is taken out of an index (``index_entries.py``), so the only question is which entries are
-new: those of created entities, whose values stand in the operation, and those of existing ones that
-changed, whose values are read from the root after the change.
+Created entities are entered with the values that stand in the operation. For existing ones, the
+keys are read from the root before the change (``entries_before``) and after it
+(``update_entries``). A range index loses the old entry; the other kinds keep it as garbage until
+they are swept (``entries.py``).
 """
 
 from __future__ import annotations
 
+import operator
 import threading
 import weakref
-from collections.abc import Callable, Iterator, Mapping, Sequence
+from collections.abc import Callable, Iterable, Iterator, Mapping, Sequence
 from dataclasses import replace
+from itertools import compress
 from typing import Any
+
+import numpy as np
 
 from rayft.graph.storage.index.entries import GARBAGE_SPARE, Index
 from rayft.graph.storage.index.neighbours import SavedNeighbours
+from rayft.graph.storage.index.ranges import RangeIndex
 from rayft.graph.storage.index.reads import IndexReads
+from rayft.graph.storage.index.sorted_entries import NO_ENTRIES, SortedEntries
 from rayft.graph.storage.index.vectors import VectorIndex
 from rayft.graph.storage.index.words import FulltextIndex, all_texts
 from rayft.graph.storage.keys import Key
-from rayft.graph.storage.schema import FULLTEXT, VECTOR, IndexInfo
+from rayft.graph.storage.schema import FULLTEXT, RANGE, UNIQUE, VECTOR, IndexInfo, Schema
 from rayft.graph.storage.write_set import CreateNodes, CreateRelationships
 from rayft.graph.values.vector import IntArray, Kind, Vector
 
@@ -27,11 +34,14 @@ __all__ = [
     "Saved",
     "build_index",
     "created_keys",
+    "enter_one",
+    "entries_before",
     "entries_of_one",
     "index_created",
-    "index_existing",
     "members_of",
+    "range_entries",
     "sweep_indexes",
+    "update_entries",
 ]
 
 # Entities read at a time while an index is filled.
@@ -43,9 +53,13 @@ FILL_ROWS_MAX = 8_192
 def build_index(root: IndexReads, info: IndexInfo, saved: Saved | None = None) -> Index:
     """A new index with the entries of ``root``; a thread goes on to fill it if that takes long.
 
+    A range index has no entries of its own: ``range_entries`` makes them.
+
     Args:
         saved: finds saved graphs of neighbours, by the length of their vectors.
     """
+    if info.kind in (RANGE, UNIQUE):
+        return RangeIndex(info)
     index = _KINDS.get(info.kind, Index)(info)
     if isinstance(index, VectorIndex) and saved is not None:
         for length, neighbours in saved(info).items():
@@ -59,6 +73,28 @@ def build_index(root: IndexReads, info: IndexInfo, saved: Saved | None = None) -
     for ids in members_of(root, info) if info.properties else ():
         index.add(root.entry_keys(index, ids), ids.tolist())
     return index
+
+
+def range_entries(
+    root: IndexReads, schema: Schema, known: Mapping[str, SortedEntries]
+) -> dict[str, SortedEntries]:
+    """The entries of each range index of ``schema``; those not ``known`` are read from ``root``."""
+    found = {}
+    for index in schema.ordered:
+        entries = known.get(index.info.name)
+        if entries is None:
+            entries = NO_ENTRIES
+            for ids in members_of(root, index.info):
+                entries = entries.with_many(*_present(root.entry_keys(index, ids), ids))
+        found[index.info.name] = entries
+    return found
+
+
+def _present(keys: list[Any], ids: IntArray) -> tuple[list[bytes], IntArray]:
+    """The keys that are not None, and their ids."""
+    if all(keys):
+        return keys, ids
+    return list(filter(None, keys)), ids[np.array(list(map(bool, keys)), dtype=np.bool_)]
 
 
 def _fill(reference: weakref.ref[Index], root: IndexReads, info: IndexInfo) -> None:
@@ -126,33 +162,88 @@ def entries_of_one(indexes: Sequence[Index], values: Mapping[str, Any]) -> list[
     return entries
 
 
-def index_created(index: Index, op: CreateNodes | CreateRelationships) -> None:
+def enter_one(root: IndexReads, index: Index, key: Any, owner: int) -> None:
+    """Enter the key of an entity that has no entry."""
+    if index.ordered:
+        name = index.info.name
+        root.ranges[name] = root.ranges[name].with_one(key, owner)
+    else:
+        index.add_one(key, owner)
+
+
+def index_created(root: IndexReads, index: Index, op: CreateNodes | CreateRelationships) -> None:
     """Enter what an operation has created."""
     keys = created_keys(index, op)
-    if keys is not None:
+    if keys is None:
+        return
+    if index.ordered:
+        name = index.info.name
+        root.ranges[name] = root.ranges[name].with_many(*_present(keys, op.ids))
+    else:
         index.add(keys, op.ids.tolist())
 
 
-def index_existing(root: IndexReads, index: Index, ids: IntArray) -> None:
-    """Enter the present keys of entities that changed, if the index is on their label or type."""
-    if len(ids) == 1:
-        owner = ids.item(0)
-        if root.is_member(index.info, owner):
-            key = root.entry_key(index, owner)
-            if key is not None:
-                index.add_one(key, owner)
+# For each index: the id or the ids that change, and of a range index the key or keys that they had.
+Before = list[tuple[Index, Any, Any]]
+
+
+def entries_before(root: IndexReads, indexes: Iterable[Index], ids: int | IntArray) -> Before:
+    """The entries of one entity, or of several different ones, that are about to change.
+
+    One entity is handled without NumPy.
+    """
+    read: Any = _member_key if isinstance(ids, int) else _member_keys
+    return [(index, ids, read(root, index, ids) if index.ordered else None) for index in indexes]
+
+
+def update_entries(root: IndexReads, before: Before) -> None:
+    """Bring the indexes up to date after the change that ``entries_before`` preceded."""
+    for index, ids, old in before:
+        if not isinstance(ids, int):
+            _update_many(root, index, ids, old)
+        elif (new := _member_key(root, index, ids)) != old:
+            if old is not None:
+                name = index.info.name
+                root.ranges[name] = root.ranges[name].without_one(old, ids)
+            if new is not None:
+                enter_one(root, index, new, ids)
+
+
+def _update_many(root: IndexReads, index: Index, ids: IntArray, old: list[Key | None]) -> None:
+    new = _member_keys(root, index, ids)
+    if not index.ordered:
+        if any(key is not None for key in new):
+            index.add(new, ids.tolist())
         return
-    ids = ids[root.members(index.info, ids)]
-    if len(ids):
-        index.add(root.entry_keys(index, ids), ids.tolist())
+    changed = list(map(operator.ne, old, new))
+    if any(changed):
+        ids, name = ids[np.array(changed, dtype=np.bool_)], index.info.name
+        left = root.ranges[name].without_many(*_present(list(compress(old, changed)), ids))
+        root.ranges[name] = left.with_many(*_present(list(compress(new, changed)), ids))
+
+
+def _member_key(root: IndexReads, index: Index, owner: int) -> Key | None:
+    return root.entry_key(index, owner) if root.is_member(index.info, owner) else None
+
+
+def _member_keys(root: IndexReads, index: Index, ids: IntArray) -> list[Key | None]:
+    """The key of each of ``ids``; None also for those that are no members."""
+    rows = np.flatnonzero(root.members(index.info, ids))
+    if len(rows) == len(ids):
+        return root.entry_keys(index, ids)
+    keys: list[Key | None] = [None] * len(ids)
+    if len(rows):
+        for row, key in zip(rows.tolist(), root.entry_keys(index, ids[rows]), strict=True):
+            keys[row] = key
+    return keys
 
 
 def sweep_indexes(root: IndexReads, shrinks: bool) -> None:
-    """Rebuild indexes whose garbage outweighs what this root can have.
+    """Rebuild shared indexes whose garbage outweighs what this root can have.
 
     ``shrinks``: entries may have become garbage, so look even if the index has not grown.
     """
-    for index in root.schema.filled:
+    for index in root.schema.shared:
         if index.size > (GARBAGE_SPARE if shrinks else index.sweep_size) and index.needs_sweep(
             root.live_max(index)
         ):

@@ -8,11 +8,12 @@ from __future__ import annotations
 
 import copy
 from dataclasses import dataclass, field
+from itertools import repeat
 from typing import Any
 
 import numpy as np
 
-from rayft.graph.storage.keys import tuple_key
+from rayft.graph.storage.index.ranges import RangeShape
 from rayft.graph.storage.store import Root
 from rayft.graph.storage.write_set import (
     AddLabel,
@@ -26,6 +27,7 @@ from rayft.graph.storage.write_set import (
     WriteSet,
 )
 from rayft.graph.values.vector import Vector
+from tests.checkers.integrity import tuple_key
 
 
 @dataclass
@@ -294,14 +296,14 @@ def _assert_index(root: Root, model: Model, index: Any) -> None:
         for row, values in enumerate(asked)
         for number in by_key.get(tuple_key(values), [])
     ]
-    rows, found = root.index_lookup(index, asked)
-    assert list(zip(rows.tolist(), found.tolist(), strict=True)) == want
     for values in asked:
-        rows, found = root.index_lookup(index, [values])
-        assert found.tolist() == by_key.get(tuple_key(values), [])
+        assert root.index_lookup_one(index, values) == by_key.get(tuple_key(values), [])
     if index.kind == "text":
         _assert_search(root, members, index, ("CONTAINS", "STARTS WITH", "ENDS WITH"))
-    elif len(index.properties) == 1:
+        return
+    rows, found = root.index_lookup(index, asked)
+    assert list(zip(rows.tolist(), found.tolist(), strict=True)) == want
+    if len(index.properties) == 1:
         _assert_search(root, members, index, ("STARTS WITH",))
         _assert_range(root, members, index, ())
     else:
@@ -326,7 +328,11 @@ def _assert_search(
                 if isinstance(value := properties.get(index.properties[0]), str)
                 and tests[comparison](value, text)
             ]
-            assert root.index_search(index, comparison, text).tolist() == want
+            if index.kind == "text":
+                found = root.index_search(index, comparison, text, repeat(2))
+                assert sorted(number for ids in found for number in ids.tolist()) == want
+            else:
+                assert sorted(root.index_walk(index, RangeShape(prefix=True), [text])) == want
 
 
 def _assert_range(
@@ -352,5 +358,6 @@ def _assert_range(
                     if not (above and below):
                         continue
                 want.append(number)
-            got = root.index_range(index, low, inclusive, high, inclusive, equal)
-            assert got.tolist() == want
+            shape = RangeShape(len(equal), low is not None, inclusive, high is not None, inclusive)
+            given = [*equal, *[bound for bound in (low, high) if bound is not None]]
+            assert sorted(root.index_walk(index, shape, given)) == want

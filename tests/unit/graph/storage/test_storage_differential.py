@@ -28,7 +28,7 @@ from rayft.graph.errors import ConflictError, ConstraintError
 from rayft.graph.storage import adjacency, chunked, columns
 from rayft.graph.storage.digest import digest, quick_digest
 from rayft.graph.storage.index import entries as index_entries
-from rayft.graph.storage.index import key_orders
+from rayft.graph.storage.index import sorted_entries, text_keys
 from rayft.graph.storage.index import upkeep as index_upkeep
 from rayft.graph.storage.schema import ConstraintSpec, IndexSpec
 from rayft.graph.storage.snapshot import read_snapshot, write_snapshot
@@ -88,8 +88,9 @@ class StorageMachine(RuleBasedStateMachine):
         self.patch.setattr(columns, "_GARBAGE_SPARE", 3)
         self.patch.setattr(index_entries, "GARBAGE_SPARE", 3)
         self.patch.setattr(index_upkeep, "GARBAGE_SPARE", 3)
-        self.patch.setattr(key_orders, "_RUN_KEYS", 3)
-        self.patch.setattr(key_orders, "_RUN_CHARS", 6)
+        self.patch.setattr(sorted_entries, "_RECENT_MAX", 3)
+        self.patch.setattr(sorted_entries, "_FEW_ENTRIES", 2)
+        self.patch.setattr(text_keys, "_RUN_CHARS", 6)
         self.ids = IdAllocator(0, 0)
         self.live: list[Pair] = []
 

@@ -10,6 +10,7 @@ import pytest
 from rayft.graph.storage import adjacency, chunked
 from rayft.graph.storage.chunked import CHUNK_IDS, Chunked, Epoch, pieces
 from rayft.graph.storage.digest import digest
+from rayft.graph.storage.index.ranges import RangeShape
 from rayft.graph.storage.schema import ConstraintSpec, IndexSpec
 from rayft.graph.storage.store import Root
 from rayft.graph.storage.write_set import WriteSet
@@ -181,7 +182,7 @@ def test_a_queue_leaves_no_garbage_behind() -> None:
 def test_garbage_of_aborted_transactions_is_swept() -> None:
     root = Root.empty()
     write_set = WriteSet()
-    write_set.create_constraint(ConstraintSpec("N", ("k",)))
+    write_set.create_index(IndexSpec("N", ("k",), "text"))
     root.apply(write_set)
     shared = root.schema.filled[0]
     for step in range(60):
@@ -199,7 +200,7 @@ def test_garbage_of_aborted_transactions_is_swept() -> None:
     assert root.schema.filled[0] is not shared
     assert root.schema.filled[0].size == 1
     assert old.schema.filled[0] is shared, "another root's index must be left alone"
-    index = root.find_index("N", ("k",))
+    index = root.find_index("N", ("k",), "text")
     assert index is not None
     assert root.index_lookup_one(index, ("kept",)) == [1]
     assert old.index_lookup_one(index, ("kept",)) == []
@@ -220,14 +221,14 @@ def test_many_nodes_under_one_key() -> None:
     root.apply(write_set)
     index = root.find_index("N", ("k",))
     assert index is not None
-    assert (root.index_distinct(index), root.index_size(index)) == (3, 2_999)
+    assert (root.index_distinct(index), root.index_size(index)) == (3, 2_998)
     rows, nodes = root.index_lookup(index, [("red",), ("none",), ("green",), (None,)])
     red = list(range(9, 3_000, 3))
     green = [0, *range(1, 3_000, 3)]
     assert rows.tolist() == [0] * len(red) + [2] * len(green)
     assert nodes.tolist() == red + green
     assert root.index_lookup_one(index, ("green",)) == green
-    assert root.index_range(index, "c", True, "green", True).tolist() == green
+    assert list(root.index_walk(index, RangeShape(0, 1, True, 1, True), ["c", "green"])) == green
 
 
 def test_ranges_over_many_keys() -> None:
@@ -247,14 +248,16 @@ def test_ranges_over_many_keys() -> None:
         mask &= keys >= low if low is not None else True
         mask &= keys < high if high is not None else True
         want = np.flatnonzero(mask).tolist()
-        assert root.index_range(index, low, True, high, False).tolist() == want
+        shape = RangeShape(0, low is not None, True, high is not None, False)
+        bounds = [bound for bound in (low, high) if bound is not None]
+        assert sorted(root.index_walk(index, shape, bounds)) == want
     write_set = WriteSet()
     write_set.create_nodes([count], ("N",), {"k": Vector.from_values([10.5])})
     write_set.set_node_property([int(np.flatnonzero(keys == 12)[0])], "k", Vector.from_values([-1]))
     root.apply(write_set)
     mask = (keys >= 10) & (keys < 14) & (keys != 12)
     want = [*np.flatnonzero(mask).tolist(), count]
-    assert root.index_range(index, 10, True, 14, False).tolist() == want
+    assert sorted(root.index_walk(index, RangeShape(0, 1, True, 1, False), [10, 14])) == want
 
 
 @pytest.mark.parametrize("seed", range(6))

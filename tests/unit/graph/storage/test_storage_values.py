@@ -22,7 +22,8 @@ from rayft.graph.errors import (
     LimitError,
 )
 from rayft.graph.limits import LIST_LENGTH_MAX, VALUE_BYTES_MAX
-from rayft.graph.storage.keys import key_of, keys_of, property_value, tuple_key
+from rayft.graph.storage.index.sort_keys import equality_key, equality_keys
+from rayft.graph.storage.keys import key_of, property_value
 from rayft.graph.storage.value_codec import decode_value, encode_value
 from rayft.graph.values.vector import Vector
 
@@ -183,19 +184,22 @@ DIFFERENT = [
 @pytest.mark.parametrize(("left", "right"), EQUAL, ids=repr)
 def test_equal_values_have_equal_keys(left: Any, right: Any) -> None:
     assert key_of(left) == key_of(right)
+    assert equality_key((left,)) == equality_key((right,)) is not None
     assert hash(key_of(left)) == hash(key_of(right))
 
 
 @pytest.mark.parametrize(("left", "right"), DIFFERENT, ids=repr)
 def test_different_values_have_different_keys(left: Any, right: Any) -> None:
     assert key_of(left) != key_of(right)
+    assert equality_key((left,)) != equality_key((right,))
 
 
 def test_what_equals_nothing_has_no_key() -> None:
     for value in (None, float("nan"), [float("nan")], [1, float("nan")]):
         assert key_of(value) is None
-    assert tuple_key((1, None)) is None
-    assert tuple_key((1, 2.0)) == tuple_key((1.0, 2))
+        assert equality_key((value,)) is None
+    assert equality_key((1, None)) is None
+    assert equality_key((1, 2.0)) == equality_key((1.0, 2))
 
 
 def test_keys_of_a_vector_are_those_of_its_values() -> None:
@@ -207,4 +211,6 @@ def test_keys_of_a_vector_are_those_of_its_values() -> None:
         [1, "a", [1], None, True],
     ]
     for values in columns:
-        assert keys_of(Vector.from_values(values)) == [key_of(value) for value in values]
+        for some in (values, values * 20):
+            keys = equality_keys([Vector.from_values(some)])
+            assert keys == [equality_key((value,)) for value in some]

@@ -1,0 +1,400 @@
+"""Sorted runs: the arrays that hold the entries of a range index.
+
+An *entry* is a key (``sort_keys.py``) followed by the id of the node or relationship that has it.
+So all entries differ, none is the beginning of another, and equal keys are in the order of their
+ids. A ``Run`` holds entries in one array of fixed width, padded with zeros, and their ids in a
+second. Both are plain buffers that are never written to. Only entries of like length share a run
+(``width_class``), so one long string does not widen a million short ones.
+
+A removed entry stays in its array and is marked in a ``Liveness``, which finds the next live entry
+without looking at the dead ones between.
+
+Single entries are found without NumPy, whose calls cost more and release the interpreter lock: by
+bisecting a list of every 16th entry, and then the block of 16.
+"""
+
+from __future__ import annotations
+
+import struct
+from bisect import bisect_left
+from collections.abc import Iterator, Sequence
+from itertools import chain
+from typing import Any
+
+import numpy as np
+import numpy.typing as npt
+
+from rayft.graph.storage.index.sort_keys import END
+from rayft.graph.values.vector import BoolArray, IntArray
+
+__all__ = [
+    "ID_BYTES",
+    "ByteArray",
+    "Liveness",
+    "Run",
+    "by_width_class",
+    "entries_of",
+    "entry_of",
+    "id_of",
+    "merged_ids",
+    "sorted_runs",
+    "with_end",
+]
+
+ByteArray = npt.NDArray[np.bytes_]
+
+ID_BYTES = 8
+_pack_id = struct.Struct(">Q").pack
+_BLOCK_BITS = 4
+_BLOCK_ENTRIES = 1 << _BLOCK_BITS
+# Entries of up to 2 ** this many bytes share runs; above, each doubling of the length is a class.
+_NARROW_BITS = 6
+# A removal copies one page of marks and the tuple of all pages.
+_PAGE_BITS = 13
+# Looking up one mark costs as much as copying this many.
+_MARK_COST = 2_048
+# So many neighbours are compared at a time when equal keys are looked for.
+_COMPARED_ENTRIES = 65_536
+
+
+def entry_of(key: bytes, owner: int) -> bytes:
+    """The entry for a key and an id. The id is made odd, so that no entry ends with a zero."""
+    return key + _pack_id(2 * owner + 1)
+
+
+def entries_of(keys: Sequence[bytes], owners: IntArray) -> list[bytes]:
+    """The ``entry_of`` each pair."""
+    ids = (2 * owners + 1).astype(">u8").view("S8").tolist()
+    return [key + owner for key, owner in zip(keys, ids, strict=True)]
+
+
+def id_of(entry: bytes) -> int:
+    """The id in an entry that is not padded."""
+    return int.from_bytes(entry[-ID_BYTES:]) >> 1
+
+
+def width_class(length: int) -> int:
+    """Entries whose lengths have the same class may share a run."""
+    return max((length - 1).bit_length(), _NARROW_BITS)
+
+
+def by_width_class(
+    items: Sequence[bytes], more: int = 0
+) -> Iterator[tuple[int, IntArray, ByteArray]]:
+    """Each width class among ``items``, with the rows that are of it and an array of their items.
+
+    ``more``: the bytes that each item lacks to be an entry. The arrays have room for them.
+    """
+    longest = max(map(len, items)) + more
+    if longest <= 1 << _NARROW_BITS:
+        yield _NARROW_BITS, np.arange(len(items)), np.array(items, dtype=f"S{longest}")
+        return
+    classes: dict[int, list[int]] = {}
+    for row, item in enumerate(items):
+        classes.setdefault(width_class(len(item) + more), []).append(row)
+    for number, rows in classes.items():
+        some = [items[row] for row in rows]
+        yield number, np.array(rows), np.array(some, dtype=f"S{max(map(len, some)) + more}")
+
+
+class Liveness:
+    """Which entries of a run have not been removed. Immutable.
+
+    ``pages`` have one byte for each entry; ``occupied`` has one for each page, which is 0 if all
+    its entries are dead.
+    """
+
+    __slots__ = ("count", "occupied", "pages")
+
+    def __init__(self, pages: tuple[bytes, ...], occupied: bytes, count: int) -> None:
+        self.pages = pages
+        self.occupied = occupied
+        self.count = count
+
+    @staticmethod
+    def full(count: int) -> Liveness:
+        """For ``count`` entries, all of them live."""
+        whole, rest = divmod(count, 1 << _PAGE_BITS)
+        pages = (b"\1" * (1 << _PAGE_BITS),) * whole + ((b"\1" * rest,) if rest else ())
+        return Liveness(pages, b"\1" * len(pages), count)
+
+    def has(self, position: int) -> bool:
+        return self.pages[position >> _PAGE_BITS][position & ((1 << _PAGE_BITS) - 1)] == 1
+
+    def at(self, positions: IntArray) -> BoolArray:
+        """Whether each of ``positions`` is live."""
+        if len(positions) * _MARK_COST < self.count:
+            return np.array(list(map(self.has, positions.tolist())), dtype=np.bool_)
+        return np.frombuffer(b"".join(self.pages), dtype=np.bool_)[positions]
+
+    def between(self, start: int, stop: int) -> BoolArray:
+        """Whether each position from ``start`` to before ``stop`` is live."""
+        first = start >> _PAGE_BITS
+        marks = b"".join(self.pages[first : (stop >> _PAGE_BITS) + 1])
+        return np.frombuffer(marks, np.bool_, stop - start, start - (first << _PAGE_BITS))
+
+    def spans(self, start: int, stop: int) -> Iterator[range]:
+        """The live positions from ``start`` to before ``stop``, ascending."""
+        while start < stop:
+            number = self.occupied.find(1, start >> _PAGE_BITS)
+            if number < 0:
+                return
+            page, base = self.pages[number], number << _PAGE_BITS
+            end = max(min(stop - base, len(page)), 0)
+            first = page.find(1, max(start - base, 0), end)
+            while first >= 0:
+                last = page.find(0, first, end)
+                yield range(base + first, base + (end if last < 0 else last))
+                first = -1 if last < 0 else page.find(1, last, end)
+            start = base + (1 << _PAGE_BITS)
+
+    def spans_backward(self, start: int, stop: int) -> Iterator[range]:
+        """The live positions from before ``stop`` down to ``start``."""
+        while start < stop:
+            number = self.occupied.rfind(1, 0, ((stop - 1) >> _PAGE_BITS) + 1)
+            if number < 0:
+                return
+            page, base = self.pages[number], number << _PAGE_BITS
+            begin = max(start - base, 0)
+            last = page.rfind(1, begin, stop - base)
+            while last >= 0:
+                first = page.rfind(0, begin, last)
+                yield range(base + last, base + (begin - 1 if first < 0 else first), -1)
+                last = -1 if first < 0 else page.rfind(1, begin, first)
+            stop = base
+
+    def without_one(self, position: int) -> Liveness:
+        """With one live entry marked as dead."""
+        number, offset = divmod(position, 1 << _PAGE_BITS)
+        pages, occupied = list(self.pages), self.occupied
+        page = memoryview(pages[number])
+        pages[number] = changed = b"\0".join((page[:offset], page[offset + 1 :]))
+        if 1 not in changed:
+            occupied = occupied[:number] + b"\0" + occupied[number + 1 :]
+        return Liveness(tuple(pages), occupied, self.count - 1)
+
+    def without(self, positions: IntArray) -> Liveness:
+        """With some live entries, each given once, marked as dead."""
+        pages, occupied = list(self.pages), bytearray(self.occupied)
+        positions = np.sort(positions)
+        cuts = np.flatnonzero(np.diff(positions >> _PAGE_BITS)) + 1
+        for some in np.split(positions, cuts):
+            number = some.item(0) >> _PAGE_BITS
+            marks = np.frombuffer(pages[number], dtype=np.bool_).copy()
+            marks[some - (number << _PAGE_BITS)] = False
+            pages[number] = marks.tobytes()
+            occupied[number] = 1 in pages[number]
+        return Liveness(tuple(pages), bytes(occupied), self.count - len(positions))
+
+
+class Run:
+    """Entries of one width class in ascending order, at least one. Immutable.
+
+    Methods that take a ``Liveness`` leave out what it marks as dead; None stands for all live.
+    """
+
+    __slots__ = (
+        "_bytes",
+        "_fences",
+        "_ids",
+        "_unpack_block",
+        "_unpack_last",
+        "entries",
+        "first",
+        "last",
+        "owners",
+        "size",
+        "width",
+        "width_class",
+    )
+
+    def __init__(self, entries: ByteArray, owners: IntArray) -> None:
+        self.entries = entries
+        self.owners = owners
+        self.size = len(entries)
+        self.width = entries.dtype.itemsize
+        self.width_class = width_class(self.width)
+        self.first: bytes = entries.item(0)
+        self.last: bytes = entries.item(-1)
+        self._bytes = entries.view(np.uint8).data
+        self._ids = owners.data
+        # The last entry of each full block.
+        self._fences: list[bytes] = entries[_BLOCK_ENTRIES - 1 :: _BLOCK_ENTRIES].tolist()
+        form = f"{self.width}s"
+        self._unpack_block = struct.Struct(form * _BLOCK_ENTRIES).unpack_from
+        self._unpack_last = struct.Struct(form * (self.size % _BLOCK_ENTRIES)).unpack_from
+
+    @property
+    def memory_bytes(self) -> int:
+        return self.size * (self.width + 8) + len(self._fences) * (self.width + 48)
+
+    # single entries
+
+    def _block_of(self, bound: bytes) -> tuple[int, tuple[bytes, ...]]:
+        """The position and the padded entries of the block in which ``bound`` would stand."""
+        number = bisect_left(self._fences, bound)
+        unpack = self._unpack_block if number < len(self._fences) else self._unpack_last
+        start = number << _BLOCK_BITS
+        return start, unpack(self._bytes, start * self.width)
+
+    def position(self, bound: bytes) -> int:
+        """How many entries are less than ``bound``."""
+        if bound <= self.first:
+            return 0
+        if bound > self.last:
+            return self.size
+        start, block = self._block_of(bound)
+        return start + bisect_left(block, bound)
+
+    def position_of(self, entry: bytes) -> int | None:
+        """Where an entry stands, live or dead; None if it is not here."""
+        if not self.first <= entry <= self.last:
+            return None
+        start, block = self._block_of(entry)
+        offset = bisect_left(block, entry)
+        return start + offset if block[offset].startswith(entry) else None
+
+    def ids_with(self, key: bytes, end: bytes, live: Liveness | None) -> list[int]:
+        """The ids of the entries that begin with ``key``; ``end`` is ``key + END``."""
+        if key > self.last or end < self.first:
+            return []
+        base, block = self._block_of(key)
+        first = bisect_left(block, key)
+        last = bisect_left(block, end, first)
+        if first == last:
+            return []
+        start = base + first
+        stop = base + last if last < len(block) else self.position(end)
+        if live is None:
+            return self._ids[start:stop].tolist()
+        if stop - start == 1:
+            return [self._ids[start]] if live.has(start) else []
+        found: list[int] = []
+        for span in live.spans(start, stop):
+            found += self._ids[span.start : span.stop].tolist()
+        return found
+
+    def walk(
+        self, start: int, stop: int, live: Liveness | None, descending: bool
+    ) -> Iterator[tuple[bytes, int]]:
+        """Each padded entry from ``start`` to before ``stop``, with its id."""
+        spans: Any
+        if live is None:
+            spans = (range(stop - 1, start - 1, -1) if descending else range(start, stop),)
+        else:
+            spans = live.spans_backward(start, stop) if descending else live.spans(start, stop)
+        data, ids, width = self._bytes, self._ids, self.width
+        for position in chain.from_iterable(spans):
+            offset = position * width
+            yield data[offset : offset + width].tobytes(), ids[position]
+
+    # many entries
+
+    def between(self, start: int, stop: int, live: Liveness | None) -> tuple[ByteArray, IntArray]:
+        """The entries from ``start`` to before ``stop``, and their ids."""
+        entries, owners = self.entries[start:stop], self.owners[start:stop]
+        if live is None:
+            return entries, owners
+        kept = live.between(start, stop)
+        return entries[kept], owners[kept]
+
+    def positions_of(self, entries: ByteArray, live: Liveness | None) -> IntArray:
+        """Where those of ``entries`` stand that are here."""
+        positions = np.minimum(_places(self.entries, entries), self.size - 1)
+        positions = positions[self.entries[positions] == entries]
+        return positions if live is None else positions[live.at(positions)]
+
+    def lookup(
+        self, keys: ByteArray, ends: ByteArray, live: Liveness | None
+    ) -> tuple[IntArray, IntArray]:
+        """The ids that have each of ``keys``, as (row, id) pairs; ``ends`` are ``key + END``."""
+        entries, last = self.entries, self.size - 1
+        rows = np.flatnonzero((keys <= self.last) & (ends > self.first))
+        positions = _places(entries, keys[rows])
+        # A key that was cut to this run's width may be placed before an entry that is less.
+        found = entries[positions]
+        hits = (found < ends[rows]) & (found >= keys[rows])
+        rows, positions = rows[hits], positions[hits]
+        several = np.flatnonzero(entries[np.minimum(positions + 1, last)] < ends[rows])
+        if len(several):
+            counts = np.ones(len(rows), dtype=np.int64)
+            counts[several] = _places(entries, ends[rows[several]]) - positions[several]
+            before = np.cumsum(counts) - counts
+            rows = np.repeat(rows, counts)
+            positions = np.repeat(positions - before, counts) + np.arange(len(rows))
+        if live is not None:
+            kept = live.at(positions)
+            rows, positions = rows[kept], positions[kept]
+        return rows, self.owners[positions]
+
+    def repeated_keys(self) -> Iterator[bytes]:
+        """Each key that several entries have."""
+        last = b""
+        for start in range(0, self.size, _COMPARED_ENTRIES):
+            entries = self.entries[start : start + _COMPARED_ENTRIES + 1]
+            cells = entries.view(np.uint8).reshape(len(entries), -1)
+            shared = (cells[1:] != cells[:-1]).argmax(axis=1)
+            for row in np.flatnonzero(shared >= np.char.str_len(entries[1:]) - ID_BYTES).tolist():
+                if (key := entries.item(row)[:-ID_BYTES]) != last:
+                    yield (last := key)
+
+    def merged(self, live: Liveness | None, other: Run) -> Run:
+        """One run with the live entries of this one and all of ``other``."""
+        entries, owners = self.between(0, self.size, live)
+        if other.first > self.last:
+            return Run(
+                np.concatenate((entries, other.entries)), np.concatenate((owners, other.owners))
+            )
+        size = len(entries) + other.size
+        places = _places(entries, other.entries) + np.arange(other.size)
+        own = np.ones(size, dtype=np.bool_)
+        own[places] = False
+        all_entries = np.empty(size, dtype=f"S{max(self.width, other.width)}")
+        all_entries[own], all_entries[places] = entries, other.entries
+        all_owners = np.empty(size, dtype=np.int64)
+        all_owners[own], all_owners[places] = owners, other.owners
+        return Run(all_entries, all_owners)
+
+
+def _places(entries: ByteArray, probes: ByteArray) -> IntArray:
+    """How many of ``entries`` are less than each probe.
+
+    NumPy would copy both arrays to the greater width. Either may be cut to the width of the other
+    instead, because two entries differ before the shorter one ends.
+    """
+    if width_class(entries.dtype.itemsize) > width_class(probes.dtype.itemsize):
+        entries = entries.astype(probes.dtype)
+    places: IntArray = entries.searchsorted(probes.astype(entries.dtype, copy=False))
+    return places
+
+
+def with_end(keys: ByteArray) -> ByteArray:
+    """``key + END`` of each; the array has room for it."""
+    ends = keys.copy()
+    cells = ends.view(np.uint8).reshape(len(keys), -1)
+    cells[np.arange(len(keys)), np.char.str_len(keys)] = END[0]
+    return ends
+
+
+def sorted_runs(entries: Sequence[bytes], owners: IntArray) -> Iterator[Run]:
+    """A run for each width class among some entries, which may be in any order."""
+    for _, rows, array in by_width_class(entries):
+        order = np.argsort(array, kind="stable")
+        yield Run(array[order], owners[rows[order]])
+
+
+def merged_ids(parts: list[tuple[ByteArray, IntArray]]) -> IntArray:
+    """The ids of several sorted arrays of entries, in the order of all their entries."""
+    if len(parts) == 1:
+        return parts[0][1]
+    parts = sorted(parts, key=lambda part: len(part[1]))
+    ids = np.empty(sum([len(owners) for _, owners in parts]), dtype=np.int64)
+    left = np.ones(len(ids), dtype=np.bool_)
+    for entries, owners in parts[:-1]:
+        places = np.arange(len(owners))
+        for others, _ in parts:
+            if others is not entries:
+                places += _places(others, entries)
+        ids[places], left[places] = owners, False
+    ids[left] = parts[-1][1]
+    return ids

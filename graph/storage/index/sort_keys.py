@@ -1,0 +1,195 @@
+"""Property values as byte strings that compare as the values do in ORDER BY (normalised keys).
+
+A range index compares nothing but bytes, so one array holds keys of any types and of several
+properties. A key begins with a tag for the rank of its type in Cypher's total order
+(``runtime/semantics.py``). Three rules hold for all keys:
+
+* Two values have the same key exactly if ORDER BY cannot tell them apart, as with 1 and 1.0.
+* No key is the beginning of another. So the key of several values is their keys end to end.
+* No key begins with ``END`` or ends with a zero byte. So ``key + END`` is greater than all that
+  begins with ``key``, and NumPy may pad keys with zeros.
+"""
+
+from __future__ import annotations
+
+import struct
+from collections.abc import Sequence
+from typing import Any
+
+import numpy as np
+
+from rayft.graph.cypher.runtime import semantics
+from rayft.graph.cypher.runtime.semantics import order_key, rank_of
+from rayft.graph.values.vector import Kind, Vector
+
+__all__ = [
+    "END",
+    "equality_key",
+    "equality_keys",
+    "sort_key",
+    "string_prefix",
+    "type_range",
+]
+
+END = b"\xff"
+
+# Each rank has two tags; only numbers use the second, for those that are not negative.
+_TAGS = [bytes([2 * rank + 2]) for rank in range(semantics.NULL + 2)]
+_NEGATIVE = _TAGS[semantics.NUMBER][0]
+_POSITIVE = _NEGATIVE + 1
+_STRING = _TAGS[semantics.STRING]
+_NAN_KEY = _TAGS[semantics.NAN]
+# Ends what has no fixed length. It is less than any tag and any byte of a string.
+_STOP = b"\x01"
+# UTF-8 has the order of code points and no byte above 0xF4, so its bytes can make room for _STOP.
+_SHIFTED = bytes([min(byte + 2, 0xFE) for byte in range(256)])
+
+# A number is the nearest float, and then what an integer differs from that: at most 512.
+_NUMBER = np.dtype([("tag", "u1"), ("float", ">u8"), ("rest", ">u2")])
+_pack_float = struct.Struct(">BdH").pack
+_INVERTED = bytes(range(255, -1, -1))
+_EXACT_MAX = 2**53
+_REST_MAX = 1024
+_NO_REST = 2 * _REST_MAX + 1
+
+# The bytes of each integer in the order key of a temporal value.
+_TEMPORAL_BYTES = {
+    semantics.ZONED_DATETIME: (10, 3),
+    semantics.LOCAL_DATETIME: (10,),
+    semantics.DATE: (6,),
+    semantics.ZONED_TIME: (7, 3),
+    semantics.LOCAL_TIME: (7,),
+    semantics.DURATION: (16, 9, 9),
+}
+_NEVER_STORED = (semantics.MAP, semantics.NODE, semantics.RELATIONSHIP, semantics.PATH)
+# Fewer numbers are sooner encoded one by one.
+_VECTOR_ROWS_MIN = 32
+
+
+def sort_key(value: Any) -> bytes:
+    """The key of null or of a value that a property can have."""
+    kind = type(value)
+    if kind is int and 0 <= value <= _EXACT_MAX:
+        return _pack_float(_POSITIVE, value, _NO_REST)
+    if kind is str:
+        return _STRING + value.encode("utf-8", "surrogatepass").translate(_SHIFTED) + _STOP  # type: ignore[no-any-return]
+    rank = rank_of(value)
+    if rank == semantics.NUMBER:
+        return _number_key(value)
+    return _TAGS[rank] if value is None else _TAGS[rank] + _body(rank, value) + _STOP
+
+
+def _number_key(value: float) -> bytes:
+    if value != value:
+        return _NAN_KEY
+    nearest = float(value)
+    rest = _NO_REST
+    if isinstance(value, int):
+        rest += 2 * max(-_REST_MAX, min(value - int(nearest), _REST_MAX))
+    if nearest >= 0:
+        return _pack_float(_POSITIVE, abs(nearest), rest)
+    key = _pack_float(_NEGATIVE, nearest, rest)
+    return key[:1] + key[1:9].translate(_INVERTED) + key[9:]
+
+
+def _body(rank: int, value: Any) -> bytes:
+    """What stands between the tag and the end of a key."""
+    if rank in _TEMPORAL_BYTES:
+        parts = order_key(value)[1:]
+        parts = parts[0] if type(parts[0]) is tuple else parts
+        sizes = _TEMPORAL_BYTES[rank]
+        body = b"".join(map(_integer, parts, sizes))
+        return body + string_prefix(parts[-1]) if len(parts) > len(sizes) else body  # a zone's name
+    if rank == semantics.BOOLEAN:
+        return b"\x01" if value else b"\x00"
+    if rank == semantics.LIST:
+        return b"".join(map(sort_key, value))
+    if rank == semantics.STRING:
+        return string_prefix(value)[1:]
+    if rank == semantics.BYTES:
+        return bytes(value).hex().encode()
+    if rank == semantics.IDENTIFIER:
+        return bytes(value.bytes)
+    if rank == semantics.POINT:
+        return b"".join(map(_number_key, (order_key(value)[1], *map(float, value))))
+    assert rank == semantics.VECTOR, f"a value of rank {rank} is never stored"
+    return b"".join(map(_number_key, (value.kind, len(value), *value.to_native())))
+
+
+def _integer(value: int, size: int) -> bytes:
+    return (value + (1 << (8 * size - 1))).to_bytes(size)
+
+
+def string_prefix(text: str) -> bytes:
+    """What the keys of all strings that start with ``text`` begin with."""
+    return _STRING + text.encode("utf-8", "surrogatepass").translate(_SHIFTED)
+
+
+def type_range(rank: int) -> tuple[bytes, bytes]:
+    """The bounds of the keys of one type; the upper one is exclusive. NaN is no number here."""
+    return _TAGS[rank], _TAGS[rank + 1]
+
+
+def _is_storable(value: Any) -> bool:
+    """Whether a Cypher value is of a kind that properties have. Null is not."""
+    rank = rank_of(value)
+    if rank == semantics.LIST:
+        return all(rank_of(item) != semantics.LIST and _is_storable(item) for item in value)
+    return rank != semantics.NULL and rank not in _NEVER_STORED
+
+
+def equality_key(values: Sequence[Any]) -> bytes | None:
+    """The key of what equals these Cypher values; None if nothing stored can (null, NaN, a map)."""
+    key = b""
+    for value in values:
+        kind = type(value)
+        if kind is not int and kind is not str and (not _is_storable(value) or _has_nan(value)):
+            return None
+        key += sort_key(value)
+    return key
+
+
+def _has_nan(value: Any) -> bool:
+    if isinstance(value, float):
+        return value != value
+    return rank_of(value) in (semantics.LIST, semantics.POINT) and any(map(_has_nan, value))
+
+
+def _number_keys(vector: Vector) -> list[bytes | None]:
+    """The ``equality_key`` of each row of a vector of integers or floats."""
+    data = vector.data
+    nearest = data + 0.0  # which also makes -0.0 positive
+    negative = nearest < 0
+    bits = nearest.view(np.uint64)
+    fields = np.empty(len(data), dtype=_NUMBER)
+    fields["tag"] = _POSITIVE - negative
+    fields["float"] = np.where(negative, ~bits, bits)
+    fields["rest"] = _NO_REST
+    if vector.kind is Kind.INT and np.abs(nearest).max() >= _EXACT_MAX:
+        # In halves, because the nearest float may be 2 ** 63.
+        half = (nearest / 2).astype(np.int64)
+        rest = np.where(np.abs(nearest) >= _EXACT_MAX, data - half - half, 0)
+        fields["rest"] = _NO_REST + 2 * rest
+    keys: list[bytes | None] = fields.view(f"S{_NUMBER.itemsize}").tolist()
+    for row in np.flatnonzero(np.isnan(nearest) | vector.null_mask()).tolist():
+        keys[row] = None
+    return keys
+
+
+def equality_keys(columns: Sequence[Vector]) -> list[bytes | None]:
+    """The ``equality_key`` of each row; one column for each property."""
+    parts = [_equality_column(column) for column in columns]
+    if len(parts) == 1:
+        return parts[0]
+    return [b"".join(row) if all(row) else None for row in zip(*parts, strict=True)]
+
+
+def _equality_column(vector: Vector) -> list[bytes | None]:
+    kind = vector.kind
+    if kind is Kind.NODE or kind is Kind.RELATIONSHIP:
+        return [None] * len(vector)
+    if (kind is Kind.INT or kind is Kind.FLOAT) and len(vector) >= _VECTOR_ROWS_MIN:
+        return _number_keys(vector)
+    if kind is Kind.STRING:
+        return [None if text is None else sort_key(text) for text in vector.to_list()]
+    return [equality_key((value,)) for value in vector.to_list()]

@@ -1,0 +1,341 @@
+"""The entries of one range index in one root: a log-structured merge tree.
+
+``SortedEntries`` is immutable, and holds exactly the entries of its root. A write makes a new one
+that shares nearly everything with the old. So a fork costs nothing, an iterator goes on reading the
+state in which it began, and a reader has nothing to verify.
+
+New entries go to ``recent``, a short sorted list. When the list is full it becomes a run
+(``runs.py``), as a large write does at once. Runs of one width class are merged until each is
+eight times as large as the next, so a million entries lie in at most five. A merge leaves out
+removed entries, and so does the rewrite of a run of which half is dead.
+"""
+
+from __future__ import annotations
+
+import heapq
+from bisect import bisect_left, insort
+from collections.abc import Iterable, Iterator, Sequence
+from itertools import islice
+from operator import itemgetter
+
+import numpy as np
+
+from rayft.graph.storage.index.runs import (
+    ID_BYTES,
+    ByteArray,
+    Liveness,
+    Run,
+    by_width_class,
+    entries_of,
+    entry_of,
+    id_of,
+    merged_ids,
+    sorted_runs,
+    with_end,
+)
+from rayft.graph.storage.index.sort_keys import END
+from rayft.graph.values.vector import IntArray
+
+__all__ = ["NO_ENTRIES", "SortedEntries"]
+
+# Each write of one entry copies the list of recent ones.
+_RECENT_MAX = 256
+_SIZE_RATIO = 8
+# Up to so many entries are sooner handled one by one than as arrays.
+_FEW_ENTRIES = 32
+# Entries from which the number of distinct keys is estimated.
+_SAMPLE_ENTRIES = 64
+
+Part = tuple[Run, Liveness | None]
+_NO_IDS: IntArray = np.empty(0, dtype=np.int64)
+
+
+class SortedEntries:
+    """Keys with ids, in the order of keys and then ids.
+
+    A range is given by two byte strings: it begins at ``low`` and ends before ``high``.
+
+    Attributes:
+        parts: the runs, the largest first, each with the marks of its removed entries.
+        changes: how many entries have been added or removed so far.
+    """
+
+    __slots__ = ("changes", "parts", "recent", "size")
+
+    def __init__(
+        self, parts: tuple[Part, ...], recent: list[bytes], size: int, changes: int
+    ) -> None:
+        self.parts = parts
+        self.recent = recent
+        self.size = size
+        self.changes = changes
+
+    # writes: what is added is not here yet, and what is removed is here
+
+    def with_one(self, key: bytes, owner: int) -> SortedEntries:
+        parts, recent = self.parts, self.recent.copy()
+        insort(recent, entry_of(key, owner))
+        if len(recent) > _RECENT_MAX:
+            parts, recent = _with_runs(parts, _runs_of(recent)), []
+        return SortedEntries(parts, recent, self.size + 1, self.changes + 1)
+
+    def with_many(self, keys: Sequence[bytes], owners: IntArray) -> SortedEntries:
+        parts, recent, entries = self.parts, self.recent, entries_of(keys, owners)
+        if len(entries) > _RECENT_MAX:
+            parts = _with_runs(parts, sorted_runs(entries, owners))
+        else:
+            recent = sorted(recent + entries)
+            if len(recent) > _RECENT_MAX:
+                parts, recent = _with_runs(parts, _runs_of(recent)), []
+        return SortedEntries(parts, recent, self.size + len(keys), self.changes + len(keys))
+
+    def without_one(self, key: bytes, owner: int) -> SortedEntries:
+        entry, parts, recent = entry_of(key, owner), self.parts, self.recent
+        place = bisect_left(recent, entry)
+        if place < len(recent) and recent[place] == entry:
+            recent = recent.copy()
+            del recent[place]
+            return SortedEntries(parts, recent, self.size - 1, self.changes + 1)
+        for number, (run, live) in enumerate(parts):
+            position = run.position_of(entry)
+            if position is not None and (live is None or live.has(position)):
+                left = (live or Liveness.full(run.size)).without_one(position)
+                parts = (*parts[:number], (run, left), *parts[number + 1 :])
+                if 2 * left.count < run.size:
+                    parts = _compacted(parts)
+                return SortedEntries(parts, recent, self.size - 1, self.changes + 1)
+        raise AssertionError(f"the index has no entry of {owner} to remove")
+
+    def without_many(self, keys: Sequence[bytes], owners: IntArray) -> SortedEntries:
+        if len(keys) <= _FEW_ENTRIES:
+            left = self
+            for key, owner in zip(keys, owners.tolist(), strict=True):
+                left = left.without_one(key, owner)
+            return left
+        entries = entries_of(keys, owners)
+        recent = sorted(set(self.recent).difference(entries))
+        parts = list(self.parts)
+        for width_class, _, array in by_width_class(entries):
+            for number, (run, live) in enumerate(parts):
+                if run.width_class == width_class and len(found := run.positions_of(array, live)):
+                    parts[number] = run, (live or Liveness.full(run.size)).without(found)
+        size = len(recent) + sum(map(_live_count, parts))
+        assert size == self.size - len(keys), "the index lacks entries that are to be removed"
+        return SortedEntries(_compacted(parts), recent, size, self.changes + len(keys))
+
+    # equality
+
+    def ids_with(self, key: bytes, unique: bool = False) -> list[int]:
+        """The ids that have ``key``, ascending. ``unique``: there is at most one."""
+        end = key + END
+        found: list[int] = []
+        for run, live in self.parts:
+            found += run.ids_with(key, end, live)
+            if unique and found:
+                return found
+        recent = self.recent
+        place = bisect_left(recent, key)
+        if place < len(recent) and recent[place] < end:
+            found += map(id_of, recent[place : bisect_left(recent, end, place)])
+        found.sort()
+        return found
+
+    def lookup(self, keys: Sequence[bytes | None], unique: bool) -> tuple[IntArray, IntArray]:
+        """The ids that have each key, as (row, id) pairs in ascending order."""
+        if len(keys) <= _FEW_ENTRIES:
+            rows: list[int] = []
+            ids: list[int] = []
+            for row, key in enumerate(keys):
+                if key is not None:
+                    ids += self.ids_with(key, unique)
+                    rows += [row] * (len(ids) - len(rows))
+            return np.array(rows, dtype=np.int64), np.array(ids, dtype=np.int64)
+        # No entry begins with END.
+        probes = [key or END for key in keys]
+        parts = [*self.parts, *[(run, None) for run in _runs_of(self.recent)]]
+        pairs = [(_NO_IDS, _NO_IDS)]
+        for width_class, asked, array in by_width_class(probes, ID_BYTES):
+            ends = with_end(array)
+            for run, live in parts:
+                if run.width_class == width_class and len(asked):
+                    hits, owners = run.lookup(array, ends, live)
+                    pairs.append((asked[hits], owners))
+                    if unique and len(hits):
+                        left = np.ones(len(asked), dtype=np.bool_)
+                        left[hits] = False
+                        asked, array, ends = asked[left], array[left], ends[left]
+        all_rows, all_ids = (np.concatenate(side) for side in zip(*pairs, strict=True))
+        order = np.argsort(all_rows, kind="stable") if unique else np.lexsort((all_ids, all_rows))
+        return all_rows[order], all_ids[order]
+
+    # ranges
+
+    def count(self, low: bytes, high: bytes) -> int:
+        """The number of entries in a range, counting removed ones that are still in a run."""
+        count = bisect_left(self.recent, high) - bisect_left(self.recent, low)
+        return count + sum([run.position(high) - run.position(low) for run, _ in self.parts])
+
+    def walk(self, low: bytes, high: bytes, descending: bool = False) -> Iterator[int]:
+        """The ids of a range, one at a time."""
+        return map(itemgetter(1), self.items(low, high, descending))
+
+    def items(
+        self, low: bytes, high: bytes, descending: bool = False
+    ) -> Iterator[tuple[bytes, int]]:
+        """The entries of a range, which may be padded, with their ids."""
+        sources: list[Iterator[tuple[bytes, int]]] = []
+        for run, live in self.parts:
+            start, stop = run.position(low), run.position(high)
+            if start < stop:
+                sources.append(run.walk(start, stop, live, descending))
+        recent = self._recent_between(low, high)
+        if recent:
+            if descending:
+                recent.reverse()
+            sources.append(zip(recent, map(id_of, recent), strict=True))
+        return sources[0] if len(sources) == 1 else heapq.merge(*sources, reverse=descending)
+
+    def _recent_between(self, low: bytes, high: bytes) -> list[bytes]:
+        return self.recent[bisect_left(self.recent, low) : bisect_left(self.recent, high)]
+
+    def pages(
+        self, low: bytes, high: bytes, descending: bool, sizes: Iterator[int]
+    ) -> Iterator[IntArray]:
+        """The ids of a range in arrays, each about as long as the next of ``sizes``."""
+        size = next(sizes)
+        if size <= 2 * _FEW_ENTRIES or self.count(low, high) <= 2 * _FEW_ENTRIES:
+            items = self.items(low, high, descending)
+            while True:
+                page = list(islice(items, size))
+                if page:
+                    yield np.array([owner for _, owner in page], dtype=np.int64)
+                if len(page) < size:
+                    return
+                size = next(sizes)
+                if size > 2 * _FEW_ENTRIES:
+                    break
+            last = page[-1][0].rstrip(b"\0")
+            low, high = (low, last) if descending else (last + END, high)
+        parts = [*self.parts, *[(run, None) for run in _runs_of(self._recent_between(low, high))]]
+        cursors = [_Cursor(run, live, low, high, descending) for run, live in parts]
+        while cursors := [cursor for cursor in cursors if cursor.skip_dead()]:
+            bounds = [bound for cursor in cursors if (bound := cursor.bound(size)) is not None]
+            nearest = (max if descending else min)(bounds, default=None)
+            ids = merged_ids([cursor.advance(nearest) for cursor in cursors])
+            yield ids[::-1].copy() if descending else ids
+            size = next(sizes)
+
+    # statistics
+
+    def repeated_keys(self) -> Iterator[bytes]:
+        """Each key that several entries have."""
+        whole: dict[int, Run] = {}
+        for run, live in [*[(run, None) for run in _runs_of(self.recent)], *self.parts[::-1]]:
+            smaller = whole.get(run.width_class)
+            whole[run.width_class] = (
+                Run(*run.between(0, run.size, live))
+                if smaller is None
+                else run.merged(live, smaller)
+            )
+        for run in whole.values():
+            yield from run.repeated_keys()
+
+    def distinct_keys(self) -> float:
+        """An estimate: each entry of a sample counts as one over the frequency of its key."""
+        total = len(self.recent) + sum([run.size for run, _ in self.parts])
+        step = max(total // _SAMPLE_ENTRIES, 1)
+        sample = self.recent[::step]
+        for run, _ in self.parts:
+            sample += run.entries[::step].tolist()
+        keys = [entry[:-ID_BYTES] for entry in sample]
+        shares = sum([1 / self.count(key, key + END) for key in keys])
+        return min(shares * total / max(len(keys), 1), self.size)
+
+    @property
+    def memory_bytes(self) -> int:
+        return sum([run.memory_bytes for run, _ in self.parts]) + sum(map(len, self.recent))
+
+
+NO_ENTRIES = SortedEntries((), [], 0, 0)
+
+
+class _Cursor:
+    """What is left of a range in one run."""
+
+    __slots__ = ("descending", "live", "run", "start", "stop")
+
+    def __init__(
+        self, run: Run, live: Liveness | None, low: bytes, high: bytes, descending: bool
+    ) -> None:
+        self.run = run
+        self.live = live
+        self.descending = descending
+        self.start = run.position(low)
+        self.stop = run.position(high)
+
+    def skip_dead(self) -> bool:
+        """Move to the next live entry; False if there is none."""
+        if self.live is not None:
+            spans = self.live.spans_backward if self.descending else self.live.spans
+            span = next(spans(self.start, self.stop), None)
+            if span is None:
+                return False
+            if self.descending:
+                self.stop = span[0] + 1
+            else:
+                self.start = span[0]
+        return self.start < self.stop
+
+    def bound(self, count: int) -> bytes | None:
+        """The bound that parts the next ``count`` entries from the rest; None: there is no rest."""
+        if self.stop - self.start <= count:
+            return None
+        position = self.stop - count if self.descending else self.start + count
+        entry: bytes = self.run.entries.item(position)
+        return entry
+
+    def advance(self, bound: bytes | None) -> tuple[ByteArray, IntArray]:
+        """The entries up to a bound, ascending, and their ids."""
+        start, stop = self.start, self.stop
+        if bound is None:
+            self.start = stop
+        elif self.descending:
+            start = self.stop = min(max(self.run.position(bound), start), stop)
+        else:
+            stop = self.start = min(max(self.run.position(bound), start), stop)
+        return self.run.between(start, stop, self.live)
+
+
+def _live_count(part: Part) -> int:
+    run, live = part
+    return run.size if live is None else live.count
+
+
+def _runs_of(entries: list[bytes]) -> Iterable[Run]:
+    if not entries:
+        return ()
+    ids = np.frombuffer(b"".join([entry[-ID_BYTES:] for entry in entries]), dtype=">i8")
+    return sorted_runs(entries, ids.astype(np.int64) >> 1)
+
+
+def _with_runs(parts: Iterable[Part], runs: Iterable[Run]) -> tuple[Part, ...]:
+    """The parts with further runs, each merged with those that are not much larger."""
+    kept = list(parts)
+    for new in runs:
+        run = new
+        for part in kept[::-1]:
+            if part[0].width_class == run.width_class and (
+                _live_count(part) < _SIZE_RATIO * run.size
+            ):
+                kept.remove(part)
+                run = part[0].merged(part[1], run)
+        kept.append((run, None))
+        kept.sort(key=_live_count, reverse=True)
+    return tuple(kept)
+
+
+def _compacted(parts: Sequence[Part]) -> tuple[Part, ...]:
+    """The parts, with those that are more than half dead written anew."""
+    sparse = [part for part in parts if 2 * _live_count(part) < part[0].size]
+    runs = [Run(*run.between(0, run.size, live)) for run, live in sparse if live and live.count]
+    return _with_runs([part for part in parts if part not in sparse], runs)
