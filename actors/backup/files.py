@@ -8,8 +8,9 @@ a whole, and only then renamed; a file is checked before anything of it is sent.
 from __future__ import annotations
 
 import os
+import tempfile
 from collections.abc import Callable, Iterable, Iterator
-from contextlib import contextmanager
+from contextlib import contextmanager, suppress
 from pathlib import Path
 from typing import Any, BinaryIO
 
@@ -22,6 +23,8 @@ from rayft.graph.errors import CorruptionError
 from rayft.graph.storage.store import Root
 
 __all__ = [
+    "FILE_MODE",
+    "HEAD_BYTES_MAX",
     "BackupRefused",
     "ShowProgress",
     "inspect_backup",
@@ -29,10 +32,13 @@ __all__ = [
     "load_graph",
     "receive_backup",
     "send_backup",
+    "temporary_file",
     "verify_backup",
 ]
 
 FILE_MODE = 0o600
+# The head of a backup or log file is shorter.
+HEAD_BYTES_MAX = 4096
 
 ShowProgress = Callable[[int, int], None]  # bytes so far, bytes in all (0: not known)
 RunStep = Callable[[str, dict[str, Any]], list[list[Any]]]  # (statement, parameters) to its rows
@@ -65,18 +71,37 @@ def receive_backup(
     except OSError as error:
         raise BackupRefused(f"{path} cannot be written: {error.strerror or error}") from error
     finally:
-        temporary.unlink(missing_ok=True)
+        with suppress(OSError):  # the first error is the one to show
+            temporary.unlink()
     return head
 
 
-def inspect_backup(path: Path) -> BackupHead:
-    """What a file holds, after all its checksums were compared. Raises ``BackupRefused``."""
-    with _opened(path) as reader:
+@contextmanager
+def temporary_file() -> Iterator[Path]:
+    """A path for a backup on its way. An ``OSError`` in the block becomes ``BackupRefused``."""
+    try:
+        with tempfile.TemporaryDirectory(prefix="rayft-") as folder:
+            yield Path(folder) / "graph.backup"
+    except BrokenPipeError:  # of standard output
+        raise
+    except OSError as error:
+        raise BackupRefused(
+            f"a temporary file cannot be written: {error.strerror or error}. Set TMPDIR to a "
+            "directory with room for the backup"
+        ) from error
+
+
+def inspect_backup(path: Path, name: str = "") -> BackupHead:
+    """What a file holds, after all its checksums were compared.
+
+    Raises ``BackupRefused``, which calls the file ``name`` if that is given.
+    """
+    with _opened(path, name) as reader:
         return _inspected(reader)
 
 
 def inspect_file(file: BinaryIO, size: int, name: str) -> BackupHead:
-    """The same of an open file, wherever it is; ``name``: for the error."""
+    """``inspect_backup`` of an open file; errors call it ``name``."""
     with _damage_refused(name):
         return _inspected(_reader(file, size))
 
@@ -88,14 +113,14 @@ def _inspected(reader: FileReader) -> BackupHead:
     return head
 
 
-def verify_backup(path: Path) -> BackupHead:
+def verify_backup(path: Path, name: str = "") -> BackupHead:
     """``inspect_backup``, and the graph in it is loaded and its digest compared: takes memory."""
-    return load_graph(path)[0]
+    return load_graph(path, name)[0]
 
 
-def load_graph(path: Path) -> tuple[BackupHead, Root]:
-    """The same, with the graph."""
-    with _opened(path) as reader:
+def load_graph(path: Path, name: str = "") -> tuple[BackupHead, Root]:
+    """``verify_backup`` that also returns the graph."""
+    with _opened(path, name) as reader:
         return read_backup(reader)
 
 
@@ -145,10 +170,10 @@ def _cancel(run: RunStep, restore: str) -> None:
 
 
 @contextmanager
-def _opened(path: Path) -> Iterator[FileReader]:
+def _opened(path: Path, name: str) -> Iterator[FileReader]:
     """A reader; what is wrong with the file is raised as ``BackupRefused``."""
     try:
-        with path.open("rb") as file, _damage_refused(str(path)):
+        with path.open("rb") as file, _damage_refused(name or str(path)):
             yield _reader(file, os.fstat(file.fileno()).st_size)
     except OSError as error:
         raise BackupRefused(f"{path} cannot be read: {error.strerror or error}") from error

@@ -1,112 +1,108 @@
-"""Where scheduled backups are kept: a directory, or storage that fsspec reaches, such as S3.
+"""Where backups are kept: a directory of this machine, or a folder at a URL (``remote.py``).
 
-A place holds files named after the moment at which they were made, and only such files are counted
-or deleted. A backup gets its name after it was read back and checked, so what is there is whole.
-Beside the backups lie files of the archived log (``log_archive.py``). They are named after the
-moment at which they were begun and their first log index.
+A file gets its name only when it is whole, and a backup only after it was read back and checked.
 """
 
 from __future__ import annotations
 
 import os
-import re
-import tempfile
 from collections.abc import Iterable, Iterator
-from contextlib import contextmanager
-from datetime import UTC, datetime
+from contextlib import AbstractContextManager, contextmanager, nullcontext
 from pathlib import Path
-from typing import Any, Protocol
+from typing import Protocol
 
-from rayft.actors.backup.files import (
-    FILE_MODE,
-    BackupRefused,
-    ShowProgress,
-    inspect_file,
-    receive_backup,
-)
+from rayft.actors.backup.file_names import backup_names, log_names
+from rayft.actors.backup.files import FILE_MODE, BackupRefused, ShowProgress, receive_backup
+from rayft.actors.backup.remote import RemoteFolder
 from rayft.actors.storage.backup_file import BackupHead
 from rayft.actors.storage.disk import sync, sync_directory
 
-__all__ = [
-    "BackupPlace",
-    "is_url",
-    "local_copy",
-    "log_name_at",
-    "made_at",
-    "name_at",
-    "place_of",
-]
-
-_FORM = "rayft-%Y%m%dT%H%M%SZ.backup"
-_NAME = re.compile(r"rayft-\d{8}T\d{6}Z\.backup")
-_LOG_NAME = re.compile(r"rayft-\d{8}T\d{6}Z-\d{16}\.log")
-_MOMENT_CHARS = len("rayft-20261224T060000Z")
+__all__ = ["Location", "location_of", "resolve"]
 
 
-def name_at(moment: datetime) -> str:
-    """The name of a backup that is begun then."""
-    return moment.astimezone(UTC).strftime(_FORM)
+class Location(Protocol):
+    """A folder with backups. Threads may share it. All methods raise ``BackupRefused``."""
 
-
-def log_name_at(moment: datetime, first: int) -> str:
-    """The name of a log file that is begun then, with the entry of that index."""
-    return f"{name_at(moment)[:_MOMENT_CHARS]}-{first:016d}.log"
-
-
-def made_at(name: str) -> datetime:
-    """The moment in the name of a backup or log file."""
-    return datetime.strptime(name[:_MOMENT_CHARS], _FORM[: -len(".backup")]).replace(tzinfo=UTC)
-
-
-def is_url(text: str) -> bool:
-    """Whether this is no path."""
-    return "://" in text
-
-
-class BackupPlace(Protocol):
-    """All methods raise ``BackupRefused``."""
+    def describe(self, name: str = "") -> str:
+        """The folder, or a file in it, for messages: without any password."""
 
     def names(self) -> list[str]:
-        """Of the backups that are there, the oldest first."""
+        """The names of the scheduled backups, the oldest first."""
+
+    def log_names(self) -> list[str]:
+        """The names of the log files, the oldest first."""
+
+    def exists(self, name: str) -> bool:
+        """Whether there is a file of that name."""
 
     def receive(self, name: str, rows: Iterable[bytes], progress: ShowProgress) -> BackupHead:
         """Write a backup, and check it. ``rows``: see ``receive_backup``."""
 
-    def remove(self, name: str) -> None:
-        """Delete a backup or a log file."""
-
-    def log_names(self) -> list[str]:
-        """Of the log files that are there, the oldest first."""
+    def local_copy(self, name: str) -> AbstractContextManager[Path]:
+        """A backup as a file of this machine."""
 
     def write(self, name: str, data: bytes) -> None:
         """Write a log file whole, or not at all; it may replace one."""
 
     def read(self, name: str, size: int | None = None) -> bytes:
-        """A log file, or its first bytes."""
+        """A file, or its first bytes."""
+
+    def remove(self, name: str) -> None:
+        """Delete a file."""
 
 
-def place_of(text: str) -> BackupPlace:
-    """Raises ``BackupRefused``: there is no such storage, or nothing that reaches it."""
-    return _Storage(text) if is_url(text) else _Directory(Path(text).expanduser())
+def location_of(text: str) -> Location:
+    """The folder at a path or URL. Raises ``BackupRefused``: the URL cannot be used."""
+    return RemoteFolder(text) if "://" in text else _Directory(Path(text).expanduser())
+
+
+def resolve(text: str) -> tuple[Location, str]:
+    """The folder that a user's path or URL means, and the file in it; no name: the folder itself.
+
+    What exists is taken for what it is, and a slash at the end means a folder. Otherwise a path
+    means a file, and so does a URL that ends with ``.backup``. Raises ``BackupRefused``.
+    """
+    if "://" in text:
+        return RemoteFolder(text).resolve()
+    path = Path(text).expanduser()
+    with _refusing(path):
+        if text.endswith("/") or path.is_dir():
+            return _Directory(path), ""
+    return _Directory(path.parent), path.name
 
 
 class _Directory:
     def __init__(self, path: Path) -> None:
         self._path = path
 
+    def describe(self, name: str = "") -> str:
+        return str(self._path / name)
+
     def names(self) -> list[str]:
-        with _refusing(str(self._path)):
-            self._path.mkdir(mode=0o700, parents=True, exist_ok=True)
-            return _backups(path.name for path in self._path.iterdir())
+        return backup_names(self._list())
 
     def log_names(self) -> list[str]:
-        with _refusing(str(self._path)):
-            return _logs(path.name for path in self._path.iterdir())
+        return log_names(self._list())
+
+    def _list(self) -> list[str]:
+        with _refusing(self._path):
+            self._path.mkdir(mode=0o700, parents=True, exist_ok=True)
+            return os.listdir(self._path)
+
+    def exists(self, name: str) -> bool:
+        with _refusing(self._path / name):
+            return (self._path / name).exists()
+
+    def receive(self, name: str, rows: Iterable[bytes], progress: ShowProgress) -> BackupHead:
+        return receive_backup(self._path / name, rows, progress)
+
+    def local_copy(self, name: str) -> AbstractContextManager[Path]:
+        return nullcontext(self._path / name)
 
     def write(self, name: str, data: bytes) -> None:
         path = self._path / name
         temporary = path.with_name(f"{name}.part")
-        with _refusing(str(path)):
+        with _refusing(path):
             try:
                 flags = os.O_WRONLY | os.O_CREAT | os.O_TRUNC
                 with open(os.open(temporary, flags, FILE_MODE), "wb") as file:
@@ -119,141 +115,17 @@ class _Directory:
                 temporary.unlink(missing_ok=True)
 
     def read(self, name: str, size: int | None = None) -> bytes:
-        with _refusing(str(self._path / name)), (self._path / name).open("rb") as file:
+        with _refusing(self._path / name), (self._path / name).open("rb") as file:
             return file.read(-1 if size is None else size)
 
-    def receive(self, name: str, rows: Iterable[bytes], progress: ShowProgress) -> BackupHead:
-        return receive_backup(self._path / name, rows, progress)
-
     def remove(self, name: str) -> None:
-        with _refusing(str(self._path / name)):
+        with _refusing(self._path / name):
             (self._path / name).unlink(missing_ok=True)
 
 
-class _Storage:
-    """By fsspec. A backup goes through a local temporary file, and is read back from there."""
-
-    def __init__(self, url: str) -> None:
-        self._url = url.rstrip("/")
-        self._files, self._path = _reached(self._url)
-
-    def names(self) -> list[str]:
-        return _backups(self._all())
-
-    def log_names(self) -> list[str]:
-        return _logs(self._all())
-
-    def _all(self) -> list[str]:
-        with _refusing(self._url):
-            self._files.invalidate_cache()
-            try:
-                found = self._files.ls(self._path, detail=False)
-            except FileNotFoundError:  # S3 has no folder before there is a file in it
-                return []
-            return [path.rpartition("/")[2] for path in found]
-
-    def write(self, name: str, data: bytes) -> None:
-        with _refusing(f"{self._url}/{name}"):
-            self._files.makedirs(self._path, exist_ok=True)
-            self._files.pipe_file(f"{self._path}/{name}", data)
-
-    def read(self, name: str, size: int | None = None) -> bytes:
-        with _refusing(f"{self._url}/{name}"):
-            data: bytes = self._files.cat_file(f"{self._path}/{name}", start=0, end=size)
-            return data
-
-    def receive(self, name: str, rows: Iterable[bytes], progress: ShowProgress) -> BackupHead:
-        final = f"{self._path}/{name}"
-        part = f"{final}.part"
-        with tempfile.TemporaryDirectory(prefix="rayft-backup-") as folder:
-            local = Path(folder) / name
-            head = receive_backup(local, rows, progress)
-            with _refusing(f"{self._url}/{name}"):
-                try:
-                    self._files.put_file(str(local), part)
-                    if _inspected(self._files, part) != head:
-                        raise BackupRefused(f"{self._url}/{name} differs from what was written")
-                    self._files.mv(part, final)
-                except BaseException:
-                    self._discard(part)
-                    raise
-        return head
-
-    def remove(self, name: str) -> None:
-        with _refusing(f"{self._url}/{name}"):
-            self._files.rm_file(f"{self._path}/{name}")
-
-    def _discard(self, path: str) -> None:
-        try:
-            self._files.rm_file(path)
-        except Exception:  # noqa: S110  # it may not be there; the first error is the one to show
-            pass
-
-
 @contextmanager
-def local_copy(text: str) -> Iterator[Path]:
-    """The backup at a path or URL as a local file; the newest one of a directory.
-
-    Raises ``BackupRefused``: there is none.
-    """
-    if not is_url(text):
-        path = Path(text).expanduser()
-        yield path / _newest(text) if path.is_dir() else path
-        return
-    url = text if text.endswith(".backup") else f"{text.rstrip('/')}/{_newest(text)}"
-    files, remote = _reached(url)
-    with tempfile.TemporaryDirectory(prefix="rayft-backup-") as folder:
-        local = Path(folder) / "backup"
-        with _refusing(url):
-            files.get_file(remote, str(local))
-        yield local
-
-
-def _newest(text: str) -> str:
-    names = place_of(text).names()
-    if not names:
-        raise BackupRefused(f"{text} contains no backup named like rayft-20261224T060000Z.backup")
-    return names[-1]
-
-
-def _backups(names: Iterable[str]) -> list[str]:
-    return sorted(name for name in names if _NAME.fullmatch(name))
-
-
-def _logs(names: Iterable[str]) -> list[str]:
-    return sorted(name for name in names if _LOG_NAME.fullmatch(name))
-
-
-def _inspected(files: Any, path: str) -> BackupHead:
-    size = files.info(path)["size"]
-    with files.open(path, "rb") as file:
-        return inspect_file(file, size, path)
-
-
-def _reached(url: str) -> tuple[Any, str]:
-    """The file system of fsspec, and the path there."""
-    scheme = url.partition("://")[0]
-    remedy = "pip install 'rayft[s3]'" if scheme in ("s3", "s3a") else "pip install fsspec"
-    try:
-        from fsspec.core import url_to_fs
-    except ImportError:
-        raise BackupRefused(f"{scheme}:// needs the package fsspec: {remedy}") from None
-    try:
-        found: tuple[Any, str] = url_to_fs(url)
-    except ImportError as error:
-        raise BackupRefused(f"{scheme}:// needs one more package: {error} ({remedy})") from None
-    except ValueError as error:
-        raise BackupRefused(f"{url} cannot be used: {error}") from None
-    return found
-
-
-@contextmanager
-def _refusing(place: str) -> Iterator[None]:
-    """Storage has errors of its own kinds, one for each library."""
+def _refusing(path: Path) -> Iterator[None]:
     try:
         yield
-    except BackupRefused:
-        raise
-    except Exception as error:
-        reason = getattr(error, "strerror", None) or str(error) or type(error).__name__
-        raise BackupRefused(f"{place} cannot be used: {reason}") from error
+    except OSError as error:
+        raise BackupRefused(f"{path} cannot be used: {error.strerror or error}") from error

@@ -12,14 +12,14 @@ they were archived, the chain ends, and the next one begins with a new backup (`
 
 from __future__ import annotations
 
-import itertools
 import threading
 from collections.abc import Callable
 from dataclasses import dataclass, replace
 from datetime import UTC, datetime, timedelta
 
-from rayft.actors.backup.files import BackupRefused
-from rayft.actors.backup.locations import BackupPlace, log_name_at, made_at
+from rayft.actors.backup.file_names import log_name_at, made_at
+from rayft.actors.backup.files import HEAD_BYTES_MAX, BackupRefused
+from rayft.actors.backup.locations import Location
 from rayft.actors.raft.messages import Entry, EntryKind
 from rayft.actors.state_machine.committed_entries import Commands
 from rayft.actors.storage.backup_file import BackupHead
@@ -33,7 +33,7 @@ from rayft.actors.storage.log_file import (
 )
 from rayft.graph.errors import CorruptionError
 
-__all__ = ["HEAD_BYTES_MAX", "AnswerOfLog", "AskLog", "LogArchiver"]
+__all__ = ["AnswerOfLog", "AskLog", "LogArchiver"]
 
 # A failure of the cluster and of the whole archive's host at once loses what is younger.
 INTERVAL_SECONDS = 10.0
@@ -43,8 +43,6 @@ FILE_BYTES = 1 * 2**20
 # What waits in memory to be written.
 WAITING_BYTES = 16 * 2**20
 SECTION_BYTES = 4 * 2**20
-# The head of a log file is shorter.
-HEAD_BYTES_MAX = 4096
 
 
 @dataclass(frozen=True, slots=True)
@@ -61,17 +59,17 @@ AskLog = Callable[[int, int, int], AnswerOfLog]
 
 
 class LogArchiver:
-    """See the module. ``report`` is told what goes wrong, and when it goes well again."""
+    """Archives one cluster's log. ``report`` is told of failures, and of their end."""
 
     def __init__(
         self,
-        place: BackupPlace,
+        location: Location,
         ask: AskLog,
         *,
         report: Callable[[str], None],
         now: Callable[[], datetime] = lambda: datetime.now(UTC),
     ) -> None:
-        self._place = place
+        self._location = location
         self._ask = ask
         self._report = report
         self._now = now
@@ -84,6 +82,9 @@ class LogArchiver:
         self._fresh: list[Entry] = []  # not written yet
         self._trouble = ""
         self._latest_ms = 0  # when the last entry that is archived was proposed
+        # Whether the cluster has answered, and no chain has begun, since the last backup began.
+        self._connects = False
+        self._unconnected = False  # the newest backup is not part of the chain
         self.wants_backup = False  # nothing can be restored from this log before there is one
 
     @property
@@ -129,13 +130,25 @@ class LogArchiver:
             if self._trouble:
                 self._report("the log is archived again")
             self._trouble = ""
+            self.wants_backup |= self._unconnected
 
-    def backup_made(self, name: str, made: BackupHead) -> None:
-        """A new backup, of a server that had applied ``archived``: the log leads on from it."""
+    def before_backup(self) -> None:
+        """Find out which cluster answers now, so that no backup joins another cluster's log."""
+        self.turn()
+        with self._lock:
+            self._connects = not self._trouble
+
+    def backup_made(self, name: str, made: BackupHead) -> str:
+        """Let the log lead on from a new backup, made by a server that had applied ``archived``.
+
+        Returns the id of the log's cluster. It is empty if the log may not lead on from this
+        backup; another one is wanted then, as soon as the log is archived.
+        """
         with self._lock:
             self.wants_backup = False
-            if self._head is None:
-                return
+            self._unconnected = not self._connects
+            if self._head is None or self._unconnected:
+                return ""
             try:
                 self._write()
                 # Servers say it in UTC.
@@ -147,13 +160,7 @@ class LogArchiver:
                 self._write(even_if_empty=True)
             except BackupRefused as error:  # the next file will say it
                 self._report(f"the log is not archived at present: {error}")
-
-    def forget_before(self, backup: str) -> None:
-        """Delete log files that are older than the oldest backup. Raises ``BackupRefused``."""
-        names = self._place.log_names()
-        for name, following in itertools.pairwise(names):
-            if made_at(following) < made_at(backup):
-                self._place.remove(name)
+            return self._written.cluster_id
 
     # ----------------------------------------------------------------- following
 
@@ -185,12 +192,12 @@ class LogArchiver:
 
     def _resume(self) -> None:
         """Go on behind the newest log file, if there is one."""
-        names = self._place.log_names()
+        names = self._location.log_names()
         if not names:
             self._begin(self._ask(-1, 0, 0))
             return
         try:
-            last = read_log_head(self._place.read(names[-1], HEAD_BYTES_MAX))
+            last = read_log_head(self._location.read(names[-1], HEAD_BYTES_MAX))
         except CorruptionError as error:
             raise BackupRefused(
                 f"{names[-1]} is damaged: {error.message}. Move it to another directory"
@@ -215,6 +222,7 @@ class LogArchiver:
                 "is made now"
             )
         self._fresh = []
+        self._connects = False
         self._latest_ms = int(self._now().timestamp() * 1000)
         self.wants_backup = True
         self._next_file(LogHead(answer.cluster_id, answer.begin, answer.begin))
@@ -241,7 +249,7 @@ class LogArchiver:
         ready = self._fresh[:end]
         head = _with_entries(self._written, ready)
         sections = self._sections + [pack(data) for data in _pieces(ready)]
-        self._place.write(self._name, write_log_file(head, sections))
+        self._location.write(self._name, write_log_file(head, sections))
         self._head, self._sections, self._fresh = head, sections, self._fresh[end:]
         self._latest_ms = max(self._latest_ms, head.latest_ms)
         if sum(map(len, sections)) >= FILE_BYTES:

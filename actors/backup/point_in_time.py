@@ -1,8 +1,8 @@
 """Restoring a graph to a moment: a backup, and the archived log behind it (``log_archive.py``).
 
-The log files of a place are *chains*: each file goes on where those before it end. A backup that a
-chain leads on from can be brought to any later moment of it. ``graph_at`` loads the newest one from
-before the moment, and applies the log as a server does that starts.
+The log files of a cluster are *chains*: each file goes on where those before it end. A backup that
+a chain leads on from can be brought to any later moment of it. ``plan_restore`` finds the newest
+one from before the moment, and ``replay`` applies the log as a server does that starts.
 
 The times in the log are those of the leaders' clocks, which differ a little, and may be set. So the
 log is cut where it fits best: most commands before the cut are from before the moment, and most
@@ -13,21 +13,20 @@ from __future__ import annotations
 
 import re
 from collections.abc import Iterable, Iterator, Sequence
-from concurrent.futures import ThreadPoolExecutor
 from dataclasses import asdict, dataclass, field
 from datetime import UTC, datetime
 from itertools import takewhile
 from typing import BinaryIO
 from zoneinfo import ZoneInfo, ZoneInfoNotFoundError
 
+from rayft.actors.backup.catalog import log_heads
 from rayft.actors.backup.files import BackupRefused
-from rayft.actors.backup.locations import BackupPlace
-from rayft.actors.backup.log_archive import HEAD_BYTES_MAX
+from rayft.actors.backup.locations import Location
 from rayft.actors.raft.messages import Entry
 from rayft.actors.state_machine.committed_entries import Commands
 from rayft.actors.state_machine.replica import Replica
 from rayft.actors.storage.backup_file import MAGIC, BackupHead
-from rayft.actors.storage.log_file import LogHead, read_log_file, read_log_head
+from rayft.actors.storage.log_file import LogHead, read_log_file
 from rayft.actors.storage.snapshot_file import file_pieces
 from rayft.graph.errors import CorruptionError
 from rayft.graph.storage.digest import digest
@@ -46,8 +45,6 @@ __all__ = [
     "spans_text",
     "write_graph",
 ]
-
-READS_AT_ONCE = 16
 
 
 def moment_of(text: str) -> datetime:
@@ -92,8 +89,8 @@ def chains_of(heads: Iterable[tuple[str, LogHead]]) -> list[Chain]:
     """``heads``: of all log files, in the order of their names."""
     chains: list[Chain] = []
     for name, head in heads:
-        chain = chains[-1] if chains else None
-        if chain is None or head.cluster_id != chain.cluster_id or head.after > chain.last:
+        chain = next((one for one in reversed(chains) if one.cluster_id == head.cluster_id), None)
+        if chain is None or head.after > chain.last:
             chain = Chain(head.cluster_id, head.last)
             chains.append(chain)
         chain.files.append((name, head))
@@ -103,17 +100,12 @@ def chains_of(heads: Iterable[tuple[str, LogHead]]) -> list[Chain]:
     return chains
 
 
-def read_chains(place: BackupPlace) -> list[Chain]:
-    """The chains in a place. Raises ``BackupRefused``."""
-
-    def head_of(name: str) -> tuple[str, LogHead]:
-        try:
-            return name, read_log_head(place.read(name, HEAD_BYTES_MAX))
-        except CorruptionError as error:
-            raise BackupRefused(f"{name} is damaged: {error.message}") from error
-
-    with ThreadPoolExecutor(READS_AT_ONCE) as pool:
-        return chains_of(pool.map(head_of, place.log_names()))
+def read_chains(location: Location) -> list[Chain]:
+    """The chains in a location. Raises ``BackupRefused``."""
+    heads = log_heads(location)
+    if heads.unreadable:
+        raise BackupRefused(min(heads.unreadable.values()))
+    return chains_of(heads.readable.items())
 
 
 @dataclass(frozen=True, slots=True)
@@ -177,14 +169,14 @@ def cut_of(commands: Iterable[tuple[int, int]], moment: datetime, after: int) ->
     return cut
 
 
-def replay(place: BackupPlace, plan: Plan, root: Root, moment: datetime) -> Replica:
+def replay(location: Location, plan: Plan, root: Root, moment: datetime) -> Replica:
     """``root``, which ``plan.backup`` holds, brought to the moment. Raises ``BackupRefused``."""
-    cut = _cut(place, plan, moment)
+    cut = _cut(location, plan, moment)
     replica = Replica()
     replica.head = root
     replica.applied_index = plan.after
     try:
-        for entry in _entries(place, plan.files, plan.after):
+        for entry in _entries(location, plan.files, plan.after):
             if entry.index > cut:
                 break
             replica.apply(entry)
@@ -210,24 +202,24 @@ def write_graph(file: BinaryIO, replica: Replica, made: BackupHead, moment: date
     return head
 
 
-def _cut(place: BackupPlace, plan: Plan, moment: datetime) -> int:
+def _cut(location: Location, plan: Plan, moment: datetime) -> int:
     """Behind which index the log is cut. Files that are surely before that are not read for it."""
     files = plan.files
     early = list(takewhile(lambda file: _moment(file[1].latest_ms) <= moment, files))
     begin = max(len(early) - 1, 0)
     after = files[begin - 1][1].last if begin else plan.after
-    commands = Commands().of(_entries(place, files[begin:], after))
+    commands = Commands().of(_entries(location, files[begin:], after))
     return cut_of(((command.index, command.time_ms) for command in commands), moment, after)
 
 
 def _entries(
-    place: BackupPlace, files: Iterable[tuple[str, LogHead]], after: int
+    location: Location, files: Iterable[tuple[str, LogHead]], after: int
 ) -> Iterator[Entry]:
     """Those behind the index ``after``, each once."""
     last = after
     for name, _ in files:
         try:
-            _, entries = read_log_file(place.read(name))
+            _, entries = read_log_file(location.read(name))
         except CorruptionError as error:
             raise BackupRefused(f"{name} is damaged: {error.message}") from error
         for entry in entries:

@@ -2,49 +2,32 @@
 
 The schedule follows the names of the backups that are there. So a command that is started anew goes
 on where the last one was, and one that starts again and again does not push the old ones out. Old
-backups are deleted only after a new one was checked.
+backups are deleted only after a new one was checked, and never another cluster's (``catalog.py``).
 """
 
 from __future__ import annotations
 
-import re
 import time
 from collections.abc import Callable
 from datetime import UTC, datetime, timedelta
-from typing import Any
 
-import click
 from prometheus_client import CollectorRegistry, Counter, Gauge, start_http_server
 
 from rayft.actors.addresses import parse_address
+from rayft.actors.backup.catalog import backup_heads, clusters_of, expired_files, log_heads
+from rayft.actors.backup.file_names import made_at, name_at
 from rayft.actors.backup.files import BackupRefused
-from rayft.actors.backup.locations import BackupPlace, made_at, name_at
+from rayft.actors.backup.locations import Location
 from rayft.actors.backup.log_archive import LogArchiver
 from rayft.actors.storage.backup_file import BackupHead
 
-__all__ = ["BackupMetrics", "Duration", "Schedule"]
+__all__ = ["BackupMetrics", "Schedule"]
 
-_UNITS = {"m": "minutes", "h": "hours", "d": "days", "w": "weeks"}
-_DURATION = re.compile(r"([1-9]\d{0,4})([mhdw])")
 # After a failure, if the next backup is not due before.
 RETRY = timedelta(minutes=5)
 
-# Makes a backup of that name in the place.
+# Makes a backup of that name in the location, or raises ``BackupRefused``.
 Make = Callable[[str], BackupHead]
-
-
-class Duration(click.ParamType[timedelta]):
-    """30m, 6h, 1d, 2w."""
-
-    name = "duration"
-
-    def convert(self, value: Any, param: Any, ctx: Any) -> timedelta:
-        if isinstance(value, timedelta):
-            return value
-        match = _DURATION.fullmatch(str(value))
-        if match is None:
-            self.fail(f"{value!r} is no duration; write it like 30m, 6h, 1d or 2w", param, ctx)
-        return timedelta(**{_UNITS[match[2]]: int(match[1])})
 
 
 class BackupMetrics:
@@ -88,14 +71,14 @@ class BackupMetrics:
 
 
 class Schedule:
-    """See the module. ``keep``: how many backups; 0: all. ``report`` is told what goes wrong.
+    """Makes backups, and keeps ``keep`` of them; 0: all. ``report`` is told what goes wrong.
 
     ``archiver`` keeps the log beside the backups. It is told of each one, and may want one at once.
     """
 
     def __init__(
         self,
-        place: BackupPlace,
+        location: Location,
         make: Make,
         keep: int,
         *,
@@ -105,7 +88,7 @@ class Schedule:
         now: Callable[[], datetime] = lambda: datetime.now(UTC),
         sleep: Callable[[float], None] = time.sleep,
     ) -> None:
-        self._place = place
+        self._location = location
         self._make = make
         self._keep = keep
         self._report = report
@@ -117,24 +100,35 @@ class Schedule:
 
     def once(self) -> BackupHead:
         """Make a backup, and delete those that are too many. Raises as ``make`` does."""
-        self._place.names()  # so that a wrong place is noticed before anything is sent
+        taken = self._location.names()  # a wrong location is noticed before anything is sent
+        if self._archiver is not None:
+            self._archiver.before_backup()
         name = name_at(self._now())
+        while name in taken:
+            name = name_at(made_at(name) + timedelta(seconds=1))
         head = self._make(name)
         self._metrics.newest(name)
-        if self._archiver is not None:
-            self._archiver.backup_made(name, head)
-        names = self._place.names()
-        for old in names[: -self._keep] if self._keep else []:
-            self._delete(self._place.remove, old)
-        if self._archiver is not None and self._keep:
-            self._delete(self._archiver.forget_before, names[-self._keep :][0])
+        log_cluster_id = "" if self._archiver is None else self._archiver.backup_made(name, head)
+        if self._keep:
+            try:
+                self._delete_expired(name, head, log_cluster_id)
+            except BackupRefused as error:
+                self._report(f"old backups could not be deleted: {error}")
         return head
 
-    def _delete(self, delete: Callable[[str], None], name: str) -> None:
-        try:
-            delete(name)
-        except BackupRefused as error:
-            self._report(f"an old backup could not be deleted: {error}")
+    def _delete_expired(self, newest: str, made: BackupHead, log_cluster_id: str) -> None:
+        heads = backup_heads(self._location)
+        backups = {**heads.readable, newest: made}
+        for reason in heads.unreadable.values():
+            self._report(f"{reason}. It is not deleted, because its cluster is unknown")
+        for cluster_id in clusters_of(backups).keys() - {made.cluster_id}:
+            self._report(
+                f"{self._location.describe()} also holds backups of another cluster, {cluster_id}. "
+                "They are not deleted"
+            )
+        logs = {} if self._archiver is None else log_heads(self._location).readable
+        for name in expired_files(backups, logs, newest, self._keep, log_cluster_id):
+            self._location.remove(name)
 
     def repeat(self, every: timedelta) -> None:
         """Make one whenever it is due. Never returns; a failure is reported, and tried again."""
@@ -148,13 +142,12 @@ class Schedule:
                 self.once()
                 self.failing = False
                 due = begun + every
-            except (click.ClickException, BackupRefused) as error:
+            except BackupRefused as error:
                 self.failing = True
                 self._metrics.failed()
                 due = self._now() + min(every, RETRY)
-                text = error.message if isinstance(error, click.ClickException) else str(error)
                 again = f"The next attempt is at {due:%H:%M} UTC"
-                self._report(f"no backup was made: {text.rstrip('.')}. {again}")
+                self._report(f"no backup was made: {str(error).rstrip('.')}. {again}")
 
     def _wanted(self) -> bool:
         """Whether the archived log needs a backup to lead on from."""
@@ -162,8 +155,8 @@ class Schedule:
         return wants and not self.failing
 
     def _first_due(self, every: timedelta) -> datetime:
-        """Raises ``BackupRefused``: the place cannot be used."""
-        names = self._place.names()
+        """Raises ``BackupRefused``: the location cannot be used."""
+        names = self._location.names()
         now = self._now()
         if not names:
             return now

@@ -23,14 +23,12 @@ import time
 from collections.abc import Callable, Iterator
 from dataclasses import dataclass
 from functools import partial
-from pathlib import Path
-from tempfile import TemporaryDirectory
 from typing import Any, Final, TypeVar
 
 import neo4j
 from neo4j.exceptions import DriverError, Neo4jError
 
-from rayft.actors.backup.files import receive_backup, send_backup
+from rayft.actors.backup.files import receive_backup, send_backup, temporary_file
 from rayft.actors.storage.backup_file import BackupHead
 from rayft.bolt import status as codes
 from rayft.bolt.limits import AUTHENTICATED
@@ -131,8 +129,7 @@ class Standby:
         self._copy(report)
 
     def _copy(self, report: Callable[[str], None]) -> None:
-        with TemporaryDirectory(prefix="rayft-follow-") as folder:
-            file = Path(folder) / "copy.backup"
+        with temporary_file() as file:
 
             def back_up(session: neo4j.Session) -> BackupHead:
                 # Any server may make the backup, but not one that captures no changes yet.

@@ -6,9 +6,9 @@ Both connect over Bolt to any one server (``--address``). Exit status: 0 done; 1
 
 from __future__ import annotations
 
+import re
 import signal
 import sys
-import tempfile
 from collections.abc import Callable, Iterator, Sequence
 from contextlib import ExitStack, contextmanager, suppress
 from datetime import datetime, timedelta
@@ -22,16 +22,17 @@ from neo4j.exceptions import DriverError, Neo4jError
 from rich.console import Console
 from rich.progress import BarColumn, DownloadColumn, Progress, TransferSpeedColumn
 
+from rayft.actors.backup.catalog import Heads, backup_heads, clusters_of
 from rayft.actors.backup.files import (
     BackupRefused,
     ShowProgress,
     inspect_backup,
     load_graph,
-    receive_backup,
     send_backup,
+    temporary_file,
     verify_backup,
 )
-from rayft.actors.backup.locations import is_url, local_copy, place_of
+from rayft.actors.backup.locations import Location, location_of, resolve
 from rayft.actors.backup.log_archive import AnswerOfLog, LogArchiver
 from rayft.actors.backup.point_in_time import (
     moment_of,
@@ -41,7 +42,7 @@ from rayft.actors.backup.point_in_time import (
     spans_text,
     write_graph,
 )
-from rayft.actors.backup.schedule import BackupMetrics, Duration, Schedule
+from rayft.actors.backup.schedule import BackupMetrics, Schedule
 from rayft.actors.bookmarks import bookmark_of
 from rayft.actors.cli.command_client import Failed, HostPort, Unknown, address_option, connected
 from rayft.actors.cli.subcommand import NOT_DONE_STATUS, run_subcommand
@@ -52,6 +53,23 @@ __all__ = ["backup", "restore"]
 
 # Rows that the driver asks for at a time: some megabytes.
 FETCH_ROWS = 32
+
+_UNITS = {"m": "minutes", "h": "hours", "d": "days", "w": "weeks"}
+_DURATION = re.compile(r"([1-9]\d{0,4})([mhdw])")
+
+
+class Duration(click.ParamType[timedelta]):
+    """30m, 6h, 1d, 2w."""
+
+    name = "duration"
+
+    def convert(self, value: Any, param: Any, ctx: Any) -> timedelta:
+        if isinstance(value, timedelta):
+            return value
+        match = _DURATION.fullmatch(str(value))
+        if match is None:
+            self.fail(f"{value!r} is no duration; write it like 30m, 6h, 1d or 2w", param, ctx)
+        return timedelta(**{_UNITS[match[2]]: int(match[1])})
 
 
 @click.group(context_settings={"max_content_width": 100})
@@ -78,7 +96,7 @@ def _group() -> None:
     "--keep",
     type=click.IntRange(1),
     metavar="N",
-    help="Keep the newest N backups of the directory, and delete older ones. [default: all]",
+    help="Keep the newest N backups of this cluster, and delete older ones. [default: all]",
 )
 @click.option(
     "--no_log",
@@ -107,8 +125,8 @@ def _backup(
 
     The backup contains the graph at one moment. Any server can make it, not only the leader.
 
-    TARGET is a file, or a place for several backups, each named after its time: a directory, or a
-    URL such as s3://bucket/folder.
+    TARGET is a file, or a URL that ends with .backup. Or it is a folder for several backups, each
+    named after its time: a directory, or a URL such as s3://bucket/folder.
 
     With --every, all transactions between the backups are archived, too. Then `memgraph_ha restore
     TARGET --until MOMENT` restores the graph as it was at any moment. --verify says which moments.
@@ -118,36 +136,85 @@ def _backup(
         return
     if (metrics_address or no_log) and not every:
         raise click.UsageError(f"{'--no_log' if no_log else '--metrics_address'} needs --every")
-    if every or keep or is_url(target) or target.endswith("/") or Path(target).is_dir():
+    location, name = (location_of(target), "") if every or keep else resolve(target)
+    if not name:
         if force:
             raise click.UsageError("--force is for a single file")
-        _into_place(target, address, every, keep or 0, metrics_address, log=not no_log)
+        _into_folder(location, address, every, keep or 0, metrics_address, log=not no_log)
         return
-    file = Path(target)
-    if file.exists() and not force:
-        raise Failed(f"{file} exists already; choose another name, or add --force")
+    if not force and location.exists(name):
+        raise Failed(
+            f"{location.describe(name)} exists already; choose another name, or add --force"
+        )
     with _rows(address) as (rows, show):
-        head = receive_backup(file, rows, show)
-    click.echo(f"{file}: {_described(head)}")
+        head = location.receive(name, rows, show)
+    click.echo(f"{location.describe(name)}: {_described(head)}")
 
 
 def _verify(target: str) -> None:
-    with local_copy(target) as file:
-        head = verify_backup(file)
-    click.echo(f"{target} is valid: {_described(head)}")
-    if _is_place(target):
-        place = place_of(target)
-        if chains := read_chains(place):
-            click.echo(spans_text(chains, place.names()))
+    """Check one file, or the newest backup of each cluster in a folder."""
+    location, name = resolve(target)
+    if name:
+        _verify_file(location, name)
+        return
+    chains = read_chains(location)
+    for names in _candidates(location, None).values():
+        _verify_file(location, names[-1])
+        if chains:
+            click.echo(spans_text(chains, names))
 
 
-def _is_place(target: str) -> bool:
-    """Whether this is no single file."""
-    return not target.endswith(".backup") if is_url(target) else Path(target).is_dir()
+def _verify_file(location: Location, name: str) -> None:
+    with location.local_copy(name) as file:
+        head = verify_backup(file, location.describe(name))
+    click.echo(f"{location.describe(name)} is valid: {_described(head)}")
 
 
-def _into_place(
-    target: str,
+def _candidates(location: Location, cluster: str | None) -> dict[str, list[str]]:
+    """The backups of each cluster whose id begins with ``cluster``, the oldest first.
+
+    An unreadable backup may be any cluster's. It is listed for all of them, so that an older one
+    never takes its place unnoticed.
+    """
+    heads = backup_heads(location)
+    if not heads.readable and not heads.unreadable:
+        raise BackupRefused(
+            f"{location.describe()} contains no backup named like rayft-20261224T060000Z.backup"
+        )
+    clusters = clusters_of(heads.readable) or {cluster or "": []}
+    chosen = {key: names for key, names in clusters.items() if key.startswith(cluster or "")}
+    if not chosen:
+        raise Failed(
+            f"{location.describe()} has no backup of cluster {cluster}. It has:\n"
+            f"{_overview(heads)}\nNothing was done."
+        )
+    return {key: sorted([*names, *heads.unreadable]) for key, names in chosen.items()}
+
+
+def _backups_of_one_cluster(location: Location, cluster: str | None) -> list[str]:
+    """Raises ``Failed`` if the user has to choose among several clusters."""
+    first, *others = _candidates(location, cluster).values()
+    if others:
+        raise Failed(
+            f"{location.describe()} holds backups of several clusters:\n"
+            f"{_overview(backup_heads(location))}\n"
+            "Say which one to restore with --cluster ID, or name a file. Nothing was done."
+        )
+    return first
+
+
+def _overview(heads: Heads[BackupHead]) -> str:
+    """A line for each cluster."""
+    lines = []
+    for cluster_id, names in clusters_of(heads.readable).items():
+        newest = heads.readable[names[-1]]
+        size = f"{newest.nodes} nodes and {newest.relationships} relationships"
+        lines.append(f"  {cluster_id}: the newest of {len(names)} is {names[-1]}, with {size}")
+    return "\n".join(lines)
+
+
+def _into_folder(
+    location: Location,
     address: str,
     every: timedelta | None,
     keep: int,
@@ -156,25 +223,31 @@ def _into_place(
     log: bool,
 ) -> None:
     """One backup, or one after another until this command is told to stop."""
-    place = place_of(target)
     addresses = [address]
 
     def make(name: str) -> BackupHead:
         archived = archiver.archived if archiver is not None else 0
-        with _rows(*addresses, archived=archived) as (rows, show):
-            head = place.receive(name, rows, show)
-        click.echo(f"{target.rstrip('/')}/{name}: {_described(head)}")
+        try:
+            with _rows(*addresses, archived=archived) as (rows, show):
+                head = location.receive(name, rows, show)
+        except click.ClickException as error:
+            if not every:
+                raise
+            raise BackupRefused(error.message) from None
+        say(f"{location.describe(name)}: {_described(head)}")
         if every:
             addresses[1:] = _other_addresses(address)
         return head
 
-    def report(text: str) -> None:
-        click.echo(text, err=True)
+    def say(text: str, *, err: bool = False) -> None:
+        with suppress(OSError):  # a schedule goes on when the disk with its output is full
+            click.echo(text, err=err)
 
+    report = partial(say, err=True)
     metrics = BackupMetrics(metrics_address)
     source = _LogSource(addresses)
-    archiver = LogArchiver(place, source.ask, report=report) if log and every else None
-    schedule = Schedule(place, make, keep, report=report, metrics=metrics, archiver=archiver)
+    archiver = LogArchiver(location, source.ask, report=report) if log and every else None
+    schedule = Schedule(location, make, keep, report=report, metrics=metrics, archiver=archiver)
     if every is None:
         schedule.once()
         return
@@ -182,7 +255,7 @@ def _into_place(
     try:
         if archiver is not None:
             metrics.follow(archiver)
-            place.names()  # so that a wrong place is noticed at once
+            location.names()  # so that a wrong location is noticed at once
             archiver.turn()
             archiver.start(_in_this_context())
         schedule.repeat(every)
@@ -278,42 +351,53 @@ def _answers(address: str) -> bool:
     "zone if you like ('2026-12-23 14:05:30 UTC'). SOURCE is where `backup --every` keeps its "
     "backups.  [default time zone: this machine's]",
 )
-def _restore(source: str, address: str, replace: bool, until: str | None) -> None:
+@click.option(
+    "--cluster",
+    metavar="ID",
+    help="If SOURCE holds the backups of several clusters: the one to restore. The first digits of "
+    "its id are enough.",
+)
+def _restore(
+    source: str, address: str, replace: bool, until: str | None, cluster: str | None
+) -> None:
     """Replace the graph of a running cluster by the one in SOURCE, on all servers at once.
 
     SOURCE is a file, a URL such as s3://bucket/folder/name.backup, or a directory, whose newest
     backup is used. Clients see the old graph until then. If the command fails, the old graph is
     unchanged.
     """
-    if until is not None:
-        try:
-            moment = moment_of(until)
-        except ValueError as error:
-            raise click.BadParameter(str(error), param_hint="--until") from None
-        _restore_moment(source, address, replace, moment)
+    try:
+        moment = None if until is None else moment_of(until)
+    except ValueError as error:
+        raise click.BadParameter(str(error), param_hint="--until") from None
+    location, name = resolve(source)
+    if name and (moment or cluster):
+        flag = "--until" if moment else "--cluster"
+        raise Failed(f"{flag} needs the directory or URL where `backup --every` keeps its backups")
+    names = [name] if name else _backups_of_one_cluster(location, cluster)
+    if moment is not None:
+        _restore_moment(location, names, address, replace, moment)
         return
-    with local_copy(source) as file:
-        _send(file, source if is_url(source) else str(file), address, replace)
+    with location.local_copy(names[-1]) as file:
+        _send(file, location.describe(names[-1]), address, replace)
 
 
-def _restore_moment(source: str, address: str, replace: bool, moment: datetime) -> None:
+def _restore_moment(
+    location: Location, names: list[str], address: str, replace: bool, moment: datetime
+) -> None:
     """From the newest backup before ``moment`` that can be used, and the log behind it."""
-    if not _is_place(source):
-        raise Failed("--until needs the directory or URL where `backup --every` keeps its backups")
-    place = place_of(source)
-    plans = plan_restore(read_chains(place), place.names(), moment)
-    with tempfile.TemporaryDirectory(prefix="rayft-restore-") as folder:
-        file = Path(folder) / "graph"
-        for number, plan in enumerate(plans, 1):
-            try:
-                with local_copy(f"{source.rstrip('/')}/{plan.backup}") as backup:
-                    made, root = load_graph(backup)
-                replica = replay(place, plan, root, moment)
-                break
-            except BackupRefused as error:
-                if number == len(plans):
-                    raise
-                click.echo(f"{error}. An older backup is used", err=True)
+    plans = plan_restore(read_chains(location), names, moment)
+    for number, plan in enumerate(plans, 1):
+        try:
+            with location.local_copy(plan.backup) as backup:
+                made, root = load_graph(backup, location.describe(plan.backup))
+            replica = replay(location, plan, root, moment)
+            break
+        except BackupRefused as error:
+            if number == len(plans):
+                raise
+            click.echo(f"{error}. An older backup is used", err=True)
+    with temporary_file() as file:
         with file.open("wb") as opened:
             write_graph(opened, replica, made, moment)
         click.echo(f"used {plan.backup} and the log from there to index {replica.applied_index}")
@@ -321,7 +405,7 @@ def _restore_moment(source: str, address: str, replace: bool, moment: datetime) 
 
 
 def _send(file: Path, name: str, address: str, replace: bool) -> None:
-    click.echo(f"{name}: {_described(inspect_backup(file))}")
+    click.echo(f"{name}: {_described(inspect_backup(file, name))}")
     with _session(address) as session, _bar() as show:
         ending = [False]
 
@@ -338,7 +422,8 @@ def _send(file: Path, name: str, address: str, replace: bool) -> None:
                     "graph was restored; check before you run this again."
                 ) from None
             raise
-    click.echo(f"restored {head.nodes} nodes and {head.relationships} relationships")
+    with suppress(OSError):  # the exit status must say that it was done
+        click.echo(f"restored {head.nodes} nodes and {head.relationships} relationships")
 
 
 def _run(name: str, arguments: Sequence[str]) -> int:

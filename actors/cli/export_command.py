@@ -87,6 +87,8 @@ def _export(
         known = " ".join(_ENDINGS)
         raise click.UsageError(f"{ending} says no form; use {known}, or --format")
     form = form or _ENDINGS.get(ending, "csv")
+    if str(target) == "-" and not query and form in ("csv", "parquet"):
+        raise click.UsageError(f"a graph as {form} is a folder; for -, use --format jsonl")
     with connected(address) as driver:
         try:
             with one_state(driver, database) as transaction, _new(target, force) as new:

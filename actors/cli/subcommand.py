@@ -5,6 +5,7 @@ from __future__ import annotations
 import os
 import sys
 from collections.abc import Sequence
+from contextlib import suppress
 
 import click
 
@@ -33,10 +34,22 @@ def run_subcommand(
         status = _run(command, name, arguments, aborted)
         sys.stdout.flush()
     except BrokenPipeError:
-        # Python writes what is left when it ends, and would complain.
-        os.dup2(os.open(os.devnull, os.O_WRONLY), sys.stdout.fileno())
+        _drop_output()
         return NOBODY_READS_STATUS
+    except OSError as error:  # such as a full disk
+        with suppress(OSError):
+            click.echo(f"Error: {error}", err=True)
+        try:
+            sys.stdout.flush()
+        except OSError:
+            _drop_output()
+        return NOT_DONE_STATUS
     return status
+
+
+def _drop_output() -> None:
+    """Python writes what is left when it ends, and would complain."""
+    os.dup2(os.open(os.devnull, os.O_WRONLY), sys.stdout.fileno())
 
 
 def _run(command: click.Command, name: str, arguments: Sequence[str], aborted: str) -> int:

@@ -6,13 +6,14 @@ import socket
 import sys
 import urllib.request
 from datetime import UTC, datetime, timedelta
+from functools import partial
 from pathlib import Path
 from typing import Any
 
 import pytest
 
 from rayft.actors.backup.files import BackupRefused, inspect_backup
-from rayft.actors.backup.locations import local_copy, place_of
+from rayft.actors.backup.locations import location_of, resolve
 from rayft.actors.backup.schedule import BackupMetrics, Schedule
 from rayft.actors.execution.backup import BackupResult
 from rayft.actors.storage.backup_file import BackupHead
@@ -22,8 +23,8 @@ HOUR = timedelta(hours=1)
 START = datetime(2026, 12, 24, 6, tzinfo=UTC)
 
 
-def rows(index: int = 9) -> list[bytes]:
-    result = BackupResult(Root.empty(), index, 2, "ab" * 16, "2026-12-24T06:00:00Z")
+def rows(index: int = 9, cluster_id: str = "ab" * 16) -> list[bytes]:
+    result = BackupResult(Root.empty(), index, 2, cluster_id, "2026-12-24T06:00:00Z")
     return [columns[0][0] for _, columns in result.chunks()]
 
 
@@ -46,7 +47,7 @@ class Clock:
 def run(place: str, hours: float, keep: int = 0, failing: tuple[int, ...] = ()) -> tuple[Any, ...]:
     """Every six hours; ``failing``: which attempts fail. What was said, and the schedule."""
     clock, said, attempts = Clock(hours), [], []
-    kept = place_of(place)
+    kept = location_of(place)
 
     def make(name: str) -> BackupHead:
         attempts.append(clock.now)
@@ -68,13 +69,15 @@ def test_a_day(tmp_path: Path, place: str) -> None:
     said, schedule, attempts = run(place, 25, keep=3)
     assert attempts == [0, 6, 12, 18, 24]
     names = [f"rayft-202612{when}0000Z.backup" for when in ("24T18", "25T00", "25T06")]
-    assert place_of(place).names() == names
+    assert location_of(place).names() == names
     assert said == [] and not schedule.failing
-    with local_copy(place) as newest, local_copy(f"{place}/{names[-1]}") as named:
+    (folder, no_name), (parent, name) = resolve(place), resolve(f"{place}/{names[-1]}")
+    assert (no_name, name) == ("", names[-1])
+    with folder.local_copy(name) as newest, parent.local_copy(name) as named:
         assert inspect_backup(newest) == inspect_backup(named)
     # Whoever starts the command anew gets no backup before it is due, and loses none.
     assert run(place, 1, keep=3)[2] == []
-    assert place_of(place).names() == names
+    assert location_of(place).names() == names
 
 
 def test_failures_are_said_and_tried_again(tmp_path: Path) -> None:
@@ -84,18 +87,32 @@ def test_failures_are_said_and_tried_again(tmp_path: Path) -> None:
     assert len(said) == 2 and not schedule.failing
     # While it fails nothing is deleted.
     assert run(str(tmp_path), 20, keep=1, failing=tuple(range(1, 999)))[1].failing
-    assert len(place_of(str(tmp_path)).names()) == 1
+    assert len(location_of(str(tmp_path)).names()) == 1
 
 
-def test_only_backups_are_deleted(tmp_path: Path) -> None:
-    for name in ("mine.backup", "rayft-20200101T000000Z.backup", "rayft-20200101T000000Z.txt"):
-        (tmp_path / name).write_text("x")
-    run(str(tmp_path), 1, keep=1)
+def test_only_backups_of_this_cluster_are_deleted(tmp_path: Path) -> None:
+    kept = {
+        "mine.backup": rows(),
+        "rayft-20200101T000000Z.txt": rows(),
+        "rayft-20200102T000000Z.backup": [b"of an unknown cluster"],
+        "rayft-20200103T000000Z.backup": rows(cluster_id="cd" * 16),
+    }
+    for name, parts in {**kept, "rayft-20200101T000000Z.backup": rows()}.items():
+        (tmp_path / name).write_bytes(b"".join(parts))
+    said, _, _ = run(str(tmp_path), 1, keep=1)
     assert sorted(path.name for path in tmp_path.iterdir()) == [
-        "mine.backup",
-        "rayft-20200101T000000Z.txt",
+        *kept,
         "rayft-20261224T060000Z.backup",
     ]
+    assert "its cluster is unknown" in said[0] and f"another cluster, {'cd' * 16}" in said[1]
+
+
+def test_a_backup_of_the_same_second_is_not_replaced(tmp_path: Path) -> None:
+    location = location_of(str(tmp_path))
+    for cluster_id in ("ab" * 16, "cd" * 16):
+        make = partial(location.receive, rows=rows(9, cluster_id), progress=lambda *_: None)
+        Schedule(location, make, 1, report=print, now=lambda: START).once()
+    assert len(location.names()) == 2
 
 
 def test_a_backup_that_cannot_be_read_back_is_none(
@@ -103,7 +120,7 @@ def test_a_backup_that_cannot_be_read_back_is_none(
 ) -> None:
     from fsspec.implementations.memory import MemoryFileSystem
 
-    place = place_of(f"memory://{tmp_path}")
+    place = location_of(f"memory://{tmp_path}")
     put = MemoryFileSystem.put_file
 
     def damaged(self: Any, local: str, remote: str, **options: Any) -> None:
@@ -120,12 +137,10 @@ def test_places_that_cannot_be_used(tmp_path: Path, monkeypatch: pytest.MonkeyPa
     (tmp_path / "file").write_text("")
     for place, reason in [("nowhere://x", "nowhere"), (f"{tmp_path}/file", "File exists")]:
         with pytest.raises(BackupRefused, match=reason):
-            place_of(place).names()
-    with pytest.raises(BackupRefused, match="contains no backup"), local_copy(str(tmp_path)):
-        pass
+            location_of(place).names()
     monkeypatch.setitem(sys.modules, "fsspec.core", None)
     with pytest.raises(BackupRefused, match=r"pip install 'rayft\[s3\]'"):
-        place_of("s3://bucket")
+        location_of("s3://bucket")
 
 
 def test_metrics() -> None:

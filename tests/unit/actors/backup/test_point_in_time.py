@@ -15,8 +15,10 @@ from machines import GATEWAY, Machines
 
 from rayft.actors.auth.users import User, UserChange
 from rayft.actors.backup import log_archive
+from rayft.actors.backup.catalog import backup_heads, expired_files, log_heads
+from rayft.actors.backup.file_names import name_at
 from rayft.actors.backup.files import BackupRefused, load_graph
-from rayft.actors.backup.locations import BackupPlace, name_at, place_of
+from rayft.actors.backup.locations import Location, location_of
 from rayft.actors.backup.log_archive import AnswerOfLog, LogArchiver
 from rayft.actors.backup.point_in_time import (
     cut_of,
@@ -27,6 +29,7 @@ from rayft.actors.backup.point_in_time import (
     spans_text,
     write_graph,
 )
+from rayft.actors.backup.schedule import Schedule
 from rayft.actors.execution.backup import BackupResult
 from rayft.actors.execution.query_service import PendingRequest, QueryService
 from rayft.actors.raft.log import RaftLog
@@ -37,6 +40,7 @@ from rayft.actors.state_machine import log_archiving
 from rayft.actors.state_machine.committed_entries import EntriesAsked, find_entries
 from rayft.actors.state_machine.log_archiving import LATE_SECONDS
 from rayft.actors.state_machine.log_commands import TransactionId, UsersChanged, encode_users, split
+from rayft.actors.storage.backup_file import BackupHead
 from rayft.actors.storage.log_file import read_log_file
 from rayft.bolt.limits import RESULTS
 from rayft.bolt.packstream import unpack
@@ -48,7 +52,7 @@ START = datetime(2026, 12, 24, 6, tzinfo=UTC)
 class World:
     """Two servers, their common log, a place for backups, and one clock."""
 
-    def __init__(self, place: BackupPlace) -> None:
+    def __init__(self, place: Location) -> None:
         self.time = START
         self.place = place
         self.machines = Machines(2)
@@ -93,17 +97,23 @@ class World:
         self.machines.now += seconds
         assert self.machines.done(self.machines.write(query)) == [Status.DONE]
 
-    def back_up(self) -> str:
-        """A backup of the follower, as the schedule makes it."""
+    def back_up(self, keep: int = 0, graph_id: str = "ab" * 16) -> str:
+        """A backup of the follower, made by a schedule; its name."""
         self.time += timedelta(seconds=1)
-        replica = self.machines.servers[2].machine.replica
-        index, term = replica.command_index, replica.applied_term
-        created = self.time.replace(tzinfo=None).isoformat()
-        result = BackupResult(replica.view(), index, term, "ab" * 16, created)
-        rows = [columns[0][0] for _, columns in result.chunks()]
-        name = name_at(self.time)
-        self.archiver.backup_made(name, self.place.receive(name, rows, lambda *_: None))
-        return name
+        names = []
+
+        def make(name: str) -> BackupHead:
+            replica = self.machines.servers[2].machine.replica
+            index, term = replica.command_index, replica.applied_term
+            created = self.time.replace(tzinfo=None).isoformat()
+            result = BackupResult(replica.view(), index, term, graph_id, created)
+            rows = [columns[0][0] for _, columns in result.chunks()]
+            names.append(name)
+            return self.place.receive(name, rows, lambda *_: None)
+
+        options = {"report": self.said.append, "archiver": self.archiver, "now": lambda: self.time}
+        Schedule(self.place, make, keep, **options).once()
+        return names[0]
 
     def restored(self, moment: datetime) -> tuple[str, Any]:
         """The backup that was used, and the graph."""
@@ -122,7 +132,7 @@ class World:
 def world(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> Iterator[World]:
     monkeypatch.setitem(os.environ, "TZ", "Asia/Tokyo")  # of whoever makes and restores backups
     time.tzset()
-    yield World(place_of(str(tmp_path)))
+    yield World(location_of(str(tmp_path)))
     monkeypatch.undo()
     time.tzset()
 
@@ -160,9 +170,11 @@ def test_any_moment_with_a_change_of_leader(world: World, monkeypatch: pytest.Mo
         world.restored(world.time + timedelta(seconds=1))
     # Of what is older than the oldest backup no log is kept.
     before = world.place.log_names()
-    for name in backups[:2]:
+    logs = log_heads(world.place).readable
+    heads = backup_heads(world.place).readable
+    for name in expired_files(heads, logs, backups[2], 1, logs[before[0]].cluster_id):
         world.place.remove(name)
-    world.archiver.forget_before(backups[2])
+    assert world.place.names() == backups[2:]
     assert 0 < len(world.place.log_names()) < len(before)
     assert digest(world.restored(states[20][0])[1]) == states[20][1]
     with pytest.raises(BackupRefused):
@@ -214,6 +226,56 @@ def test_a_place_that_is_away_too_long(world: World, monkeypatch: pytest.MonkeyP
         world.restored(lost + timedelta(seconds=LATE_SECONDS))
     assert world.restored(world.time)[1].node_count == 8
     assert spans_text(read_chains(world.place), []).startswith("There is no archived log")
+
+
+@pytest.mark.parametrize("graph_id", ["cd" * 16, "ab" * 16], ids=["empty", "restored"])
+@pytest.mark.parametrize("restarted", [False, True])
+def test_another_cluster_at_the_address(world: World, graph_id: str, restarted: bool) -> None:
+    world.back_up(keep=1)
+    for _ in range(3):
+        world.write(seconds=10)
+        world.archiver.turn()
+    lost_at, files = world.time, {*world.place.names(), *world.place.log_names()}
+    world.machines = World(world.place).machines
+    for server in world.machines.servers.values():
+        server.machine.replica.cluster_id = "ef" * 16
+        server.machine._time_of_day = lambda: world.time.timestamp()
+    if restarted:
+        world.archiver = world.new_archiver()
+    for _ in range(4):  # the first one is due before the archiver has noticed anything
+        newest = world.back_up(keep=1, graph_id=graph_id)
+        world.write(seconds=10)
+    assert files < {*world.place.names(), *world.place.log_names()}
+    assert world.place.names()[1:] == [newest]
+    assert world.restored(lost_at)[1].node_count == 3
+
+
+def test_two_clusters_archive_into_one_folder(world: World) -> None:
+    other = World(world.place)
+    other.time += timedelta(seconds=3)
+    for server in other.machines.servers.values():
+        server.machine.replica.cluster_id = "ef" * 16
+    for _ in range(3):
+        for one, graph_id in ((world, "ab" * 16), (other, "ef" * 16)):
+            one.back_up(keep=2, graph_id=graph_id)
+            one.write(seconds=10)
+            one.archiver.turn()
+    assert len(world.place.names()) == 4
+    assert len(read_chains(world.place)) == 2
+
+
+def test_a_backup_without_a_leader_joins_no_log(
+    world: World, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    """Nobody knows which cluster has made it."""
+    world.back_up()
+    with monkeypatch.context() as patch:
+        patch.setattr(world.archiver, "_ask", lambda *_: 1 / 0)
+        unconnected = world.back_up()
+    assert not world.archiver.wants_backup
+    world.archiver.turn()
+    assert world.archiver.wants_backup
+    assert all(unconnected not in chain.backups for chain in read_chains(world.place))
 
 
 def test_wrong_numbers_are_refused(world: World) -> None:

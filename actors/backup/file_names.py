@@ -1,0 +1,43 @@
+"""The names of the files that a schedule makes. Only files with such names are ever deleted.
+
+A backup is named after the moment at which it was begun. A file of the archived log is named after
+that moment and its first log index. So names sort by time.
+"""
+
+from __future__ import annotations
+
+import re
+from collections.abc import Iterable
+from datetime import UTC, datetime
+
+__all__ = ["backup_names", "log_name_at", "log_names", "made_at", "name_at"]
+
+_MOMENT = "rayft-%Y%m%dT%H%M%SZ"
+_MOMENT_CHARS = len("rayft-20261224T060000Z")
+_BACKUP = re.compile(r"rayft-\d{8}T\d{6}Z\.backup")
+_LOG = re.compile(r"rayft-\d{8}T\d{6}Z-\d{16}\.log")
+
+
+def name_at(moment: datetime) -> str:
+    """The name of a backup that is begun then."""
+    return f"{moment.astimezone(UTC):{_MOMENT}}.backup"
+
+
+def log_name_at(moment: datetime, first: int) -> str:
+    """The name of a log file that is begun then, with the entry of that index."""
+    return f"{moment.astimezone(UTC):{_MOMENT}}-{first:016d}.log"
+
+
+def made_at(name: str) -> datetime:
+    """The moment in the name of a backup or log file."""
+    return datetime.strptime(name[:_MOMENT_CHARS], _MOMENT).replace(tzinfo=UTC)
+
+
+def backup_names(names: Iterable[str]) -> list[str]:
+    """The backups among these names, the oldest first."""
+    return sorted(filter(_BACKUP.fullmatch, names))
+
+
+def log_names(names: Iterable[str]) -> list[str]:
+    """The log files among these names, the oldest first."""
+    return sorted(filter(_LOG.fullmatch, names))

@@ -1,0 +1,158 @@
+"""Backups on an SFTP server and in S3, both served on the loopback interface by this process."""
+
+from __future__ import annotations
+
+import os
+import stat
+from collections.abc import Iterator
+from datetime import UTC, datetime
+from pathlib import Path
+from typing import Any
+from urllib.parse import quote
+
+import pytest
+from bolt_cluster import BoltCluster
+
+from rayft.actors.backup import remote
+from rayft.actors.backup.file_names import log_name_at
+from rayft.actors.backup.files import BackupRefused
+from rayft.actors.backup.locations import location_of
+from rayft.actors.backup.point_in_time import read_chains
+from rayft.actors.cli.backup_commands import backup, restore
+from rayft.actors.storage.log_file import LogHead, write_log_file
+
+Capture = pytest.CaptureFixture[str]
+LOG = log_name_at(datetime(2026, 12, 24, tzinfo=UTC), 1)
+
+
+@pytest.fixture(scope="module")
+def cluster() -> Iterator[list[str]]:
+    """The flags that name a cluster."""
+    with BoltCluster(1) as running:
+        running.leader()
+        yield ["-a", running.address()]
+
+
+@pytest.fixture(autouse=True)
+def no_real_logins(monkeypatch: pytest.MonkeyPatch, tmp_path: Path) -> None:
+    for name in [name for name in os.environ if name.startswith(("AWS_", "SSH_"))]:
+        monkeypatch.delenv(name)
+    monkeypatch.setenv("HOME", str(tmp_path))
+    monkeypatch.setenv("AWS_EC2_METADATA_DISABLED", "true")
+    monkeypatch.setenv("AWS_ACCESS_KEY_ID", "dummy")
+    monkeypatch.setenv("AWS_SECRET_ACCESS_KEY", "dummy")
+
+
+@pytest.fixture
+def server(tmp_path: Path) -> Iterator[Any]:
+    pytest.importorskip("paramiko")
+    from sftp_server import SftpServer
+
+    running = SftpServer(tmp_path)
+    yield running
+    running.close()
+
+
+@pytest.fixture
+def sftp(server: Any) -> str:
+    from sftp_server import PASSWORD
+
+    return f"sftp://ada:{quote(PASSWORD, safe='')}@127.0.0.1:{server.port}/backups"
+
+
+@pytest.fixture
+def s3(monkeypatch: pytest.MonkeyPatch) -> Iterator[str]:
+    """The URL of the only bucket."""
+    s3fs = pytest.importorskip("s3fs")
+    moto = pytest.importorskip("moto.server").ThreadedMotoServer("127.0.0.1", 0, verbose=False)
+    moto.start()
+    monkeypatch.setenv("AWS_ENDPOINT_URL", "http://{}:{}".format(*moto.get_host_and_port()))
+    files = s3fs.S3FileSystem(skip_instance_cache=True)
+    files.mkdir("bucket")
+    yield "s3://bucket"
+    files.invalidate_cache()
+    assert files.ls("") == ["bucket"]
+    files.rm("bucket", recursive=True)
+    moto.stop()
+
+
+@pytest.mark.parametrize("storage", ["sftp", "s3"])
+def test_what_is_written_at_a_url_is_read_there(
+    storage: str, request: pytest.FixtureRequest, cluster: list[str], capsys: Capture
+) -> None:
+    url = request.getfixturevalue(storage)
+    file = f"{url}/friday.backup"
+    assert backup([file, *cluster]) == 0
+    assert backup([file, *cluster]) == 1
+    assert "exists already" in capsys.readouterr().err
+    assert backup([file, "--force", *cluster]) == 0
+    for folder in (f"{url}/folder", f"{url}/folder.backup"):
+        assert backup([folder, "--keep=1", *cluster]) == backup([folder, "--keep=1", *cluster]) == 0
+        assert len(location_of(folder).names()) == 1
+    for target in (file, f"{url}/folder", f"{url}/folder.backup"):
+        assert backup([target, "--verify"]) == restore([target, *cluster]) == 0
+    assert restore([f"{url}/missing.backup", *cluster]) == restore([f"{url}/no", *cluster]) == 1
+    assert "word" not in "".join(capsys.readouterr())
+
+
+def test_no_bucket_is_created(s3: str, cluster: list[str], capsys: Capture) -> None:
+    for flags in (
+        ["s3://mistyped/rayft", "--every=1h"],
+        ["s3://mistyped"],
+        ["s3://mistyped/a.backup"],
+    ):
+        assert backup([*flags, *cluster]) == 1
+        assert "bucket does not exist" in capsys.readouterr().err
+    with pytest.raises(BackupRefused, match="bucket does not exist"):
+        location_of("s3://mistyped/rayft").write(LOG, b"")
+
+
+def test_many_log_files_are_read_at_once(sftp: str, tmp_path: Path) -> None:
+    (tmp_path / "backups").mkdir()
+    for index in range(40):
+        name = log_name_at(datetime(2026, 12, 24, tzinfo=UTC), index + 1)
+        (tmp_path / "backups" / name).write_bytes(
+            write_log_file(LogHead("ab", index, index + 1), [])
+        )
+    (chain,) = read_chains(location_of(sftp))
+    assert len(chain.files) == 40
+
+
+def test_a_log_file_is_replaced_whole(server: Any, sftp: str, tmp_path: Path) -> None:
+    location, file = location_of(sftp), tmp_path / "backups" / LOG
+    location.write(LOG, b"first")
+    location.write(LOG, b"second")
+    server.full = True
+    with pytest.raises(BackupRefused):
+        location.write(LOG, b"third")
+    assert file.read_bytes() == b"second" and list(file.parent.iterdir()) == [file]
+    assert stat.S_IMODE(file.stat().st_mode) == 0o600
+    assert f"/backups/{LOG}" not in server.opened
+
+
+def test_a_lost_connection_is_made_again(
+    server: Any, sftp: str, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    location = location_of(sftp)
+    location.write(LOG, b"")
+    server.drop_connections()
+    assert location.log_names() == [LOG]
+    server.drop_connections()
+    server.answering.clear()
+    with monkeypatch.context() as patch, pytest.raises(BackupRefused, match="no answer in time"):
+        patch.setattr(remote, "SFTP_ANSWER_SECONDS_MAX", 0.1)
+        location.log_names()
+    server.answering.set()
+    assert location.log_names() == [LOG]
+
+
+@pytest.mark.parametrize(
+    "rest", ["secret@{}/a", "se@cret@{}/a.backup", "se/cret@{}", "secret@{}x/"]
+)
+def test_no_password_is_printed(
+    server: Any, rest: str, cluster: list[str], capsys: Capture
+) -> None:
+    url = "sftp://ada:" + rest.format(f"127.0.0.1:{server.port}")
+    assert backup([url, *cluster]) == backup([url, "--verify"]) == restore([url, *cluster]) == 1
+    said = "".join(capsys.readouterr())
+    assert said.count("Error: ") == 3 and "cret" not in said
