@@ -398,13 +398,16 @@ class Result:
 
     async def abatches(self) -> AsyncIterator[list[Record]]:
         """``batches`` without blocking the event loop."""
-        while self._unread or await self._runner.aside(self._fetch):
+        while await self._afetch():
             yield self._take_unread()
 
     async def __aiter__(self) -> AsyncIterator[Record]:
         unread = self._unread
-        while unread or await self._runner.aside(self._fetch):
+        while unread or await self._afetch():
             yield unread.popleft()
+
+    async def _afetch(self) -> bool:
+        return bool(self._unread) or await self._runner.aside(self._fetch)
 
     async def _read_rest(self, read: Callable[[], T]) -> T:
         """Run ``read`` in a thread. If that is cancelled, the rows that it has taken are lost."""
