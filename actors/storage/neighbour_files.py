@@ -37,7 +37,8 @@ __all__ = ["NeighbourFiles"]
 
 log = structlog.get_logger()
 
-FORMAT_VERSION: Final = 1
+# Graphs of version 1 may hold copies of a vector, which spoil searches: they are built anew.
+FORMAT_VERSION: Final = 2
 
 _MAGIC: Final = b"RFTNEAR1"
 _PIECE_BYTES: Final = 8 * 2**20
@@ -80,16 +81,14 @@ class NeighbourFiles:
             if head["about"] != _about(info):
                 raise ValueError("it belongs to another index, format or version of Voyager")
             data = b"".join(reader.stream())
-        count = head["count"]
-        numbers = np.frombuffer(data, np.int64)
-        owners, marks = numbers[:count], numbers[count:]
+        owners, marks, digests = np.frombuffer(data, np.int64).reshape(3, head["count"]).copy()
         graph = path.with_suffix(".graph")
         if (graph.stat().st_size, _checksum(graph)) != (head["bytes"], head["checksum"]):
             raise ValueError("its checksum is wrong")
         loaded = voyager.Index.load(str(graph))
-        if not len(owners) == len(marks) == loaded.num_elements:
+        if len(owners) != loaded.num_elements:
             raise ValueError("its vectors are not those of its graph")
-        return head["length"], SavedNeighbours(loaded, owners.copy(), marks.copy(), head["scale"])
+        return head["length"], SavedNeighbours(loaded, owners, marks, digests, head["scale"])
 
     def save(self, indexes: Iterable[VectorIndex]) -> None:
         """Save the graphs that have grown, and remove those that no index has any more."""
@@ -118,7 +117,7 @@ class NeighbourFiles:
             "bytes": new_graph.stat().st_size,
             "checksum": _checksum(new_graph),
         }
-        parts = [saved.owners.tobytes(), saved.marks.tobytes()]
+        parts = [saved.owners.tobytes(), saved.marks.tobytes(), saved.digests.tobytes()]
         with new_vectors.open("wb") as file:
             file.writelines(file_pieces(_MAGIC, head, parts))
         for new, suffix in ((new_graph, ".graph"), (new_vectors, ".vectors")):

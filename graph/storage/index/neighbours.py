@@ -12,10 +12,14 @@ interpreter only between pieces, and ends when it has caught up.
 candidates; the reader scores them by the vectors that the entities have. Only directions are
 quantised (cosine), because their numbers have a known range.
 
+*Copies.* Equal vectors would use up each other's links, and a search that reached them would never
+get out again. So the graph has one node for all vectors that it cannot tell apart (``_Nodes``).
+
 *Saved graphs.* Building a graph takes minutes for 100,000 vectors, so a server saves it and resumes
 with it after a restart. A saved graph may be older than the database. Each vector in it has a
 *mark*, which depends on the vector and its owner. A vector whose mark is there need not be entered
 again, and all others are new. So a graph that has missed writes costs time, but no result.
+Copies are not saved: they are new after a restart, and find their node without a search.
 
 *The library* is Voyager: it releases the interpreter while it works, gives equal graphs for equal
 seeds, needs nothing but NumPy, and has wheels for all versions of Python that we support.
@@ -23,10 +27,12 @@ seeds, needs nothing but NumPy, and has wheels for all versions of Python that w
 
 from __future__ import annotations
 
+import hashlib
 import threading
 import weakref
 from collections.abc import Iterator
 from contextlib import contextmanager
+from itertools import chain
 from typing import Any, Final, NamedTuple
 
 import numpy as np
@@ -56,8 +62,10 @@ _SEED: Final = 1
 _THREADS: Final = 1
 # Quantised: the largest number in the graph's first vectors is this part of the largest possible.
 _SCALE_ROOM: Final = 0.5
+# Quantised: the graph keeps a number from -1 to 1 as a multiple of one part in so many.
+_STEPS: Final = 127
 # Quantised: half of the difference between two numbers that the graph tells apart.
-_HALF_STEP: Final = np.float32(0.5 / 127)
+_HALF_STEP: Final = np.float32(0.5 / _STEPS)
 # Quantised: for each candidate that is wanted the graph is asked for so many.
 _QUANTISED_SPARE: Final = 1.5
 # A graph that has caught up is saved again when it has grown by this part.
@@ -79,12 +87,61 @@ class Found(NamedTuple):
 
 
 class SavedNeighbours(NamedTuple):
-    """A graph of neighbours, and what is in it: the owner and the mark of each vector."""
+    """A graph of neighbours, and what is in it: the owner, mark and digest of each node."""
 
     graph: Any  # voyager.Index
     owners: IntArray
     marks: IntArray
+    digests: IntArray
     scale: float
+
+
+class _Nodes:
+    """Which vectors each node of the graph stands for. Vectors are named by their places.
+
+    One thread adds; searches read meanwhile, and find every node that the graph has.
+    """
+
+    def __init__(self, digests: IntArray) -> None:
+        """``digests``: those of the nodes of a saved graph, which have the first places."""
+        self.places: IntArray = np.arange(len(digests))  # of the first vector of each node
+        self._copies: dict[int, list[int]] = {}  # the places of the others
+        self._by_digest: IntArray = np.argsort(digests)
+        self._digests: IntArray = digests[self._by_digest]  # ascending
+
+    def add(self, digests: IntArray, first_place: int) -> IntArray:
+        """Take in the vectors from a place on, and return the nodes that they begin.
+
+        After an error in the graph the same vectors come again, and get the same nodes.
+        """
+        rows = np.sort(np.unique(digests, return_index=True)[1])
+        rows = rows[~among(digests[rows], self._digests)]
+        order = np.argsort(digests[rows])
+        at = np.searchsorted(self._digests, digests[rows][order])
+        self._digests = np.insert(self._digests, at, digests[rows][order])
+        self._by_digest = np.insert(self._by_digest, at, len(self.places) + order)
+        self.places = np.concatenate((self.places, first_place + rows))
+        copies = np.delete(np.arange(len(digests)), rows)
+        nodes = self._by_digest[np.searchsorted(self._digests, digests[copies])]
+        for node, place in zip(nodes.tolist(), (first_place + copies).tolist(), strict=True):
+            self._copies.setdefault(node, []).append(place)
+        return np.arange(np.searchsorted(self.places, first_place), len(self.places))
+
+    def digests(self) -> IntArray:
+        """The digest of each node."""
+        found = np.empty_like(self._digests)
+        found[self._by_digest] = self._digests
+        return found
+
+    def vectors(self, nodes: IntArray, likeness: Floats) -> tuple[IntArray, Floats]:
+        """The places of all vectors of some nodes, each with the likeness of its node."""
+        places = self.places[nodes]
+        if not self._copies:
+            return places, likeness
+        copies = [self._copies.get(node, [])[:] for node in nodes.tolist()]
+        more = np.fromiter(chain.from_iterable(copies), np.int64)
+        alike = np.repeat(likeness, [len(each) for each in copies])
+        return np.concatenate((places, more)), np.concatenate((likeness, alike))
 
 
 class Space:
@@ -104,6 +161,7 @@ class Space:
         self.settled.set()
         self._turns = _Turns()
         self._graph: Any = None
+        self._nodes = _Nodes(np.empty(0, np.int64))
         self._changing = threading.Lock()  # held while vectors enter the graph, or it is saved
         self._resumed: IntArray = np.empty(0, np.int64)  # ascending: marks in a saved graph
         self._saved = 0  # so many vectors were in the graph when it was saved
@@ -132,7 +190,7 @@ class Space:
             self._owners[count:total], self._marks[count:total] = owners, marks
             done = 0
             while done < len(matrix):
-                place = (count + done) % _BLOCK_ROWS
+                place = (count + done - self._entered) % _BLOCK_ROWS
                 if not place:
                     self._blocks.append(np.empty((_BLOCK_ROWS, self.length), dtype=np.float32))
                 part = matrix[done : done + _BLOCK_ROWS - place]
@@ -188,13 +246,15 @@ class Space:
         if self._graph is None:
             self._graph = self._new_graph()
         stored = self._stored(block)
-        for start in range(0, _BLOCK_ROWS, _PIECE_ROWS):
+        told_apart = np.trunc(stored * _STEPS).astype(np.int8) if self._quantised else stored
+        numbers = self._nodes.add(_digests(told_apart), first)
+        stored = stored[self._nodes.places[numbers] - first]
+        for start in range(0, len(numbers), _PIECE_ROWS):
             stop = start + _PIECE_ROWS
             with self._turns.alone():
                 if self._graph.num_elements + _PIECE_ROWS > self._graph.max_elements:
-                    self._graph.resize(2 * self._graph.max_elements)
-                numbers = np.arange(first + start, first + stop)
-                self._graph.add_items(stored[start:stop], numbers, num_threads=_THREADS)
+                    self._graph.resize(2 * self._graph.max_elements + _PIECE_ROWS)
+                self._graph.add_items(stored[start:stop], numbers[start:stop], num_threads=_THREADS)
             if not threading.main_thread().is_alive():
                 return False  # the process ends
         with self._lock:
@@ -245,15 +305,16 @@ class Space:
         """Write the graph to a file, and say what is in it. Searches go on meanwhile."""
         with self._changing:
             self._graph.save(path)
-            self._saved = count = self._entered
-            owners, marks = self._owners[:count].copy(), self._marks[:count].copy()
-            return SavedNeighbours(self._graph, owners, marks, self._scale)
+            self._saved = self._entered
+            owners, marks = self._owners[self._nodes.places], self._marks[self._nodes.places]
+            return SavedNeighbours(self._graph, owners, marks, self._nodes.digests(), self._scale)
 
     def resume(self, saved: SavedNeighbours) -> None:
         """Begin with a saved graph. Nothing has been added yet."""
         assert not self._count, "a saved graph comes first"
         self._graph, self._scale = saved.graph, saved.scale
         self._owners, self._marks = saved.owners, saved.marks
+        self._nodes = _Nodes(saved.digests)
         self._resumed = np.sort(saved.marks)
         self._count = self._entered = self._saved = len(saved.owners)
 
@@ -267,14 +328,15 @@ class Space:
             blocks = self._blocks.copy()
         places: list[IntArray] = []
         likeness: list[Floats] = []
-        whole = True
+        limits: list[float] = []  # what is not found is no more alike than the largest of these
         if entered:
-            wanted = min(count, entered)
-            whole = wanted == entered
-            found, apart = self._neighbours(vector, wanted)
-            # While a block enters the graph it is among the blocks as well.
-            places.append(found.astype(np.int64))
-            likeness.append(-apart)
+            nodes, apart = self._neighbours(vector, min(count, self._graph.num_elements))
+            if len(nodes) < self._graph.num_elements:
+                limits.append(-float(apart.max()))
+            found, alike = self._nodes.vectors(nodes.astype(np.int64), -apart)
+            # While a block enters the graph it is among the blocks as well, or newer than these.
+            places.append(found[found < entered])
+            likeness.append(alike[found < entered])
         for number, block in enumerate(blocks):
             first = entered + number * _BLOCK_ROWS
             rows = block[: total - first]
@@ -288,13 +350,14 @@ class Space:
             return Found(np.empty(0, np.int64), None)
         rows_found, alike = np.concatenate(places), np.concatenate(likeness)
         if len(alike) > count:
-            whole = False
-            best = np.argpartition(-alike, count - 1)[:count]
-            rows_found, alike = rows_found[best], alike[best]
+            kept = alike >= np.partition(alike, -count)[-count]  # copies stay together
+            if not kept.all():
+                limits.append(float(alike[~kept].max()))
+            rows_found = rows_found[kept]
         ids: IntArray = distinct(owners[rows_found])
-        if whole:
+        if not limits:
             return Found(ids, None)
-        worst = float(alike.min())
+        worst = max(limits)
         return Found(ids, 1 + worst / 2 if self._cosine else 1 / (1 - worst))
 
     def _neighbours(self, vector: Floats, wanted: int) -> tuple[npt.NDArray[Any], Floats]:
@@ -385,6 +448,12 @@ def _longer(numbers: IntArray, count: int, size: int) -> IntArray:
     found = np.empty(size, dtype=np.int64)
     found[:count] = numbers[:count]
     return found
+
+
+def _digests(vectors: npt.NDArray[Any]) -> IntArray:
+    """A number for each row; only equal rows have equal ones."""
+    hashes = [hashlib.blake2b(row.tobytes(), digest_size=8).digest() for row in vectors]
+    return np.frombuffer(b"".join(hashes), np.int64)
 
 
 def _marks(matrix: Floats, owners: IntArray) -> IntArray:

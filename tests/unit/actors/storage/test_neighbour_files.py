@@ -112,10 +112,11 @@ def test_a_server_saves_them_and_finds_them_at_its_next_start(
     ):
         assert cluster.write(text).status is Status.DONE
     index_of(server.view()).settle(60)
+    nodes = index_of(server.view()).spaces[3]._graph.num_elements
     cluster.pass_time(12)
     server.assembly.machine_thread.save_now(server.machine.replica.applied_index)
     cluster.settle()
     server.die()
     monkeypatch.setattr(neighbours.Space, "enter_block", lambda space: False)
     server.start()
-    assert index_of(server.view()).spaces[3]._entered == ROWS // BLOCK * BLOCK
+    assert index_of(server.view()).spaces[3]._entered == nodes

@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import threading
 import weakref
+from pathlib import Path
 from typing import Any
 
 import numpy as np
@@ -328,6 +329,40 @@ def test_quantised_vectors_are_as_near_as_they_were(monkeypatch: Any) -> None:
     assert found.reach is not None
     scores = (1 + data[found.ids] @ data[1_024]) / 2
     assert np.count_nonzero(scores >= found.reach) >= 18
+
+
+@pytest.mark.parametrize(
+    ("cosine", "options", "noise"),
+    [
+        (True, {}, 0),
+        (True, {}, 1e-7),
+        (True, {"vector.quantization.enabled": False}, 0),
+        (False, {}, 0),
+    ],
+)
+def test_copies_of_a_vector_do_not_hide_the_others(
+    monkeypatch: Any, tmp_path: Path, cosine: bool, options: dict[str, Any], noise: float
+) -> None:
+    """Quantisation makes copies of vectors that differ in their last bits, too."""
+    monkeypatch.setattr(neighbours.threading.Thread, "start", lambda thread: None)
+    rng = np.random.default_rng(3)
+    data = rng.normal(size=(3_072, 32)) + 1
+    copies = np.sort(rng.permutation(len(data))[:1_500])
+    data[copies] = 1 + noise * rng.normal(size=(len(copies), 32))
+    data = (data / np.linalg.norm(data, axis=1, keepdims=True)).astype(np.float32)
+    others = np.delete(np.arange(len(data)), copies)
+    space, resumed = (neighbours.Space(32, cosine, options) for _ in range(2))
+    for each in (space, resumed):
+        each.add(data, np.arange(len(data)))
+        while each.enter_block():
+            pass
+        assert sum(row in each.nearest(data[row], 10).ids for row in others[:300]) >= 297
+        assert set(each.nearest(data[copies[0]], 10).ids) <= set(copies)
+        assert set(each.nearest(data[copies[0]], 1_500).ids) >= set(copies)
+        saved = each.save(str(tmp_path / "graph"))
+        assert saved.graph.num_elements == len(others) + 1
+        if each is space:
+            resumed.resume(saved)
 
 
 def test_the_graph_of_neighbours_waits_while_many_are_written(monkeypatch: Any) -> None:
