@@ -22,6 +22,7 @@ import structlog
 
 from rayft.actors import formats, limits
 from rayft.actors.addresses import Place
+from rayft.actors.clock import server_clock
 from rayft.actors.errors import DAMAGED, DirectoryRefused, Restart
 from rayft.actors.execution.engine_factory import NewEngine
 from rayft.actors.execution.query_service import QueryService
@@ -103,7 +104,7 @@ class Surroundings:
 
     run_reads: Callable[[Callable[[], None]], None]
     fail: Callable[[BaseException], None]
-    clock: Callable[[], float] = time.monotonic  # seconds that only grow
+    clock: Callable[[], float] = server_clock  # seconds that only grow
     now: Callable[[], Moment] = time.time_ns  # the time of day, for queries
     time_of_day: Callable[[], float] = time.time  # the same, in seconds since 1970, for the log
     chance: random.Random = field(default_factory=random.Random)  # for queries

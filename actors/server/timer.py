@@ -7,9 +7,10 @@ until the deadline that it knew, looks whether there is a later one now, and sle
 from __future__ import annotations
 
 import threading
-import time
 from collections.abc import Callable
 from math import inf
+
+from rayft.actors.clock import server_clock
 
 __all__ = ["Timer"]
 
@@ -22,7 +23,7 @@ class Timer:
         clock: seconds that only grow.
     """
 
-    def __init__(self, tick: Callable[[], None], clock: Callable[[], float] = time.monotonic):
+    def __init__(self, tick: Callable[[], None], clock: Callable[[], float] = server_clock):
         self._tick = tick
         self._clock = clock
         self._deadline = inf

@@ -38,6 +38,7 @@ __all__ = ["Host", "Rig", "why_not"]
 CLIENT = 100  # the number of the host on which clients are
 HOME = "/home/rayft"  # of root, on every host
 RUN_SECONDS = 600.0
+SLEPT_SECONDS = 86_400
 _TOOLS = {
     "sshd": "openssh-server",
     "ssh": "openssh-client",
@@ -152,6 +153,8 @@ class Host:
         rig = self._rig
         rig.network.add(self.number)
         own = ["--mount", "--uts", "--ipc", "--pid", "--fork", "--kill-child", "--mount-proc"]
+        if Path("/proc/self/ns/time").exists():  # as if it had slept: its two clocks differ
+            own += ["--time", f"--boottime={self.number * SLEPT_SECONDS}"]
         network_file = f"/run/netns/{rig.network.namespace(self.number)}"
         boot = ["boot", self.name, rig.inside(self.disk), str(rig.common), *_kept()]
         with (rig.place.path / f"{self.name}.log").open("ab") as log:

@@ -1,0 +1,21 @@
+"""The clock of a server: seconds that only grow, and that also pass while the host sleeps.
+
+``time.monotonic`` stands still while a machine is suspended. A leader that woke up would take its
+read lease (``raft/lease.py``) for valid, though the others have long elected another leader.
+Never compare a reading of this clock with one of ``time.monotonic``.
+"""
+
+from __future__ import annotations
+
+import sys
+import time
+from collections.abc import Callable
+from functools import partial
+
+__all__ = ["server_clock"]
+
+server_clock: Callable[[], float]
+if sys.platform == "linux":
+    server_clock = partial(time.clock_gettime, time.CLOCK_BOOTTIME)
+else:  # on macOS this one counts sleep, and time.monotonic reads another
+    server_clock = partial(time.clock_gettime, time.CLOCK_MONOTONIC)
