@@ -1,7 +1,7 @@
 # An image of the database. In the project's directory:
 #
-#     docker build -f examples/Dockerfile -t rayft .
-#     docker run -p 7687:7687 -e NEO4J_AUTH=ada/secret -v rayft:/data --shm-size=256m rayft
+#     docker build -f examples/Dockerfile -t rayft:0.3.0 .
+#     docker run -p 7687:7687 -e NEO4J_AUTH=ada/secret -v rayft:/data --shm-size=256m rayft:0.3.0
 #
 # Without further arguments one container runs three servers: for trying it out, not for high availability.
 # examples/kubernetes.yaml runs one server in each of three pods.
@@ -19,5 +19,6 @@ VOLUME /data
 EXPOSE 7687
 STOPSIGNAL SIGTERM
 
-ENTRYPOINT ["memgraph_ha", "--durability_directory=/data"]
+ENV RAYFT_DURABILITY_DIRECTORY=/data
+ENTRYPOINT ["memgraph_ha"]
 CMD ["--bolt_address=0.0.0.0", "--bolt_advertised_address=localhost:7687", "--auth_enabled"]

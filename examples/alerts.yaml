@@ -1,10 +1,14 @@
 # Alert rules for Prometheus: list this file under rule_files in prometheus.yml.
-# promtool check rules examples/alerts.yaml
+# Each cluster is judged by itself. Servers belong to one cluster if they have the same labels job, namespace and
+# cluster; any of these may be missing.
 groups:
   - name: rayft
     rules:
       - alert: RayftHasNoLeader
-        expr: max(rayft_leader) < 1 or absent(rayft_leader)
+        expr: |
+          group by (job, namespace, cluster) (last_over_time(rayft_server_up[1d]))
+            unless group by (job, namespace, cluster) (rayft_leader == 1)
+            or absent(last_over_time(rayft_server_up[1d]))
         for: 30s
         labels: { severity: critical }
         annotations:
@@ -17,7 +21,13 @@ groups:
         annotations:
           summary: Server {{ $labels.server }} does not answer the leader.
       - alert: RayftCannotLoseAnotherServer
-        expr: sum(rayft_member_up) <= floor(count(rayft_member_up) / 2) + 1 and count(rayft_member_up) > 2
+        # Only voters count. Two servers may report the members for a moment, when the leader changes.
+        expr: |
+          count by (job, namespace, cluster) (
+            group by (job, namespace, cluster, server) (rayft_member_up == 1 and rayft_member_voter == 1)
+          ) <= floor((
+            count by (job, namespace, cluster) (group by (job, namespace, cluster, server) (rayft_member_voter == 1)) > 2
+          ) / 2) + 1
         for: 5m
         labels: { severity: critical }
         annotations:
@@ -35,12 +45,14 @@ groups:
         annotations:
           summary: Server {{ $labels.server }} has no good copy of the graph, and has been fetching one for 5 minutes.
       - alert: RayftManyElections
-        expr: max(rayft_term) - max(min_over_time(rayft_term[15m])) > 5
+        expr: |
+          max by (job, namespace, cluster) (rayft_term)
+            - max by (job, namespace, cluster) (min_over_time(rayft_term[15m])) > 5
         labels: { severity: warning }
         annotations:
           summary: More than 5 elections in 15 minutes. See whether hosts are overloaded, or their network loses packets.
       - alert: RayftErrors
-        expr: sum(rate(rayft_bolt_request_seconds_count{outcome="DatabaseError"}[5m])) > 0
+        expr: sum by (job, namespace, cluster) (rate(rayft_bolt_request_seconds_count{outcome="DatabaseError"}[5m])) > 0
         for: 5m
         labels: { severity: warning }
         annotations:

@@ -7,10 +7,19 @@
 #
 #     [[1, "10.0.0.11", 7001], [2, "10.0.0.12", 7001], [3, "10.0.0.13", 7001]]
 #
+# The first machine starts the other two. Give it a role that can do only that, once; without one, Ray would give it
+# full rights over EC2 and S3:
+#
+#     aws iam create-role --role-name rayft-head --assume-role-policy-document '{"Version": "2012-10-17", "Statement":
+#         [{"Effect": "Allow", "Principal": {"Service": "ec2.amazonaws.com"}, "Action": "sts:AssumeRole"}]}'
+#     aws iam put-role-policy --role-name rayft-head --policy-name workers --policy-document file://examples/aws-policy.json
+#     aws iam create-instance-profile --instance-profile-name rayft-head
+#     aws iam add-role-to-instance-profile --instance-profile-name rayft-head --role-name rayft-head
+#
 # ray down stops the machines and keeps them, with their disks; ray up starts the same ones again. To give
 # them up for good, terminate them at Amazon.
 
-cluster_name: rayft
+cluster_name: rayft  # also in aws-policy.json
 max_workers: 2
 
 provider:
@@ -34,13 +43,15 @@ available_node_types:
     min_workers: 0
     max_workers: 0
     resources: {}
-    node_config: &machine
-      InstanceType: m7i.large
-      ImageId: ami-0000000000000000  # Ubuntu 24.04 in your region
-      SubnetIds: [subnet-00000000000000000]
+    node_config:
+      <<: &machine
+        InstanceType: m7i.large
+        ImageId: ami-0000000000000000  # Ubuntu 24.04 in your region
+        SubnetIds: [subnet-00000000000000000]
+        BlockDeviceMappings:
+          - {DeviceName: /dev/sda1, Ebs: {VolumeSize: 100, VolumeType: gp3}}
       PrivateIpAddress: 10.0.0.11
-      BlockDeviceMappings:
-        - {DeviceName: /dev/sda1, Ebs: {VolumeSize: 100, VolumeType: gp3}}
+      IamInstanceProfile: {Name: rayft-head}
   server_2:
     min_workers: 1
     max_workers: 1

@@ -77,7 +77,10 @@ spec:
                 matchLabels: {app: rayft}
       containers:
         - name: rayft
-          image: rayft
+          # The image that you built and loaded into the nodes. If you pushed it to a registry instead, write its
+          # full name here, and remove the policy: without it, this name would be looked up at Docker Hub.
+          image: rayft:0.3.0
+          imagePullPolicy: Never
           args:
             - --server_id=$(SERVER_ID)
             - --coordination_config_file=/config/coordination.json
@@ -96,9 +99,24 @@ spec:
             - name: RAY_AUTH_TOKEN
               valueFrom: {secretKeyRef: {name: rayft-ray, key: token}}
           ports: [{name: bolt, containerPort: 7687}]
+          # A pod counts for the disruption budget only while its own server is up to date.
           readinessProbe:
-            httpGet: {path: /health/ready, port: bolt}
+            httpGet: {path: /health/caught-up, port: bolt}
             periodSeconds: 5
+            timeoutSeconds: 4
+            failureThreshold: 2
+          # A server may take long to read its graph: up to an hour.
+          startupProbe:
+            httpGet: {path: /health/server, port: bolt}
+            periodSeconds: 5
+            timeoutSeconds: 4
+            failureThreshold: 720
+          # The command replaces a dead server by itself. This ends one that is frozen for two minutes.
+          livenessProbe:
+            httpGet: {path: /health/server, port: bolt}
+            periodSeconds: 10
+            timeoutSeconds: 4
+            failureThreshold: 12
           resources:
             requests: {cpu: "1", memory: 2Gi}
           securityContext:

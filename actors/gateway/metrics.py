@@ -28,6 +28,8 @@ __all__ = ["Metrics"]
 
 SECONDS = (0.001, 0.003, 0.01, 0.03, 0.1, 0.3, 1.0, 3.0, 10.0, 30.0, 100.0)
 
+_VOTERS = ("leader", "follower", "witness")  # roles in SHOW SERVERS
+
 # By the items of SHOW STORAGE INFO.
 _STORAGE = {
     "vertex_count": ("rayft_nodes", "Nodes in the graph"),
@@ -82,9 +84,10 @@ class Metrics:
         self._term = self._gauge("rayft_term", "The server's term")
         self._storage = {item: self._gauge(*names) for item, names in _STORAGE.items()}
         self._member_up = self._gauge("rayft_member_up", "Whether the leader hears the member")
+        self._voter = self._gauge("rayft_member_voter", "Whether the member votes")
         self._lag = self._gauge("rayft_member_lag", "Log entries that the member lacks")
         self._told = [self._ails, self._leads, self._term, self._member_up, self._lag]
-        self._told += self._storage.values()
+        self._told += [self._voter, *self._storage.values()]
 
     def _gauge(self, name: str, text: str) -> Gauge:
         return Gauge(name, text, ("server",), registry=self._registry)
@@ -107,6 +110,7 @@ class Metrics:
                 self._storage[item].labels(home).set(value)
         for member in members:
             self._member_up.labels(member["id"]).set(member["health"] == "up")
+            self._voter.labels(member["id"]).set(member["role"] in _VOTERS)
             if member["lag"] is not None:
                 self._lag.labels(member["id"]).set(member["lag"])
         return generate_latest(self._registry).decode()

@@ -300,6 +300,8 @@ def _show_version(context: click.Context, _parameter: click.Parameter, wanted: b
     "--durability_directory",
     metavar="DIRECTORY",
     default="rayft_data",
+    envvar="RAYFT_DURABILITY_DIRECTORY",
+    show_envvar=True,
     show_default=True,
     help="Data directory. Server N writes to DIRECTORY/server_N. Created if it does not exist.",
 )

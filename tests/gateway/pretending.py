@@ -31,7 +31,10 @@ __all__ = ["PretendingServer"]
 TOLD: dict[Op, Any] = {
     Op.RAFT_INFO: [True, 7],
     Op.STORAGE_INFO: [[1, "vertex_count", 40], [1, "edge_count", 50], [1, "health", "ails"]],
-    Op.ADMINISTER: [["id", "health", "lag"], [[1, "up", 0], [2, "up", 3], [3, "unknown", None]]],
+    Op.ADMINISTER: [
+        ["id", "role", "health", "lag"],
+        [[1, "leader", "up", 0], [2, "follower", "up", 3], [3, "learner", "unknown", None]],
+    ],
 }
 ROWS_IN_PIECE = 250
 ROW = "x" * 1_000

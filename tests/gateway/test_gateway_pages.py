@@ -83,6 +83,9 @@ def test_metrics(gateway: GatewayProcess) -> None:
         'rayft_member_up{server="1"}': 1,
         'rayft_member_up{server="2"}': 1,
         'rayft_member_up{server="3"}': 0,
+        'rayft_member_voter{server="1"}': 1,
+        'rayft_member_voter{server="2"}': 1,
+        'rayft_member_voter{server="3"}': 0,
         'rayft_member_lag{server="1"}': 0,
         'rayft_member_lag{server="2"}': 3,
     }

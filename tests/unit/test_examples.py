@@ -6,6 +6,7 @@ import json
 import re
 import shutil
 import subprocess
+import tomllib
 from pathlib import Path
 from typing import Any
 
@@ -13,6 +14,7 @@ import pytest
 import yaml
 from ray.autoscaler._private.util import prepare_config, validate_config
 
+from rayft.actors.cli import main
 from rayft.actors.launch.options import parse, plan_launch
 
 ROOT = Path(__file__).resolve().parents[2]
@@ -45,8 +47,8 @@ def test_systemd_takes_the_unit(tmp_path: Path) -> None:
     assert (done.returncode, done.stdout + done.stderr) == (0, "")
 
 
-def _documents() -> list[dict[str, Any]]:
-    return list(yaml.safe_load_all((EXAMPLES / "kubernetes.yaml").read_text("utf-8")))
+def _documents(name: str = "kubernetes.yaml") -> list[dict[str, Any]]:
+    return list(yaml.safe_load_all((EXAMPLES / name).read_text("utf-8")))
 
 
 def _dockerfile() -> dict[str, str]:
@@ -64,14 +66,15 @@ def test_the_image_gets_nothing_that_git_ignores() -> None:
     assert git <= docker
 
 
-def test_the_image_starts_servers(tmp_path: Path) -> None:
+def test_the_image_starts_servers(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
     """As far as can be said without an engine for containers: its flags make a plan."""
     image = _dockerfile()
-    entry, arguments = json.loads(image["ENTRYPOINT"]), json.loads(image["CMD"])
-    assert entry[0] == "memgraph_ha" and image["USER"] == "10001"
-    data = [f"--durability_directory={tmp_path}"]
-    assert entry[1:] == ["--durability_directory=/data"] and image["VOLUME"] == "/data"
-    plan = plan_launch(parse([*data, *arguments]))
+    variable, _, data = image["ENV"].partition("=")
+    assert image["USER"] == "10001" and image["VOLUME"] == data == "/data"
+    monkeypatch.setenv(variable, str(tmp_path))
+    program, *arguments = json.loads(image["ENTRYPOINT"]) + json.loads(image["CMD"])
+    plan = plan_launch(parse(arguments))
+    assert (program, plan.durability_directory) == ("memgraph_ha", tmp_path)
     assert len(plan.servers) == 3 and plan.bolt.authentication.enabled
 
 
@@ -105,3 +108,45 @@ def test_each_pod_starts_its_server(tmp_path: Path, server_id: int) -> None:
     assert server.member.host == f"{name}.{stateful['spec']['serviceName']}"
     assert plan.bolt.advertised_host.startswith(server.member.host)
     assert server.bolt_port == container["ports"][0]["containerPort"]
+
+
+def _containers() -> tuple[dict[str, Any], dict[str, Any]]:
+    """Those of the servers and of the backup."""
+    stateful, (cron,) = _documents()[-1], _documents("kubernetes-backup.yaml")
+    pods = stateful["spec"]["template"], cron["spec"]["jobTemplate"]["spec"]["template"]
+    return pods[0]["spec"]["containers"][0], pods[1]["spec"]["containers"][0]
+
+
+def test_pods_take_the_image_that_was_built_and_no_other() -> None:
+    version = tomllib.loads((ROOT / "pyproject.toml").read_text("utf-8"))["project"]["version"]
+    assert f"-t rayft:{version} " in (EXAMPLES / "Dockerfile").read_text("utf-8")
+    for container in _containers():
+        assert (container["image"], container["imagePullPolicy"]) == (f"rayft:{version}", "Never")
+
+
+def test_the_cron_job_reaches_the_backup_command(capsys: pytest.CaptureFixture[str]) -> None:
+    _, *arguments = json.loads(_dockerfile()["ENTRYPOINT"]) + _containers()[1]["args"]
+    with pytest.raises(SystemExit) as end:
+        main([*arguments, "--help"])  # an unknown flag is refused before help is shown
+    assert end.value.code == 0
+    assert capsys.readouterr().out.startswith("Usage: memgraph_ha backup")
+
+
+def test_probes_ask_about_the_pods_own_server() -> None:
+    server = _containers()[0]
+    paths = [server[f"{k}Probe"]["httpGet"]["path"] for k in ("readiness", "startup", "liveness")]
+    assert paths == ["/health/caught-up", "/health/server", "/health/server"]
+
+
+def test_only_the_first_machine_at_amazon_has_a_role_and_that_is_ours() -> None:
+    """Without a profile in the file, Ray makes one with full rights over EC2 and S3."""
+    cloud = yaml.safe_load((EXAMPLES / "aws.yaml").read_text("utf-8"))
+    machines = {name: kind["node_config"] for name, kind in cloud["available_node_types"].items()}
+    with_role = [name for name, machine in machines.items() if "IamInstanceProfile" in machine]
+    assert with_role == [cloud["head_node_type"]]
+    for rule in json.loads((EXAMPLES / "aws-policy.json").read_text("utf-8"))["Statement"]:
+        actions = [rule["Action"]] if isinstance(rule["Action"], str) else rule["Action"]
+        assert all(re.fullmatch(r"ec2:\w+", action) for action in actions)
+        if rule["Resource"] == "arn:aws:ec2:*:*:instance/*":
+            (value,) = rule["Condition"]["StringEquals"].values()
+            assert value in (cloud["cluster_name"], "RunInstances")

@@ -13,7 +13,7 @@ from pathlib import Path
 
 import pytest
 
-MANIFEST = Path(__file__).resolve().parents[2] / "examples" / "kubernetes.yaml"
+MANIFESTS = (Path(__file__).resolve().parents[2] / "examples").glob("kubernetes*.yaml")
 PROGRAMS = ("etcd", "kube-apiserver", "kubectl", "openssl")
 TOKEN = "a-token"
 # From conda-forge: kubernetes-server, kubernetes-client and etcd.
@@ -90,7 +90,8 @@ def test_the_manifest_is_taken_without_a_warning(kubectl: list[str]) -> None:
     standard = [f"pod-security.kubernetes.io/{mode}=restricted" for mode in ("enforce", "warn")]
     labelled = run(kubectl, "label", "namespace", "default", *standard)
     assert labelled.returncode == 0, labelled.stderr
-    options = ("--validate=strict", "--warnings-as-errors")
-    applied = run(kubectl, "apply", "--dry-run=server", *options, "-f", str(MANIFEST))
+    options = ["--validate=strict", "--warnings-as-errors"]
+    options += [f"--filename={manifest}" for manifest in MANIFESTS]
+    applied = run(kubectl, "apply", "--dry-run=server", *options)
     assert (applied.returncode, applied.stderr) == (0, "")
-    assert applied.stdout.count("created (server dry run)") == 5
+    assert applied.stdout.count("created (server dry run)") == 6

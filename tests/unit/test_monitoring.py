@@ -4,7 +4,10 @@ from __future__ import annotations
 
 import json
 import re
+import shutil
+import subprocess
 from pathlib import Path
+from typing import Any
 
 import pytest
 import yaml
@@ -32,3 +35,58 @@ def test_each_metric_exists(name: str) -> None:
     asked = {metric for question in questions(name) for metric in _METRIC.findall(question)}
     assert len(asked) > 5
     assert asked <= known
+
+
+def cluster(job: str, members: str, *, leads: bool = True, term: str = "1x30") -> dict[str, str]:
+    """Series with their values, one a minute. A member is a V(oter) or R(eplica), small if down."""
+    first = f'{{job="{job}", instance="1", server="1"}}'
+    series = {f"rayft_server_up{first}": "1x30", f"rayft_term{first}": term}
+    series[f"rayft_leader{first}"] = f"{leads:d}x30"
+    for server, kind in enumerate(members if leads else "", 1):
+        labels = f'{{job="{job}", instance="1", server="{server}"}}'
+        series[f"rayft_member_up{labels}"] = f"{kind.isupper():d}x30"
+        series[f"rayft_member_voter{labels}"] = f"{kind in 'Vv':d}x30"
+    return series
+
+
+GONE = dict.fromkeys(cluster("a", "VVV"), "1x3 stale")
+# Alert, series, and the jobs for which it fires after twenty minutes.
+CASES = [
+    ("RayftCannotLoseAnotherServer", cluster("a", "VVV"), []),
+    ("RayftCannotLoseAnotherServer", cluster("a", "VVv"), ["a"]),
+    ("RayftCannotLoseAnotherServer", cluster("a", "VVvRRR"), ["a"]),
+    ("RayftCannotLoseAnotherServer", cluster("a", "VVVrr"), []),
+    ("RayftCannotLoseAnotherServer", cluster("a", "VRR"), []),
+    ("RayftCannotLoseAnotherServer", cluster("a", "VVVVv"), []),
+    ("RayftCannotLoseAnotherServer", cluster("a", "VVv") | cluster("b", "VVVVV"), ["a"]),
+    ("RayftHasNoLeader", cluster("a", "VVV"), []),
+    ("RayftHasNoLeader", cluster("a", "VVV", leads=False) | cluster("b", "VVV"), ["a"]),
+    ("RayftHasNoLeader", GONE | cluster("b", "VVV"), ["a"]),
+    ("RayftHasNoLeader", {}, [""]),
+    ("RayftManyElections", cluster("a", "VVV") | cluster("b", "VVV", term="90x30"), []),
+    (
+        "RayftManyElections",
+        cluster("a", "VVV", term="1+1x30") | cluster("b", "VVV", term="90x30"),
+        ["a"],
+    ),
+]
+
+
+def promtool_case(alert: str, series: dict[str, str], jobs: list[str]) -> dict[str, Any]:
+    firing = f'group by (job) (ALERTS{{alertname="{alert}", alertstate="firing"}})'
+    expected = [{"labels": f'{{job="{job}"}}' if job else "{}", "value": 1} for job in jobs]
+    return {
+        "interval": "1m",
+        "input_series": [{"series": name, "values": values} for name, values in series.items()],
+        "promql_expr_test": [{"expr": firing, "eval_time": "20m", "exp_samples": expected}],
+    }
+
+
+@pytest.mark.skipif(shutil.which("promtool") is None, reason="needs promtool, of Prometheus")
+def test_alerts_fire_for_the_cluster_in_trouble_and_for_no_other(tmp_path: Path) -> None:
+    tests = [promtool_case(*case) for case in CASES]
+    file = tmp_path / "tests.yaml"
+    file.write_text(yaml.safe_dump({"rule_files": [str(EXAMPLES / "alerts.yaml")], "tests": tests}))
+    command = ["promtool", "test", "rules", str(file)]
+    done = subprocess.run(command, capture_output=True, text=True, timeout=60)
+    assert done.returncode == 0, done.stdout + done.stderr

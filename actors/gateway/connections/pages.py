@@ -10,6 +10,11 @@ A load balancer may ask whether to send clients here. The gateway knows the answ
     GET /health/alive     it answers at all
     GET /health/ready     it takes queries: it is not about to end, and knows who could answer them
     GET /health/writable  it takes writes as well: it reaches who leads
+
+A supervisor such as Kubernetes asks about the gateway's own server (``server_probe.py``)::
+
+    GET /health/server     the server answers
+    GET /health/caught-up  the server is a member, and has all that the leader had a moment ago
 """
 
 from __future__ import annotations
@@ -28,6 +33,7 @@ from rayft.actors.errors import NotDone
 from rayft.actors.gateway.audit import AuditLog
 from rayft.actors.gateway.authentication import Authenticator
 from rayft.actors.gateway.bolt_requests import NEO4J_VERSION
+from rayft.actors.gateway.connections.server_probe import ServerProbe
 from rayft.actors.gateway.connections.web_files import web_file
 from rayft.actors.gateway.metrics import Metrics
 from rayft.actors.gateway.router import Router
@@ -71,6 +77,11 @@ class Pages:
         self._authenticator = authenticator
         self._metrics = metrics
         self._open_metrics = open_metrics
+        probe = ServerProbe(router)
+        self._probes = {
+            "/health/server": probe.why_not_answering,
+            "/health/caught-up": probe.why_not_caught_up,
+        }
         self.audit: AuditLog | None = None  # hears of logins that failed
 
     async def answer(self, request: Request, client: str, encrypted: bool) -> Page:
@@ -78,6 +89,8 @@ class Pages:
         if request.method != "GET":
             return Page(405, "This is the port of a database (Bolt): GET only.\n")
         path = request.path.partition("?")[0]
+        if path in self._probes:
+            return Page(*_verdict(path, await self._probes[path]()))
         if path.startswith("/health"):
             return Page(*health(path, self._router))
         if path == "/metrics":
@@ -147,9 +160,15 @@ def health(path: str, router: Router) -> tuple[int, str]:
     """The status of HTTP for ``path``, and a text that says why."""
     question = path.removeprefix("/health/")
     if question not in ("alive", "ready", "writable"):
-        return NOT_FOUND, "Use /health/alive, /health/ready or /health/writable.\n"
+        return NOT_FOUND, "Below /health/ are alive, ready, writable, server and caught-up.\n"
     why = "" if question == "alive" else _why_not(router, writes=question == "writable")
-    return (UNAVAILABLE, f"{why}\n") if why else (OK, f"{question}\n")
+    return _verdict(path, why)
+
+
+def _verdict(path: str, why_not: str) -> tuple[int, str]:
+    if why_not:
+        return UNAVAILABLE, f"{why_not}\n"
+    return OK, path.removeprefix("/health/") + "\n"
 
 
 def _why_not(router: Router, *, writes: bool) -> str:

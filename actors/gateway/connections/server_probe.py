@@ -1,0 +1,85 @@
+"""Whether a gateway's own server runs and is up to date, for Kubernetes and other supervisors.
+
+A gateway passes queries on to other servers, so it stays ready for clients while its own server is
+dead or frozen. Whoever is about to take another host away must know about the server itself.
+"""
+
+from __future__ import annotations
+
+import asyncio
+from typing import Any
+
+from rayft.actors.auth.login_context import ACTING, CLUSTER
+from rayft.actors.errors import RayftError
+from rayft.actors.gateway import error_texts
+from rayft.actors.gateway.replies import answer_of
+from rayft.actors.gateway.router import Router, ServerLost
+from rayft.actors.gateway.statements import AdministrationFailed, gather_administration
+from rayft.actors.rpc.requests import Op
+from rayft.actors.statements.administration import OPEN_NOTE
+
+__all__ = ["ServerProbe"]
+
+# How long the server may take to receive what the leader had when it was first asked.
+CATCH_UP_SECONDS_MAX = 2.0
+POLL_SECONDS = 0.05
+
+Row = dict[str, Any]
+
+
+class ServerProbe:
+    """Belongs to a gateway's event loop. Each method returns why not, or "" if all is well."""
+
+    def __init__(self, router: Router) -> None:
+        self._router = router
+        self._running: asyncio.Task[str] | None = None
+
+    async def why_not_answering(self) -> str:
+        """Asks the own server alone, so the answer does not depend on a leader."""
+        ACTING.set(CLUSTER)
+        try:
+            await answer_of(self._router, self._router.home, Op.RAFT_INFO)
+        except (RayftError, ServerLost, TimeoutError):
+            return f"Server {self._router.home} does not answer."
+        return ""
+
+    async def why_not_caught_up(self) -> str:
+        """Anybody may ask, so those who ask at the same time share the work."""
+        if self._running is None or self._running.done():
+            self._running = asyncio.create_task(self._look())
+        return await asyncio.shield(self._running)
+
+    async def _look(self) -> str:
+        if self._router.leaving:
+            return error_texts.LEAVING
+        if problem := await self.why_not_answering():
+            return problem
+        problem = "No leader answers, so it is not known whether this server is up to date."
+        target = None
+        try:
+            async with asyncio.timeout(CATCH_UP_SECONDS_MAX):
+                while True:
+                    columns, rows = await gather_administration(self._router, b"SHOW SERVERS")
+                    servers = [dict(zip(columns, row, strict=True)) for row in rows]
+                    if target is None:
+                        target = max(row["match_index"] or 0 for row in servers)
+                    if not (problem := _problem(servers, self._router.home, target)):
+                        break
+                    await asyncio.sleep(POLL_SECONDS)
+        except (AdministrationFailed, RayftError, ServerLost, TimeoutError):
+            pass
+        return problem
+
+
+def _problem(servers: list[Row], server_id: int, target: int) -> str:
+    """What the leader's table has against a server whose log should reach ``target``."""
+    row = next((row for row in servers if row["id"] == server_id), None)
+    if row is None or row["role"] in ("joining", "removed", "waiting"):
+        return f"Server {server_id} is not a full member of the cluster."
+    if row["health"] != "up":
+        return f"The leader does not hear server {server_id}."
+    if troubles := [note for note in row["note"].split("; ") if note not in ("", OPEN_NOTE)]:
+        return f"Server {server_id}: {'; '.join(troubles)}."
+    if (lacking := target - (row["match_index"] or 0)) > 0:
+        return f"Server {server_id} lacks {lacking} entries of the log."
+    return ""

@@ -1,0 +1,69 @@
+"""When a gateway says that its own server is up to date, by the leader's table of servers."""
+
+from __future__ import annotations
+
+import asyncio
+from types import SimpleNamespace
+from typing import Any
+
+import pytest
+
+from rayft.actors.errors import NoLeader
+from rayft.actors.gateway.connections import server_probe
+from rayft.actors.statements.administration import OPEN_NOTE
+
+WELL = {"id": 2, "role": "follower", "health": "up", "match_index": 10, "note": ""}
+
+
+def verdicts(monkeypatch: pytest.MonkeyPatch, *tables: Any, callers: int = 1) -> list[str]:
+    """Each table is the leader's last index and what differs in server 2's row, or an error."""
+    left = list(tables)
+
+    async def answers(*_: Any) -> None:
+        await asyncio.sleep(0)
+
+    async def show_servers(*_: Any) -> Any:
+        table = left.pop(0) if left else NoLeader("no leader")
+        if isinstance(table, Exception):
+            raise table
+        rows = WELL | {"id": 1, "role": "leader", "match_index": table[0]}, WELL | table[1]
+        return list(WELL), [list(row.values()) for row in rows]
+
+    async def ask() -> list[str]:
+        probe = server_probe.ServerProbe(SimpleNamespace(home=2, leaving=False))  # type: ignore[arg-type]
+        return await asyncio.gather(*(probe.why_not_caught_up() for _ in range(callers)))
+
+    monkeypatch.setattr(server_probe, "answer_of", answers)
+    monkeypatch.setattr(server_probe, "gather_administration", show_servers)
+    monkeypatch.setattr(server_probe, "POLL_SECONDS", 0)
+    return asyncio.run(ask())
+
+
+@pytest.mark.parametrize("row", [{}, {"role": "witness"}, {"role": "learner"}, {"note": OPEN_NOTE}])
+def test_a_member_with_the_whole_log(monkeypatch: pytest.MonkeyPatch, row: Any) -> None:
+    assert verdicts(monkeypatch, (10, row)) == [""]
+
+
+@pytest.mark.parametrize(
+    ("table", "reason"),
+    [
+        (NoLeader("no leader"), "No leader answers"),
+        ((15, {}), "lacks 5 entries"),
+        ((10, {"health": "down", "match_index": None}), "does not hear"),
+        ((10, {"role": "joining"}), "not a full member"),
+        ((10, {"id": 3}), "not a full member"),
+        ((10, {"note": "is applying its log"}), "is applying its log"),
+    ],
+)
+def test_why_not(monkeypatch: pytest.MonkeyPatch, table: Any, reason: str) -> None:
+    assert reason in verdicts(monkeypatch, table)[0]
+
+
+def test_under_load_it_is_enough_to_reach_where_the_leader_was(
+    monkeypatch: pytest.MonkeyPatch,
+) -> None:
+    assert verdicts(monkeypatch, (15, {}), (30, {"match_index": 15})) == [""]
+
+
+def test_callers_share_one_question_to_the_leader(monkeypatch: pytest.MonkeyPatch) -> None:
+    assert verdicts(monkeypatch, (10, {}), callers=3) == [""] * 3
