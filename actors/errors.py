@@ -18,6 +18,9 @@
 
 from __future__ import annotations
 
+import errno
+import os
+
 __all__ = [
     "DAMAGED",
     "OLDER",
@@ -33,6 +36,7 @@ __all__ = [
     "RayftError",
     "Restart",
     "ServerRemoved",
+    "explain_disk_error",
 ]
 
 
@@ -102,3 +106,10 @@ class DiskFailure(RayftError):
 
     process ends and the next one starts from what is on the disk (PostgreSQL's fsync lesson, 2018).
     """
+
+
+def explain_disk_error(error: BaseException) -> str:
+    """The text of an error for an operator, with the remedy if a disk is full."""
+    text = str(error)
+    full = any(os.strerror(number) in text for number in (errno.ENOSPC, errno.EDQUOT))
+    return f"{text}. A disk is full: free some space on it." if full else text

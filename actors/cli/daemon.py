@@ -28,6 +28,7 @@ import subprocess
 import sys
 import time
 from collections.abc import Sequence
+from contextlib import suppress
 from dataclasses import dataclass
 from pathlib import Path
 from typing import Any
@@ -39,6 +40,7 @@ from rayft.actors.cli.subcommand import NOT_DONE_STATUS, PROGRAM
 from rayft.actors.config import is_loopback, load_coordination
 from rayft.actors.launch.options import BAD_CONFIGURATION_STATUS, check, parse
 from rayft.actors.launch.prctl import end_with_parent, set_name
+from rayft.actors.launch.preflight import check_room
 from rayft.actors.launch.ray_token import put_token_back
 
 __all__ = ["DaemonFiles", "keep", "start", "stop"]
@@ -169,6 +171,7 @@ def start(arguments: Sequence[str]) -> int:
     if not new:
         _compare(files, server_id, arguments)
     else:
+        check_room(plan.durability_directory)  # the daemon has no output of its own
         daemon = [*PROGRAM, "keep", *arguments]
         subprocess.Popen(  # noqa: S603  # our own argument list, no shell
             daemon,
@@ -302,9 +305,13 @@ class _Daemon:
     def begin(self) -> subprocess.Popen[bytes]:
         """Start the command, with a new log."""
         log = self._files.log
-        if log.exists():
-            os.replace(log, log.with_name(log.name + ".old"))
-        with log.open("wb") as output:
+        try:
+            if log.exists():
+                os.replace(log, log.with_name(log.name + ".old"))
+            output = log.open("wb")
+        except OSError:  # the disk is full; the command must run again when there is room
+            output = open(os.devnull, "wb")  # noqa: SIM115
+        with output:
             return subprocess.Popen(  # noqa: S603  # our own argument list, no shell
                 [*PROGRAM, *self._arguments],
                 stdin=subprocess.DEVNULL,
@@ -358,7 +365,7 @@ class _Daemon:
             child.wait()
 
     def _say(self, line: str) -> None:
-        with self._files.log.open("a", encoding="utf-8") as log:
+        with suppress(OSError), self._files.log.open("a", encoding="utf-8") as log:
             log.write(line + "\n")
 
 

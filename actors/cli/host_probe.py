@@ -67,6 +67,8 @@ def _version(package: str) -> str:
 
 def _token() -> str:
     """A fingerprint of Ray's token, which itself stays where it is."""
+    if (os.environ.get("RAY_AUTH_MODE") or "token").lower() != "token":
+        return ""
     path = os.environ.get("RAY_AUTH_TOKEN_PATH") or "~/.ray/auth_token"
     token = os.environ.get("RAY_AUTH_TOKEN", "")
     try:

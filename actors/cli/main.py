@@ -7,6 +7,7 @@ directory, that is there already: its module is imported then, and does the rest
 from __future__ import annotations
 
 import difflib
+import errno
 import importlib
 import os
 import shutil
@@ -23,7 +24,7 @@ from math import inf
 from typing import TYPE_CHECKING, Any, NoReturn
 
 from rayft.actors.config import is_loopback
-from rayft.actors.errors import DirectoryRefused, RayftError
+from rayft.actors.errors import DirectoryRefused, RayftError, explain_disk_error
 from rayft.actors.launch.leftovers import end_descendants
 from rayft.actors.launch.options import BAD_CONFIGURATION_STATUS, LaunchPlan, check, parse
 from rayft.actors.launch.prctl import adopt_orphans
@@ -82,6 +83,17 @@ def main(argv: Sequence[str] | None = None) -> None:
     Exits with 0 after a clean stop, also that of a server that was removed from its cluster; with 2
     for a bad configuration, also if the server was removed before; with 1 otherwise.
     """
+    try:
+        _run(argv)
+    except OSError as error:
+        if error.errno not in (errno.ENOSPC, errno.EDQUOT):
+            raise
+        with suppress(OSError):  # the output may go to the same disk
+            print(f"memgraph_ha: {explain_disk_error(error)}", file=sys.stderr, flush=True)
+        _exit(FAILURE_STATUS)
+
+
+def _run(argv: Sequence[str] | None) -> None:
     environment = dict(os.environ)
     arguments = list(sys.argv[1:] if argv is None else argv)
     if arguments and arguments[0] in SUBCOMMANDS:
@@ -134,7 +146,8 @@ def _exit(status: int) -> NoReturn:
 
 def _start_anew(environment: dict[str, str]) -> NoReturn:
     """Put this command, as it was called, in the place of this process; what is installed runs."""
-    sys.stdout.flush()
+    with suppress(OSError):
+        sys.stdout.flush()
     end_descendants()
     for name in os.listdir("/proc/self/fd") if os.path.exists("/proc/self/fd") else ():
         if int(name) > 2:
@@ -157,8 +170,9 @@ def report(line: str) -> None:
     """A line for the operator. Servers go on when nobody reads it any more (``| head -5``)."""
     try:
         print(line, file=_STDOUT, flush=True)
-    except OSError:
-        os.dup2(os.open(os.devnull, os.O_WRONLY), _STDOUT.fileno())
+    except OSError as error:
+        if error.errno not in (errno.ENOSPC, errno.EDQUOT):  # else there may be room again later
+            os.dup2(os.open(os.devnull, os.O_WRONLY), _STDOUT.fileno())
 
 
 class End(Enum):
@@ -223,7 +237,9 @@ def launch(plan: LaunchPlan, life: Life) -> End:
             here = ray_node.this_node()
             nodes = {s.member.server_id: here for s in plan.servers}
         else:
-            ray_node.connect_ray(os.environ.get("RAY_ADDRESS"))
+            address = os.environ.get("RAY_ADDRESS")
+            report(_foreign_ray_warning(address))
+            ray_node.connect_ray(address)
             nodes = {s.member.server_id: ray_node.node_of_host(s.member.host) for s in plan.servers}
         _on_signals(life)  # Ray has installed its own
         if not stopped.is_set() and not _only_head(plan):
@@ -247,6 +263,15 @@ def launch(plan: LaunchPlan, life: Life) -> End:
         report("Ray has ended on this host")
     report("starting anew ..." if end in _ANEW else "stopped")
     return end
+
+
+def _foreign_ray_warning(address: str | None) -> str:
+    where = f"the Ray cluster at {address} (RAY_ADDRESS)" if address else "an existing Ray cluster"
+    return (
+        f"warning: the servers run on {where}. The database ends when this command does, and about "
+        "60 s after that cluster's head. For high availability, start each host with --server_id"
+        + ("; for a Ray of the database's own, unset RAY_ADDRESS" if address else "")
+    )
 
 
 def _patience_with_head(plan: LaunchPlan) -> float:

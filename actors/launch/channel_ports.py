@@ -1,14 +1,19 @@
 """At which port a server listens for servers and gateways of other hosts.
 
-It follows from the RPC port, as Redis Cluster's bus port does from Redis's, so that a firewall's
-rules can be written beforehand and several servers on one machine do not meet. Nobody has to be
-told: servers announce theirs when they are introduced.
+By default it follows from the RPC port, as Redis Cluster's bus port does from Redis's, so that a
+firewall's rules can be written beforehand and several servers on one machine do not meet. Servers
+announce theirs when they are introduced. A host that must find the others without Ray's head asks
+at the ports that it has heard of (``PeerPorts``).
 """
 
 from __future__ import annotations
 
+import json
+import os
 from collections.abc import Callable, Iterable, Sequence
+from contextlib import suppress
 from dataclasses import replace
+from pathlib import Path
 from typing import TYPE_CHECKING, Any
 
 import click
@@ -18,7 +23,7 @@ from rayft.actors.config import PORT_MAX, Coordination, refuse_flag
 if TYPE_CHECKING:
     from rayft.actors.launch.options import ServerPlan
 
-__all__ = ["channel_option", "channel_port", "with_channel_ports"]
+__all__ = ["PeerPorts", "channel_option", "channel_port", "with_channel_ports"]
 
 DISTANCE = 10_000
 
@@ -76,3 +81,38 @@ def _check(chosen: int, taken: set[int]) -> None:
     if chosen in taken:
         message = f"{chosen} is a Bolt port or an RPC port of the same machine"
         refuse_flag("--channel_port", message, "choose another port, or leave the flag out")
+
+
+class PeerPorts:
+    """The channel ports that other servers have announced, kept in a file across restarts.
+
+    ``chosen``: this host's own port if the flag has set it, else 0. For one thread.
+    """
+
+    def __init__(self, file: Path | None = None, chosen: int = 0) -> None:
+        self._file = file
+        self._chosen = chosen
+        self._ports: dict[int, int] = {}  # by server id
+        if file is not None:
+            with suppress(OSError, ValueError, TypeError, AttributeError):  # it is only a hint
+                self._ports = {int(k): int(v) for k, v in json.loads(file.read_bytes()).items()}
+
+    def candidates(self, server_id: int, rpc_port: int) -> set[int]:
+        """Where a server may listen. Operators tend to give all hosts the same flags."""
+        known = [self._ports[server_id]] if server_id in self._ports else self._ports.values()
+        return {*known, self._chosen, channel_port(rpc_port)} - {0}
+
+    def remember(self, server_id: int, endpoints: Sequence[str]) -> None:
+        """Take the port out of what a server's introduction says."""
+        ports = [int(one.rpartition(":")[2]) for one in endpoints if one.startswith("tcp:")]
+        if not ports or self._ports.get(server_id) == ports[-1]:
+            return
+        self._ports[server_id] = ports[-1]  # the one for other hosts comes last
+        if self._file is not None:
+            new = self._file.with_suffix(".new")
+            with suppress(OSError):  # a full disk must not keep servers from meeting
+                with new.open("w", encoding="utf-8") as output:
+                    json.dump(self._ports, output)
+                    output.flush()
+                    os.fsync(output.fileno())
+                new.replace(self._file)

@@ -11,6 +11,8 @@ from __future__ import annotations
 import threading
 import time
 from collections.abc import Callable, Mapping, Sequence
+from concurrent.futures import as_completed
+from contextlib import suppress
 from dataclasses import replace
 from typing import Any
 
@@ -19,7 +21,7 @@ import structlog
 from ray.exceptions import RayError
 
 from rayft.actors.addresses import parse_address, write_host_port
-from rayft.actors.launch.channel_ports import channel_port
+from rayft.actors.launch.channel_ports import PeerPorts
 from rayft.actors.rpc.bridge import RemoteActor, as_seen_from_afar
 from rayft.actors.rpc.introduction import Introduction
 
@@ -31,12 +33,13 @@ ANSWER_SECONDS_MAX = 5.0
 
 
 class Discovery:
-    """See the module.
+    """Finds the servers and gateways of other hosts, and introduces them and ours.
 
     Args:
         ours: what this command runs now.
         report: takes a line for the operator.
         endpoint: where this command's server listens for other hosts; "" if all are on one machine.
+        ports: where the servers of other hosts do.
     """
 
     def __init__(
@@ -44,13 +47,15 @@ class Discovery:
         ours: Callable[[], list[Introduction]],
         report: Callable[[str], None],
         endpoint: str = "",
+        ports: PeerPorts | None = None,
     ) -> None:
         self._ours = ours
         self._report = report
         self._endpoint = endpoint
+        self._ports = ports or PeerPorts()
         self._known: dict[str, Introduction] = {}  # by actor name
-        # On hosts with a Ray of their own: by the endpoint of their server, then by kind and key.
-        self._apart: dict[str, dict[tuple[str, int], Introduction]] = {}
+        # On hosts with a Ray of their own: by the id of their server, then by kind and key.
+        self._apart: dict[int, dict[tuple[str, int], Introduction]] = {}
         self._lock = threading.Lock()
 
     def known(self) -> list[Introduction]:
@@ -92,25 +97,29 @@ class Discovery:
         asked = {}
         for server_id in set(members) - there:
             host, rpc_port = parse_address(members[server_id])
-            endpoint = "tcp:" + write_host_port(host, channel_port(rpc_port))
-            asked[endpoint] = RemoteActor(endpoint).introductions.remote().future()
-        deadline = time.monotonic() + ANSWER_SECONDS_MAX
-        for endpoint, call in asked.items():
-            try:
-                found = call.result(max(0.0, deadline - time.monotonic()))
-            except (RayError, TimeoutError):
-                continue  # whoever was there stays known: it may be a broken cable
-            now = {
-                (one.kind, one.key or one.incarnation): replace(
-                    one, handle=RemoteActor(endpoint, one.key)
-                )
-                for one in found
-            }
-            with self._lock:
-                before = self._apart.get(endpoint, {})
-                self._apart[endpoint] = now
-            for life in now.keys() - before.keys():
-                self._introduce(now[life])
+            for port in self._ports.candidates(server_id, rpc_port):
+                endpoint = "tcp:" + write_host_port(host, port)
+                asked[RemoteActor(endpoint).introductions.remote().future()] = server_id, endpoint
+        # Whoever does not answer stays known: it may be a broken cable.
+        with suppress(TimeoutError):
+            for call in as_completed(asked, ANSWER_SECONDS_MAX):
+                with suppress(RayError):
+                    self._found_apart(*asked[call], call.result())
+
+    def _found_apart(self, server_id: int, endpoint: str, found: list[Introduction]) -> None:
+        if not found or found[0].server_id != server_id:
+            return  # it has not started yet, or another server of that machine has the port
+        now = {
+            (one.kind, one.key or one.incarnation): replace(
+                one, handle=RemoteActor(endpoint, one.key)
+            )
+            for one in found
+        }
+        with self._lock:
+            before = self._apart.get(server_id, {})
+            self._apart[server_id] = now
+        for life in now.keys() - before.keys():
+            self._introduce(now[life])
 
     def _find_by_name(self) -> None:
         try:
@@ -161,6 +170,7 @@ class Discovery:
                 self._introduce(other)
 
     def _introduce(self, other: Introduction) -> None:
+        self._ports.remember(other.server_id, other.endpoints)
         ours = self._ours()
         self._report(f"found {other.kind} {other.server_id}")
         self.tell(other, ours)

@@ -7,15 +7,20 @@ from __future__ import annotations
 
 import errno
 import os
+import shutil
 import socket
 import time
+from pathlib import Path
 
 from rayft.actors.config import host_key, is_loopback
 from rayft.actors.errors import DirectoryRefused, RayftError
 from rayft.actors.launch.options import LaunchPlan
 from rayft.actors.storage.data_directory import DataDirectory
 
-__all__ = ["check_host"]
+__all__ = ["check_host", "check_room"]
+
+# Less than this does not hold the first files of Ray's head.
+ROOM_BYTES_MIN = 2**20
 
 # Processes of a command that has just been killed need a moment to notice, and to let go.
 LETTING_GO_SECONDS = 5.0
@@ -74,3 +79,9 @@ def _listening_problem(host: str, port: int) -> str:
     except OSError as error:
         return os.strerror(error.errno) if isinstance(error.errno, int) else str(error)
     return ""
+
+
+def check_room(directory: Path) -> None:
+    """Raises ``OSError`` if a directory's disk is full, for programs that would not say so."""
+    if shutil.disk_usage(directory).free < ROOM_BYTES_MIN:
+        raise OSError(errno.ENOSPC, os.strerror(errno.ENOSPC), str(directory))

@@ -37,6 +37,7 @@ from rayft.actors.errors import RayftError
 from rayft.actors.launch.former_nodes import sign_off_former_nodes
 from rayft.actors.launch.lean_ray import leave_out_dashboard
 from rayft.actors.launch.prctl import end_with_parent
+from rayft.actors.launch.preflight import check_room
 from rayft.actors.launch.ray_token import choose_token, choose_token_for_embedded, keep_token
 from rayft.actors.pickled_names import use_released_names
 
@@ -269,16 +270,18 @@ class RayNode:
         environment = {**os.environ, **_COMMON, **_PATIENT}
         _set(_PATIENT)
         mark = f"rayft_{uuid.uuid4().hex}"
+        check_room(Path(tempfile.gettempdir()))
+        if member.server_id == head.server_id:
+            gcs_directory.mkdir(mode=0o700, parents=True, exist_ok=True)
+            check_room(gcs_directory)
         temporary = Path(tempfile.mkdtemp(prefix="rayft-"))
         output = temporary / "ray-start.log"
         command = _command(member, head, temporary, mark)
         if member.server_id != head.server_id:
             sign_off_former_nodes(_gcs_address(head), address_of(member.host), member.rpc_port)
-        else:
-            gcs_directory.mkdir(mode=0o700, parents=True, exist_ok=True)
-            if sys.platform == "linux":  # Ray has it nowhere else: a head that comes back is new
-                environment["RAY_gcs_storage"] = "rocksdb"
-                environment["RAY_gcs_storage_path"] = str(gcs_directory)
+        elif sys.platform == "linux":  # Ray has it nowhere else: a head that comes back is new
+            environment["RAY_gcs_storage"] = "rocksdb"
+            environment["RAY_gcs_storage_path"] = str(gcs_directory)
         with output.open("wb") as file:
             process = subprocess.Popen(  # noqa: S603  # our own argument list, no shell
                 command,

@@ -30,9 +30,10 @@ from ray.util.scheduling_strategies import NodeAffinitySchedulingStrategy
 
 from rayft.actors.addresses import parse_address, write_host_port
 from rayft.actors.config import is_loopback
-from rayft.actors.errors import RayftError, ServerRemoved
+from rayft.actors.errors import DiskFailure, RayftError, ServerRemoved, explain_disk_error
 from rayft.actors.gateway.gateway_actor import GatewayActor
 from rayft.actors.launch import ray_node
+from rayft.actors.launch.channel_ports import PeerPorts, channel_port
 from rayft.actors.launch.discovery import Discovery
 from rayft.actors.launch.head_watch import HeadWatch
 from rayft.actors.launch.options import LaunchPlan, ServerPlan
@@ -117,7 +118,9 @@ class Supervisor:
         self._head = head
         self._servers: dict[int, _Child] = {}
         self._gateways: dict[tuple[int, int], _Child] = {}  # by server id and process number
-        self._neighbours = Discovery(self._introductions, report, _endpoint_of(plan))
+        self._neighbours = Discovery(
+            self._introductions, report, _endpoint_of(plan), _ports_of(plan)
+        )
         members = plan.coordination.members
         # host:rpc_port of each server, as the file says, and then the log.
         self._places = {m.server_id: write_host_port(m.host, m.rpc_port) for m in members}
@@ -356,7 +359,7 @@ class Supervisor:
             answer = ray.get(call or handle.start.remote(), timeout=START_SECONDS_MAX)
         except RayError as error:
             ray.kill(handle)
-            raise RayftError(f"{what} could not be started: {error}") from error
+            raise RayftError(f"{what} could not be started: {_reason(error)}") from error
         finally:
             with self._lock:
                 self._unborn.remove(handle)
@@ -651,6 +654,12 @@ class Supervisor:
                 self._report(line)
 
 
+def _reason(error: RayError) -> str:
+    """Ray's text has a traceback, which an operator does not need for a disk that has failed."""
+    cause = getattr(error, "cause", None)
+    return explain_disk_error(cause) if isinstance(cause, DiskFailure | OSError) else str(error)
+
+
 def _why_again(ended: _Child) -> str:
     """What an operator reads of a child that has ended, and that is started again."""
     kind, server_id = ended.introduction.kind, ended.introduction.server_id
@@ -668,6 +677,16 @@ def _endpoint_of(plan: LaunchPlan) -> str:
     if plan.mode != "one" or not server.channel_port:
         return ""
     return "tcp:" + write_host_port(ray_node.address_of(server.member.host), server.channel_port)
+
+
+def _ports_of(plan: LaunchPlan) -> PeerPorts:
+    """What a command with one server knows of the ports of other hosts."""
+    if not _endpoint_of(plan):
+        return PeerPorts()
+    server = plan.servers[0]
+    chosen = server.channel_port != channel_port(server.member.rpc_port)
+    file = plan.durability_directory / f"server_{server.member.server_id}.ports"
+    return PeerPorts(file, server.channel_port if chosen else 0)
 
 
 def _end(

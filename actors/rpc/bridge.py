@@ -18,7 +18,6 @@ import asyncio
 import hmac
 import io
 import itertools
-import os
 import pickle
 import threading
 import time
@@ -26,7 +25,6 @@ from collections.abc import Callable, Generator, Mapping, Sequence
 from concurrent.futures import Future, InvalidStateError
 from contextlib import suppress
 from dataclasses import dataclass, replace
-from pathlib import Path
 from typing import Any
 
 import structlog
@@ -37,6 +35,7 @@ from rayft.actors.rpc.connection import Connection
 from rayft.actors.rpc.dial import dial
 from rayft.actors.rpc.frames import Caller, FrameReader, Greeting, Kind, encode_frame
 from rayft.actors.rpc.introduction import Introduction
+from rayft.actors.rpc.ray_registry import ray_token
 
 __all__ = ["RemoteActor", "Switchboard", "as_seen_from_afar", "bridge_secret"]
 
@@ -59,14 +58,7 @@ INTRODUCED_SECONDS_MAX = 30.0
 
 def bridge_secret() -> bytes:
     """What both ends know; it follows from the cluster's Ray token."""
-    token = os.environ.get("RAY_AUTH_TOKEN", "")
-    if not token:
-        file = os.environ.get("RAY_AUTH_TOKEN_PATH") or "~/.ray/auth_token"
-        try:
-            token = Path(file).expanduser().read_text("utf-8").strip()
-        except (OSError, RuntimeError, ValueError):
-            token = ""  # the operator has switched it off
-    return hmac.digest(token.encode(), b"rayft: calls between Ray clusters", "sha256")
+    return hmac.digest(ray_token().encode(), b"rayft: calls between Ray clusters", "sha256")
 
 
 # --- The caller's end -----------------------------------------------------------------------------

@@ -16,7 +16,7 @@ from dataclasses import asdict, dataclass
 from pathlib import Path
 from typing import Any
 
-__all__ = ["Entry", "entries_at", "entries_here", "publish", "ray_is_used", "uses_tls"]
+__all__ = ["Entry", "entries_at", "entries_here", "publish", "ray_is_used", "ray_token", "uses_tls"]
 
 NAMESPACE = b"rayft"
 PREFIX = b"gateway-"
@@ -68,10 +68,10 @@ def entries_at(address: str) -> list[Entry]:
 
     messages: Any = gcs_service_pb2  # made when they are imported
     services: Any = gcs_service_pb2_grpc
-    sends_token = authentication_utils.is_token_auth_enabled()
+    token = "" if authentication_utils.is_token_auth_enabled() else ray_token()  # else Ray sends it
     options: dict[str, Any] = {
         "timeout": SECONDS_MAX,
-        "metadata": () if sends_token else _token(),
+        "metadata": (("authorization", f"Bearer {token}"),) if token else (),
     }
     with closing(init_grpc_channel(address)) as channel:
         table = services.InternalKVGcsServiceStub(channel)
@@ -95,12 +95,14 @@ def _entry(value: bytes) -> Entry:
     return Entry(known["address"], known["secret"], known.get("certificate", ""))
 
 
-def _token() -> tuple[tuple[str, str], ...]:
-    """Ray's token of this user, as Ray itself looks for it."""
-    token = os.environ.get("RAY_AUTH_TOKEN", "")
-    path = Path(os.environ.get("RAY_AUTH_TOKEN_PATH") or Path.home() / ".ray" / "auth_token")
+def ray_token() -> str:
+    """Ray's token of this user, as Ray itself looks for it; empty if tokens are switched off."""
+    if (os.environ.get("RAY_AUTH_MODE") or "token").lower() != "token":
+        return ""  # files of earlier clusters may differ from host to host
+    file = os.environ.get("RAY_AUTH_TOKEN_PATH") or "~/.ray/auth_token"
     try:
-        token = token or path.read_text("utf-8").strip()
-    except OSError:
-        pass
-    return (("authorization", f"Bearer {token}"),) if token else ()
+        return (
+            os.environ.get("RAY_AUTH_TOKEN") or Path(file).expanduser().read_text("utf-8").strip()
+        )
+    except (OSError, RuntimeError, ValueError):
+        return ""

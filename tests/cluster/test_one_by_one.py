@@ -6,6 +6,8 @@ import os
 import signal
 import sys
 from collections.abc import Iterator
+from contextlib import closing
+from http.client import HTTPConnection
 
 import neo4j
 import pytest
@@ -16,6 +18,8 @@ from running import (
     eventually,
     values,
 )
+
+from rayft.actors.launch.ray_node import LOOPBACK
 
 pytestmark = pytest.mark.cluster
 
@@ -69,6 +73,54 @@ def test_a_program_joins_by_the_address_of_the_head(commands: Commands) -> None:
     assert program.wait() == 0, program.output
     assert program.lines[-1] == "done: 1"
     commands.wait_until_whole()
+
+
+TASK = """
+import sys, ray
+ray.init(address=sys.argv[1])
+
+@ray.remote
+def task(address):
+    import neo4j, pandas
+    assert "actors" not in sys.modules
+    with neo4j.GraphDatabase.driver(address) as driver:
+        values = {"column": pandas.Series([1, 2]), "missing": pandas.NA}
+        return driver.execute_query("RETURN $column, $missing", values).records[0].values()
+
+print(ray.get(task.remote(sys.argv[2])))
+"""
+
+
+def test_a_users_task_gets_a_driver_that_knows_pandas(commands: Commands) -> None:
+    """Workers are forks of a process that has imported the servers' modules."""
+    addresses = f"{LOOPBACK}:{commands.rpc_port}", f"bolt://{commands.address(1)}"
+    program = ["env", "RAY_AUTH_MODE=token", sys.executable, "-c", TASK, *addresses]
+    task = commands.place.run_program(program)
+    assert task.wait() == 0, task.output
+    assert "[[1, 2], None]" in task.lines
+
+
+def test_probes_tell_of_the_hosts_own_server(commands: Commands) -> None:
+    def statuses(server: int) -> list[int]:
+        found = []
+        for question in ("ready", "server", "caught-up"):
+            with closing(HTTPConnection(commands.address(server), timeout=60)) as connection:
+                connection.request("GET", f"/health/{question}")
+                found.append(connection.getresponse().status)
+        return found
+
+    leader = commands.wait_until_whole()
+    frozen, other = (server for server in SERVERS if server != leader)
+    eventually(lambda: all(statuses(s) == [200] * 3 for s in SERVERS), "all are up to date")
+    process = commands.pid(frozen)
+    assert process is not None
+    os.kill(process, signal.SIGSTOP)
+    try:
+        assert statuses(frozen) == [200, 503, 503]
+        eventually(lambda: statuses(other) == [200] * 3, "the other follower is up to date")
+    finally:
+        os.kill(process, signal.SIGCONT)
+    eventually(lambda: statuses(frozen) == [200] * 3, "it is up to date again")
 
 
 def test_the_others_go_on_without_the_head_and_it_catches_up(commands: Commands) -> None:

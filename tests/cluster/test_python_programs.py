@@ -33,7 +33,16 @@ def python(tmp_path_factory: pytest.TempPathFactory) -> Path:
 @pytest.fixture(scope="module")
 def place(python: Path) -> Iterator[Installed]:
     with Installed(python) as place:
+        write_own_modules(place)
         yield place
+
+
+def write_own_modules(place: Installed) -> None:
+    """The user's files with the names of Rayft's folders. Only the user's code may import them."""
+    for name in ("actors", "bolt", "graph"):
+        (place.path / f"{name}.py").write_text(
+            "import os\nassert os.environ.get('WANTED'), 'a file of the user was run'\nOWN = True\n"
+        )
 
 
 @pytest.fixture(scope="module")
@@ -106,6 +115,19 @@ except rayft.QueryError as error:
     assert (error.retryable, error.outcome) == (False, "not done")
 else:
     raise AssertionError("nothing was raised")
+""",
+    "with_modules_of_its_own": """
+import os, ray, rayft
+ray.init()
+
+def uses_them(db):
+    assert db.query("RETURN 1").single()[0] == 1
+    os.environ["WANTED"] = "yes"
+    import actors, bolt, graph
+    return actors.OWN and bolt.OWN and graph.OWN
+
+db = rayft.connect()
+assert ray.get(ray.remote(uses_them).remote(db)) and uses_them(db)
 """,
     "failed_transaction": """
 import rayft
@@ -293,6 +315,7 @@ with rayft.connect(directory="embedded", port=port) as db:
 
 def test_an_embedded_database_beside_a_ray(python: Path) -> None:
     with Installed(python) as place:
+        write_own_modules(place)
         place.check("embeds", EMBEDS, str(free_ports(3)))
         place.wait_until_empty()
 
@@ -374,8 +397,16 @@ def test_a_database_on_the_users_ray_cluster(place: Installed, users_ray: str) -
     command += [f"--port={free_ports(3)}", f"--durability_directory={place.path}/on_ray"]
     database = place.run_program(["env", f"RAY_ADDRESS={users_ray}", *command])
     database.wait_for("^ready: ")
+    database.wait_for(r"^warning: .*\(RAY_ADDRESS\).* 60 s after")
     place.check("on_rays_address", ON_RAYS_ADDRESS, users_ray)
     assert database.stop() == 0, database.output
+
+
+def test_the_example_of_the_readme(database: Cluster, place: Installed) -> None:
+    readme = (ROOT / "README.md").read_text("utf-8")
+    for example in re.findall(r"^```python\n(.*?)^```$", readme, re.DOTALL | re.MULTILINE):
+        printed = place.check("readme", example.replace("7687", str(database.first_port)))
+    assert "Ada" in printed
 
 
 def examples() -> list[str]:

@@ -7,6 +7,7 @@ service manager of a real host does (``Restart=on-failure``). Nobody else helps 
 from __future__ import annotations
 
 import json
+import re
 from collections.abc import Iterable
 from typing import Any
 
@@ -16,11 +17,11 @@ from neo4j.exceptions import DriverError, Neo4jError
 from tests.cluster.running import ROOT, Command, connect, eventually
 from tests.hosts.rig import Host, Rig
 
-__all__ = ["BOLT_PORT", "CHANNEL_PORT", "RPC_PORT", "HostedDatabase"]
+__all__ = ["BOLT_PORT", "RPC_PORT", "HostedDatabase", "channel_port"]
 
-BOLT_PORT = 7687
-RPC_PORT = 7001
-CHANNEL_PORT = 17001  # as SECURITY.md says
+# No port is the default one, and the channel port differs between neighbouring hosts.
+BOLT_PORT = 8687
+RPC_PORT = 7101
 START_SECONDS = 240.0  # of all hosts at once, on a busy machine
 
 _TLS = (
@@ -41,6 +42,10 @@ openssl x509 -req -in new.csr -CA ca.crt -CAkey ca.key -CAcreateserial -days 365
 # What a host gets, and under which name it was made.
 _CERTIFICATES = {"ca.crt": "ca.crt", "host.key": "new.key", "host.crt": "new.crt"}
 _SERVICE = 'while ! python3 -m rayft.actors.cli "$@"; do sleep 1; done'
+
+
+def channel_port(host: int) -> int:
+    return 9100 + host % 2
 
 
 class HostedDatabase:
@@ -106,7 +111,10 @@ class HostedDatabase:
             ),
             "--coordination_config_file=coordination.json",
             "--raft_config_file=raft.json",
-            f"--bolt_address={host.address}",
+            f"--port={BOLT_PORT}",
+            f"--channel_port={channel_port(host.number)}",
+            "--bolt_address=0.0.0.0",
+            f"--bolt_advertised_address={host.address}:{BOLT_PORT}",
             "--insecure-bolt-without-authentication",
             *self._flags,
             *flags,
@@ -118,7 +126,9 @@ class HostedDatabase:
 
     def kill(self, server: int, name: str) -> None:
         """SIGKILL the processes of a host whose command lines begin with ``name``."""
-        self.rig[server].run("pkill", "-9", "-f", f"^{name}")
+        host = self.rig[server]
+        listed = host.run("ps", "-eww", "-o", "pid=,args=")  # the host has its own process ids
+        host.run("kill", "-9", *re.findall(rf"^ *(\d+) {name}", listed, re.MULTILINE))
 
     def address(self, server: int) -> str:
         return f"{self.rig[server].address}:{BOLT_PORT}"

@@ -15,7 +15,7 @@ from neo4j.exceptions import DriverError, Neo4jError
 
 from tests.cluster.running import eventually
 from tests.hosts import Host, Rig, why_not
-from tests.hosts.database import CHANNEL_PORT, RPC_PORT, HostedDatabase
+from tests.hosts.database import RPC_PORT, HostedDatabase, channel_port
 from tests.hosts.trials import TRIALS, run_trial
 
 pytestmark = [
@@ -82,23 +82,23 @@ def test_an_answer_whose_connection_breaks_is_sent_again(database: HostedDatabas
     time.sleep(0.4)
     for port in ports:
         database.rig[leader].run("ss", "-K", "-tn", "dport", "=", f":{port}")
-    database.rig[leader].run("ss", "-K", "-tn", "sport", "=", f":{CHANNEL_PORT}")
+    database.rig[leader].run("ss", "-K", "-tn", "sport", "=", f":{channel_port(leader)}")
     database.rig.heal()
     eventually(lambda: answers == [1, 2], "the client has its answer", 60)
 
 
-def test_channels_go_by_the_documented_port(database: HostedDatabase) -> None:
+def test_channels_go_by_the_port_of_the_flag(database: HostedDatabase) -> None:
     """Each server listens there on its own address alone, and all others are connected to it."""
     addresses = {host.address for host in database.rig.hosts}
     for host in database.rig.hosts:
-        listening = host.run("ss", "-tlnH", "sport", "=", f":{CHANNEL_PORT}").split()
-        assert listening[3] == f"{host.address}:{CHANNEL_PORT}"
+        listening = host.run("ss", "-tlnH", "sport", "=", f":{channel_port(host.number)}").split()
+        assert listening[3] == f"{host.address}:{channel_port(host.number)}"
         others = addresses - {host.address}
         eventually(partial(_is_called_by, host, others), "the others are connected")
 
 
 def _is_called_by(host: Host, others: set[str]) -> bool:
-    lines = host.run("ss", "-tnH", "sport", "=", f":{CHANNEL_PORT}").splitlines()
+    lines = host.run("ss", "-tnH", "sport", "=", f":{channel_port(host.number)}").splitlines()
     return {line.split()[4].rpartition(":")[0] for line in lines} == others
 
 
@@ -106,7 +106,7 @@ def _is_called_by(host: Host, others: set[str]) -> bool:
     ("port", "wanted"),
     [
         (RPC_PORT, "Acceptable client certificate CA names"),
-        (CHANNEL_PORT, "Requested Signature Algorithms"),  # of a certificate; it names nobody
+        (channel_port(1), "Requested Signature Algorithms"),  # of a certificate; it names nobody
     ],
 )
 def test_hosts_speak_tls_and_want_a_certificate(

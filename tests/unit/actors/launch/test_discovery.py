@@ -3,12 +3,15 @@
 from __future__ import annotations
 
 from concurrent.futures import Future
+from pathlib import Path
 from types import SimpleNamespace
 from typing import Any
 
 import pytest
+from ray.exceptions import RayError
 
 from rayft.actors.launch import discovery
+from rayft.actors.launch.channel_ports import PeerPorts
 from rayft.actors.launch.discovery import Discovery
 from rayft.actors.rpc.introduction import Introduction
 
@@ -85,3 +88,33 @@ def test_a_host_is_asked_by_its_name_each_time(monkeypatch: pytest.MonkeyPatch) 
     for _ in range(2):
         found.find({2: "rayft-2.rayft:7001"})
     assert asked == 2 * ["tcp:rayft-2.rayft:17001"]
+
+
+def test_a_host_is_found_at_the_port_that_it_announced_before_a_restart(
+    monkeypatch: pytest.MonkeyPatch, tmp_path: Path
+) -> None:
+    listening = {"tcp:two:9002": 2, "tcp:three:9002": 3, "tcp:four:9001": 1}
+
+    def actor(endpoint: str, _key: int = 0) -> Any:
+        answer: Future[Any] = Future()
+        if endpoint in listening:
+            answer.set_result([Introduction("server", listening[endpoint], 1, None)])
+        else:
+            answer.set_exception(RayError())
+        method = SimpleNamespace(remote=lambda *_: SimpleNamespace(future=lambda: answer))
+        return SimpleNamespace(introductions=method, introduce=method)
+
+    monkeypatch.setattr(discovery, "RemoteActor", actor)
+    monkeypatch.setattr(Discovery, "tell", lambda *_: None)
+    PeerPorts(tmp_path / "ports").remember(2, ("unix:name", "tcp:10.0.0.2:9002"))
+    found = Discovery(list, print, "tcp:one:9001", PeerPorts(tmp_path / "ports", chosen=9001))
+    found.find({2: "two:7001", 3: "three:7001", 4: "four:7001"}, ask_ray=False)
+    assert found.servers() == {2, 3}  # another server answers at the port of the fourth
+
+
+@pytest.mark.parametrize("content", ["", "[]", '{"2": null}', '{"x": 1}'])
+def test_a_damaged_file_of_ports_leaves_the_flag_and_the_default(
+    content: str, tmp_path: Path
+) -> None:
+    (tmp_path / "ports").write_text(content)
+    assert PeerPorts(tmp_path / "ports", chosen=9001).candidates(2, 7001) == {9001, 17001}
