@@ -129,6 +129,7 @@ def _search() -> str:
 def _kept() -> list[str]:
     """What the tests run from, if it is below a directory that each host has for itself."""
     places = {str(ROOT), *(str(Path(p).resolve()) for p in (sys.prefix, sys.base_prefix))}
+    places |= {path for path in sys.path if path.endswith("site-packages")}
     return sorted(p for p in places if p.startswith(("/tmp/", "/home/", "/run/")))
 
 

@@ -4,7 +4,6 @@ from __future__ import annotations
 
 import os
 import subprocess
-import sys
 from pathlib import Path
 
 import pytest
@@ -44,7 +43,7 @@ def test_the_server_is_started_as_it_was(
     program = tmp_path / "program"
     program.write_text('#!/bin/sh\npwd; env; for word; do echo "word: $word"; done\n')
     program.chmod(0o755)
-    monkeypatch.setattr(sys, "executable", str(program))
+    monkeypatch.setattr(at_boot, "PROGRAM", [str(program)])
     monkeypatch.chdir(tmp_path)
     given = {"RAY_USE_TLS": "1", "RAY_TLS_CA_CERT": "/a 'b'/ca.crt", "RAY_AUTH_MODE": "token"}
     for name, value in {**given, "SSH_CONNECTION": "10.0.0.9"}.items():
