@@ -20,13 +20,14 @@ import threading
 from collections import OrderedDict
 from collections.abc import Mapping, Sequence
 from dataclasses import fields, is_dataclass, replace
+from functools import partial
 from typing import TYPE_CHECKING, Any
 
 from rayft.graph.algorithms.procedures import algorithm_procedures
 from rayft.graph.batch import BatchOutcome, run_batch
 from rayft.graph.cypher.analysis.analysis import Access, Analysed, analyse
 from rayft.graph.cypher.analysis.base import ProcedureSignature
-from rayft.graph.cypher.apoc.periodic import SUMMARIES, Unfolded, periodic_call, unfold
+from rayft.graph.cypher.apoc.periodic import SUMMARIES, Unfolded, has_periodic_call, unfold
 from rayft.graph.cypher.apoc.procedures import APOC_PROCEDURES
 from rayft.graph.cypher.functions.definition import Functions
 from rayft.graph.cypher.functions.registry import arities
@@ -216,27 +217,25 @@ class Engine:
         )
         shown_text = text if show is None else ""  # what SHOW becomes is not the client's own
         shape = Shape(analysed, self._procedures, self._own, shown_text)
-        if analysed.in_transactions:
-            shape.pieces = pieces_of(shape)
-        if periodic_call(statement) is not None:
-            shape.pieces = (shape,)
+        if has_periodic_call(statement):
             shape.unfold = self._unfold
+        if analysed.in_transactions or shape.unfold is not None:
+            shape.pieces = pieces_of(shape)
         mode = statement.mode
         kind = "show" if show is not None else analysed.access.value
         may_batch = isinstance(statement, Query) and show is None and mode is Mode.RUN
         return Prepared(shape, kind, analysed.columns, mode, {}, show, True, may_batch, text=text)
 
-    def _unfold(self, prepared: Prepared, context: Context) -> tuple[Prepared, Unfolded]:
-        """A call that commits in batches as the statement that it means."""
-        statement = prepared.shape.statement
-        assert isinstance(statement, Query), "only a query calls"
-        unfolded = unfold(statement, context)
-        analysed = analyse(unfolded.query, functions=self._functions, procedures=self._signatures)
+    def _unfold(self, call: Sequence[Any], context: Context) -> tuple[Shape, Unfolded]:
+        """The statement that a periodic call means; ``call`` is its name and its arguments."""
+        check = partial(analyse, functions=self._functions, procedures=self._signatures)
+        unfolded = unfold(call, lambda query: check(query).columns)
+        analysed = check(unfolded.query)
         for name in analysed.calls:  # now, so that no batch is committed before the refusal
             context.budget.require(self._procedures[name].right, name)
         shape = Shape(analysed, self._procedures, self._own)
         shape.pieces = pieces_of(shape)
-        return replace(prepared, shape=shape, fields=analysed.columns, literals={}), unfolded
+        return shape, unfolded
 
     def _foreign_show(self, command: ShowCommand) -> Prepared:
         """A SHOW command that the caller answers: see ``show``."""

@@ -10,17 +10,21 @@ says what to run next, and is told what became of it::
     result = run.result()
 
 A server does each step as an entry of its log, and other clients' writes run in between; a
-``Transaction`` does them all by itself. How the statement is cut is in ``cypher/planner_batches``.
+``Transaction`` does them all by itself. ``cypher/rules/batches.py`` cuts the statement into pieces.
+
+A call of ``apoc.periodic.iterate`` is such a piece, too. For each of its rows an inner
+``BatchedStatement`` runs, whose steps are handed on (``cypher/apoc/periodic.py``).
 """
 
 from __future__ import annotations
 
 from collections.abc import Callable, Iterator, Mapping
 from dataclasses import asdict, dataclass, replace
+from functools import partial
 from typing import TYPE_CHECKING, Any
 
 from rayft.graph.cypher.analysis.remarks import notifications_of
-from rayft.graph.cypher.apoc.periodic import STATISTICS, statistics_of_batches
+from rayft.graph.cypher.apoc.periodic import call_columns, statistics_of_batches, with_call_pieces
 from rayft.graph.cypher.compiler import compile_plan
 from rayft.graph.cypher.expressions.expressions import compile_expression
 from rayft.graph.cypher.operators.base import ONE_ROW, Execution, concat_chunks
@@ -36,6 +40,7 @@ from rayft.graph.cypher.runtime.budget import (
     chunk_bytes,
 )
 from rayft.graph.cypher.runtime.evaluation import Context, Scope, missing_parameter
+from rayft.graph.cypher.runtime.references import boxed
 from rayft.graph.cypher.syntax import Expression, InTransactions, Mode, Query
 from rayft.graph.cypher.temporal.values import Moment
 from rayft.graph.errors import CypherArgumentError, GraphError
@@ -84,7 +89,7 @@ class PieceShape(Shape):
 def pieces_of(shape: Shape) -> tuple[PieceShape, ...]:
     """The pieces of a statement with CALL { ... } IN TRANSACTIONS."""
     assert isinstance(shape.statement, Query)
-    pieces = cut(shape.statement)
+    pieces = cut(with_call_pieces(shape.statement))
     return tuple(PieceShape(shape, pieces, number) for number in range(len(pieces)))
 
 
@@ -122,7 +127,7 @@ class _Rows:
 
 
 class BatchedStatement:
-    """See the module. Used by one thread at a time.
+    """One run of a statement that commits as it goes. Used by one thread at a time.
 
     ``batches`` counts what has been committed, ``steps`` what has been tried.
     """
@@ -138,17 +143,15 @@ class BatchedStatement:
     ) -> None:
         """``parameters``: the client's; lifted literals are added here."""
         self.batches = self.steps = 0
-        self.parameters: Mapping[str, Any] = {**parameters, **prepared.literals}
-        self._missing = prepared.shape.analysed.parameters - self.parameters.keys()
+        self._parameters: Mapping[str, Any] = {**parameters, **prepared.literals}
+        self._missing = prepared.shape.analysed.parameters - self._parameters.keys()
+        self._inner_statement = partial(BatchedStatement, now=now, random=random, limits=limits)
+        self._inner: BatchedStatement | None = None  # of the periodic call that is being run
         self._budget = Budget(limits)
         self._context = Context(
-            None, self.parameters, now, random, None, self._budget.check, self._budget
+            None, self._parameters, now, random, None, self._budget.check, self._budget
         )
         self._until_zero: str | None = None
-        if prepared.shape.unfold is not None:
-            prepared, unfolded = prepared.shape.unfold(prepared, self._context)
-            self.parameters = self._context.parameters = unfolded.parameters
-            self._until_zero = unfolded.until_zero
         self._prepared = replace(prepared, mode=Mode.RUN, may_batch=False, literals={})
         self._pieces: tuple[PieceShape, ...] = prepared.shape.pieces  # type: ignore[assignment]
         self._chunk_rows = limits.chunk_rows
@@ -161,6 +164,11 @@ class BatchedStatement:
         self._argument = ONE_ROW  # rows of the batch at hand, or what the next piece begins with
         self._stopped = False  # ON ERROR BREAK, and there was one
         self._size = 0
+
+    @property
+    def parameters(self) -> Mapping[str, Any]:
+        """The parameters of the step that ``next`` has returned last."""
+        return self._parameters if self._inner is None else self._inner.parameters
 
     # ----------------------------------------------------------------- what to run
 
@@ -177,27 +185,76 @@ class BatchedStatement:
             raise missing_parameter(*self._missing)
         while True:
             shape = self._pieces[self._at]
-            if shape.piece.batches is not None:
+            call = call_columns(shape.piece.clauses)
+            if call is not None:
+                step = self._next_of_call(*call, root)
+            elif shape.piece.batches is not None:
                 step = self._next_batch(shape, shape.piece.batches)
-                if step is not None:
-                    return step
             elif self._at == len(self._pieces) - 1:
                 return self._rest(shape, root)
             else:
-                self._begin(shape, root())
+                step = self._begin(shape, root())
+            if step is not None:
+                return step
             self._at += 1
 
-    def _begin(self, shape: PieceShape, root: Root) -> None:
-        """Read the rows for a body, as they are asked for, from one state of the graph."""
+    def _rows_of(self, shape: Shape, root: Root) -> _Rows:
+        """The rows of a piece that only reads, as they are asked for, from one root."""
         executable = shape.executable(root)
         context = replace(self._context, root=root, cache={})
         execution = Execution(context, self._budget, self._argument, self._chunk_rows)
-        self._source = _Rows(executable.operator.stream(execution), executable.fields)
+        return _Rows(executable.operator.stream(execution), executable.fields)
+
+    def _begin(self, shape: PieceShape, root: Root) -> Step | None:
+        """Get the rows for a body. Clauses that write before a periodic call are a step."""
         body = self._pieces[self._at + 1].executable(root)
         assert isinstance(body, PieceExecutable)
         self._body = body
         self._stopped = False
         self._size = 0
+        if writes(shape.executable(root).plan):
+            return self._held_step(shape)
+        self._source = self._rows_of(shape, root)
+        return None
+
+    def _held_step(self, shape: PieceShape) -> Step:
+        step = replace(self._prepared, shape=shape, fields=(), argument=self._argument, held=True)
+        return Step(step, False)
+
+    def _next_of_call(self, arguments: str, outcome: str, root: Callable[[], Root]) -> Step | None:
+        """The next step of a periodic call, which is run for one row after another."""
+        assert self._source is not None and self._body is not None
+        while True:
+            if self._inner is None:
+                row = self._source.take(1)
+                if row is None:
+                    self._hand_on()
+                    return None
+                self._argument = row
+                self._inner = self._unfolded(boxed(row.columns[arguments])[0])
+            inner = self._inner
+            step = inner.next(root)
+            assert step is not None, "an unfolded call ends with RETURN"
+            if not step.final:
+                return step
+            found = inner._rows_of(step.prepared.shape, root()).take(1)
+            assert found is not None, "an aggregation without keys gives a row"
+            value = [
+                boxed(found.columns["found"])[0],
+                statistics_of_batches(asdict(inner._counters)),
+            ]
+            columns = {**self._argument.columns, outcome: Vector.objects([value])}
+            self._hold(Chunk({name: columns[name] for name in self._body.fields}, 1))
+            self._inner = None
+
+    def _unfolded(self, call: list[Any]) -> BatchedStatement:
+        assert self._prepared.shape.unfold is not None
+        shape, unfolded = self._prepared.shape.unfold(call, self._context)
+        parameters = {**self._parameters, **unfolded.parameters}
+        inner = self._inner_statement(replace(self._prepared, shape=shape), parameters)
+        inner._until_zero = unfolded.until_zero
+        inner._missing = frozenset()  # a batch that lacks a parameter fails, and is reported
+        return inner
 
     def _next_batch(self, shape: PieceShape, batches: InTransactions) -> Step | None:
         assert self._source is not None
@@ -207,19 +264,19 @@ class BatchedStatement:
         while (chunk := self._source.take(self._size)) is not None:
             self._argument = chunk
             if not self._stopped:
-                step = replace(self._prepared, shape=shape, fields=(), argument=chunk, held=True)
-                return Step(step, False)
+                return self._held_step(shape)
             self._keep_nulls(batches, _status(False, False, None, None))
+        self._hand_on()
+        return None
+
+    def _hand_on(self) -> None:
+        """The next piece begins with the rows that the body has given."""
         self._argument = concat_chunks(self._held) if self._held else Chunk({}, 0)
         self._held = []
-        return None
 
     def _rest(self, shape: PieceShape, root: Callable[[], Root]) -> Step | None:
         if not shape.piece.clauses or self._result is not None:
             return None
-        if STATISTICS in self.parameters:
-            counts = asdict(self._counters)
-            self.parameters = {**self.parameters, STATISTICS: statistics_of_batches(counts)}
         kind = "write" if writes(shape.executable(root()).plan) else "read"
         return Step(replace(self._prepared, shape=shape, kind=kind, argument=self._argument), True)
 
@@ -240,17 +297,26 @@ class BatchedStatement:
         if result.counters is not None:
             self._counters.add(result.counters)
         self.steps += 1
-        batches = self._pieces[self._at].piece.batches
-        if batches is None:
+        if self._at == len(self._pieces) - 1:
             self._result = result
             return
         self.batches += 1
-        names = result.fields
-        for length, vectors in result.chunks():
-            columns: dict[str, Any] = dict(zip(names, vectors, strict=True))
-            if self._until_zero is not None and not columns[self._until_zero].to_list()[0]:
+        if self._inner is not None:
+            self._inner.done(result, name)
+            return
+        chunks = [
+            Chunk(dict(zip(result.fields, vectors, strict=True)), length)
+            for length, vectors in result.chunks()
+        ]
+        batches = self._pieces[self._at].piece.batches
+        if batches is None:  # clauses that write before a periodic call
+            self._source = _Rows(iter(chunks), result.fields)
+            self._at += 1
+            return
+        for chunk in chunks:
+            if self._until_zero is not None and not chunk.columns[self._until_zero].to_list()[0]:
                 self._source = _Rows(iter(()), ())
-            self._keep(Chunk(columns, length), batches, _status(True, True, name, None))
+            self._keep(chunk, batches, _status(True, True, name, None))
 
     def failed(self, error: GraphError, name: str) -> None:
         """Nothing of the step was done.
@@ -259,6 +325,9 @@ class BatchedStatement:
             GraphError: ``error``, because the statement ends with it; see ``ended``.
         """
         self.steps += 1
+        if self._inner is not None:
+            self._inner.failed(error, name)
+            return
         batches = self._pieces[self._at].piece.batches
         if batches is None or batches.on_error == "fail" or error.code in (TERMINATED, TIMED_OUT):
             raise error
@@ -302,6 +371,9 @@ class BatchedStatement:
         if batches.status is not None:
             column = Vector.objects([status] * chunk.length)
             chunk = Chunk({**chunk.columns, batches.status: column}, chunk.length)
+        self._hold(chunk)
+
+    def _hold(self, chunk: Chunk) -> None:
         if chunk.columns:
             self._budget.charge(chunk_bytes(chunk))
         elif self._held:

@@ -81,8 +81,8 @@ class Shape:
         self.statement = analysed.statement
         # Of a statement with CALL { } IN TRANSACTIONS: see ``graph.in_transactions``.
         self.pieces: tuple[Shape, ...] = ()
-        # Of a call that commits in batches: the statement that it means, by its parameters.
-        self.unfold: Callable[[Prepared, Context], tuple[Prepared, Any]] | None = None
+        # Of a statement with calls that commit in batches: what a call means, by its arguments.
+        self.unfold: Callable[[list[Any], Context], tuple[Shape, Any]] | None = None
         self.procedures = procedures
         self.functions = functions or {}
         self._executables: dict[Hashable, Executable] = {}

@@ -1,65 +1,71 @@
 """``apoc.periodic.iterate`` and ``apoc.periodic.commit``: statements that commit in batches.
 
-Each is written as the ``CALL { ... } IN TRANSACTIONS`` that it means, once the texts of its
-statements are known::
+Such a call may stand anywhere among the clauses of a statement. ``with_call_pieces`` makes a piece
+of its own of it (``rules/batches.py``). For each row that reaches the piece, ``unfold`` writes the
+call as the ``CALL { ... } IN TRANSACTIONS`` that it means, now that its arguments are known::
 
     CALL apoc.periodic.iterate('MATCH (n) RETURN n', 'SET n.x = 1', {batchSize: 500}) YIELD total
 
     CALL () { MATCH (n) RETURN n }
     CALL (n) { SET n.x = 1 } IN TRANSACTIONS OF 500 ROWS ON ERROR CONTINUE REPORT STATUS AS `@s`
-    ...                                             gathers the rows of `@s` to what is yielded
+    ...                                             gathers the rows of `@s` in one list
 
-So batches run one after another, also where ``parallel`` is asked for, and are entries of the log.
+A summary procedure makes the call's columns of that list. So batches run one after another, also
+where ``parallel`` is asked for, and are entries of the log.
 """
 
 from __future__ import annotations
 
-from collections.abc import Callable, Iterator, Mapping
+from collections.abc import Callable, Iterator, Mapping, Sequence
 from dataclasses import dataclass, replace
-from typing import Any, Final
+from typing import Any, Final, TypeGuard
 
 from rayft.graph.cypher.apoc.support.definition import Namespace, failure
 from rayft.graph.cypher.apoc.texts import camel_case
-from rayft.graph.cypher.expressions.expressions import compile_expression
 from rayft.graph.cypher.literals import quoted_name
 from rayft.graph.cypher.parser.parser import parse
 from rayft.graph.cypher.procedures.procedures import Call
-from rayft.graph.cypher.runtime.evaluation import Context, Scope
 from rayft.graph.cypher.runtime.value_arithmetic import LIST_ELEMENTS_MAX
 from rayft.graph.cypher.syntax import (
     CallProcedure,
     CallSubquery,
     Clause,
+    Expression,
     Finish,
     InTransactions,
+    ListLiteral,
     Literal,
     Mode,
     Parameter,
+    Projection,
+    ProjectionItem,
     Query,
     Return,
     SingleQuery,
     Variable,
+    With,
 )
 from rayft.graph.cypher.temporal.field_names import field_names
 from rayft.graph.errors import CypherError
 
 __all__ = [
     "PERIODIC",
-    "STATISTICS",
     "SUMMARIES",
     "Unfolded",
-    "periodic_call",
+    "call_columns",
+    "has_periodic_call",
     "statistics_of_batches",
     "unfold",
+    "with_call_pieces",
 ]
 
 PERIODIC = Namespace()
-# What the last part of such a statement calls, which nobody else can name.
+# What makes the columns of such a call, which nobody else can name.
 SUMMARIES = Namespace()
 ITERATE, COMMIT = "apoc.periodic.iterate", "apoc.periodic.commit"
 ITERATE_OF_MEMGRAPH, DELETE = "periodic.iterate", "periodic.delete"
-# The parameter with what the batches have changed, for the last part of the statement.
-STATISTICS: Final = "@statistics"
+# The columns that go into the piece of a call, and come out of it, begin so.
+_ARGUMENTS, _OUTCOME = "@arguments", "@outcome"
 _UPDATES: Final = "@updates"
 _SIZE = 10_000
 _ROUNDS_MAX = LIST_ELEMENTS_MAX
@@ -74,51 +80,94 @@ class Unfolded:
     until_zero: str | None = None
 
 
-def periodic_call(statement: Any) -> CallProcedure | None:
-    """The call at the beginning of a statement that commits in batches, if there is one."""
-    if isinstance(statement, Query) and len(statement.parts) == 1:
-        first = statement.parts[0].clauses[0]
-        if isinstance(first, CallProcedure) and first.name in PERIODIC.procedures:
-            return first
+# Gives the names of the columns of a query.
+ColumnsOf = Callable[[Query], tuple[str, ...]]
+
+
+def _is_periodic(clause: Clause) -> TypeGuard[CallProcedure]:
+    return isinstance(clause, CallProcedure) and clause.name in PERIODIC.procedures
+
+
+def has_periodic_call(statement: Any) -> bool:
+    """Whether one of the outermost clauses of a statement is a call that commits in batches."""
+    single = isinstance(statement, Query) and len(statement.parts) == 1
+    return single and any(map(_is_periodic, statement.parts[0].clauses))
+
+
+def with_call_pieces(statement: Query) -> Query:
+    """The statement with three clauses for each call that commits in batches.
+
+    The first computes a list of the procedure's name and arguments. The second is a subquery in
+    transactions that is planned but never run: ``BatchedStatement`` puts the outcome of the batches
+    in its place. The third calls the summary procedure with that outcome.
+    """
+    (part,) = statement.parts
+    clauses: list[Clause] = []
+    for number, call in enumerate(part.clauses):
+        if not _is_periodic(call):
+            clauses.append(call)
+            continue
+        procedure = PERIODIC.procedures[call.name]
+        given = call.arguments
+        if given is None:
+            given = tuple(Parameter(name) for name, _ in procedure.required)
+        arguments, outcome = f"{_ARGUMENTS}{number}", f"{_OUTCOME}{number}"
+        listed = _projection(ListLiteral((Literal(call.name), *given)), arguments)
+        body = SingleQuery((Return(_projection(Variable(arguments), outcome)),))
+        each_row = InTransactions(Literal(1), None, "fail")
+        yields = call.yields or tuple((name, name) for name in procedure.columns)
+        clauses += (
+            With(replace(listed, star=True), None),
+            CallSubquery(
+                Query((body,), (), Mode.RUN), (Variable(arguments),), transactions=each_row
+            ),
+            replace(call, name=f"@{call.name}", arguments=(Variable(outcome),), yields=yields),
+        )
+        if len(part.clauses) == 1:  # the call alone returns what it yields
+            items = tuple(ProjectionItem(Variable(name), name, True) for _, name in yields)
+            clauses.append(Return(Projection(items, False, False, (), None, None)))
+    return replace(statement, parts=(SingleQuery(tuple(clauses)),))
+
+
+def _projection(value: Expression, name: str) -> Projection:
+    return Projection((ProjectionItem(value, name, True),), False, False, (), None, None)
+
+
+def call_columns(piece: tuple[Clause, ...]) -> tuple[str, str] | None:
+    """The columns of the arguments and of the outcome, if these clauses are the piece of a call."""
+    if len(piece) == 1 and isinstance(piece[0], CallSubquery) and piece[0].imports:
+        name = piece[0].imports[0].name
+        if name.startswith(_ARGUMENTS):
+            return name, _OUTCOME + name.removeprefix(_ARGUMENTS)
     return None
 
 
-def unfold(statement: Query, context: Context) -> Unfolded:
-    """The statement that a call means, with its parameters.
+def unfold(call: Sequence[Any], columns_of: ColumnsOf) -> Unfolded:
+    """The statement that a call means. It returns one list, for the summary procedure.
+
+    Args:
+        call: the name of the procedure, then its arguments.
 
     Raises:
         GraphError: one of the statements in it is wrong.
     """
-    (part,) = statement.parts
-    call, *rest = part.clauses
-    assert isinstance(call, CallProcedure), "asked only where there is such a call"
-    scope = Scope({})
-    given = [compile_expression(a, scope).value(context) for a in call.arguments or ()]
-    make = _MAKERS[call.name]
+    name, *arguments = call
     try:
-        clauses, parameters, until_zero = make(*given)
+        clauses, parameters, until_zero = _MAKERS[name](columns_of, *arguments)
     except CypherError as error:
-        raise failure(f"Failed to invoke procedure `{call.name}`: {error}") from error
-    columns = PERIODIC.procedures[call.name].columns
-    yields = call.yields if call.yields is not None else tuple((name, name) for name in columns)
-    summary = f"@{call.name}"
-    arguments = (Variable("@found"), Parameter(STATISTICS))
-    told = replace(call, name=summary, arguments=arguments, yields=yields, all_columns=False)
-    items = ", ".join(f"`{variable}`" for _, variable in yields)
-    if not rest:  # the call alone returns what it yields
-        rest = list(_clauses(f"RETURN {items}"))
-    elif items:  # RETURN * gives no more than that
-        rest = [*_clauses(f"WITH {items} RETURN 1 AS x")[:1], *rest]
-    parts = (SingleQuery((*clauses, told, *rest)),)
-    query = Query(parts, (), statement.mode)
-    return Unfolded(query, {**context.parameters, **parameters, STATISTICS: {}}, until_zero)
+        raise failure(f"Failed to invoke procedure `{name}`: {error}") from error
+    part = SingleQuery((*clauses, Return(_projection(Variable("@found"), "found"))))
+    return Unfolded(Query((part,), (), Mode.RUN), dict(parameters), until_zero)
 
 
 def _clauses(text: str) -> tuple[Clause, ...]:
-    statement = parse(text)
-    if not isinstance(statement, Query) or statement.mode is not Mode.RUN:
-        raise failure("A statement that reads or writes data is needed.")
-    return statement.parts[0].clauses
+    return _query(text).parts[0].clauses
+
+
+def _map(value: Any, name: str) -> Mapping[str, Any]:
+    if value is not None and not isinstance(value, dict):
+        raise failure(f"`{name}` must be a Map.")
+    return value or {}
 
 
 def _query(text: Any) -> Query:
@@ -133,13 +182,13 @@ def _query(text: Any) -> Query:
 _Made = tuple[tuple[Clause, ...], Mapping[str, Any], str | None]
 
 
-def _iterate(outer: Any, action: Any, config: Any = None) -> _Made:
-    given = config or {}
+def _iterate(columns_of: ColumnsOf, outer: Any, action: Any, config: Any = None) -> _Made:
+    given = _map(config, "config")
     size = given.get("batchSize", given.get("batch_size", _SIZE))  # the latter is Memgraph's
     if type(size) is not int or size < 1:
         raise failure("batchSize parameter must be > 0")
     source = _query(outer)
-    names = _columns(source)
+    names = columns_of(source)
     body = _with_variables(_without_rows(_query(action)), frozenset(names))
     batches = InTransactions(Literal(size), None, "continue", "@s")
     imports = tuple(Variable(name) for name in names)
@@ -153,26 +202,26 @@ def _iterate(outer: Any, action: Any, config: Any = None) -> _Made:
         CallSubquery(body, imports, transactions=batches),
         *gathered,
     )
-    return clauses, given.get("params") or {}, None
+    return clauses, _map(given.get("params"), "params"), None
 
 
-def _delete(config: Any) -> _Made:
-    given = [config.get(key) or [] for key in ("labels", "edge_types")]
+def _delete(columns_of: ColumnsOf, config: Any) -> _Made:
+    given = [_map(config, "config").get(key) or [] for key in ("labels", "edge_types")]
     labels, types = (
         "|".join(map(quoted_name, [names] if isinstance(names, str) else names)) for names in given
     )
     found = [f"MATCH ()-[x:{types}]->() RETURN x"] if types else []
     if labels or not types:
         found.append(f"MATCH (x{':' if labels else ''}{labels}) RETURN x")
-    return _iterate(" UNION ALL ".join(found), "DETACH DELETE x", config)
+    return _iterate(columns_of, " UNION ALL ".join(found), "DETACH DELETE x", config)
 
 
-def _commit(text: Any, parameters: Any = None) -> _Made:
+def _commit(columns_of: ColumnsOf, text: Any, parameters: Any = None) -> _Made:
     if "limit" not in str(text).lower():
         raise failure("the statement sent to apoc.periodic.commit must contain a `limit`")
     body = _query(text)
-    (column,) = _columns(body)[:1] or ("",)
-    if not column:
+    last = body.parts[0].clauses[-1]
+    if not isinstance(last, Return) or last.projection.star:
         raise failure("the statement sent to apoc.periodic.commit must return a number")
     batches = InTransactions(Literal(1), None, "fail")
     rounds = _clauses(f"UNWIND range(1, {_ROUNDS_MAX}) AS `@round` RETURN 1 AS x")[0]
@@ -181,7 +230,7 @@ def _commit(text: Any, parameters: Any = None) -> _Made:
     )[1:-1]
     named = _aliased(body, (_UPDATES,))
     clauses = (rounds, CallSubquery(named, (), transactions=batches), *gathered)
-    return clauses, parameters or {}, _UPDATES
+    return clauses, _map(parameters, "params"), _UPDATES
 
 
 _MAKERS: Final[Mapping[str, Callable[..., _Made]]] = {
@@ -190,15 +239,6 @@ _MAKERS: Final[Mapping[str, Callable[..., _Made]]] = {
     COMMIT: _commit,
     DELETE: _delete,
 }
-
-
-def _columns(query: Query) -> tuple[str, ...]:
-    last = query.parts[0].clauses[-1]
-    if not isinstance(last, Return):
-        return ()
-    if last.projection.star:
-        raise failure("The first statement must name what it returns: RETURN * is not possible.")
-    return tuple(item.name for item in last.projection.items)
 
 
 def _aliased(query: Query, names: tuple[str, ...] = ()) -> Query:
@@ -267,10 +307,10 @@ _COMMITTED = (
 )
 
 
-def _first_only(call: Call, *arguments: Any) -> Iterator[Any]:
+def _outermost_only(call: Call, *arguments: Any) -> Iterator[Any]:
     raise failure(
-        "apoc.periodic.iterate and apoc.periodic.commit commit as they go, so they must be the"
-        " first clause of a statement: CALL apoc.periodic.iterate(...) YIELD ..."
+        "Periodic procedures commit as they go, so they cannot be called in a subquery, in a UNION,"
+        " or in a statement that is a string. Call them in the outermost query."
     )
 
 
@@ -279,16 +319,17 @@ PERIODIC.procedure(
     "Runs the second statement for each row of the first and commits after each batch of rows: "
     "{batchSize: 10000, params: {}}.",
     writes=True,
-)(_first_only)
+)(_outermost_only)
 PERIODIC.procedure(
     f"{COMMIT}(statement :: STRING, params = {{}} :: MAP) :: {_COMMITTED}",
     "Runs a statement, which has a LIMIT, and commits it until it returns 0.",
     writes=True,
-)(_first_only)
+)(_outermost_only)
 
 
-@SUMMARIES.procedure(f"@{ITERATE}(found :: LIST<ANY>, statistics :: MAP) :: {_ITERATED}", "")
-def iterated(call: Call, found: Any, statistics: Any) -> Iterator[Any]:
+@SUMMARIES.procedure(f"@{ITERATE}(outcome :: LIST<ANY>) :: {_ITERATED}", "")
+def iterated(call: Call, outcome: Any) -> Iterator[Any]:
+    found, statistics = outcome
     total = sum(rows for _, _, rows in found)
     failed = [(message, rows) for ok, message, rows in found if not ok]
     lost = sum(rows for _, rows in failed)
@@ -309,13 +350,12 @@ PERIODIC.procedure(
     "Runs the second statement for each row of the first and commits after each batch of rows: "
     "{batch_size: 10000}.",
     writes=True,
-)(_first_only)
+)(_outermost_only)
 
 
-@SUMMARIES.procedure(
-    f"@{ITERATE_OF_MEMGRAPH}(found :: LIST<ANY>, statistics :: MAP) :: {_ITERATED_OF_MEMGRAPH}", ""
-)
-def iterated_of_memgraph(call: Call, found: Any, statistics: Any) -> Iterator[Any]:
+@SUMMARIES.procedure(f"@{ITERATE_OF_MEMGRAPH}(outcome :: LIST<ANY>) :: {_ITERATED_OF_MEMGRAPH}", "")
+def iterated_of_memgraph(call: Call, outcome: Any) -> Iterator[Any]:
+    found, _ = outcome
     committed = sum(1 for ok, _, _ in found if ok)
     yield committed == len(found), committed
 
@@ -329,12 +369,13 @@ PERIODIC.procedure(
     "Deletes nodes with some labels, relationships of some types, or everything, and commits after "
     "each batch: {labels: ['Old'], edge_types: ['OLD'], batch_size: 10000}.",
     writes=True,
-)(_first_only)
+)(_outermost_only)
 
 
-@SUMMARIES.procedure(f"@{DELETE}(found :: LIST<ANY>, statistics :: MAP) :: {_DELETED}", "")
-def deleted(call: Call, found: Any, statistics: Any) -> Iterator[Any]:
-    (batches,) = iterated_of_memgraph(call, found, statistics)
+@SUMMARIES.procedure(f"@{DELETE}(outcome :: LIST<ANY>) :: {_DELETED}", "")
+def deleted(call: Call, outcome: Any) -> Iterator[Any]:
+    _, statistics = outcome
+    (batches,) = iterated_of_memgraph(call, outcome)
     yield *batches, statistics["nodesDeleted"], statistics["relationshipsDeleted"]
 
 
@@ -342,7 +383,8 @@ def _tally(total: int, failed: int, errors: dict[str, int]) -> dict[str, Any]:
     return {"total": total, "committed": total - failed, "failed": failed, "errors": errors}
 
 
-@SUMMARIES.procedure(f"@{COMMIT}(found :: LIST<ANY>, statistics :: MAP) :: {_COMMITTED}", "")
-def committed(call: Call, found: Any, statistics: Any) -> Iterator[Any]:
+@SUMMARIES.procedure(f"@{COMMIT}(outcome :: LIST<ANY>) :: {_COMMITTED}", "")
+def committed(call: Call, outcome: Any) -> Iterator[Any]:
+    found, _ = outcome
     executions = sum(1 for each in found if each)
     yield sum(found), executions, 0, len(found), 0, {}, 0, {}, False

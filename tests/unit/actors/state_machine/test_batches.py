@@ -240,6 +240,19 @@ def test_the_queue_is_counted_right() -> None:
     assert (backlog.count, backlog.bytes) == (0, 0)
 
 
+def test_a_periodic_call_after_other_clauses_commits_for_each_row() -> None:
+    servers = Servers()
+    before = len(servers.log)
+    query = (
+        "UNWIND [2, 3] AS k CREATE (p:N {k: k}) WITH p CALL apoc.periodic.iterate('UNWIND range(1,"
+        " $p.k) AS x RETURN x', 'CREATE (:N)', {batchSize: 2, params: {p: p}}) YIELD batches"
+        " RETURN p.k, batches"
+    )
+    assert rows(servers.reply(servers.send(query))) == [[2, 1], [3, 2]]
+    assert len(servers.log) == before + 4
+    assert servers.nodes() == 7
+
+
 def test_apoc_commits_in_batches_too() -> None:
     servers = Servers()
     before = len(servers.log)
