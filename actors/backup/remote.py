@@ -250,7 +250,7 @@ class _Connections:
         """The text of a library's error, which may repeat the URL."""
         silent = "no answer in time" if isinstance(error, TimeoutError) else type(error).__name__
         text = getattr(error, "strerror", None) or str(error) or silent
-        return text.replace(f":{self._password}@", ":***@")
+        return text.replace(f":{self._password}@", ":***@").rstrip(".")
 
 
 def _is_object_store(files: Any) -> bool:

@@ -101,7 +101,7 @@ def _export(
         except FileProblem as error:
             raise Failed(f"{error}. Nothing was exported.") from None
         except Neo4jError as error:
-            raise Failed(f"{error.message}. Nothing was exported.") from None
+            raise Failed(f"{str(error.message).rstrip('.')}. Nothing was exported.") from None
         except DriverError as error:
             raise Failed(f"the connection was lost ({error}). Nothing was exported.") from None
     if str(target) != "-":

@@ -386,6 +386,7 @@ class QueryService:
         opened = cursor.transaction
         if opened is not None:
             with opened.lock:
+                opened.used_at = self._clock()
                 return self._pull(item, cursor)
         if cursor.item is not None and cursor.item.ended:
             self.sessions.remove_cursor(item.gateway, request.cursor)

@@ -153,6 +153,16 @@ def test_an_open_transaction(server: Server, step: str) -> None:
     assert server.machines.nodes() == 0
 
 
+def test_a_transaction_whose_rows_are_being_read_is_not_idle(server: Server) -> None:
+    begin = server.send(Op.BEGIN)
+    server.leader.machine.reads_ready([(1, 1)])
+    read = server.send(Op.RUN, FOREVER + "RETURN a", tx=begin.id, count=1)
+    for seconds, expected in ((40, Status.MORE), (40, Status.MORE), (61, Status.FAILED)):
+        server.machines.now += seconds
+        server.leader.service.sessions.sweep(server.machines.now)
+        assert server.answer(server.send(Op.PULL, cursor=read.id, count=1))[0] is expected
+
+
 def test_a_client_that_is_gone_leaves_nothing_running(server: Server) -> None:
     mine = server.send(Op.RUN, "CREATE (:A)", connection=3)
     other = server.send(Op.RUN, "CREATE (:B)", connection=4)
