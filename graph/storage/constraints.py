@@ -26,7 +26,6 @@ from rayft.graph.storage.index.ranges import complete
 from rayft.graph.storage.index.reads import IndexReads
 from rayft.graph.storage.index.upkeep import created_keys
 from rayft.graph.storage.keys import Key
-from rayft.graph.storage.outcome import outcome
 from rayft.graph.storage.property_types import first_of_other_type, shown_value, type_of
 from rayft.graph.storage.schema import NODE, TYPE, ConstraintInfo, IndexInfo
 from rayft.graph.storage.write_set import (
@@ -36,6 +35,7 @@ from rayft.graph.storage.write_set import (
     DeleteRelationships,
     WriteSet,
 )
+from rayft.graph.storage.writes.outcome import outcome
 from rayft.graph.values.vector import IntArray, Kind, Vector
 
 __all__ = ["check_required", "check_unique", "check_values"]

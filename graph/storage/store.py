@@ -5,7 +5,7 @@
         index/reads.py lookups in indexes
           single/reads.py  one node or relationship at a time, for generated code
             store.py   Root: fork and apply
-    validate.py, apply.py, schema_changes.py   what ``Root.apply`` does
+    writes/, schema_changes.py   what ``Root.apply`` does
 
 ``Root.apply`` is the only function that changes a root. ``Root.fork`` gives a second root with
 the same contents in some microseconds; after it the two diverge by copy on write.
@@ -20,12 +20,12 @@ from __future__ import annotations
 
 import threading
 
-from rayft.graph.storage.apply import apply
 from rayft.graph.storage.constraints import check_required
-from rayft.graph.storage.entity_checks import have_required_properties
 from rayft.graph.storage.single.reads import SingleReads
-from rayft.graph.storage.validate import check_connected
 from rayft.graph.storage.write_set import Counters, WriteSet
+from rayft.graph.storage.writes.apply import apply
+from rayft.graph.storage.writes.entity_checks import have_required_properties
+from rayft.graph.storage.writes.validate import check_connected
 
 __all__ = ["IdAllocator", "Root"]
 

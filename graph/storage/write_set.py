@@ -25,7 +25,9 @@ import numpy.typing as npt
 from rayft.graph.errors import CypherArgumentError, GraphError, LimitError
 from rayft.graph.limits import NAME_BYTES_MAX, OPERATION_ROWS_MAX, WRITE_SET_OPERATIONS_MAX
 from rayft.graph.storage.distinct import among, disjoint, distinct, without
-from rayft.graph.storage.entity_changes import (
+from rayft.graph.storage.keys import property_value
+from rayft.graph.storage.schema import LOOKUP, SEARCHED, ConstraintSpec, IndexSpec
+from rayft.graph.storage.writes.entity_changes import (
     ENTITY_CHANGES,
     EntityChange,
     LabelAdded,
@@ -37,8 +39,6 @@ from rayft.graph.storage.entity_changes import (
     RelationshipDeleted,
     RelationshipValue,
 )
-from rayft.graph.storage.keys import property_value
-from rayft.graph.storage.schema import LOOKUP, SEARCHED, ConstraintSpec, IndexSpec
 from rayft.graph.values.vector import IntArray, Kind, Vector
 
 __all__ = [

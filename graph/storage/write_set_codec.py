@@ -30,18 +30,6 @@ import numpy.typing as npt
 
 from rayft.graph.errors import CorruptionError, LimitError, write_set_too_large
 from rayft.graph.limits import OPERATION_ROWS_MAX, WRITE_SET_BYTES_MAX, WRITE_SET_OPERATIONS_MAX
-from rayft.graph.storage.entity_changes import (
-    ENTITY_CHANGES,
-    EntityChange,
-    LabelAdded,
-    LabelRemoved,
-    NewNode,
-    NewRelationship,
-    NodeDeleted,
-    NodeValue,
-    RelationshipDeleted,
-    RelationshipValue,
-)
 from rayft.graph.storage.schema import (
     LABEL,
     NODE,
@@ -68,6 +56,18 @@ from rayft.graph.storage.write_set import (
     SetNodeProperty,
     SetRelationshipProperty,
     WriteSet,
+)
+from rayft.graph.storage.writes.entity_changes import (
+    ENTITY_CHANGES,
+    EntityChange,
+    LabelAdded,
+    LabelRemoved,
+    NewNode,
+    NewRelationship,
+    NodeDeleted,
+    NodeValue,
+    RelationshipDeleted,
+    RelationshipValue,
 )
 from rayft.graph.values.vector import BoolArray, IntArray, Kind, Vector
 

@@ -47,11 +47,11 @@ from rayft.actors.state_machine.witness import WitnessMachine
 from rayft.actors.state_machine.writer import Writer
 from rayft.actors.storage.snapshots import SnapshotMeta
 from rayft.actors.storage.wal import WriteAheadLog
-from rayft.graph.storage import apply
-from rayft.graph.storage.entity_changes import RelationshipDeleted
 from rayft.graph.storage.state import State as Pieces
 from rayft.graph.storage.store import Root
 from rayft.graph.storage.write_set import DeleteRelationships
+from rayft.graph.storage.writes import apply
+from rayft.graph.storage.writes.entity_changes import RelationshipDeleted
 from tests.simulation.simulation import Result, run_seed, run_with_witness
 from tests.simulation.world import SimulationFailure
 

@@ -9,12 +9,13 @@ from typing import Any
 import pytest
 
 from rayft.graph.errors import GraphError
-from rayft.graph.storage import apply, write_set_codec
+from rayft.graph.storage import write_set_codec
 from rayft.graph.storage.digest import digest
 from rayft.graph.storage.schema import ConstraintSpec, IndexSpec
 from rayft.graph.storage.store import Root
 from rayft.graph.storage.write_set import WriteSet
 from rayft.graph.storage.write_set_codec import decode, encode
+from rayft.graph.storage.writes import apply
 
 VALUES = [None, 0, 1, 2, 1.0, 2.5, True, False, "", "a", "\N{SNOWMAN}", [1, 2], b"x"]
 

@@ -13,18 +13,9 @@ from typing import Any
 
 import numpy as np
 
-from rayft.graph.storage.apply_entities import ENTITY_APPLIERS, indexes_on
 from rayft.graph.storage.chunked import pieces
 from rayft.graph.storage.columns import Column
 from rayft.graph.storage.distinct import distinct
-from rayft.graph.storage.entity_changes import (
-    LabelAdded,
-    NewNode,
-    NewRelationship,
-    NodeValue,
-    RelationshipValue,
-)
-from rayft.graph.storage.entity_checks import surely_valid
 from rayft.graph.storage.index.reads import IndexReads
 from rayft.graph.storage.index.upkeep import (
     entries_before,
@@ -34,7 +25,6 @@ from rayft.graph.storage.index.upkeep import (
 )
 from rayft.graph.storage.schema import NODE, RELATIONSHIP
 from rayft.graph.storage.schema_changes import apply_schema
-from rayft.graph.storage.validate import dangling, validate
 from rayft.graph.storage.write_set import (
     AddLabel,
     Counters,
@@ -47,6 +37,16 @@ from rayft.graph.storage.write_set import (
     SetRelationshipProperty,
     WriteSet,
 )
+from rayft.graph.storage.writes.apply_entities import ENTITY_APPLIERS, indexes_on
+from rayft.graph.storage.writes.entity_changes import (
+    LabelAdded,
+    NewNode,
+    NewRelationship,
+    NodeValue,
+    RelationshipValue,
+)
+from rayft.graph.storage.writes.entity_checks import surely_valid
+from rayft.graph.storage.writes.validate import dangling, validate
 from rayft.graph.values.vector import BoolArray, IntArray, Vector
 
 __all__ = ["apply"]

@@ -19,7 +19,6 @@ from rayft.graph.limits import ID_MAX
 from rayft.graph.storage.bitmaps import Bitmap
 from rayft.graph.storage.constraints import check_required, check_unique
 from rayft.graph.storage.distinct import among, distinct
-from rayft.graph.storage.entity_changes import NodeDeleted, RelationshipDeleted
 from rayft.graph.storage.index.reads import IndexReads
 from rayft.graph.storage.relationships import RelationshipTable
 from rayft.graph.storage.schema import NODE, RELATIONSHIP, Guarded
@@ -35,6 +34,7 @@ from rayft.graph.storage.write_set import (
     SetRelationshipProperty,
     WriteSet,
 )
+from rayft.graph.storage.writes.entity_changes import NodeDeleted, RelationshipDeleted
 from rayft.graph.values.vector import IntArray
 
 __all__ = ["check_connected", "dangling", "validate"]

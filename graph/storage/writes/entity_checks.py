@@ -12,7 +12,12 @@ from dataclasses import dataclass
 from typing import Any
 
 from rayft.graph.limits import ID_MAX
-from rayft.graph.storage.entity_changes import (
+from rayft.graph.storage.index.entries import Index
+from rayft.graph.storage.index.ranges import complete
+from rayft.graph.storage.index.reads import IndexReads
+from rayft.graph.storage.keys import Key
+from rayft.graph.storage.schema import NODE, RELATIONSHIP, TYPE, ConstraintInfo, IndexInfo
+from rayft.graph.storage.writes.entity_changes import (
     EntityChange,
     LabelAdded,
     LabelRemoved,
@@ -23,11 +28,6 @@ from rayft.graph.storage.entity_changes import (
     RelationshipDeleted,
     RelationshipValue,
 )
-from rayft.graph.storage.index.entries import Index
-from rayft.graph.storage.index.ranges import complete
-from rayft.graph.storage.index.reads import IndexReads
-from rayft.graph.storage.keys import Key
-from rayft.graph.storage.schema import NODE, RELATIONSHIP, TYPE, ConstraintInfo, IndexInfo
 
 __all__ = ["have_required_properties", "surely_valid"]
 

@@ -10,16 +10,6 @@ from collections.abc import Callable, Mapping, Sequence
 from typing import Any
 
 from rayft.graph.storage.columns import Column
-from rayft.graph.storage.entity_changes import (
-    LabelAdded,
-    LabelRemoved,
-    NewNode,
-    NewRelationship,
-    NodeDeleted,
-    NodeValue,
-    RelationshipDeleted,
-    RelationshipValue,
-)
 from rayft.graph.storage.index.entries import Index
 from rayft.graph.storage.index.reads import IndexReads
 from rayft.graph.storage.index.upkeep import (
@@ -30,6 +20,16 @@ from rayft.graph.storage.index.upkeep import (
 )
 from rayft.graph.storage.schema import RELATIONSHIP
 from rayft.graph.storage.write_set import Counters
+from rayft.graph.storage.writes.entity_changes import (
+    LabelAdded,
+    LabelRemoved,
+    NewNode,
+    NewRelationship,
+    NodeDeleted,
+    NodeValue,
+    RelationshipDeleted,
+    RelationshipValue,
+)
 
 __all__ = ["ENTITY_APPLIERS", "indexes_on"]
 
