@@ -25,7 +25,8 @@ format
          log entries say when they were proposed, and how far the log is archived;
          rows by columns (``bolt/columns.py``); leases for reads; witnesses; a change log;
          serializable transactions; a default language
-4        users' functions that require a right
+4        users' functions that require a right;
+         typed requests between gateways and servers (``rpc/codec.py``)
 =======  ===========================================================================================
 
 What travels as a Python object, because it holds handles of actors, is a dataclass whose fields are
@@ -60,6 +61,7 @@ __all__ = [
     "SEARCHED_INDEXES",
     "SERIALIZABLE_TRANSACTIONS",
     "TIMED_ENTRIES",
+    "TYPED_MESSAGES",
     "WITNESSES",
     "appendable",
     "installed_version",
@@ -92,12 +94,15 @@ SEARCHED_INDEXES = 3
 TIMED_ENTRIES = 3
 # From here on write sets may say what was there before, and snapshots may hold a change log.
 CHANGE_LOG = 3
-# From here on a server knows ``Request.serializable``; one before would overlook it.
+# From here on a server knows ``Begin.serializable``; one before would overlook it.
 SERIALIZABLE_TRANSACTIONS = 3
 # From here on the log and snapshots may say which version of Cypher is the default.
 DEFAULT_LANGUAGE = 3
 # From here on a user's function may require a right.
 RESTRICTED_FUNCTIONS = 4
+
+# From here on a server reads typed requests, and a gateway hears which members are silent.
+TYPED_MESSAGES = 4
 
 
 def require(needed: int, in_force: int, what: str) -> None:

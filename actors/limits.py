@@ -23,6 +23,11 @@ IDLE_SECONDS_MAX = 30 * 60.0
 SILENCE_SECONDS_MAX = 15
 # Drivers ask for a new routing table when theirs is so old (Neo4j: 300 s).
 ROUTING_TABLE_SECONDS = 300
+# When a gateway's own server has stepped down and no other leader is heard of for so long, drivers
+# that route are sent to other gateways. An election among connected servers takes less.
+ISOLATED_SECONDS = 1.0
+# Their writes that the server had proposed by then wait so long, and then have an unknown outcome.
+ISOLATED_WRITE_SECONDS = 3.0
 # What was sent last may take so long to be read before a connection that is closed is cut.
 CLOSE_SECONDS_MAX = 5.0
 # WebSocket: one frame before and after the client has logged in (a frame is in memory until it is

@@ -21,22 +21,16 @@ import structlog
 
 from rayft.actors import limits
 from rayft.actors.execution.query_service import QueryService
-from rayft.actors.gateway.authentication import Authenticator
-from rayft.actors.gateway.bolt_session import BoltSession
-from rayft.actors.gateway.router import Router
+from rayft.actors.formats import NEWEST
+from rayft.actors.gateway.cluster.router import Router
+from rayft.actors.gateway.connections.bolt_protocol import BoltProtocol, Services
+from rayft.actors.gateway.security.authentication import Authenticator
 from rayft.actors.raft.messages import Entry, EntryKind
 from rayft.actors.raft.ready import Role, SoftState
+from rayft.actors.rpc.codec import decode_replies, decode_requests, encode_replies, encode_requests
 from rayft.actors.rpc.introduction import Introduction
-from rayft.actors.rpc.requests import (
-    Op,
-    Reply,
-    Request,
-    Status,
-    decode_replies,
-    decode_requests,
-    encode_replies,
-    encode_requests,
-)
+from rayft.actors.rpc.replies import Reply, Status
+from rayft.actors.rpc.requests import Begin, Statement
 from rayft.actors.server.dispatch import Dispatcher
 from rayft.actors.state_machine.events import Proposal
 from rayft.actors.state_machine.log_commands import split
@@ -44,7 +38,7 @@ from rayft.actors.state_machine.replica import Replica
 from rayft.actors.state_machine.state_machine import StateMachine
 from rayft.bolt.packer import Packer
 
-QUERY = b"CREATE (n:User {id: $id, name: $name})"
+QUERY = "CREATE (n:User {id: $id, name: $name})"
 ROUNDS = 40
 
 
@@ -94,12 +88,11 @@ def leader(size: int) -> float:
     times = []
     for number in range(ROUNDS):
         requests = [
-            Request(
-                number * size + i + 1,
-                Op.RUN,
+            Begin(
+                id=number * size + i + 1,
                 term=1,
-                query=QUERY,
-                parameters=pack({"id": number * size + i, "name": f"user {i}"}),
+                autocommit=True,
+                statement=Statement(QUERY, pack({"id": number * size + i, "name": f"user {i}"})),
             )
             for i in range(size)
         ]
@@ -152,17 +145,25 @@ class _Server:
         ]
         encoded = encode_replies(replies)
         assert self.router is not None
-        asyncio.get_running_loop().call_soon(lambda: self.router.replied(decode_replies(encoded)))
+        asyncio.get_running_loop().call_soon(
+            lambda: self.router.on_replies(decode_replies(encoded))
+        )
 
 
 async def gateway(size: int) -> float:
     """Microseconds per request in ``size`` sessions that run one request each at a time."""
     server = _Server()
-    router = Router(1, lambda _, data: server.submit(data), replication_timeout_s=20.0)
+    router = Router(
+        1,
+        lambda _, data: server.submit(data),
+        asyncio.get_running_loop(),
+        replication_timeout_s=20.0,
+    )
     server.router = router
-    router.meet(Introduction("server", 1, 1, None))
-    router.announced(1, 1, 1)
-    sessions = [BoltSession(i, router, lambda _: None, Authenticator(router)) for i in range(size)]
+    router.meet(Introduction("server", 1, 1, None, format=NEWEST))
+    router.on_announcement(1, 1, 1)
+    services = Services(router, Authenticator(router))
+    sessions = [BoltProtocol(i, services) for i in range(size)]
     opening = bytes.fromhex("6060b017") + bytes.fromhex("00000405") + bytes(12)
     pack = Packer().pack
 
@@ -180,14 +181,13 @@ async def gateway(size: int) -> float:
     times = []
     for number in range(ROUNDS):
         data = [
-            message(0x10, QUERY.decode(), {"id": number, "name": "a user"}, {})
-            + message(0x3F, {"n": -1})
+            message(0x10, QUERY, {"id": number, "name": "a user"}, {}) + message(0x3F, {"n": -1})
             for _ in sessions
         ]
         began = time.process_time()
         for session, request in zip(sessions, data, strict=True):
             session.data_received(request)
-        while any(session.busy for session in sessions) or router.waiting():
+        while any(one.session.busy for one in sessions):
             await asyncio.sleep(0)
         await asyncio.sleep(0)
         times.append((time.process_time() - began) / size * 1e6)

@@ -28,7 +28,6 @@ from __future__ import annotations
 
 from collections import deque
 from collections.abc import Sequence
-from dataclasses import replace
 
 from rayft.bolt import handshake, status
 from rayft.bolt.errors import LocalProtocolError, RemoteProtocolError, RequestError
@@ -73,11 +72,6 @@ __all__ = ["ServerConnection"]
 
 _NOOP = b"\x00\x00"
 _NEWEST = PROTOCOLS[PREFERENCE[0]].dialect
-_QUERY = transition(States.READY, RequestTag.RUN)
-# The beginning of a RUN; the sizes of a PULL, and of the smallest query with one behind it.
-_RUN_BEGINS = bytes((0xB3, RequestTag.RUN))
-_PULL_BYTES_MAX = 32
-_QUERY_BYTES_MIN = 16
 
 
 class _Queued:
@@ -149,11 +143,6 @@ class ServerConnection:
         """Enough is waiting: read no more from the socket until requests have been answered."""
         return self._queued_bytes > self._limits.queue_bytes_max
 
-    @property
-    def has_more(self) -> bool:
-        """Something has arrived that has not been handed out."""
-        return bool(self._queue or self._ended or self._violation)
-
     # --- bytes in -----------------------------------------------------------------------------
 
     def receive_data(self, data: bytes) -> None:
@@ -182,41 +171,6 @@ class ServerConnection:
         if self._deframer.failure is not None:
             self._violation = self._deframer.failure
         self._interrupt()
-
-    def take_query(self, data: bytes) -> Run | None:
-        """``receive_data`` and ``next_event`` in one step, for the usual case.
-
-        That is a RUN outside of transactions and the PULL behind it, both whole, and nothing else
-        waits. None: it is something else, and nothing was done.
-        """
-        if (
-            self._state is not States.READY
-            or (self._in_flight or self._queue or self._ended or self._violation)
-            or (self._deframer.mid_message or len(data) < _QUERY_BYTES_MIN)
-        ):
-            return None
-        assert self._protocol is not None
-        stop = 2 + (data[0] << 8 | data[1])
-        pull = data[stop + 4 : -2]
-        if (
-            data[2:4] != _RUN_BEGINS
-            or not 0 < len(pull) <= _PULL_BYTES_MAX
-            or data[stop : stop + 4] != b"\x00\x00\x00" + bytes((len(pull),))
-            or data[-2:] != _NOOP
-        ):
-            return None
-        try:
-            behind = decode_request(pull, self._protocol, self._limits)
-            if not isinstance(behind, Pull) or behind.qid != -1:
-                return None
-            run = decode_request(data[2:stop], self._protocol, self._limits, RequestTag.RUN)
-        except RemoteProtocolError:
-            return None
-        assert isinstance(run, Run)
-        self._queue.append(_Queued(pull, behind))
-        self._queued_bytes += len(pull) + QUEUED_MESSAGE_OVERHEAD_BYTES
-        self._in_flight, self._row = run, _QUERY
-        return run
 
     def _open(self) -> bytes:
         """Look at the client's handshake; return the bytes behind it once it is complete."""
@@ -349,17 +303,17 @@ class ServerConnection:
                 raise RequestError(
                     f"a transaction may have {STREAMS_MAX} results open: read or discard some first"
                 )
-            return replace(request, qid=self._last_qid + 1)
+            return Run(request.query, request.parameters, request.extra, self._last_qid + 1)
         if not isinstance(request, _READS):
             return request
         if not in_transaction:
             if request.qid not in (0, -1):
                 raise _not_open(request.qid)
-            return replace(request, qid=-1) if request.qid == 0 else request
+            return type(request)(request.n) if request.qid == 0 else request
         qid = self._last_qid if request.qid == -1 else request.qid
         if qid not in self._streams:
             raise _not_open(request.qid)
-        return replace(request, qid=qid) if request.qid == -1 else request
+        return type(request)(request.n, qid) if request.qid == -1 else request
 
     # --- responses in, bytes out --------------------------------------------------------------
 
@@ -410,22 +364,6 @@ class ServerConnection:
         self._in_flight = self._row = None
         self._interrupt()
         return data
-
-    def end_query(self) -> bool:
-        """Say that the answers to RUN and to the PULL behind it go to the socket together.
-
-        These are a SUCCESS, all RECORDs and a SUCCESS, encoded elsewhere. False, and nothing is
-        done: there is no such query outside of transactions at hand, or a RESET has arrived.
-        """
-        if (
-            (self._state is not States.READY or self._resets or not self._queue)
-            or not isinstance(self._in_flight, Run)
-            or not isinstance(self._queue[0].request, Pull)
-        ):
-            return False
-        self._dequeue()
-        self._in_flight = self._row = None
-        return True
 
     def keep_alive(self) -> bytes:
         """An empty chunk, which says no more than that somebody is there; nothing if none is due.

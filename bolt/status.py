@@ -37,6 +37,7 @@ __all__ = [
     "DATABASE_NOT_FOUND",
     "DATABASE_UNAVAILABLE",
     "FORBIDDEN",
+    "FORBIDDEN_IN_TRANSACTION",
     "FORBIDDEN_ON_READ_ONLY_DATABASE",
     "GQL_STATUSES",
     "INVALID_BOOKMARK",
@@ -71,6 +72,7 @@ REQUEST_INVALID_FORMAT = "Neo.ClientError.Request.InvalidFormat"
 # Who may do what
 UNAUTHORIZED = "Neo.ClientError.Security.Unauthorized"
 AUTHORIZATION_EXPIRED = "Neo.ClientError.Security.AuthorizationExpired"
+FORBIDDEN_IN_TRANSACTION = "Neo.ClientError.Transaction.ForbiddenDueToTransactionType"
 FORBIDDEN = "Neo.ClientError.Security.Forbidden"
 CREDENTIALS_EXPIRED = "Neo.ClientError.Security.CredentialsExpired"
 AUTHENTICATION_RATE_LIMIT = "Neo.ClientError.Security.AuthenticationRateLimit"

@@ -22,7 +22,7 @@ from typing import Any
 
 from rayft.actors import limits
 from rayft.actors.execution.query_service import PendingRequest, QueryService
-from rayft.actors.rpc.requests import Reply
+from rayft.actors.rpc.replies import Reply
 from rayft.actors.storage.backup_file import MAGIC, BackupHead
 from rayft.actors.storage.snapshot_file import file_pieces
 from rayft.graph.errors import GraphError

@@ -7,12 +7,16 @@ from dataclasses import dataclass, field
 from enum import IntEnum
 from typing import Any
 
-from rayft.actors.rpc.requests import DIALECTS, Reply, Request
+from rayft.actors.rpc.dialects import DIALECTS
+from rayft.actors.rpc.replies import Reply
+from rayft.actors.rpc.requests import Statement
 from rayft.bolt.versions import Dialect
 from rayft.graph.engine import Prepared, Result
 from rayft.graph.storage.store import Root
 
 __all__ = ["PendingRequest", "Stage"]
+
+_NO_STATEMENT = Statement()
 
 
 class Stage(IntEnum):
@@ -29,7 +33,7 @@ class PendingRequest:
     """See the module. ``cancelled`` may be set by any thread: see ``running_transactions.py``."""
 
     gateway: int
-    request: Request
+    request: Any  # of the kind that the part of the server expects which has the item
     deadline: float  # monotonic seconds
     received: float
     prepared: Prepared | None = None
@@ -57,5 +61,10 @@ class PendingRequest:
         return self.prepared, self.parameters
 
     @property
+    def statement(self) -> Statement:
+        """The request's statement; an empty one if it has none."""
+        return getattr(self.request, "statement", None) or _NO_STATEMENT
+
+    @property
     def dialect(self) -> Dialect:
-        return DIALECTS[self.request.dialect]
+        return DIALECTS[self.statement.dialect]

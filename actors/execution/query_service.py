@@ -35,7 +35,8 @@ from rayft.actors.execution.sessions import (
     Sessions,
 )
 from rayft.actors.execution.write_locks import Held, WriteLocks
-from rayft.actors.rpc.requests import WRITTEN, Op, Part, Reply, Status
+from rayft.actors.rpc import requests
+from rayft.actors.rpc.replies import Reply, Status
 from rayft.bolt.errors import BoltError
 from rayft.bolt.messages import Success
 from rayft.bolt.notifications import NO_ROWS, OMITTED, ending
@@ -129,7 +130,7 @@ class QueryService:
         self.sessions = Sessions()
         self.locks = WriteLocks()
         self.guard = Guard()
-        self.activity = RunningTransactions(self.sessions, clock, now, self.guard)
+        self.activity = RunningTransactions(self.sessions, clock, now, self.guard, send)
         self._clock = clock
         self._now = now
         self._chance = chance or random.Random()  # noqa: S311  # for rand(): no secret
@@ -169,7 +170,7 @@ class QueryService:
             if item.on_reply is not None:
                 item.on_reply(reply)
                 continue
-            reply.attempt = item.request.attempt
+            reply.answering(item.request)
             self.activity.answered(item)
             by_gateway.setdefault(item.gateway, []).append(reply)
         for gateway, replies in by_gateway.items():
@@ -195,13 +196,7 @@ class QueryService:
         Raises ``GraphError`` or ``BoltError``.
         """
         request = item.request
-        try:
-            text = request.query.decode("utf-8")
-        except UnicodeDecodeError as error:
-            raise GraphError(
-                "The query is not valid UTF-8.", code="Neo.ClientError.Request.Invalid"
-            ) from error
-        item.prepared = self.engine.prepare(text)
+        item.prepared = self.engine.prepare(item.statement.query)
         for right, procedure in rights_for(item.prepared).items():
             self.guard.authorize(request.login, right, procedure)
         self.decode(item)
@@ -209,22 +204,19 @@ class QueryService:
     @staticmethod
     def decode(item: PendingRequest) -> None:
         """Decode a request's parameters. Raises ``BoltError``."""
-        if item.request.parameters:
-            item.parameters = decode_parameters(item.request.parameters, item.dialect)
+        if item.statement.parameters:
+            item.parameters = decode_parameters(item.statement.parameters, item.dialect)
 
     # ----------------------------------------------------------------- reading
 
     def read_part(self, item: PendingRequest) -> Reply:
         """A part of a read, on the root that an open transaction reads."""
-        try:
-            part = Part.decode(item.request.name)
-        except (TypeError, ValueError) as error:
-            return self.failed(item, GraphError(str(error), code="Neo.ClientError.Request.Invalid"))
+        part: requests.ReadPart = item.request
         opened = self.sessions.transaction(part.gateway, part.transaction)
         if opened is None or opened.cancelled or not opened.read_only:
             return self.failed(item, GraphError(_STATE_GONE, code=TRANSACTION_TERMINATED))
         opened.used_at = self._clock()
-        return self.read(item, opened.transaction.root, opened.index, part[2:])
+        return self.read(item, opened.transaction.root, opened.index, (part.part, part.parts))
 
     def read(
         self, item: PendingRequest, root: Root, index: int, part: tuple[int, int] = (0, 1)
@@ -243,7 +235,7 @@ class QueryService:
         try:
             try:
                 cursor = self._open(item, root, index, self.limits_of(item), part)
-                if not item.request.count:  # the PULL is not here yet
+                if not item.statement.rows:  # the PULL is not here yet
                     cursor.by_row = lambda: open_by_row().result
                 return self._first_reply(item, cursor, bookmark_of(index))
             except OF_VALUES:
@@ -281,12 +273,15 @@ class QueryService:
     def _whole_reply(self, item: PendingRequest, cursor: Cursor, bookmark: str) -> Reply | None:
         """All rows, if the client wants them now and they fit."""
         request = item.request
-        body, rows = cursor.fetch(request.count, limits.FIRST_REPLY_BYTES_MAX)
+        body, rows = cursor.fetch(item.statement.rows, limits.FIRST_REPLY_BYTES_MAX)
         if not cursor.finished:
             cursor.close()
             return None
         milliseconds = self._milliseconds(cursor.started)
-        head, tail = cursor.head(request.qid, milliseconds), cursor.summary(milliseconds, bookmark)
+        head, tail = (
+            cursor.head(item.statement.qid, milliseconds),
+            cursor.summary(milliseconds, bookmark),
+        )
         return Reply(request.id, Status.DONE, cursor.index, rows, head, body, tail)
 
     def _open(
@@ -350,7 +345,7 @@ class QueryService:
                 if isinstance(result, BaseException):
                     raise result
                 held = HeldResult(result, item.dialect, item.received)
-                if held.encode(item.request.count):
+                if held.encode(item.statement.rows):
                     replies.append(self._held_reply(item, held, index))
                     continue
                 cursor = self._cursor(result, item, index)
@@ -387,7 +382,7 @@ class QueryService:
         if opened is not None:
             with opened.lock:
                 opened.used_at = self._clock()
-                return self._pull(item, cursor)
+                return opened.describe(self._pull(item, cursor))
         if cursor.item is not None and cursor.item.ended:
             self.sessions.remove_cursor(item.gateway, request.cursor)
             return self.failed(item, terminated())
@@ -396,11 +391,11 @@ class QueryService:
     def _pull(self, item: PendingRequest, cursor: Cursor) -> Reply:
         request = item.request
         try:
-            if request.op is Op.DISCARD:
+            if isinstance(request, requests.Discard):
                 cursor.close()
                 body, rows = b"", 0
             else:
-                body, rows = cursor.fetch(request.count)
+                body, rows = cursor.fetch(request.rows)
             cursor.used_at = self._clock()
             inside = cursor.transaction is not None
             bookmark = None if inside else bookmark_of(cursor.index)
@@ -408,7 +403,7 @@ class QueryService:
                 self.sessions.remove_cursor(item.gateway, request.cursor)
                 tail = cursor.summary(self._milliseconds(cursor.started), bookmark)
                 return Reply(request.id, Status.DONE, cursor.index, rows, b"", body, tail)
-            full = request.count < 0 or rows < request.count
+            full = request.rows < 0 or rows < request.rows
             status = Status.PARTIAL if full else Status.MORE
             return Reply(request.id, status, cursor.index, rows, b"", body)
         except Exception as error:
@@ -435,12 +430,12 @@ class QueryService:
                 request.id,
                 item.owner,
                 None,  # type: ignore[arg-type]  # set on the next line: its limits refer to it
-                request.read,
+                request.read_only,
                 version,
                 index,
                 now + self.settings.seconds(request.timeout_ms),
                 now,
-                name=request.name,
+                name=request.idempotency_key,
                 request=request,
                 began_at=now,
             )
@@ -448,7 +443,7 @@ class QueryService:
             self.sessions.add_transaction(item.gateway, opened)
         except Exception as error:
             return self.failed(item, error)
-        return Reply(request.id, Status.DONE, index)
+        return opened.describe(Reply(request.id, Status.DONE, index))
 
     def begin_anew(
         self,
@@ -487,8 +482,8 @@ class QueryService:
         Raises ``Held`` if ``may_wait`` and another one has written the same: begin anew then.
         """
         request = item.request
-        opened = self.sessions.transaction(item.gateway, request.tx)
-        if opened is None and self.sessions.was_late(item.gateway, request.tx):
+        opened = self.sessions.transaction(item.gateway, request.transaction)
+        if opened is None and self.sessions.was_late(item.gateway, request.transaction):
             return self.failed(item, timed_out())
         if opened is None or opened.cancelled:
             return self.failed(item, transaction_gone(opened))
@@ -515,7 +510,7 @@ class QueryService:
                 cursor = self._cursor(result, item, opened.index)
                 cursor.transaction = opened
                 reads = item.prepared.kind == "read"
-                return self._first_reply(item, cursor, None, fails_later=reads)
+                return opened.describe(self._first_reply(item, cursor, None, fails_later=reads))
             except Held:
                 raise
             except Exception as error:
@@ -524,7 +519,7 @@ class QueryService:
                 opened.running = None
 
     def rollback(self, item: PendingRequest) -> Reply:
-        opened = self.sessions.remove_transaction(item.gateway, item.request.tx)
+        opened = self.sessions.remove_transaction(item.gateway, item.request.transaction)
         if opened is not None:
             opened.cancelled = True
         return Reply(item.request.id, Status.DONE)
@@ -546,13 +541,13 @@ class QueryService:
             return executed
         try:
             held = HeldResult(result, item.dialect, executed_at)
-            if held.encode(item.request.count):
+            if held.encode(item.statement.rows):
                 executed.cursor = held
                 return executed
             cursor = executed.cursor = Cursor(result, item.dialect, executed_at)
             cursor.item = item
-            if item.request.count:
-                executed.body, executed.rows = cursor.fetch(item.request.count)
+            if item.statement.rows:
+                executed.body, executed.rows = cursor.fetch(item.statement.rows)
         except Exception as error:  # the write is in the log all the same: only its rows are lost
             executed.error = _done_without_rows(internal_error(error).message)
         return executed
@@ -573,7 +568,7 @@ class QueryService:
             return self._held_reply(item, cursor, index)
         cursor.index = index
         milliseconds = self._milliseconds(cursor.started)
-        head = cursor.head(request.qid, milliseconds)
+        head = cursor.head(item.statement.qid, milliseconds)
         if cursor.finished:
             tail = cursor.summary(milliseconds, bookmark_of(index))
             return Reply(request.id, Status.DONE, index, 0, head, executed.body, tail)
@@ -581,15 +576,15 @@ class QueryService:
             self.sessions.add_cursor(item.gateway, request.id, item.owner, cursor)
         except GraphError as error:
             return self.failed(item, _done_without_rows(error.message))
-        rows, wanted = executed.rows, request.count
+        rows, wanted = executed.rows, item.statement.rows
         full = wanted < 0 or rows < wanted
         status = Status.PARTIAL if full else Status.MORE
-        return Reply(request.id, status, index, rows, head, executed.body, WRITTEN)
+        return Reply(request.id, status, index, rows, head, executed.body, committed=True)
 
     def _held_reply(self, item: PendingRequest, result: HeldResult, index: int) -> Reply:
         """Answer RUN and the PULL behind it."""
         request = item.request
-        head, tail = result.ends(request.qid, self._milliseconds(result.started), index)
+        head, tail = result.ends(item.statement.qid, self._milliseconds(result.started), index)
         return Reply(request.id, Status.DONE, index, result.rows, head, result.body, tail)
 
     def repeated(self, item: PendingRequest, index: int) -> Reply:
@@ -636,18 +631,18 @@ class QueryService:
         """
         request, body, rows = item.request, b"", 0
         try:
-            if request.count:
-                body, rows = cursor.fetch(request.count, limits.FIRST_REPLY_BYTES_MAX)
+            if item.statement.rows:
+                body, rows = cursor.fetch(item.statement.rows, limits.FIRST_REPLY_BYTES_MAX)
         except OF_VALUES as error:
             if not fails_later:
                 raise
             cursor.fail_later(error)
-        head = cursor.head(request.qid, self._milliseconds(cursor.started))
+        head = cursor.head(item.statement.qid, self._milliseconds(cursor.started))
         if cursor.finished:
             tail = cursor.summary(self._milliseconds(cursor.started), bookmark)
             return Reply(request.id, Status.DONE, cursor.index, rows, head, body, tail)
         self.sessions.add_cursor(item.gateway, request.id, item.owner, cursor)
-        full = request.count < 0 or rows < request.count
+        full = item.statement.rows < 0 or rows < item.statement.rows
         status = Status.PARTIAL if full else Status.MORE
         return Reply(request.id, status, cursor.index, rows, head, body)
 

@@ -21,7 +21,7 @@ from typing import Any
 
 from rayft.actors import limits
 from rayft.actors.execution.pending_request import PendingRequest
-from rayft.actors.rpc.requests import HANDLE_DIALECT
+from rayft.actors.rpc.dialects import HANDLE_DIALECT
 from rayft.bolt.errors import BoltError
 from rayft.bolt.records import decode_parameters, encode_records
 from rayft.bolt.versions import Dialect
@@ -164,8 +164,7 @@ class Recording:
     def run(self, transaction: Transaction, item: PendingRequest) -> Result:
         """Run a prepared statement, and keep it. Raises ``GraphError``."""
         assert item.prepared is not None
-        request = item.request
-        self._bytes += STATEMENT_BYTES + len(request.query) + len(request.parameters)
+        self._bytes += STATEMENT_BYTES + item.request.size
         if self._bytes > limits.RECORDING_BYTES_MAX:
             raise LimitError(
                 "The queries and parameters of a serializable transaction may take "
@@ -174,7 +173,9 @@ class Recording:
                 code="Neo.ClientError.General.LimitReached",
             )
         seed = self._chance.getrandbits(128)
-        statement = _Statement(item.prepared, request.parameters, item.dialect, self._now(), seed)
+        statement = _Statement(
+            item.prepared, item.statement.parameters, item.dialect, self._now(), seed
+        )
         result = self._run(transaction, statement, item.parameters)
         statement.counters = result.counters
         result.pass_through(statement.rows.note)

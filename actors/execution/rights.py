@@ -19,7 +19,8 @@ from typing import TypeAlias
 
 from rayft.actors.auth.users import CLUSTER, NOBODY, User, Users
 from rayft.actors.errors import NotLeader
-from rayft.actors.rpc.requests import Op, Request
+from rayft.actors.rpc import requests
+from rayft.actors.rpc.requests import Request
 from rayft.bolt import status as codes
 from rayft.graph.cypher.procedures.load_csv import LOAD_CSV
 from rayft.graph.cypher.syntax import Mode
@@ -40,36 +41,37 @@ class Whoever(Enum):
 
 Need: TypeAlias = Right | Whoever
 
-OPERATIONS: Mapping[Op, Need] = {
-    Op.RUN: Right.READ,  # and what ``rights_for`` says of the query
-    Op.PULL: Right.READ,
-    Op.DISCARD: Right.READ,
-    Op.BEGIN: Whoever.USER,  # drivers change passwords inside of transactions, too
-    Op.COMMIT: Whoever.USER,  # and what its queries needed, again
-    Op.ROLLBACK: Whoever.GATEWAY,
-    Op.OUTCOME: Whoever.GATEWAY,
-    Op.RAFT_INFO: Right.READ,
-    Op.STORAGE_INFO: Right.READ,
-    Op.CANCEL: Whoever.GATEWAY,
-    Op.ADMINISTER: Right.ADMINISTER,
-    Op.SETTLE: Right.WRITE,  # it may keep a write from ever being done
-    Op.BACKUP: Right.ADMINISTER,
-    Op.RESTORE: Right.ADMINISTER,
-    Op.LOG: Right.ADMINISTER,
-    Op.TRANSACTIONS: Right.READ,  # one's own, unless one may administer
-    Op.TERMINATE: Right.READ,  # the same
-    Op.REGISTER: Whoever.CLUSTER,
-    Op.RESTART: Right.ADMINISTER,
-    Op.UNKNOWN: Whoever.GATEWAY,  # nothing comes of it
-    Op.IDENTIFY: Whoever.GATEWAY,
-    Op.SHOW_USERS: Right.ADMINISTER,
-    Op.SHOW_MYSELF: Whoever.USER,
-    Op.CHANGE_USERS: Right.ADMINISTER,
-    Op.OWN_PASSWORD: Whoever.USER,
-    Op.CHANGE_LOG: Right.ADMINISTER,
-    Op.SET_LANGUAGE: Right.ADMINISTER,
-    Op.SHOW_LANGUAGE: Whoever.USER,
-    Op.READ_PART: Right.READ,  # as RUN
+OPERATIONS: Mapping[type[Request], Need] = {
+    requests.Run: Right.READ,  # and what ``rights_for`` says of the query
+    requests.Pull: Right.READ,
+    requests.Discard: Right.READ,
+    requests.Begin: Whoever.USER,  # drivers change passwords inside of transactions, too
+    requests.Commit: Whoever.USER,  # and what its queries needed, again
+    requests.Rollback: Whoever.GATEWAY,
+    requests.Release: Whoever.GATEWAY,
+    requests.Outcome: Whoever.GATEWAY,
+    requests.RaftInfo: Right.READ,
+    requests.StorageInfo: Right.READ,
+    requests.Cancel: Whoever.GATEWAY,
+    requests.Administer: Right.ADMINISTER,
+    requests.Settle: Right.WRITE,  # it may keep a write from ever being done
+    requests.Backup: Right.ADMINISTER,
+    requests.Restore: Right.ADMINISTER,
+    requests.BackupLog: Right.ADMINISTER,
+    requests.ShowTransactions: Right.READ,  # one's own, unless one may administer
+    requests.Terminate: Right.READ,  # the same
+    requests.Register: Whoever.CLUSTER,
+    requests.Restart: Right.ADMINISTER,
+    requests.Unknown: Whoever.GATEWAY,  # nothing comes of it
+    requests.Identify: Whoever.GATEWAY,
+    requests.ShowUsers: Right.ADMINISTER,
+    requests.ShowMyself: Whoever.USER,
+    requests.ChangeUsers: Right.ADMINISTER,
+    requests.ChangeOwnPassword: Whoever.USER,
+    requests.ChangeLog: Right.ADMINISTER,
+    requests.SetLanguage: Right.ADMINISTER,
+    requests.ShowLanguage: Whoever.USER,
+    requests.ReadPart: Right.READ,  # as RUN
 }
 
 # What a user without the right is told that it would take.
@@ -123,7 +125,9 @@ class Guard:
             GraphError: it may not.
             NotLeader: this server has not heard of that login yet; another one will have.
         """
-        need = OPERATIONS.get(request.op, Whoever.CLUSTER)
+        need = OPERATIONS.get(type(request), Whoever.CLUSTER)
+        if isinstance(request, requests.Begin) and request.autocommit:
+            need = Right.READ
         if request.login == CLUSTER or need is Whoever.GATEWAY:
             return
         user = self._user(request.login)

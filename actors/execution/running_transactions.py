@@ -20,7 +20,8 @@ from neo4j.time import Duration
 from rayft.actors.execution.pending_request import PendingRequest, Stage
 from rayft.actors.execution.rights import Guard
 from rayft.actors.execution.sessions import OpenTransaction, Owner, Sessions
-from rayft.actors.rpc.requests import Request
+from rayft.actors.rpc.replies import Reply, Status
+from rayft.actors.rpc.requests import Begin, Request, Run
 from rayft.graph.cypher.temporal.values import Moment, date_time_of
 
 __all__ = ["ROW", "RunningTransactions", "Target", "outcome", "transaction_name"]
@@ -61,7 +62,9 @@ class RunningTransactions:
         clock: Callable[[], float],
         now: Callable[[], Moment],
         guard: Guard,
+        send: Callable[[int, list[Reply]], None],
     ) -> None:
+        self._send = send
         self._sessions = sessions
         self._clock = clock
         self._now = now
@@ -95,9 +98,15 @@ class RunningTransactions:
         for item in self._autocommitted():
             if self._guard.is_over(item.request.login):
                 item.cancelled = True
-        for _, opened in self._sessions.open_transactions():
+        for gateway, opened in self._sessions.open_transactions():
             if self._guard.is_over(opened.request.login):
-                opened.terminated = opened.cancelled = True
+                self._abort(gateway, opened)
+
+    def _abort(self, gateway: int, opened: OpenTransaction) -> None:
+        """End a transaction, and tell its gateway, which would commit one without writes itself."""
+        opened.terminated = opened.cancelled = True
+        if not opened.request.legacy:
+            self._send(gateway, [Reply(opened.id, Status.ABORTED)])
 
     # ----------------------------------------------------------------- seen
 
@@ -126,11 +135,11 @@ class RunningTransactions:
         return [*self._items.copy().values(), *self._sessions.open_autocommitted()]
 
     def _row(
-        self, gateway: int, request: Request, running: Request | None, since: float, status: str
+        self, gateway: int, request: Begin, running: Begin | Run | None, since: float, status: str
     ) -> list[Any]:
         milliseconds = max(0, int((self._clock() - since) * 1000))
         began = date_time_of(self._now()) - Duration(milliseconds=milliseconds)
-        text = "" if running is None else running.query.decode("utf-8", "replace")
+        text = running.statement.query if running is not None and running.statement else ""
         return [
             gateway,
             request.connection,
@@ -140,7 +149,7 @@ class RunningTransactions:
             began.iso_format() + "Z",
             milliseconds,
             status,
-            request.name.decode("utf-8", "replace"),
+            getattr(request, "idempotency_key", b"").decode("utf-8", "replace"),
             self._guard.name(request.login),
         ]
 
@@ -163,7 +172,7 @@ class RunningTransactions:
         for gateway, opened in self._sessions.open_transactions():
             name = transaction_name(gateway, opened.id)
             if name in found and self._is_shown(asker, opened.request):
-                opened.terminated = opened.cancelled = True
+                self._abort(gateway, opened)
                 found[name] = opened
         return found
 

@@ -24,7 +24,8 @@ from rayft.actors import limits
 from rayft.actors.bookmarks import bookmark_of
 from rayft.actors.execution.pending_request import PendingRequest
 from rayft.actors.execution.recording import Recording
-from rayft.actors.rpc.requests import Op, Request
+from rayft.actors.rpc.replies import Reply
+from rayft.actors.rpc.requests import Begin, Run
 from rayft.bolt.columns import encode_columns
 from rayft.bolt.hydration import unreadable
 from rayft.bolt.messages import Success
@@ -181,7 +182,7 @@ class Cursor:
         if self._unreadable:
             said = (*said, UNKNOWN_TYPE)
         if said and self.item is not None:
-            said = wanted(said, self.item.request.notifications)
+            said = wanted(said, self.item.statement.notifications)
         if plan is None:
             shown = (result.query_type, milliseconds, bookmark, result.counters)
             return _summary(*shown, rows, said, dialect)
@@ -324,9 +325,9 @@ class OpenTransaction:
     used_at: float
     cancelled: bool = False
     name: bytes = b""  # what its client calls it
-    request: Request = field(default_factory=lambda: Request(0, Op.BEGIN))
+    request: Begin = field(default_factory=Begin)
     began_at: float = 0.0
-    running: Request | None = None  # the statement that runs now
+    running: Run | None = None  # the statement that runs now
     terminated: bool = False  # ``cancelled``, by TERMINATE TRANSACTIONS
     executed: bool = False  # its changes are on their way to the other servers
     rights: frozenset[Right] = frozenset()  # what its statements took, and committing takes
@@ -342,6 +343,11 @@ class OpenTransaction:
     def ended(self) -> bool:
         """Whether its locks count for nothing any more."""
         return self.answered or self.cancelled
+
+    def describe(self, reply: Reply) -> Reply:
+        """Say in a reply whether there is anything to commit, and return the reply."""
+        reply.unwritten = self.read_only or (self.transaction.write_set.empty and not self.name)
+        return reply
 
 
 class Sessions:

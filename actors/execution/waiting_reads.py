@@ -94,7 +94,7 @@ class WaitingReads:
         """Answer one short read here, if no other is being done; else ``submit``."""
         if (
             len(items) == 1
-            and items[0].request.count
+            and items[0].statement.rows
             and self._shared.empty
             and self._clock() >= self._busy_until
         ):

@@ -1,7 +1,7 @@
 """One Bolt gateway: sockets on one side, channels to the servers on the other.
 
-All of it is asyncio code in one event loop, which ``GatewayActor`` runs. The Python handle's
-requests go the same way as a Bolt client's do.
+All of it is asyncio code in one event loop, which ``GatewayActor`` runs. It puts the parts
+together, listens for clients, and watches the servers and the other gateways.
 """
 
 from __future__ import annotations
@@ -18,26 +18,32 @@ from typing import TYPE_CHECKING, Any
 import structlog
 from ray.exceptions import ActorUnavailableError
 
-from rayft.actors import driver_alone, limits  # noqa: F401  # the first: before the driver
+from rayft.actors import driver_alone, formats, limits  # noqa: F401  # the first: before the driver
 from rayft.actors.addresses import parse_address, write_host_port
+from rayft.actors.compat.first_handle import FirstHandleEndpoint
 from rayft.actors.config import ConfigurationError, is_loopback
 from rayft.actors.execution.query_settings import QuerySettings
-from rayft.actors.gateway.audit import AuditLog, Trail, open_audit_log
-from rayft.actors.gateway.bolt_session import BoltSession
 from rayft.actors.gateway.bolt_settings import BoltSettings
+from rayft.actors.gateway.cluster.client import addresses_of, metadata_of
+from rayft.actors.gateway.cluster.router import Router
+from rayft.actors.gateway.cluster.server_channel import ServerChannel
 from rayft.actors.gateway.connections.admission import Admission, Visitor, descriptors_for
+from rayft.actors.gateway.connections.bolt_protocol import BoltProtocol, Services
 from rayft.actors.gateway.connections.listener import Listener, has_body, is_http
+from rayft.actors.gateway.connections.metrics import Metrics
 from rayft.actors.gateway.connections.pages import Pages
-from rayft.actors.gateway.handle_access import Door, HandleAuthenticator, HandleListener, new_secret
-from rayft.actors.gateway.handle_endpoint import HandleEndpoint
-from rayft.actors.gateway.metrics import Metrics
-from rayft.actors.gateway.router import Router
-from rayft.actors.gateway.server_channel import ServerChannel
+from rayft.actors.gateway.security.audit import AuditLog, Trail, open_audit_log
+from rayft.actors.gateway.security.handle_access import (
+    Door,
+    HandleAuthenticator,
+    HandleListener,
+    new_secret,
+)
 from rayft.actors.logs import configure_logs
 from rayft.actors.oom_score import take_oom_score_of_parent
+from rayft.actors.rpc.codec import decode_replies
 from rayft.actors.rpc.introduction import Introduction
 from rayft.actors.rpc.ray_registry import Entry, uses_tls
-from rayft.actors.rpc.requests import decode_replies
 from rayft.actors.rpc.transport import LOOK_AGAIN_SECONDS
 
 if TYPE_CHECKING:
@@ -61,6 +67,7 @@ class Gateway:
         replication_timeout_ms: int,
         queries: QuerySettings,
         bolt: BoltSettings,
+        loop: asyncio.AbstractEventLoop,
     ) -> None:
         self._home = home
         self._directory = directory
@@ -69,11 +76,12 @@ class Gateway:
         self._router = Router(
             home,
             self._send,
+            loop,
             replication_timeout_s=replication_timeout_ms / 1000,
-            query_seconds=queries.seconds,
-            read_level=queries.read_level,
-            isolation_level=queries.isolation_level,
+            queries=queries,
+            key=self.key,
         )
+        self._view = self._router.view
         self._secret = new_secret()
         self._authenticators = {
             door: HandleAuthenticator(self._router, bolt.authentication, self._secret, door)
@@ -84,11 +92,10 @@ class Gateway:
         self._pages = Pages(
             self._router, self._authenticator, self._metrics, open_metrics=bolt.open_metrics
         )
-        self._sessions: set[BoltSession] = set()
+        self._sessions: set[BoltProtocol] = set()
         self._numbers = itertools.count(1)
-        self._door = HandleEndpoint(self._router, lambda: next(self._numbers))
-        self._router.key = self.key
-        self._router.table_seconds = bolt.routing_table_seconds
+        self._first_handles = FirstHandleEndpoint(self._router, lambda: next(self._numbers))
+        self._view.table_seconds = bolt.routing_table_seconds
         self._bolt = bolt
         self._audit: AuditLog | None = None  # where there are users
         self._listener: Listener | None = None
@@ -155,6 +162,7 @@ class Gateway:
             "address": advertised,
             "key": self.key,
             "process": process,
+            "format": formats.NEWEST,
             "open": not self._bolt.authentication.enabled,
         }
         return self._description
@@ -181,11 +189,11 @@ class Gateway:
             self._audit.sweep(all_of_them=True)
 
     async def _drain(self) -> None:
-        self._router.leaving = True
+        self._view.leaving = True
         loop = asyncio.get_running_loop()
         begun = loop.time()
         while (passed := loop.time() - begun) < limits.DRAIN_SECONDS_MAX:
-            idle = all(session.idle for session in self._sessions)
+            idle = all(session.session.idle for session in self._sessions)
             if idle and (passed > limits.DRAIN_SECONDS_MIN or not self._sessions):
                 return
             await asyncio.sleep(DRAIN_POLL_SECONDS)
@@ -199,21 +207,25 @@ class Gateway:
                     self._background(self._watch(newcomer))
             elif newcomer.kind == "gateway":
                 place = newcomer.server_id, newcomer.process
-                known = self._router.gateway_processes.get(place)
+                known = self._view.gateway_processes.get(place)
                 if known is not None and known.key != newcomer.key:
                     self._passed_over[place] = newcomer
 
     def deliver(self, data: bytes) -> None:
         """Replies of a server."""
-        self._router.replied(decode_replies(data))
+        self._router.on_replies(decode_replies(data))
 
     def announce(self, server_id: int, term: int, leader: int, role: int) -> None:
         """A server says who leads, as far as it knows."""
-        self._router.announced(server_id, term, leader, role)
+        self._router.on_announcement(server_id, term, leader, role)
 
     def announce_readers(self, term: int, readers: tuple[int, ...]) -> None:
         """The leader says which members may answer reads on their own."""
-        self._router.readers_announced(term, readers)
+        self._view.on_readers(term, readers)
+
+    def announce_unheard(self, term: int, members: tuple[int, ...]) -> None:
+        """The leader says which members do not answer it."""
+        self._view.on_unheard(term, members)
 
     def entry(self, ray_host: str) -> Entry:
         """How handles in the Ray cluster reach this gateway; ``ray_host``: this node's address."""
@@ -226,8 +238,8 @@ class Gateway:
         return Entry(address, secret, certificate)
 
     async def ask(self, what: str, arguments: dict[str, Any]) -> dict[str, Any]:
-        """A request of a Python handle of the first release; see ``HandleEndpoint``."""
-        answer = await self._door.ask(what, arguments)
+        """A request of a Python handle of the first release; see ``FirstHandleEndpoint``."""
+        answer = await self._first_handles.ask(what, arguments)
         if self._audit is not None and what == "run":
             code, *_ = answer.get("error", ("",))
             text = bytes(arguments["query"]).decode("utf-8", "replace")
@@ -236,15 +248,15 @@ class Gateway:
 
     def leadership(self) -> tuple[int, int]:
         """(leader or 0, term) as known here."""
-        return self._router.leader, self._router.term
+        return self._view.leader, self._view.term
 
     def clients(self) -> dict[int, str]:
         """Addresses of Bolt clients by the numbers of their connections."""
-        return self._router.clients.copy()
+        return addresses_of(self._router.clients)
 
     def metadata(self) -> dict[int, bytes]:
         """What Bolt clients say of their newest transactions, by the numbers of connections."""
-        return self._router.metadata.copy()
+        return metadata_of(self._router.clients)
 
     # ----------------------------------------------------------------- inside
 
@@ -280,7 +292,7 @@ class Gateway:
                 unavailable = isinstance(error, ActorUnavailableError)
                 what = "unreachable" if unavailable else "process ended"
                 log.info(what, kind=other.kind, id=other.server_id, error=type(error).__name__)
-            self._router.lost(other)
+            self._router.lose(other)
             place = other.server_id, other.process
             if other.kind == "gateway" and place in self._passed_over:
                 await self.introduce([self._passed_over.pop(place)])
@@ -309,7 +321,7 @@ class Gateway:
     def _greet(self, visitor: Visitor, first: bytes, encrypted: bool) -> asyncio.Protocol:
         """What speaks on a new connection, which begins with these bytes."""
 
-        def new_session() -> BoltSession:
+        def new_session() -> BoltProtocol:
             return self._new_session(visitor, self._authenticator)
 
         if not is_http(first):
@@ -336,7 +348,7 @@ class Gateway:
         from rayft.actors.gateway.http.origins import Origins
         from rayft.actors.gateway.http.query_api import QueryApi
 
-        def new_session(visitor: Visitor) -> BoltSession:
+        def new_session(visitor: Visitor) -> BoltProtocol:
             return self._new_session(visitor, self._authenticator, has_socket=False)
 
         address, _, _ = self._router.access
@@ -350,23 +362,18 @@ class Gateway:
 
     def _new_session(
         self, visitor: Visitor, authenticator: HandleAuthenticator, *, has_socket: bool = True
-    ) -> BoltSession:
+    ) -> BoltProtocol:
         """``has_socket``: the visitor leaves with the session."""
 
-        def closed(session: BoltSession) -> None:
+        def closed(session: BoltProtocol) -> None:
             self._sessions.discard(session)
             if has_socket:
                 visitor.leave()
 
-        session = BoltSession(
-            next(self._numbers),
-            self._router,
-            closed,
-            authenticator,
-            visitor,
-            self._metrics.requests.answered,
-            self._audit,
+        services = Services(
+            self._router, authenticator, self._metrics.requests.answered, self._audit
         )
+        session = BoltProtocol(next(self._numbers), services, closed, visitor)
         self._sessions.add(session)
         return session
 
@@ -390,11 +397,12 @@ class Gateway:
             self._listener.sweep()
             if self._audit is not None:
                 self._audit.sweep()
+            now = self._view.clock()
             for session in list(self._sessions):
-                if reason := session.overdue(self._bolt.idle_seconds_max):
+                if reason := session.overdue(now, self._bolt.idle_seconds_max):
                     self._listener.ended(reason, session.visitor)
                     session.abort()
-                session.keep_alive(asyncio.get_running_loop().time())
+                session.keep_alive(now)
             try:
                 os.kill(self._supervisor_pid, 0)
             except ProcessLookupError:

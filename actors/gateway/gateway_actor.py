@@ -45,7 +45,7 @@ class GatewayActor:
         self._stopping = threading.Event()
         self._loop = _new_event_loop()
         self._gateway = Gateway(
-            home, directory, supervisor_pid, replication_timeout_ms, queries, bolt
+            home, directory, supervisor_pid, replication_timeout_ms, queries, bolt, self._loop
         )
         threading.Thread(target=self._run, name="gateway", daemon=True).start()
 
@@ -118,9 +118,14 @@ class GatewayActor:
         """The leader says which members may answer reads on their own."""
         self._loop.call_soon_threadsafe(self._gateway.announce_readers, term, readers)
 
+    @ray.method(concurrency_group="server", num_returns=0)
+    def announce_unheard(self, term: int, members: tuple[int, ...]) -> None:
+        """The leader says which members do not answer it."""
+        self._loop.call_soon_threadsafe(self._gateway.announce_unheard, term, members)
+
     @ray.method(concurrency_group="handle")
     def ask(self, what: str, arguments: dict[str, Any]) -> dict[str, Any]:
-        """A request of the Python handle; see ``HandleEndpoint``."""
+        """A request of the first release's handle; see ``FirstHandleEndpoint``."""
         answer: dict[str, Any] = self._wait(self._gateway.ask(what, arguments))
         return answer
 

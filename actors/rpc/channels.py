@@ -24,6 +24,7 @@ from typing import Protocol
 import structlog
 
 from rayft.actors.addresses import write_host_port
+from rayft.actors.rpc.codec import encode_replies
 from rayft.actors.rpc.connection import (
     HAS_UNIX_SOCKETS,
     Connection,
@@ -47,7 +48,7 @@ from rayft.actors.rpc.frames import (
 )
 from rayft.actors.rpc.message_order import Unacknowledged
 from rayft.actors.rpc.receiver_threads import receive_all
-from rayft.actors.rpc.requests import Reply, encode_replies, lost_replies
+from rayft.actors.rpc.replies import Reply, lost_replies
 
 __all__ = ["Channels", "Mailbox"]
 

@@ -23,9 +23,11 @@ from typing import Any
 import structlog
 from ray.exceptions import ActorUnavailableError, RayError
 
+from rayft.actors import formats
 from rayft.actors.rpc.channels import Channels
+from rayft.actors.rpc.codec import encode_replies
 from rayft.actors.rpc.introduction import Introduction
-from rayft.actors.rpc.requests import Reply, encode_replies, lost_replies
+from rayft.actors.rpc.replies import Reply, lost_replies
 
 __all__ = ["FOREIGN", "LOST", "OUTDATED", "REMOVED", "Transport"]
 
@@ -199,6 +201,15 @@ class Transport:
         for known in list(self._gateways.values()):
             try:
                 known.handle.announce_readers.remote(term, readers)
+            except RayError:
+                continue
+
+    def announce_unheard(self, term: int, members: tuple[int, ...]) -> None:
+        """Tell the gateways that understand it which members do not answer the leader."""
+        for known in list(self._gateways.values()):
+            try:
+                if known.format >= formats.TYPED_MESSAGES:
+                    known.handle.announce_unheard.remote(term, members)
             except RayError:
                 continue
 

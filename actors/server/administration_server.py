@@ -47,7 +47,8 @@ from rayft.actors.raft.messages import (
 )
 from rayft.actors.raft.ready import RefusalReason, Role
 from rayft.actors.rpc.peer_messages import Connected, KindWanted, Note
-from rayft.actors.rpc.requests import Reply, Request, Status
+from rayft.actors.rpc.replies import Reply, Status
+from rayft.actors.rpc.requests import Administer
 from rayft.actors.server.administration_table import PeerRecord, refusal_text, server_rows
 from rayft.actors.server.preferred_leader import PreferredLeader
 from rayft.actors.state_machine.events import FIRST_TOKEN, NOBODYS_TOKEN
@@ -98,7 +99,7 @@ class AdminRequest:
     """A statement of a client; ``deadline`` in seconds of the server's clock."""
 
     gateway: int
-    request: Request
+    request: Administer
     deadline: float
 
 
@@ -155,7 +156,7 @@ class _Pending:
     """A statement under way."""
 
     gateway: int
-    request: Request
+    request: Administer
     statement: Statement
     patience: float  # until when it may wait before it is proposed
     deadline: float
@@ -256,7 +257,7 @@ class Administrator:
             self._not_leader(event.gateway, request)
             return
         try:
-            statement = parse_statement(request.query.decode("utf-8", "replace"))
+            statement = parse_statement(request.query)
         except StatementError as error:
             self._fail(event.gateway, request, str(error), codes.STATEMENT_SYNTAX_ERROR)
             return
@@ -275,7 +276,7 @@ class Administrator:
         if isinstance(statement, ShowServers):
             self._core.step(ReadIndex(self._keep(pending)))
             return
-        if pending.request.cursor:
+        if pending.request.repeated:
             if not self._is_settled():
                 self._wait(pending, RefusalReason.NOT_READY)
                 return
@@ -537,6 +538,12 @@ class Administrator:
         voters = set(membership.voters) - set(membership.witnesses)
         return tuple(sorted((*voters, *learners)))
 
+    @property
+    def unheard(self) -> tuple[int, ...]:
+        """The members that have not answered this leader lately."""
+        since_ms = int(self._now * 1000) - self._silent_ms
+        return tuple(p.peer for p in self._core.status().progress if p.heard_ms < since_ms)
+
     # ----------------------------------------------------------------- answers
 
     def _keep(self, pending: _Pending) -> int:
@@ -577,23 +584,23 @@ class Administrator:
         if isinstance(pending.statement, AddServer | ReplaceServer):
             self.wanted.pop(pending.statement.server_id, None)
 
-    def _fail(self, gateway: int, request: Request, message: str, code: str) -> None:
+    def _fail(self, gateway: int, request: Administer, message: str, code: str) -> None:
         head, body = code.encode(), message.encode()
         self._answer(gateway, request, Status.FAILED, head=head, body=body)
 
-    def _not_leader(self, gateway: int, request: Request) -> None:
+    def _not_leader(self, gateway: int, request: Administer) -> None:
         self._answer(gateway, request, Status.NOT_LEADER, self._core.term)
 
     def _answer(
         self,
         gateway: int,
-        request: Request,
+        request: Administer,
         status: Status,
         index: int = 0,
         head: bytes = b"",
         body: bytes = b"",
     ) -> None:
-        reply = Reply(request.id, status, index, head=head, body=body, attempt=request.attempt)
+        reply = Reply(request.id, status, index, head=head, body=body).answering(request)
         self._reply(gateway, reply)
 
 

@@ -33,7 +33,8 @@ from rayft.actors.raft.messages import Applied
 from rayft.actors.raft.ready import Restored, Role, SnapshotMark
 from rayft.actors.rpc.envelope import Sender
 from rayft.actors.rpc.peer_messages import Connected, ImageWanted, SendNote
-from rayft.actors.rpc.requests import Reply, Request
+from rayft.actors.rpc.replies import Reply
+from rayft.actors.rpc.requests import Request
 from rayft.actors.server.administration_server import Administrator
 from rayft.actors.server.dispatch import Dispatcher
 from rayft.actors.server.event_loop import FromPeer, RaftServer
@@ -98,8 +99,9 @@ class Surroundings:
 
     ``run_reads`` runs a task in a reader thread; ``fail`` ends the process and does not return
     where there is a process to end. ``tell_readers`` is told in the server loop which members may
-    answer reads on their own, as the leader sees it; ``removed`` that this server has applied its
-    own removal; ``dismiss`` tells another server of its.
+    answer reads on their own, as the leader sees it, and ``tell_unheard`` which do not answer it;
+    ``removed`` that this server has applied its own removal;
+    ``dismiss`` tells another server of its.
     """
 
     run_reads: Callable[[Callable[[], None]], None]
@@ -113,6 +115,7 @@ class Surroundings:
     new_worker: NewWorker = Worker
     spawn: Callable[[str, Callable[[], None]], None] = start_thread
     tell_readers: Callable[[int, tuple[int, ...]], None] = lambda term, readers: None
+    tell_unheard: Callable[[int, tuple[int, ...]], None] = lambda term, members: None
     removed: Callable[[], None] = lambda: None
     dismiss: Callable[[int], None] | None = None
     pause: Callable[[float], None] = lambda _: None  # of the thread that writes snapshots
@@ -194,6 +197,8 @@ class Assembly:
         self._leader_logged = -1  # the last that the log has
         self._announced: Any = None
         self._readers_told: Any = None
+        self._unheard_told: Any = None
+        self._unheard_due = False  # once for each sweep, since it takes some time to find out
         self._open()
         self._build(inform)
 
@@ -462,12 +467,13 @@ class Assembly:
 
     def announce_again(self) -> None:
         """There is a new gateway: tell who leads after the next event, news or not."""
-        self._announced = self._readers_told = None
+        self._announced = self._readers_told = self._unheard_told = None
 
     def sweep(self) -> None:
         """From time to time: drop what waited too long; say who is in touch."""
         self.machine_thread.worker.submit(partial(self.machine.sweep, self._around.clock()))
         self.machine_thread.worker.submit(self.machine_thread.save_neighbours)
+        self._unheard_due = True
         self._tell_connected()
 
     def _tell_connected(self) -> None:
@@ -490,6 +496,11 @@ class Assembly:
             if readers != self._readers_told:
                 self._readers_told = readers
                 self._around.tell_readers(*readers)
+            if self._unheard_due:
+                self._unheard_due, unheard = False, (core.term, self.administrator.unheard)
+                if unheard != self._unheard_told:
+                    self._unheard_told = unheard
+                    self._around.tell_unheard(*unheard)
         elif core.removed:
             self._around.removed()
 

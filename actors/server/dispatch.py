@@ -15,22 +15,21 @@ from __future__ import annotations
 
 import time
 from collections.abc import Callable, Sequence
-from dataclasses import replace
 
 from rayft.actors.errors import OLDER, NotLeader
 from rayft.actors.execution.pending_request import PendingRequest
 from rayft.actors.execution.query_service import ACCESS_MODE, QueryService, terminated
 from rayft.actors.execution.running_transactions import outcome
-from rayft.actors.rpc.requests import Op, Reply, Request, Status
+from rayft.actors.rpc import requests
+from rayft.actors.rpc.replies import Reply, Status
+from rayft.actors.rpc.requests import Request, StateRequest
 from rayft.actors.server.administration_server import AdminRequest
 from rayft.actors.state_machine.batches import Batches
 from rayft.actors.state_machine.first_statements import FirstStatements
 from rayft.actors.state_machine.state_machine import StateMachine
 from rayft.actors.state_machine.user_registry import identity_reply, users_reply
 from rayft.bolt import status as codes
-from rayft.bolt.limits import RESULTS
 from rayft.bolt.packer import Packer
-from rayft.bolt.packstream import unpack
 from rayft.graph.cypher.syntax import Mode
 from rayft.graph.errors import GraphError
 
@@ -38,8 +37,13 @@ __all__ = ["Dispatcher"]
 
 _PACKER = Packer()
 # For the state machine, and neither queries nor the end of a transaction.
-_COMMANDS = frozenset(
-    (Op.RESTORE, Op.LOG, Op.REGISTER, Op.SET_LANGUAGE, Op.CHANGE_USERS, Op.OWN_PASSWORD)
+_COMMANDS = (
+    requests.Restore,
+    requests.BackupLog,
+    requests.Register,
+    requests.SetLanguage,
+    requests.ChangeUsers,
+    requests.ChangeOwnPassword,
 )
 
 Run = Callable[[Callable[[], None]], None]
@@ -86,14 +90,14 @@ class Dispatcher:
             machine.replica, service, run_machine=run_machine, run_reads=run_reads, clock=clock
         )
 
-    def submit(self, gateway: int, requests: Sequence[Request]) -> None:
+    def submit(self, gateway: int, batch: Sequence[Request]) -> None:
         """Take a batch of requests of one gateway, in their order."""
         now = self._clock()
         writes: list[PendingRequest] = []
         leader_reads: list[PendingRequest] = []
         local_reads: list[PendingRequest] = []
         replies: list[tuple[PendingRequest, Reply]] = []
-        for request in requests:
+        for request in batch:
             item = PendingRequest(
                 gateway, request, now + self._service.settings.seconds(request.timeout_ms), now
             )
@@ -103,8 +107,8 @@ class Dispatcher:
             except NotLeader:
                 replies.append((item, Reply(request.id, Status.NOT_LEADER, request.term)))
             except Exception as error:
-                if request.op is Op.COMMIT:  # its client takes it for ended
-                    self._service.sessions.remove_transaction(gateway, request.tx)
+                if isinstance(request, requests.Commit):  # its client takes it for ended
+                    self._service.sessions.remove_transaction(gateway, request.transaction)
                 replies.append((item, self._service.failed(item, error)))
         if replies:
             self._service.reply_all(replies)
@@ -125,68 +129,78 @@ class Dispatcher:
     ) -> None:
         request = item.request
         local = self._is_local(request)
-        match request.op:
-            case Op.RUN if request.tx:
+        match request:
+            case requests.Run():
                 self._run_inside(item)
-            case Op.RUN:
+            case requests.Begin(only_if_small=True) if not self._is_small(item):
+                replies.append((item, Reply(request.id, Status.DECLINED)))
+            case requests.Begin(autocommit=True):
                 self._service.prepare(item)
                 self._service.activity.began(item)
                 if not _writes(item):
                     (local_reads if local else leader_reads).append(item)
-                elif request.read:
+                elif request.read_only:
                     raise GraphError(READING, code=ACCESS_MODE)
                 elif item.prepared is not None and item.prepared.in_transactions:
                     self._batches.prepare(item)
                     leader_reads.append(item)
                 else:
                     self._write(item, writes, replies)
-            case Op.READ_PART:
+            case requests.Release():
+                self._service.rollback(item)
+            case requests.ReadPart():
                 self._read_part(item)
-            case Op.PULL | Op.DISCARD:
+            case requests.Pull() | requests.Discard():
                 self._later(item, self._service.pull)
-            case Op.BEGIN:
+            case requests.Begin():
                 self._begin(item)
                 (local_reads if local else leader_reads).append(item)
-            case Op.COMMIT:
+            case requests.Commit():
                 self._commit(item, writes, replies)
-            case Op.ROLLBACK:
+            case requests.Rollback():
                 replies.append((item, self._service.rollback(item)))
                 self._first_statements.transaction_ended()
-            case Op.OUTCOME:
+            case requests.Outcome():
                 leader_reads.append(item)
-            case Op.SETTLE | Op.CHANGE_LOG:
+            case requests.Settle() | requests.ChangeLog():
                 self._write(item, writes, replies)
-            case Op.BACKUP:
+            case requests.Backup():
                 local_reads.append(item)
-            case op if op in _COMMANDS:
+            case _ if isinstance(request, _COMMANDS):
                 self._service.decode(item)
                 self._run_machine(lambda: self._machine.submit_command(item))
-            case Op.SHOW_USERS | Op.SHOW_MYSELF:
+            case requests.ShowUsers() | requests.ShowMyself():
                 item.on_root = lambda _, index: self._show_users(item, index)
-                (local_reads if request.read else leader_reads).append(item)
-            case Op.IDENTIFY:
+                (local_reads if request.read_only else leader_reads).append(item)
+            case requests.Identify():
                 self._identify(item, leader_reads, replies)
-            case Op.CANCEL:
-                self._service.activity.drop_owner((item.gateway, request.cursor))
-            case Op.ADMINISTER:
+            case requests.Cancel():
+                self._service.activity.drop_owner((item.gateway, request.connection))
+            case requests.Administer():
                 self._administer(AdminRequest(item.gateway, request, item.deadline))
-            case Op.TRANSACTIONS:
+            case requests.ShowTransactions():
                 replies.append((item, self._transactions(request)))
-            case Op.SHOW_LANGUAGE:
+            case requests.ShowLanguage():
                 body = _PACKER.pack(self._service.language)
                 replies.append((item, Reply(request.id, Status.DONE, body=body)))
-            case Op.TERMINATE:
+            case requests.Terminate():
                 self._terminate(item)
-            case Op.RAFT_INFO | Op.STORAGE_INFO | Op.RESTART:
+            case requests.RaftInfo() | requests.StorageInfo() | requests.Restart():
                 replies.append((item, self._inform(request)))
-            case Op.UNKNOWN:
+            case requests.Unknown():
                 raise GraphError(OLDER, code=codes.DATABASE_UNAVAILABLE)
 
     def _is_local(self, request: Request) -> bool:
         """Whether this server's graph may answer it without a majority, if it is new enough."""
-        if not request.read or request.linearizable:
+        if not isinstance(request, StateRequest) or not request.read_only or request.linearizable:
             return False
         return request.staleness_ms_max != 0 or not self._machine.may_lead()
+
+    def _is_small(self, item: PendingRequest) -> bool:
+        """Whether a statement begins at an index."""
+        prepared = self._service.engine.prepare(item.statement.query)
+        root = self._machine.reading.shown_root
+        return root is not None and prepared.batchable and prepared.shape.executable(root).batchable
 
     def _show_users(self, item: PendingRequest, index: int) -> None:
         self._service.reply(item, users_reply(self._service, item, index))
@@ -204,7 +218,7 @@ class Dispatcher:
 
     def _run_inside(self, item: PendingRequest) -> None:
         """A statement of an explicit transaction."""
-        opened = self._service.sessions.transaction(item.gateway, item.request.tx)
+        opened = self._service.sessions.transaction(item.gateway, item.request.transaction)
         if opened is None or opened.read_only or opened.statements:
             self._later(item, self._service.run_inside)
         else:
@@ -212,7 +226,7 @@ class Dispatcher:
 
     def _begin(self, item: PendingRequest) -> None:
         """If BEGIN comes with the first statement, the answer to that is the answer to both."""
-        if not item.request.query:
+        if item.request.statement is None:
             return
         self._service.activity.began(item)  # its client may go away meanwhile
 
@@ -225,15 +239,15 @@ class Dispatcher:
                 self._service.reply(item, reply)
                 return
             self._service.activity.answered(item)  # from here on there is the transaction
-            run = replace(item.request, op=Op.RUN, tx=item.request.id, name=b"", bookmark=0)
+            header = {name: getattr(item.request, name) for name in Request.__struct_fields__}
+            run = requests.Run(**header, transaction=item.request.id, statement=item.statement)
             self.submit(item.gateway, [run])
 
         item.on_reply = begun
 
     def _terminate(self, item: PendingRequest) -> None:
         """Answered where writes are executed, since only there it is known what came of it."""
-        names, _ = unpack(item.request.parameters, 0, RESULTS)
-        found = self._service.activity.terminate(item.request, names)
+        found = self._service.activity.terminate(item.request, item.request.names)
 
         def answer() -> None:
             body = _PACKER.pack({name: outcome(target) for name, target in found.items()})
@@ -248,8 +262,7 @@ class Dispatcher:
         replies: list[tuple[PendingRequest, Reply]],
     ) -> None:
         """Answered here and now if that will do: logging on waits for no query and no leader."""
-        self._service.decode(item)
-        if item.request.read:
+        if item.request.read_only:
             current = self._machine.is_current()
             replies.append((item, identity_reply(self._service, item, current=current)))
             return
@@ -267,8 +280,8 @@ class Dispatcher:
         if self._machine.backlog.offer(item):
             writes.append(item)
             return
-        if item.request.op is Op.COMMIT:
-            self._service.sessions.remove_transaction(item.gateway, item.request.tx)
+        if isinstance(item.request, requests.Commit):
+            self._service.sessions.remove_transaction(item.gateway, item.request.transaction)
         replies.append((item, Reply(item.request.id, Status.OVERLOADED)))
 
     def _commit(
@@ -279,13 +292,13 @@ class Dispatcher:
     ) -> None:
         """A transaction that has written nothing has nothing to replicate."""
         request = item.request
-        opened = self._service.sessions.transaction(item.gateway, request.tx)
+        opened = self._service.sessions.transaction(item.gateway, request.transaction)
         if opened is None or opened.cancelled:
             self._write(item, writes, replies)  # refused there
             return
         self._service.guard.check_rights(request, opened.rights)
         if opened.read_only or (opened.transaction.write_set.empty and not opened.name):
-            self._service.sessions.remove_transaction(item.gateway, request.tx)
+            self._service.sessions.remove_transaction(item.gateway, request.transaction)
             replies.append((item, Reply(request.id, Status.DONE, opened.index)))
         else:
             self._write(item, writes, replies)

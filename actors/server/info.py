@@ -8,7 +8,8 @@ from typing import Any
 
 from rayft.actors.raft.core import RaftCore
 from rayft.actors.raft.ready import Role
-from rayft.actors.rpc.requests import Reply, Request, Status
+from rayft.actors.rpc.replies import Reply, Status
+from rayft.actors.rpc.requests import Request
 from rayft.actors.state_machine.log_only import LogOnlyReplica
 from rayft.actors.state_machine.replica import Replica
 from rayft.actors.storage.data_directory import DataDirectory
@@ -29,7 +30,7 @@ def raft_info(request: Request, core: RaftCore, replica: Replica) -> Reply:
 
 
 def restarting(request: Request, server_id: int) -> Reply:
-    """Columns and rows, as those of ``Op.ADMINISTER``."""
+    """Columns and rows, as those of ``requests.Administer``."""
     text = f"server {server_id} is restarting; SHOW SERVERS shows when it is back"
     return Reply(request.id, Status.DONE, body=_PACKER.pack([["result"], [[text]]]))
 

@@ -13,8 +13,9 @@ from collections.abc import Callable, Sequence
 import structlog
 
 from rayft.actors.raft.messages import Tick, Unreachable
+from rayft.actors.rpc.codec import decode_requests
 from rayft.actors.rpc.message_order import Receiver
-from rayft.actors.rpc.requests import Reply, decode_requests
+from rayft.actors.rpc.replies import Reply
 from rayft.actors.server.assembly import Assembly, Links
 from rayft.actors.server.event_loop import FromPeer
 

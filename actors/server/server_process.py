@@ -30,11 +30,13 @@ from rayft.actors.logs import configure_logs
 from rayft.actors.oom_score import take_oom_score_of_parent
 from rayft.actors.raft.messages import PeerDown, TransferLeadership, Unreachable
 from rayft.actors.raft.ready import Role
+from rayft.actors.rpc import requests
 from rayft.actors.rpc.bridge import Switchboard, bridge_secret
 from rayft.actors.rpc.channels import Channels
 from rayft.actors.rpc.envelope import lost_directory_text
 from rayft.actors.rpc.introduction import Introduction
-from rayft.actors.rpc.requests import Op, Reply, Request
+from rayft.actors.rpc.replies import Reply
+from rayft.actors.rpc.requests import Request
 from rayft.actors.rpc.transport import FOREIGN, LOST, OUTDATED, REMOVED, Transport
 from rayft.actors.server.administration_server import GatewayGone, GatewayMet, PeerMet, PeerRefused
 from rayft.actors.server.assembly import Assembly, Inbox, Surroundings
@@ -118,6 +120,7 @@ class ServerProcess:
             run_reads=self._readers.submit,
             fail=self._fail,
             pause=time.sleep,
+            tell_unheard=self._transport.announce_unheard,
             tell_readers=self._transport.announce_readers,
             removed=self._removed,
             dismiss=lambda peer: self._transport.dismiss(peer, _left_text(peer)),
@@ -353,10 +356,10 @@ class ServerProcess:
         self._inbox.post(GatewayGone(gateway))
 
     def _inform(self, request: Request) -> Reply:
-        if request.op is Op.RAFT_INFO:
+        if isinstance(request, requests.RaftInfo):
             return raft_info(request, self._assembly.core, self._assembly.replica)
         server_id, machine = self._settings.server_id, self._assembly.machine
-        if request.op is Op.RESTART:
+        if isinstance(request, requests.Restart):
             log.info("an operator wants a restart")
             self._restart_wanted.set()
             return restarting(request, server_id)

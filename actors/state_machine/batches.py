@@ -26,7 +26,7 @@ from dataclasses import dataclass
 from rayft.actors.execution.pending_request import PendingRequest, Stage
 from rayft.actors.execution.query_service import QueryService, describe, terminated
 from rayft.actors.execution.running_transactions import transaction_name
-from rayft.actors.rpc.requests import WRITTEN, Reply, Status
+from rayft.actors.rpc.replies import Reply, Status
 from rayft.actors.state_machine.state_machine import StateMachine
 from rayft.bolt.status import COMMIT_OUTCOME_UNKNOWN
 from rayft.graph.engine import BatchedStatement, Step, Transaction
@@ -71,7 +71,7 @@ class Batches:
         Raises:
             GraphError: it has a name, and so would have to be one transaction.
         """
-        if item.request.name:
+        if item.request.idempotency_key:
             raise GraphError(
                 "CALL { ... } IN TRANSACTIONS runs several transactions, so it cannot have a "
                 "rayft.transaction_id. Nothing was done; run it without one.",
@@ -112,7 +112,7 @@ class Batches:
             result.notifications = statement.notifications(run.root)
             reply = self._service.first_rows(item, result, run.index)
             if reply.status is not Status.DONE and statement.batches:
-                reply.tail = WRITTEN
+                reply.committed = True
         except Exception as error:
             code, message = describe(error)
             ended = statement.ended(GraphError(message, code=code))

@@ -19,7 +19,8 @@ from typing import Any
 from rayft.actors import formats
 from rayft.actors.execution.pending_request import PendingRequest
 from rayft.actors.execution.query_service import QueryService
-from rayft.actors.rpc.requests import DIALECTS, Request
+from rayft.actors.rpc.dialects import HANDLE_DIALECT
+from rayft.actors.rpc.requests import Begin
 from rayft.actors.state_machine.replica import Replica
 from rayft.bolt.errors import BoltError
 from rayft.bolt.records import decode_parameters
@@ -61,7 +62,7 @@ class ChangeStream:
         """Whether each write is to be executed by itself, and ``capture`` called."""
         return self._replica.head.changes.mode != OFF
 
-    def capture(self, before: Root, write_set: WriteSet, request: Request, began_at: float) -> None:
+    def capture(self, before: Root, write_set: WriteSet, request: Begin, began_at: float) -> None:
         """Note in a write set what ``before`` has of all that it touches.
 
         ``request``: with which the transaction began, by ``clock`` at ``began_at``.
@@ -97,8 +98,7 @@ class ChangeStream:
         Raises ``GraphError``: nothing was done.
         """
         formats.require(formats.CHANGE_LOG, self._replica.format, "A change log")
-        self._service.decode(item)
-        wanted = item.parameters
+        wanted = decode_parameters(item.request.change, item.dialect)
         if "records" in wanted:
             return self._follow(str(wanted["from"]), list(wanted["records"]))
         log = self._replica.head.changes
@@ -151,10 +151,9 @@ class ChangeStream:
         return found
 
 
-def _said(request: Request) -> dict[str, Any]:
+def _said(request: Begin) -> dict[str, Any]:
     """What the client says of its transaction. A write does not fail because of it."""
     try:
-        dialect = DIALECTS[request.dialect]
-        return decode_parameters(request.metadata, dialect) if request.metadata else {}
+        return decode_parameters(request.metadata, HANDLE_DIALECT) if request.metadata else {}
     except BoltError:
         return {}

@@ -15,7 +15,8 @@ from rayft.actors.execution.engine_factory import FORBIDDEN
 from rayft.actors.execution.pending_request import PendingRequest
 from rayft.actors.execution.query_service import Executed, QueryService
 from rayft.actors.execution.user_code import read_registration
-from rayft.actors.rpc.requests import Op, Reply, Status
+from rayft.actors.rpc import requests
+from rayft.actors.rpc.replies import Reply, Status
 from rayft.actors.state_machine import log_commands
 from rayft.actors.state_machine.log_commands import FunctionChanged, LanguageChanged, TransactionId
 from rayft.actors.state_machine.replica import Replica
@@ -62,13 +63,13 @@ class EngineChanges:
             self._propose(payload, (), [Executed(item)])
 
     def _command(self, item: PendingRequest) -> bytes:
-        """``parameters``: a version; or a name and, unless it is to be forgotten, a function."""
-        request, given = item.request, item.parameters
+        """The log entry for a request."""
+        request = item.request
         identity = TransactionId(item.gateway, request.id, request.acknowledged)
-        if request.op is Op.SET_LANGUAGE:
+        if isinstance(request, requests.SetLanguage):
             formats.require(formats.DEFAULT_LANGUAGE, self._replica.format, "A default language")
-            return log_commands.encode_language(LanguageChanged(given["version"], identity))
-        name, registration = given["name"], given["registration"]
+            return log_commands.encode_language(LanguageChanged(request.version, identity))
+        name, registration = request.name, request.registration
         self._check(name, registration)
         return log_commands.encode_function(FunctionChanged(name, registration, identity))
 

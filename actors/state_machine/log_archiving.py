@@ -17,7 +17,7 @@ from rayft.actors.execution.pending_request import PendingRequest
 from rayft.actors.execution.query_service import QueryService
 from rayft.actors.formats import TIMED_ENTRIES, require
 from rayft.actors.raft.messages import Entry, EntryKind
-from rayft.actors.rpc.requests import Reply, Status
+from rayft.actors.rpc.replies import Reply, Status
 from rayft.actors.state_machine import log_commands
 from rayft.actors.state_machine.committed_entries import EntriesAsked, EntriesFound
 from rayft.actors.state_machine.log_commands import LogArchived

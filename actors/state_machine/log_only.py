@@ -17,7 +17,7 @@ from rayft.actors.execution.query_service import PendingRequest
 from rayft.actors.raft.messages import Entry, EntryKind
 from rayft.actors.raft.ready import RefusalReason, SoftState
 from rayft.actors.rpc.peer_messages import ImageChunk, ImageWanted, SendNote
-from rayft.actors.rpc.requests import Reply, Status
+from rayft.actors.rpc.replies import Reply, Status
 from rayft.actors.state_machine.replica import Replica, Speculation
 from rayft.actors.state_machine.state_machine import StateMachine
 from rayft.actors.storage.disk import Disk

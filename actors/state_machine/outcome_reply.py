@@ -1,4 +1,4 @@
-"""The answer to a gateway that asks whether a write was committed (``Op.OUTCOME``).
+"""The answer to a gateway that asks whether a write was committed (``requests.Outcome``).
 
 Its leader was lost before it had answered. The question came through a linearizable read, so what
 is not in the replicated table by now was never committed, and never will be.
@@ -9,7 +9,7 @@ from __future__ import annotations
 from rayft.actors.bookmarks import bookmark_of
 from rayft.actors.execution.pending_request import PendingRequest
 from rayft.actors.execution.query_service import QueryService, empty_success, lost_between_batches
-from rayft.actors.rpc.requests import Reply, Status
+from rayft.actors.rpc.replies import Reply, Status
 from rayft.actors.state_machine.replica import Replica
 from rayft.bolt.notifications import OMITTED, ending
 from rayft.graph.errors import GraphError
@@ -20,20 +20,20 @@ __all__ = ["outcome_reply"]
 def outcome_reply(service: QueryService, replica: Replica, item: PendingRequest) -> Reply:
     """Was it committed? ``item`` came through a linearizable read, so the answer is final."""
     request = item.request
-    index = replica.outcomes.find(item.gateway, request.cursor)
+    index = replica.outcomes.find(item.gateway, request.write)
     if index is None:
         return Reply(request.id, Status.ABSENT)
     if index is False:
         return Reply(request.id, Status.FORGOTTEN)
     head = tail = b""
-    if request.query:
+    if request.statement is not None:
         try:
             service.prepare(item)
         except Exception as error:
             return service.failed(item, error)
         assert item.prepared is not None
         if item.prepared.in_transactions:
-            batches = replica.outcomes.batches(item.gateway, request.cursor)
+            batches = replica.outcomes.batches(item.gateway, request.write)
             return service.failed(item, lost_between_batches(batches))
         if item.prepared.fields:
             error_ = GraphError(

@@ -76,7 +76,7 @@ class Backlog:
 
 
 def _size(item: PendingRequest) -> int:
-    return len(item.request.query) + len(item.request.parameters)
+    return int(item.request.size)
 
 
 @dataclass(slots=True)

@@ -32,8 +32,10 @@ from rayft.actors.execution.pending_request import PendingRequest
 from rayft.actors.execution.query_service import QueryService
 from rayft.actors.execution.waiting_reads import WaitingReads
 from rayft.actors.raft.ready import SoftState
+from rayft.actors.rpc import requests
 from rayft.actors.rpc.peer_messages import FreshnessAsked, FreshnessTold, SendNote
-from rayft.actors.rpc.requests import ANY_STALENESS, STALE, Op, Reply, Status
+from rayft.actors.rpc.replies import Reply, Status
+from rayft.actors.rpc.requests import ANY_STALENESS
 from rayft.actors.state_machine.events import ReadRequest
 from rayft.actors.state_machine.freshness import Freshness
 from rayft.actors.state_machine.outcome_reply import outcome_reply
@@ -127,7 +129,7 @@ class Reading:
         """(token, log index up to which the log must be applied)"""
         for token, index in reads:
             for item in self._confirming.pop(token, []):
-                bookmark = item.request.bookmark if item.request.read else 0
+                bookmark = item.request.bookmark if item.request.read_only else 0
                 self._later.append((max(index, bookmark), item))
         self.serve()
 
@@ -153,6 +155,12 @@ class Reading:
                 if behind and not self._replica.leading_term:
                     self.freshness.ask(item.received)  # so the commit index does not wait there
         self.serve()
+
+    @property
+    def shown_root(self) -> Any:
+        """The newest committed graph while this server leads, else None. For any thread."""
+        shown = self._shown
+        return None if shown is None else shown[1]
 
     @property
     def waits(self) -> bool:
@@ -207,7 +215,7 @@ class Reading:
                 self._too_old.append(item)
         if self._too_old and not self.freshness.ask(max(map(self._not_before, self._too_old))):
             items, self._too_old = self._too_old, []
-            self._refuse(items, STALE)
+            self._refuse(items, stale=True)
 
     def _let_exact_go(self) -> None:
         """The same for reads that need the leader's word."""
@@ -229,13 +237,13 @@ class Reading:
     def _refuse_exact(self) -> None:
         """Their gateways ask the leader."""
         waiting, self._exact = self._exact, []
-        self._refuse([item for _, item in waiting], STALE)
+        self._refuse([item for _, item in waiting], stale=True)
 
     def _not_before(self, item: PendingRequest) -> float:
         """The graph must show all that was acknowledged by then."""
         allowed = item.request.staleness_ms_max
         # A backup says of which log index it is, and is wanted most when a majority is lost.
-        if allowed == ANY_STALENESS or item.request.op is Op.BACKUP:
+        if allowed == ANY_STALENESS or isinstance(item.request, requests.Backup):
             return -inf
         return item.received - (self._seconds_max() if allowed < 0 else allowed / 1000)
 
@@ -270,11 +278,11 @@ class Reading:
         for item in ready:
             if item.on_root is not None:
                 item.on_root(root, applied)
-            elif item.request.op is Op.BEGIN:
+            elif isinstance(item.request, requests.Begin) and not item.request.autocommit:
                 self._begin(item)
-            elif item.request.op is Op.OUTCOME:
+            elif isinstance(item.request, requests.Outcome):
                 self._service.reply(item, outcome_reply(self._service, self._replica, item))
-            elif item.request.op is Op.BACKUP:
+            elif isinstance(item.request, requests.Backup):
                 self._back_up(item, root)
             else:
                 plain.append(item)
@@ -291,7 +299,7 @@ class Reading:
 
     def _begin(self, item: PendingRequest) -> None:
         replica = self._replica
-        if item.request.read:
+        if item.request.read_only:
             reply = self._service.begin(item, replica.view(), None, 0, replica.applied_index)
         elif not replica.leading_term or item.request.term != replica.leading_term:
             reply = Reply(item.request.id, Status.NOT_LEADER, self._state().term)
@@ -317,13 +325,13 @@ class Reading:
             stale += [item for _, item in self._exact if item.received < since]
             self._too_old = [item for item in self._too_old if item.received >= since]
             self._exact = [(n, item) for n, item in self._exact if item.received >= since]
-            self._refuse(stale, STALE)
+            self._refuse(stale, stale=True)
             self.serve()  # which asks again
 
-    def _refuse(self, items: Sequence[PendingRequest], mark: bytes = b"") -> None:
+    def _refuse(self, items: Sequence[PendingRequest], *, stale: bool = False) -> None:
         term = self._state().term
         self._service.reply_all(
-            [(i, Reply(i.request.id, Status.NOT_LEADER, term, tail=mark)) for i in items]
+            [(i, Reply(i.request.id, Status.NOT_LEADER, term, stale=stale)) for i in items]
         )
 
     def _too_late(self, item: PendingRequest, index: int) -> Reply:
@@ -337,16 +345,17 @@ class Reading:
 
 def _is_exact(item: PendingRequest) -> bool:
     """Whether it must show all that was acknowledged before it was asked."""
-    return item.request.staleness_ms_max == 0 and item.request.op is not Op.BACKUP
+    return item.request.staleness_ms_max == 0 and not isinstance(item.request, requests.Backup)
 
 
 def _is_plain(item: PendingRequest, applied: int) -> bool:
     """Whether a root of that index is all that it needs."""
     request = item.request
     return (
-        request.op is Op.RUN
+        isinstance(request, requests.Begin)
+        and request.autocommit
         and item.on_root is None
-        and (not request.read or request.bookmark <= applied)
+        and (not request.read_only or request.bookmark <= applied)
     )
 
 

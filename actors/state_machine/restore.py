@@ -31,7 +31,7 @@ import structlog
 from rayft.actors import limits
 from rayft.actors.execution.query_service import Executed, PendingRequest, QueryService
 from rayft.actors.formats import CHANGE_LOG, SEARCHED_INDEXES, require
-from rayft.actors.rpc.requests import Reply, Status
+from rayft.actors.rpc.replies import Reply, Status
 from rayft.actors.state_machine import log_commands
 from rayft.actors.state_machine.conflicts import ConflictLog
 from rayft.actors.state_machine.log_commands import (
@@ -178,7 +178,7 @@ class Restorer:
         if item.request.term != self._replica.leading_term:
             self._not_leader([item])
             return
-        statement = parse_restore(item.request.query.decode("utf-8", "replace"), item.parameters)
+        statement = parse_restore(item.statement.query, item.parameters)
         if isinstance(statement, BeginRestore):
             self._begin(item, statement)
             return

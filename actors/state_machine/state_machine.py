@@ -24,6 +24,7 @@ from rayft.actors.errors import Diverged
 from rayft.actors.execution.query_service import Executed, PendingRequest, QueryService
 from rayft.actors.raft.messages import Entry, EntryKind, TransferLeadership
 from rayft.actors.raft.ready import RefusalReason, Role, SoftState
+from rayft.actors.rpc import requests
 from rayft.actors.rpc.peer_messages import (
     DigestFound,
     DiskRoom,
@@ -32,7 +33,7 @@ from rayft.actors.rpc.peer_messages import (
     Note,
     SendNote,
 )
-from rayft.actors.rpc.requests import Op, Reply, Status
+from rayft.actors.rpc.replies import Reply, Status
 from rayft.actors.state_machine import log_commands
 from rayft.actors.state_machine.divergence import DigestWatch, Divergence
 from rayft.actors.state_machine.engine_changes import EngineChanges
@@ -308,14 +309,14 @@ class StateMachine:
 
     def submit_command(self, item: PendingRequest) -> None:
         """What is neither a query nor ends a transaction."""
-        match item.request.op:
-            case Op.RESTORE:
+        match item.request:
+            case requests.Restore():
                 self.submit_restore([item])
-            case Op.LOG:
+            case requests.BackupLog():
                 self.archiving.submit(item)
-            case Op.REGISTER | Op.SET_LANGUAGE:
+            case requests.Register() | requests.SetLanguage():
                 self._engine_changes.submit(item)
-            case Op.CHANGE_USERS | Op.OWN_PASSWORD:
+            case requests.ChangeUsers() | requests.ChangeOwnPassword():
                 self._user_registrar.submit(item)
 
     def submit_leader_reads(self, items: Sequence[PendingRequest]) -> None:
@@ -336,13 +337,13 @@ class StateMachine:
 
     def _refuse_for_want_of_room(self, items: Sequence[PendingRequest]) -> list[PendingRequest]:
         """Refuse what writes; the rest. Questions about outcomes are answered: they are small."""
-        kept = [item for item in items if item.request.op is Op.SETTLE]
-        refused = [item for item in items if item.request.op is not Op.SETTLE]
+        kept = [item for item in items if isinstance(item.request, requests.Settle)]
+        refused = [item for item in items if not isinstance(item.request, requests.Settle)]
         self.backlog.take(refused)
         error = GraphError(self._refusal, code=DISK_NEARLY_FULL)
         for item in refused:
-            if item.request.op is Op.COMMIT:
-                self.service.sessions.remove_transaction(item.gateway, item.request.tx)
+            if isinstance(item.request, requests.Commit):
+                self.service.sessions.remove_transaction(item.gateway, item.request.transaction)
         self.service.reply_all([(item, self.service.failed(item, error)) for item in refused])
         return kept
 

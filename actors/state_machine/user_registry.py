@@ -21,12 +21,14 @@ from rayft.actors.auth.users import User
 from rayft.actors.execution.pending_request import PendingRequest
 from rayft.actors.execution.query_service import Executed, QueryService
 from rayft.actors.formats import require
-from rayft.actors.rpc.requests import Op, Reply, Status
+from rayft.actors.rpc import requests
+from rayft.actors.rpc.replies import Reply, Status
 from rayft.actors.state_machine import log_commands
 from rayft.actors.state_machine.log_commands import TransactionId, UsersChanged
 from rayft.actors.state_machine.replica import Replica
 from rayft.actors.state_machine.restore import Propose
 from rayft.bolt.packer import Packer
+from rayft.bolt.records import decode_parameters
 from rayft.graph.errors import GraphError
 
 __all__ = ["UserRegistry", "identity_reply", "users_reply"]
@@ -57,7 +59,7 @@ class UserRegistry:
         self._under_way = 0  # the version of the speculation with the last change
 
     def submit(self, item: PendingRequest) -> None:
-        """``parameters``: ``user_changes.change_record``."""
+        """Queue a change of users."""
         if len(self._waiting) >= WAITING_MAX:
             self._service.reply(item, Reply(item.request.id, Status.OVERLOADED))
             return
@@ -89,8 +91,10 @@ class UserRegistry:
         request, users = item.request, self._replica.users
         try:
             self._service.guard.check(request)  # again: it may have waited for its own removal
-            change = change_from(item.parameters)
-            if isinstance(change, OwnPassword) is not (request.op is Op.OWN_PASSWORD):
+            change = change_from(decode_parameters(request.change, item.dialect))
+            if isinstance(change, OwnPassword) is not (
+                isinstance(request, requests.ChangeOwnPassword)
+            ):
                 raise ValueError("a change of users came by the wrong way")
             decided = decide(change, users, users.logged_in(request.login))
         except Exception as error:
@@ -110,7 +114,7 @@ class UserRegistry:
 def identity_reply(service: QueryService, item: PendingRequest, *, current: bool) -> Reply:
     """What a gateway must know to check the password of the user that ``item`` names."""
     users = service.guard.users
-    user = users.named(str(item.parameters.get("name")))
+    user = users.named(item.request.name)
     found: dict[str, Any] = {"password": None, "login": 0, "suspended": False}
     if user is not None:
         found = {"password": user.password, "login": user.login, "suspended": user.suspended}
@@ -121,14 +125,14 @@ def identity_reply(service: QueryService, item: PendingRequest, *, current: bool
 def users_reply(service: QueryService, item: PendingRequest, index: int) -> Reply:
     """All users, or the one who asks: a list of maps.
 
-    The hashes of passwords are for administrators who ask for them, with any parameters.
+    The hashes of passwords are for administrators who ask for them.
     """
     users = service.guard.users
     found: list[User] = users.all()
-    if item.request.op is Op.SHOW_MYSELF:
+    if isinstance(item.request, requests.ShowMyself):
         myself = users.logged_in(item.request.login)
         found = [] if myself is None else [myself]
-    hashes = item.request.op is Op.SHOW_USERS and bool(item.request.parameters)
+    hashes = isinstance(item.request, requests.ShowUsers) and item.request.with_hashes
     shown = [
         {
             "name": user.name,

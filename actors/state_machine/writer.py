@@ -5,8 +5,8 @@ proposes the ``Batch`` that comes back as one log entry. Order of execution is o
 
 A client may name its transaction. Of one name at most one transaction is ever executed: what is
 committed or pending under it already is answered as done, and what has been settled as "never"
-(``Op.SETTLE``) is refused. Names are looked up in what is committed, in what is pending, and in the
-batch itself, so both are decided here, once, in the order of the log; followers only record it.
+is refused. Names are looked up in what is committed, in what is pending, and in the batch itself,
+so both are decided here, once, in the order of the log; followers only record it.
 """
 
 from __future__ import annotations
@@ -27,7 +27,9 @@ from rayft.actors.execution.query_service import (
 )
 from rayft.actors.execution.sessions import OpenTransaction
 from rayft.actors.formats import SEARCHED_INDEXES, require
-from rayft.actors.rpc.requests import Op, Reply, Request, Status
+from rayft.actors.rpc import requests
+from rayft.actors.rpc.replies import Reply, Status
+from rayft.actors.rpc.requests import Request
 from rayft.actors.state_machine import log_commands
 from rayft.actors.state_machine.change_stream import ChangeStream
 from rayft.actors.state_machine.conflicts import ConflictLog
@@ -103,10 +105,10 @@ class Writer:
         batch = Batch()
         replies: list[tuple[PendingRequest, Reply]] = []
         for item in items:
-            if item.request.op is Op.COMMIT:
+            if isinstance(item.request, requests.Commit):
                 self._run(batch)
                 self._commit(item, batch)
-            elif item.request.op is Op.CHANGE_LOG:
+            elif isinstance(item.request, requests.ChangeLog):
                 self._run(batch)
                 self._change_log(item, batch)
             else:
@@ -128,18 +130,18 @@ class Writer:
         if item.cancelled:
             item.stage = Stage.FAILED
             return self._service.failed(item, terminated())
-        if item.request.op is Op.RUN:
+        if isinstance(item.request, requests.Begin):
             try:
                 self._changes.check_writable()
             except GraphError as error:
                 return self._service.failed(item, error)
-        name = item.request.name
+        name = item.request.idempotency_key
         if not name:
             batch.waiting.append(item)
             return None
-        if any(earlier.request.name == name for earlier in batch.waiting):
+        if any(earlier.request.idempotency_key == name for earlier in batch.waiting):
             self._run(batch)  # whether the earlier one of that name succeeds decides on this one
-        if item.request.op is Op.SETTLE:
+        if isinstance(item.request, requests.Settle):
             return self._settle(item, batch)
         standing = self._standing(name, batch)
         if standing is None:
@@ -162,15 +164,15 @@ class Writer:
         """Answer what became of a name; if nothing has, make sure that nothing will."""
         request = item.request
         table = self._replica.outcomes.names
-        committed = table.find(request.name)
+        committed = table.find(request.idempotency_key)
         if committed is not None:
             index, done = committed
             return Reply(request.id, Status.DONE if done else Status.ABSENT, index)
-        standing = self._standing(request.name, batch)
+        standing = self._standing(request.idempotency_key, batch)
         if standing is None:
-            if table.may_be_forgotten(request.cursor):
+            if table.may_be_forgotten(request.since):
                 return Reply(request.id, Status.FORGOTTEN)
-            batch.names[request.name] = standing = False
+            batch.names[request.idempotency_key] = standing = False
         # It is final when it is committed, and so answered then.
         batch.executed.append(Executed(item, status=Status.DONE if standing else Status.ABSENT))
         return None
@@ -195,8 +197,8 @@ class Writer:
             batch.executed.append(self._service.execute(item, result, now))
             if not isinstance(result, BaseException):
                 batch.ids.append(_transaction_id(item))
-                if item.request.name:
-                    batch.names[item.request.name] = True
+                if item.request.idempotency_key:
+                    batch.names[item.request.idempotency_key] = True
         batch.effects += effects
 
     def _run_batch(self, items: list[PendingRequest]) -> tuple[list[Any], list[Effect]]:
@@ -241,9 +243,11 @@ class Writer:
 
     def _commit(self, item: PendingRequest, batch: Batch) -> None:
         done = Executed(item)
-        opened = self._service.sessions.remove_transaction(item.gateway, item.request.tx)
+        opened = self._service.sessions.remove_transaction(item.gateway, item.request.transaction)
         done.opened = opened
-        if opened is None and self._service.sessions.was_late(item.gateway, item.request.tx):
+        if opened is None and self._service.sessions.was_late(
+            item.gateway, item.request.transaction
+        ):
             done.error = timed_out()
         if opened is not None and opened.name:
             standing = self._standing(opened.name, batch)

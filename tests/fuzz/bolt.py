@@ -1,6 +1,6 @@
 """Spoiled conversations with a gateway: ``python -m tests.fuzz.bolt --seconds 60 --seed 0``.
 
-Each runs against a real session (``BoltSession``, behind a ``WebSocket`` if it begins like one),
+Each runs against a real session (``BoltProtocol``, behind a ``WebSocket`` if it begins like one),
 router and protocol, with a server that pretends; no socket. What may come of it is an answer, an
 error that is declared, or the end of the connection. A finding is anything else:
 
@@ -31,16 +31,19 @@ from structlog.testing import capture_logs
 
 from rayft.actors import limits
 from rayft.actors.auth.authentication_settings import NO_AUTHENTICATION
-from rayft.actors.gateway.authentication import Authenticator
-from rayft.actors.gateway.bolt_session import BoltSession
+from rayft.actors.formats import NEWEST
+from rayft.actors.gateway.cluster.router import Router
 from rayft.actors.gateway.connections.admission import Admission, Visitor
+from rayft.actors.gateway.connections.bolt_protocol import BoltProtocol, Services
 from rayft.actors.gateway.connections.listener import is_http
+from rayft.actors.gateway.connections.metrics import Metrics
 from rayft.actors.gateway.connections.pages import Pages
 from rayft.actors.gateway.connections.websocket import WebSocket
-from rayft.actors.gateway.metrics import Metrics
-from rayft.actors.gateway.router import Router
+from rayft.actors.gateway.security.authentication import Authenticator
+from rayft.actors.rpc.codec import decode_replies, decode_requests
+from rayft.actors.rpc.dialects import DIALECTS
 from rayft.actors.rpc.introduction import Introduction
-from rayft.actors.rpc.requests import DIALECTS, Op, decode_replies, decode_requests
+from rayft.actors.rpc.requests import Cancel
 from rayft.bolt.errors import ParameterError, RemoteProtocolError
 from rayft.bolt.framing import Deframer
 from rayft.bolt.records import decode_parameters
@@ -127,11 +130,11 @@ class Fuzzer:
         self._early: list[str] = []
         self._errors: list[dict[str, Any]] = []
         self._admission = Admission(strangers_max=9, clients_max=9, clients_per_address_max=9)
-        self.router = Router(1, self._send, replication_timeout_s=20.0)
+        self.router = Router(1, self._send, asyncio.get_running_loop(), replication_timeout_s=20.0)
         self._authenticator = Authenticator(self.router, NO_AUTHENTICATION)
-        self._server = PretendingServer(lambda data: self.router.replied(decode_replies(data)))
-        self.router.meet(Introduction("server", 1, 1, self._server))
-        self.router.announced(1, 1, 1)
+        self._server = PretendingServer(lambda data: self.router.on_replies(decode_replies(data)))
+        self.router.meet(Introduction("server", 1, 1, self._server, format=NEWEST))
+        self.router.on_announcement(1, 1, 1)
         asyncio.get_running_loop().set_exception_handler(
             lambda _, context: self._errors.append(context)
         )
@@ -139,16 +142,16 @@ class Fuzzer:
     def _send(self, server: Introduction, data: bytes) -> None:
         for request in decode_requests(data):
             visitor = self._visitors.get(request.connection)
-            if request.op is Op.CANCEL:
+            if isinstance(request, Cancel):
                 continue
             self.outcomes["requests served"] += 1
-            if request.op is Op.RUN and request.parameters:
+            if (statement := getattr(request, "statement", None)) and statement.parameters:
                 try:
-                    decode_parameters(request.parameters, DIALECTS[request.dialect])
+                    decode_parameters(statement.parameters, DIALECTS[statement.dialect])
                 except (ParameterError, RemoteProtocolError):
                     self.outcomes["bad parameters"] += 1
             if visitor and not visitor.authenticated:
-                self._early.append(f"{request.op.name} before the login")
+                self._early.append(f"{type(request).__name__} before the login")
         server.handle.submit.remote(0, data)
 
     async def run(self, seed: int) -> Finding | None:
@@ -176,9 +179,8 @@ class Fuzzer:
         socket, random = Socket(), Random(~seed)
         visitor = self._admission.arrive("10.0.0.1", 0.0, socket.abort)
         self._visitors = {seed + 1: visitor}
-        session = BoltSession(
-            *(seed + 1, self.router, lambda _: visitor.leave(), self._authenticator, visitor)
-        )
+        services = Services(self.router, self._authenticator)
+        session = BoltProtocol(seed + 1, services, lambda _: visitor.leave(), visitor)
         socket.protocol = session
         http = is_http(pieces[0]) if pieces else False
         if http:
@@ -221,7 +223,7 @@ class Fuzzer:
             await asyncio.sleep(0)
         return not socket.closing and socket.reading
 
-    async def _until_quiet(self, socket: Socket, session: BoltSession, random: Random) -> bool:
+    async def _until_quiet(self, socket: Socket, session: BoltProtocol, random: Random) -> bool:
         """Let the session answer what it has; whether it does not come to an end."""
         quiet = 0
         for _ in range(TURNS_MAX):

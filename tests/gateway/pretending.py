@@ -12,14 +12,18 @@ from collections.abc import Callable
 from types import SimpleNamespace
 from typing import Any
 
+from rayft.actors.rpc.codec import decode_requests, encode_replies
+from rayft.actors.rpc.dialects import DIALECTS
+from rayft.actors.rpc.replies import Reply, Status
 from rayft.actors.rpc.requests import (
-    DIALECTS,
-    Op,
-    Reply,
+    Administer,
+    Cancel,
+    Pull,
+    RaftInfo,
+    Release,
     Request,
-    Status,
-    decode_requests,
-    encode_replies,
+    Statement,
+    StorageInfo,
 )
 from rayft.bolt.messages import Success
 from rayft.bolt.packer import Packer
@@ -28,10 +32,10 @@ from rayft.bolt.records import encode_message, encode_records
 __all__ = ["PretendingServer"]
 
 # What it says of itself.
-TOLD: dict[Op, Any] = {
-    Op.RAFT_INFO: [True, 7],
-    Op.STORAGE_INFO: [[1, "vertex_count", 40], [1, "edge_count", 50], [1, "health", "ails"]],
-    Op.ADMINISTER: [
+TOLD: dict[type, Any] = {
+    RaftInfo: [True, 7],
+    StorageInfo: [[1, "vertex_count", 40], [1, "edge_count", 50], [1, "health", "ails"]],
+    Administer: [
         ["id", "role", "health", "lag"],
         [[1, "leader", "up", 0], [2, "follower", "up", 3], [3, "learner", "unknown", None]],
     ],
@@ -57,24 +61,28 @@ class PretendingServer:
             asyncio.get_running_loop().call_soon(self._deliver, encode_replies(replies))
 
     def _answers(self, request: Request) -> list[Reply]:
-        if request.op is Op.CANCEL or request.query == b"wait":
+        statement = getattr(request, "statement", None) or Statement()
+        if isinstance(request, Cancel | Release) or statement.query == "wait":
             return []
-        reply = Reply(request.id, Status.DONE, attempt=request.attempt)
-        if request.op in TOLD:
-            reply.body = Packer().pack(TOLD[request.op])
+        reply = Reply(
+            request.id,
+            Status.DONE,
+        ).answering(request)
+        if type(request) in TOLD:
+            reply.body = Packer().pack(TOLD[type(request)])
             return [reply]
-        dialect = DIALECTS[request.dialect]
+        dialect = DIALECTS[statement.dialect]
         reply.tail = encode_message(Success({"type": "r", "db": "neo4j"}), dialect)
-        if request.op is Op.RUN:
-            fields = {"fields": ["x"]} | ({"qid": request.qid} if request.qid >= 0 else {})
+        if statement.query:
+            fields = {"fields": ["x"]} | ({"qid": statement.qid} if statement.qid >= 0 else {})
             reply.head = encode_message(Success(fields), dialect)
-            if request.query.startswith(b"rows "):
-                self._left[request.id] = int(request.query[5:])
-                self._rows(request.id, request.count, reply)
+            if statement.query.startswith("rows "):
+                self._left[request.id] = int(statement.query[5:])
+                self._rows(request.id, statement.rows, reply)
             else:
                 reply.rows, reply.body = 1, encode_records([[1]], 1, dialect)
-        elif request.op is Op.PULL:
-            self._rows(request.cursor, request.count, reply)
+        elif isinstance(request, Pull):
+            self._rows(request.cursor, request.rows, reply)
         return [reply]
 
     def _rows(self, cursor: int, wanted: int, reply: Reply) -> None:

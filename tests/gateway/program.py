@@ -38,7 +38,15 @@ async def main(directory: str, settings: dict[str, Any], port: int) -> None:
         name, password = settings.pop("administrator")
         administrator = name, passwords.hash_password(password)
         settings["authentication"] = AuthenticationSettings(True, administrator)
-    gateway = Gateway(1, directory, os.getpid(), 20_000, DEFAULT_QUERIES, BoltSettings(**settings))
+    gateway = Gateway(
+        1,
+        directory,
+        os.getpid(),
+        20_000,
+        DEFAULT_QUERIES,
+        BoltSettings(**settings),
+        asyncio.get_running_loop(),
+    )
     if not port:
         with socket.create_server(("127.0.0.1", 0)) as free:
             port = free.getsockname()[1]

@@ -13,8 +13,9 @@ from types import SimpleNamespace
 from typing import Any
 
 from rayft.actors.gateway.gateway import Gateway
+from rayft.actors.rpc.codec import decode_requests, encode_replies
 from rayft.actors.rpc.introduction import Introduction
-from rayft.actors.rpc.requests import Reply, decode_requests, encode_replies
+from rayft.actors.rpc.replies import Reply
 
 sys.path.insert(0, str(Path(__file__).parents[1] / "unit" / "actors"))
 from little_cluster import LittleCluster, Server

@@ -14,12 +14,12 @@ import asyncio
 from collections.abc import Awaitable, Callable, Coroutine
 from typing import TYPE_CHECKING, Any
 
-from rayft.actors.rpc.requests import DIALECTS
-from rayft.bolt.packer import Packer
-from rayft.bolt.records import decode_records
+from rayft.actors.bookmarks import bookmark_of, index_of
+from rayft.actors.gateway.http.bolt_client import BoltFailure
+from rayft.bolt.status import COMMIT_OUTCOME_UNKNOWN, NOT_A_LEADER
 from tests.checkers.history import Operation, Outcome
 from tests.simulation import oracle, verdicts
-from tests.simulation.gateway import GatewayLost, SimulatedGateway
+from tests.simulation.gateway import GatewayLost, SimulatedGateway, rows_of
 from tests.simulation.operator import operate
 from tests.simulation.world import US, SimulationFailure
 
@@ -37,9 +37,8 @@ ATTEMPTS = 6  # at a write with a name
 OPERATIONS_MAX = 250  # more of them find little more
 
 INTERNAL = "Neo.DatabaseError.General.UnknownError"
-TIMED_OUT = "Neo.ClientError.Transaction.TransactionTimedOut"
+TIMED_OUT = "Neo.ClientError.Transaction.TransactionTimedOut"  # or a code that begins so
 
-_PACKER = Packer()
 
 SETUP = (
     "CREATE CONSTRAINT user_name IF NOT EXISTS FOR (u:User) REQUIRE u.name IS UNIQUE",
@@ -166,34 +165,39 @@ class Clients:
         gateway: SimulatedGateway | None = None,
         *,
         read: bool | str = False,
-        tx: Any = None,
         bookmark: int = 0,
         called: str | None = None,
         **parameters: Any,
     ) -> list[list[Any]]:
-        """Rows. Raises ``Failed`` or ``Unknown``. ``called``: the name of the transaction."""
+        """Rows. Raises ``Failed`` or ``Unknown``. ``called``: the name of the transaction.
+
+        Some reads are managed transactions, whose COMMIT the gateway answers.
+        """
         gateway = gateway or self._gateway()
         if gateway is None:
             raise Failed("no gateway")
+        metadata = {"rayft.read": read} if isinstance(read, str) else {}
+        extra = {
+            "mode": "r" if read else "w",
+            "bookmarks": [bookmark_of(bookmark)],
+            "tx_timeout": self.world.swarm.request_timeout_ms,
+            "tx_metadata": metadata | ({"rayft.transaction_id": called} if called else {}),
+        }
         try:
-            answer = await gateway.ask(
-                "run",
-                session=1,
-                query=query.encode(),
-                parameters=_PACKER.pack(parameters),
-                read=read,
-                tx=tx,
-                bookmark=bookmark,
-                name=called,
-                timeout_ms=self.world.swarm.request_timeout_ms,
-            )
+            async with gateway.connection() as client:
+                if read and self.world.random.random() < 0.5:
+                    await client.begin(extra)
+                    rows = await rows_of(client, query, parameters)
+                    newest = await client.commit()
+                else:
+                    rows = await rows_of(client, query, parameters, **extra)
+                    newest = client.summary["bookmark"]
         except GatewayLost:
-            if read or tx is not None:
-                raise Failed("gateway lost") from None
-            raise Unknown("gateway lost") from None
-        _raise_error(answer)
-        self.last_index = answer["index"]
-        return decode_records(answer["body"], DIALECTS[0])
+            raise (Failed if read else Unknown)("gateway lost") from None
+        except BoltFailure as failure:
+            raise _error_of(failure) from None
+        self.last_index = index_of(newest) or 0
+        return rows
 
     async def must(self, query: str, gateway: SimulatedGateway | None = None) -> list[list[Any]]:
         """Ask until it is done."""
@@ -330,28 +334,28 @@ class Clients:
         gateway = self._gateway()
         if gateway is None:
             raise Failed("no gateway")
-        timeout_ms = self.world.swarm.request_timeout_ms
-        done = []
+        done, committing = [], False
         try:
-            answer = await gateway.ask("begin", session=1, timeout_ms=timeout_ms)
-            _raise_error(answer)
-            tx = answer["tx"]
-            for action, key, x in steps:
-                if action == "append":
-                    await self.run(APPEND, gateway, tx=tx, key=key, x=x)
-                    done.append((action, key, x))
-                else:
-                    rows = await self.run(ITEMS, gateway, tx=tx, key=key)
-                    done.append((action, key, tuple(rows[0][0])))
-            if self.world.random.random() < 0.1:
-                await gateway.ask("rollback", session=1, tx=tx)
-                raise Failed("rolled back")
+            async with gateway.connection() as client:
+                await client.begin({"tx_timeout": self.world.swarm.request_timeout_ms})
+                for action, key, x in steps:
+                    if action == "append":
+                        await rows_of(client, APPEND, {"key": key, "x": x})
+                        done.append((action, key, x))
+                    else:
+                        rows = await rows_of(client, ITEMS, {"key": key})
+                        done.append((action, key, tuple(rows[0][0])))
+                ending = self.world.random.random()
+                if ending < 0.05:
+                    await client.rollback()
+                if ending < 0.1:
+                    raise Failed("rolled back, or left open by a client that went away")
+                committing = True
+                await client.commit()
         except GatewayLost:
-            raise Failed("gateway lost") from None
-        try:
-            _raise_error(await gateway.ask("commit", session=1, tx=tx))
-        except GatewayLost:
-            raise Unknown("gateway lost") from None
+            raise (Unknown if committing else Failed)("gateway lost") from None
+        except BoltFailure as failure:
+            raise _error_of(failure) from None
         return tuple(done)
 
     async def _add(self, client: int) -> None:
@@ -406,10 +410,11 @@ class Clients:
         if gateway is None:
             return "unknown"
         try:
-            answer = await asyncio.wait_for(gateway.ask("outcome", name=name), 1.0)
-        except (GatewayLost, TimeoutError):
+            async with asyncio.timeout(1.0), gateway.connection() as client:
+                rows = await rows_of(client, "SHOW TRANSACTION OUTCOME $name", {"name": name})
+        except (GatewayLost, TimeoutError, BoltFailure):
             return "unknown"
-        return str(answer["rows"][0][1]) if "error" not in answer else "unknown"
+        return str(rows[0][1])
 
     async def _merge(self, client: int) -> None:
         name, identity = self.world.random.randrange(USERS), self._new()
@@ -497,15 +502,14 @@ def _only(rows: list[list[Any]]) -> Any:
     return rows[0][0]
 
 
-def _raise_error(answer: dict[str, Any]) -> None:
-    if "error" not in answer:
-        return
-    code, message, outcome = answer["error"]
-    if outcome == "unknown":
-        raise Unknown(message)
-    if code == INTERNAL or (".ClientError." in code and code != TIMED_OUT):
-        raise SimulationFailure("crash", "query", f"{code}: {message}")
-    raise Failed(f"{code}: {message}")
+def _error_of(failure: BoltFailure) -> BaseException:
+    code, text = failure.code, f"{failure.code}: {failure.message}"
+    if code == COMMIT_OUTCOME_UNKNOWN:
+        return Unknown(failure.message)
+    expected = code == NOT_A_LEADER or code.startswith(TIMED_OUT)
+    if code == INTERNAL or (".ClientError." in code and not expected):
+        return SimulationFailure("crash", "query", text)
+    return Failed(text)
 
 
 def _throw(error: BaseException) -> None:

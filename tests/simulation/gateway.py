@@ -1,26 +1,31 @@
-"""A gateway: the real ``Router`` and the real ``HandleEndpoint``, in the simulated loop.
+"""A gateway: the real sessions and the real router, in the simulated loop.
 
-Clients ask through the door as the Python handle does, so retries, questions for outcomes and the
-words for errors are the product's. When a gateway is killed its clients lose their answers.
+Clients speak Bolt to the sessions, so retries, questions for outcomes and the codes of errors are
+the product's. When a gateway is killed, its clients lose their answers.
 """
 
 from __future__ import annotations
 
-import asyncio
 import itertools
+from collections.abc import AsyncIterator
+from contextlib import asynccontextmanager
 from typing import TYPE_CHECKING, Any
 
-from rayft.actors.gateway.handle_endpoint import HandleEndpoint
-from rayft.actors.gateway.router import Router
+from rayft.actors.execution.query_settings import QuerySettings
+from rayft.actors.gateway.cluster.router import Router
+from rayft.actors.gateway.connections.bolt_protocol import BoltProtocol, Services
+from rayft.actors.gateway.http.bolt_client import BoltClient, BoltFailure
+from rayft.actors.gateway.security.authentication import Authenticator
+from rayft.actors.rpc.codec import decode_replies
 from rayft.actors.rpc.introduction import Introduction
-from rayft.actors.rpc.requests import decode_replies
+from rayft.bolt.packer import Packer
 from tests.simulation.channels import SimulatedChannel
 
 if TYPE_CHECKING:
     from tests.simulation.process import Process
     from tests.simulation.simulation import World
 
-__all__ = ["GatewayLost", "SimulatedGateway"]
+__all__ = ["GatewayLost", "SimulatedGateway", "rows_of"]
 
 
 class GatewayLost(Exception):
@@ -35,15 +40,19 @@ class SimulatedGateway:
         self.home = home
         self.key = world.random.getrandbits(63) | 1
         self.alive = True
-        numbers = itertools.count(1)
+        level = "serializable" if world.swarm.serializable else "snapshot"
         self.router = Router(
             home,
             self._send,
+            world.loop,
             replication_timeout_s=world.swarm.replication_timeout_ms / 1000,
-            isolation_level="serializable" if world.swarm.serializable else "snapshot",
+            queries=QuerySettings(isolation_level=level),
+            key=self.key,
         )
-        self._door = HandleEndpoint(self.router, lambda: next(numbers))
-        self._calls: dict[asyncio.Future[Any], asyncio.Task[Any]] = {}
+        self._services = Services(self.router, Authenticator(self.router))
+        self._numbers = itertools.count(1)
+        self._idle: list[BoltClient] = []
+        self._in_use: list[BoltClient] = []
         self._met: dict[Process, Introduction] = {}
         self._channels: dict[Process, SimulatedChannel] = {}
         self._streams = itertools.count(1)
@@ -74,53 +83,61 @@ class SimulatedGateway:
         """The server's process is noticed to be dead, or the connection to it broke."""
         introduction = self._met.get(process)
         if introduction is not None:
-            self._soon(self.router.lost, introduction)
+            self._soon(self.router.lose, introduction)
 
     def deliver(self, data: bytes) -> None:
-        self._soon(self.router.replied, decode_replies(data))
+        self._soon(self.router.on_replies, decode_replies(data))
 
     def announce(self, server_id: int, term: int, leader: int, role: int) -> None:
-        self._soon(self.router.announced, server_id, term, leader, role)
+        self._soon(self.router.on_announcement, server_id, term, leader, role)
 
     def announce_readers(self, term: int, readers: tuple[int, ...]) -> None:
-        self._soon(self.router.readers_announced, term, readers)
+        self._soon(self.router.view.on_readers, term, readers)
 
     def _soon(self, call: Any, *arguments: Any) -> None:
         if self.alive:
             self.world.loop.call_soon(call, *arguments)
 
     def _send(self, server: Introduction, data: bytes) -> None:
-        self._channels[server.handle].send(data)
+        if self.alive:
+            self._channels[server.handle].send(data)
 
     # ----------------------------------------------------------------- for clients
 
-    async def ask(self, what: str, **arguments: Any) -> dict[str, Any]:
-        """See ``HandleEndpoint.ask``. Raises ``GatewayLost``."""
+    @asynccontextmanager
+    async def connection(self) -> AsyncIterator[BoltClient]:
+        """A connection from a pool. It is closed, with all that is open, if its block raises.
+
+        Raises ``GatewayLost`` in place of a ``BoltFailure`` if the gateway has died.
+        """
         if not self.alive:
             raise GatewayLost
-        loop = self.world.loop
-        answer: asyncio.Future[dict[str, Any]] = loop.create_future()
-        task = loop.create_task(self._door.ask(what, arguments))
-        self._calls[answer] = task
-
-        def done(task: asyncio.Task[dict[str, Any]]) -> None:
-            if answer.done() or task.cancelled():
-                return
-            error = task.exception()
-            if error is not None:
-                answer.set_exception(error)
-            else:
-                answer.set_result(task.result())
-
-        task.add_done_callback(done)
+        protocol = None if self._idle else BoltProtocol(next(self._numbers), self._services)
+        client = BoltClient(protocol, None) if protocol else self._idle.pop()
+        self._in_use.append(client)
         try:
-            return await answer
+            if protocol:
+                await client.log_on({"scheme": "none"}, "simulation")
+                protocol.session.client.routed = self.world.random.random() < 0.5
+            yield client
+        except BaseException as error:
+            client.close()
+            if isinstance(error, BoltFailure) and not self.alive:
+                raise GatewayLost from None
+            raise
         finally:
-            self._calls.pop(answer, None)
+            self._in_use.remove(client)
+        self._idle.append(client)
 
     def kill(self) -> None:
         self.alive = False
-        for answer, task in list(self._calls.items()):
-            if not answer.done():
-                answer.set_exception(GatewayLost())
-            task.cancel()
+        for client in (*self._idle, *self._in_use):
+            client.close()
+
+
+async def rows_of(
+    client: BoltClient, query: str, parameters: Any = None, **extra: Any
+) -> list[Any]:
+    """Run a query, and read all its rows. Raises ``BoltFailure``."""
+    await client.run(query, Packer().pack(parameters or {}), extra)
+    return [row async for rows in client.rows() for row in rows]

@@ -36,7 +36,7 @@ from rayft.actors.raft.messages import PreVoteRequest, SnapshotChunk, VoteReques
 from rayft.actors.raft.ready import SnapshotMark
 from rayft.actors.raft.state import Leadership, Receiving, State
 from rayft.actors.rpc.message_order import Receiver
-from rayft.actors.rpc.requests import Reply
+from rayft.actors.rpc.replies import Reply
 from rayft.actors.server.assembly import Assembly
 from rayft.actors.server.event_loop import RaftServer
 from rayft.actors.state_machine.freshness import Freshness

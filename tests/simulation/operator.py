@@ -11,8 +11,9 @@ import asyncio
 from collections.abc import Callable
 from typing import TYPE_CHECKING
 
+from rayft.actors.gateway.http.bolt_client import BoltFailure
 from rayft.actors.raft.membership import MemberRole
-from tests.simulation.gateway import GatewayLost
+from tests.simulation.gateway import GatewayLost, rows_of
 from tests.simulation.process import address_of
 from tests.simulation.world import US
 
@@ -143,10 +144,13 @@ async def _order(world: World, statement: str) -> bool:
         return False
     gateway = world.random.choice(gateways)
     try:
-        answer = await asyncio.wait_for(gateway.ask("administer", query=statement), PATIENCE_S)
+        async with asyncio.timeout(PATIENCE_S), gateway.connection() as client:
+            await rows_of(client, statement)
     except (GatewayLost, TimeoutError):
         world.trace.note("operator", statement, "no answer")
         return False
-    error = answer.get("error")
-    world.trace.note("operator", statement, error[1][:50] if error else "done")
-    return error is None
+    except BoltFailure as failure:
+        world.trace.note("operator", statement, failure.message[:50])
+        return False
+    world.trace.note("operator", statement, "done")
+    return True

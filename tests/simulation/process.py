@@ -18,8 +18,10 @@ from neo4j.time import DateTime
 from rayft.actors.addresses import Place
 from rayft.actors.errors import DiskFailure, Restart
 from rayft.actors.raft.messages import PeerDown, Tick
+from rayft.actors.rpc.codec import encode_replies
 from rayft.actors.rpc.peer_messages import FreshnessAsked, FreshnessTold, SendNote
-from rayft.actors.rpc.requests import Op, Reply, Request, Status, encode_replies
+from rayft.actors.rpc.replies import Reply, Status
+from rayft.actors.rpc.requests import RaftInfo, Request
 from rayft.actors.server.administration_server import GatewayGone, GatewayMet, PeerMet
 from rayft.actors.server.assembly import Assembly, Inbox, Surroundings
 from rayft.actors.server.event_loop import FromPeer
@@ -449,5 +451,5 @@ class Process:
         self.run(tell)
 
     def _inform(self, request: Request) -> Reply:
-        assert request.op is Op.RAFT_INFO
+        assert isinstance(request, RaftInfo)
         return Reply(request.id, Status.DONE)

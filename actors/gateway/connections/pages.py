@@ -28,22 +28,22 @@ from typing import TYPE_CHECKING
 
 from prometheus_client import CONTENT_TYPE_LATEST
 
-from rayft.actors.auth.login_context import ACTING, CLUSTER
 from rayft.actors.errors import NotDone
-from rayft.actors.gateway.audit import AuditLog
-from rayft.actors.gateway.authentication import Authenticator
-from rayft.actors.gateway.bolt_requests import NEO4J_VERSION
+from rayft.actors.gateway.cluster.router import Router
+from rayft.actors.gateway.cluster.view import ClusterView
+from rayft.actors.gateway.connections.metrics import Metrics
 from rayft.actors.gateway.connections.server_probe import ServerProbe
 from rayft.actors.gateway.connections.web_files import web_file
-from rayft.actors.gateway.metrics import Metrics
-from rayft.actors.gateway.router import Router
-from rayft.actors.gateway.statements import RequestFailed
+from rayft.actors.gateway.security.audit import AuditLog
+from rayft.actors.gateway.security.authentication import Authenticator
+from rayft.actors.gateway.session.failures import RequestFailed
+from rayft.actors.gateway.session.session import NEO4J_VERSION
 
 if TYPE_CHECKING:  # many gateways are asked nothing by HTTP
     from websockets.http11 import Request
 
 
-from rayft.actors.gateway import error_texts
+from rayft.actors.gateway.cluster import error_texts
 
 __all__ = ["Page", "Pages", "header_of", "health"]
 
@@ -92,7 +92,7 @@ class Pages:
         if path in self._probes:
             return Page(*_verdict(path, await self._probes[path]()))
         if path.startswith("/health"):
-            return Page(*health(path, self._router))
+            return Page(*health(path, self._router.view))
         if path == "/metrics":
             return await self._numbers(header_of(request, "Authorization"), client)
         if found := web_file(path, header_of(request, "Accept")):
@@ -110,7 +110,6 @@ class Pages:
             return Page(401, f"{refusal.message}\n", {"WWW-Authenticate": 'Basic realm="rayft"'})
         except NotDone as error:
             return Page(503, f"{error}\n")
-        ACTING.set(CLUSTER)
         return Page(200, await self._metrics.text(), {"Content-Type": CONTENT_TYPE_LATEST})
 
 
@@ -156,12 +155,12 @@ NOT_FOUND = 404
 UNAVAILABLE = 503
 
 
-def health(path: str, router: Router) -> tuple[int, str]:
+def health(path: str, view: ClusterView) -> tuple[int, str]:
     """The status of HTTP for ``path``, and a text that says why."""
     question = path.removeprefix("/health/")
     if question not in ("alive", "ready", "writable"):
         return NOT_FOUND, "Below /health/ are alive, ready, writable, server and caught-up.\n"
-    why = "" if question == "alive" else _why_not(router, writes=question == "writable")
+    why = "" if question == "alive" else _why_not(view, writes=question == "writable")
     return _verdict(path, why)
 
 
@@ -171,12 +170,12 @@ def _verdict(path: str, why_not: str) -> tuple[int, str]:
     return OK, path.removeprefix("/health/") + "\n"
 
 
-def _why_not(router: Router, *, writes: bool) -> str:
+def _why_not(view: ClusterView, *, writes: bool) -> str:
     """Why queries that came now would fail; empty if they would not."""
-    if router.leaving:
+    if view.leaving:
         return error_texts.LEAVING
-    if writes and not router.serving_leader:
+    if writes and not view.serving_leader:
         return error_texts.NO_LEADER
-    if not any(router.may_read(server) for server in router.servers()):
+    if not any(view.may_read(server) for server in view.servers):
         return error_texts.NO_READER
     return ""

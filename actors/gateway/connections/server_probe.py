@@ -9,14 +9,16 @@ from __future__ import annotations
 import asyncio
 from typing import Any
 
-from rayft.actors.auth.login_context import ACTING, CLUSTER
 from rayft.actors.errors import RayftError
-from rayft.actors.gateway import error_texts
-from rayft.actors.gateway.replies import answer_of
-from rayft.actors.gateway.router import Router, ServerLost
-from rayft.actors.gateway.statements import AdministrationFailed, gather_administration
-from rayft.actors.rpc.requests import Op
+from rayft.actors.gateway.cluster import error_texts
+from rayft.actors.gateway.cluster.caller import Caller
+from rayft.actors.gateway.cluster.router import Router
+from rayft.actors.gateway.cluster.steps import ServerLost
+from rayft.actors.gateway.commands.statements import gather_administration
+from rayft.actors.gateway.session.failures import RequestFailed
+from rayft.actors.rpc.requests import RaftInfo
 from rayft.actors.statements.administration import OPEN_NOTE
+from rayft.graph.errors import GraphError
 
 __all__ = ["ServerProbe"]
 
@@ -31,16 +33,16 @@ class ServerProbe:
     """Belongs to a gateway's event loop. Each method returns why not, or "" if all is well."""
 
     def __init__(self, router: Router) -> None:
-        self._router = router
+        self._caller = Caller(router)
+        self._view = router.view
         self._running: asyncio.Task[str] | None = None
 
     async def why_not_answering(self) -> str:
         """Asks the own server alone, so the answer does not depend on a leader."""
-        ACTING.set(CLUSTER)
         try:
-            await answer_of(self._router, self._router.home, Op.RAFT_INFO)
+            await self._caller.ask(self._view.home, RaftInfo())
         except (RayftError, ServerLost, TimeoutError):
-            return f"Server {self._router.home} does not answer."
+            return f"Server {self._view.home} does not answer."
         return ""
 
     async def why_not_caught_up(self) -> str:
@@ -50,7 +52,7 @@ class ServerProbe:
         return await asyncio.shield(self._running)
 
     async def _look(self) -> str:
-        if self._router.leaving:
+        if self._view.leaving:
             return error_texts.LEAVING
         if problem := await self.why_not_answering():
             return problem
@@ -59,14 +61,14 @@ class ServerProbe:
         try:
             async with asyncio.timeout(CATCH_UP_SECONDS_MAX):
                 while True:
-                    columns, rows = await gather_administration(self._router, b"SHOW SERVERS")
+                    columns, rows = await gather_administration(self._caller, b"SHOW SERVERS")
                     servers = [dict(zip(columns, row, strict=True)) for row in rows]
                     if target is None:
                         target = max(row["match_index"] or 0 for row in servers)
-                    if not (problem := _problem(servers, self._router.home, target)):
+                    if not (problem := _problem(servers, self._view.home, target)):
                         break
                     await asyncio.sleep(POLL_SECONDS)
-        except (AdministrationFailed, RayftError, ServerLost, TimeoutError):
+        except (GraphError, RequestFailed, RayftError, ServerLost, TimeoutError):
             pass
         return problem
 

@@ -19,12 +19,13 @@ from little_cluster import LittleCluster, Server
 
 from rayft.actors import formats
 from rayft.actors.auth.authentication_settings import NO_AUTHENTICATION, AuthenticationSettings
-from rayft.actors.gateway.audit import AuditLog
-from rayft.actors.gateway.authentication import Authenticator
-from rayft.actors.gateway.bolt_session import BoltSession
-from rayft.actors.gateway.router import Router
+from rayft.actors.gateway.cluster.router import Router
+from rayft.actors.gateway.connections.bolt_protocol import BoltProtocol, Services
+from rayft.actors.gateway.security.audit import AuditLog
+from rayft.actors.gateway.security.authentication import Authenticator
+from rayft.actors.rpc.codec import decode_requests
 from rayft.actors.rpc.introduction import Introduction
-from rayft.actors.rpc.requests import Reply, decode_requests
+from rayft.actors.rpc.replies import Reply
 
 PUMP_SECONDS = 0.002
 TICK_SECONDS = 0.05
@@ -41,11 +42,11 @@ class _Servers(LittleCluster):
         super().__init__(*args, **settings)
 
     def replied(self, server: Server, gateway: int, replies: Sequence[Reply]) -> None:
-        self._routers[gateway].replied(list(replies))
+        self._routers[gateway].on_replies(list(replies))
 
     def announced(self, server_id: int, *news: int) -> None:
         for router in self._routers.values():
-            router.announced(server_id, *news)
+            router.on_announcement(server_id, *news)
 
 
 class BoltCluster:
@@ -70,7 +71,7 @@ class BoltCluster:
         self.ports: dict[int, int] = {}
         self._news = asyncio.Event()
         self._listeners: dict[int, asyncio.Server] = {}
-        self._sessions: dict[int, set[BoltSession]] = {}  # by server
+        self._sessions: dict[int, set[BoltProtocol]] = {}  # by server
         self._thread = threading.Thread(target=self._run, daemon=True)
 
     def __enter__(self) -> BoltCluster:
@@ -132,7 +133,7 @@ class BoltCluster:
             self.cluster.servers[server_id].die()
             life = self._lives[server_id]
             for router in self.routers.values():
-                router.lost(life)
+                router.lose(life)
 
         self.do(kill)
 
@@ -143,9 +144,9 @@ class BoltCluster:
             self._listeners.pop(server_id).close()
             for session in self._sessions.pop(server_id, set()).copy():
                 session.close()
-            gone = self.routers[server_id].gateways[server_id]
+            gone = self.routers[server_id].view.gateways[server_id]
             for router in self.routers.values():
-                router.lost(gone)
+                router.lose(gone)
 
         self.do(kill)
 
@@ -156,7 +157,7 @@ class BoltCluster:
             self.cluster.servers[server_id].cut = True
             for other, life in self._lives.items():
                 if gateway and other != server_id:
-                    self.routers[server_id].lost(life)
+                    self.routers[server_id].lose(life)
 
         self.do(cut)
 
@@ -181,8 +182,9 @@ class BoltCluster:
         self._ahead = self.cluster.now - self._loop.time()
         for server_id, server in self.cluster.servers.items():
             send = partial(self._send, server_id)
-            self.routers[server_id] = Router(server_id, send, replication_timeout_s=20.0)
-            self.routers[server_id].key = server_id
+            self.routers[server_id] = Router(
+                server_id, send, self._loop, replication_timeout_s=20.0, key=server_id
+            )
             self._lives[server_id] = Introduction(
                 "server", server_id, 1, server, format=formats.NEWEST, exact_reads=True
             )
@@ -210,15 +212,12 @@ class BoltCluster:
             for authenticator in self.authenticators.values()
         ]
 
-    def _connected(self, server_id: int) -> BoltSession:
+    def _connected(self, server_id: int) -> BoltProtocol:
         sessions = self._sessions.setdefault(server_id, set())
-        session = BoltSession(
-            next(self._numbers),
-            self.routers[server_id],
-            sessions.discard,
-            self.authenticators[server_id],
-            audit=self._audit,
+        services = Services(
+            self.routers[server_id], self.authenticators[server_id], audit=self._audit
         )
+        session = BoltProtocol(next(self._numbers), services, sessions.discard)
         sessions.add(session)
         return session
 

@@ -7,10 +7,11 @@ from typing import Any
 
 from router_fakes import Servers
 
-from rayft.actors.gateway.authentication import Authenticator
-from rayft.actors.gateway.bolt_session import BoltSession
-from rayft.actors.rpc.requests import Op, Request
+from rayft.actors.gateway.connections.bolt_protocol import BoltProtocol, Services
+from rayft.actors.gateway.security.authentication import Authenticator
+from rayft.actors.rpc.requests import Request
 from rayft.bolt.packer import Packer
+from tests.make_request import Autocommit, is_autocommit
 
 HANDSHAKE = bytes.fromhex("6060b017 00000405 00000000 00000000 00000000")
 HELLO = (0x01, {"user_agent": "x/1"})
@@ -27,9 +28,7 @@ class Client(asyncio.Transport):
         self.servers = servers
         self.told = b""
         self.gone = False
-        self.session = BoltSession(
-            1, servers.router, lambda session: None, Authenticator(servers.router)
-        )
+        self.session = BoltProtocol(1, Services(servers.router, Authenticator(servers.router)))
         self.session.connection_made(self)
 
     def write(self, data: Any) -> None:
@@ -60,11 +59,11 @@ class Client(asyncio.Transport):
         if sent:
             self.session.data_received(sent)
 
-    async def ask(self, query: str, op: Op, *, together: bool = False, **extra: Any) -> Request:
+    async def ask(self, query: str, kind: Any, *, together: bool = False, **extra: Any) -> Request:
         """Send a query, which a server is asked to do; what it was asked."""
         self.send((0x10, query, {}, extra), (0x3F, {"n": -1}), together=together)
         _, request = await self.servers.next()
-        assert request.op is op
+        assert is_autocommit(request) if kind is Autocommit else type(request) is kind
         return request
 
 

@@ -20,7 +20,8 @@ from neo4j.time import DateTime
 from rayft.actors.addresses import Place
 from rayft.actors.raft.messages import PeerDown, Tick
 from rayft.actors.raft.ready import Role
-from rayft.actors.rpc.requests import Op, Reply, Request
+from rayft.actors.rpc.replies import Reply
+from rayft.actors.rpc.requests import RaftInfo, Request
 from rayft.actors.server.administration_server import PeerMet
 from rayft.actors.server.assembly import Assembly, Inbox, Surroundings
 from rayft.actors.server.event_loop import FromPeer
@@ -28,7 +29,7 @@ from rayft.actors.server.info import raft_info, storage_info
 from rayft.actors.server.server_settings import ServerSettings
 from rayft.actors.storage.data_directory import FORMAT_VERSION, Identity
 from rayft.actors.storage.neighbour_files import NeighbourFiles
-from rayft.bolt.packer import Packer
+from tests.make_request import Autocommit, make_request
 
 GATEWAY = 7
 STEP_SECONDS = 0.05
@@ -222,7 +223,7 @@ class Server:
         )
 
     def inform(self, request: Request) -> Reply:
-        if request.op is Op.RAFT_INFO:
+        if isinstance(request, RaftInfo):
             return raft_info(request, self.core, self.machine.replica)
         return storage_info(request, self.machine.replica, self.directory, self.id, "")
 
@@ -322,25 +323,17 @@ class LittleCluster:
         assert self.pass_time(20.0, lambda: bool(found())), "nobody leads"
         return found()[0]
 
-    def submit(self, op: Op, query: str = "", **fields: Any) -> int:
+    def submit(self, kind: Any, query: str = "", **fields: Any) -> int:
         """Send the leader a request; its id."""
         leader = self.leader()
         self._ids += 1
-        parameters = fields.pop("parameters", None)
-        request = Request(
-            self._ids,
-            op,
-            term=leader.core.term,
-            query=query.encode(),
-            parameters=Packer().pack(parameters) if parameters else b"",
-            **fields,
-        )
+        request = make_request(kind, query, id=self._ids, term=leader.core.term, **fields)
         leader.assembly.dispatcher.submit(GATEWAY, [request])
         return self._ids
 
-    def ask(self, op: Op, query: str = "", seconds: float = 5.0, **fields: Any) -> Reply:
+    def ask(self, kind: Any, query: str = "", seconds: float = 5.0, **fields: Any) -> Reply:
         """Send the leader a request and wait for its answer."""
-        identity = self.submit(op, query, **fields)
+        identity = self.submit(kind, query, **fields)
         return self.answer(identity, seconds)
 
     def answer(self, identity: int, seconds: float = 5.0) -> Reply:
@@ -351,4 +344,4 @@ class LittleCluster:
         return answers()[0]
 
     def write(self, query: str, **fields: Any) -> Reply:
-        return self.ask(Op.RUN, query, **fields)
+        return self.ask(Autocommit, query, **fields)

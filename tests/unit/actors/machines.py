@@ -12,13 +12,15 @@ from typing import Any
 from rayft.actors.execution.query_service import PendingRequest, QueryService
 from rayft.actors.raft.messages import Entry, EntryKind
 from rayft.actors.raft.ready import Role, SoftState
-from rayft.actors.rpc.requests import DIALECTS, Op, Reply, Request, Status
+from rayft.actors.rpc.dialects import DIALECTS
+from rayft.actors.rpc.replies import Reply, Status
+from rayft.actors.rpc.requests import Begin, Request, Run
 from rayft.actors.state_machine.events import Proposal
 from rayft.actors.state_machine.replica import Replica, load_root
 from rayft.actors.state_machine.state_machine import StateMachine
-from rayft.bolt.packer import Packer
 from rayft.bolt.records import decode_messages
 from rayft.graph.storage.snapshot import write_snapshot
+from tests.make_request import Autocommit, is_autocommit, make_request
 
 __all__ = ["GATEWAY", "Machines", "OneMachine", "metadata"]
 
@@ -121,35 +123,27 @@ class Machines:
 
     # ----------------------------------------------------------------- requests
 
-    def request(self, op: Op, query: str = "", **fields: Any) -> Request:
+    def request(self, kind: Any, query: str = "", **fields: Any) -> Request:
         self._ids += 1
-        parameters = fields.pop("parameters", None)
-        return Request(
-            self._ids,
-            op,
-            term=self.term,
-            query=query.encode(),
-            parameters=Packer().pack(parameters) if parameters else b"",
-            **fields,
-        )
+        return make_request(kind, query, id=self._ids, term=self.term, **fields)
 
     def submit(self, *requests: Request) -> None:
         """To the leader, as its dispatcher would."""
         items = [self._item(request) for request in requests]
         for item in items:
-            if item.request.op is Op.RUN:
+            if is_autocommit(item.request):
                 self.leader.service.prepare(item)
         self.leader.machine.submit_writes(items)
 
     def write(self, query: str, **fields: Any) -> Request:
         """Submit an autocommit write."""
-        request = self.request(Op.RUN, query, **fields)
+        request = self.request(Autocommit, query, **fields)
         self.submit(request)
         return request
 
     def begin(self, *, name: bytes = b"") -> Request:
         """Open an explicit transaction on the leader."""
-        request, replica = self.request(Op.BEGIN, name=name), self.leader.machine.replica
+        request, replica = self.request(Begin, idempotency_key=name), self.leader.machine.replica
         reply = self.leader.service.begin(
             self._item(request),
             replica.view().fork(),
@@ -162,7 +156,7 @@ class Machines:
 
     def run(self, transaction: Request, query: str) -> Reply:
         """A statement of an explicit transaction."""
-        inside = self.request(Op.RUN, query, tx=transaction.id)
+        inside = self.request(Run, query, transaction=transaction.id)
         return self.leader.service.run_inside(self._item(inside))
 
     def _item(self, request: Request) -> PendingRequest:

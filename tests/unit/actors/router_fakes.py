@@ -8,11 +8,16 @@ from typing import Any
 
 import pytest
 
-from rayft.actors.gateway import router
-from rayft.actors.gateway.router import Router
-from rayft.actors.rpc import request_batcher
+from rayft.actors import formats
+from rayft.actors.gateway.cluster import delivery, request_batcher, router
+from rayft.actors.gateway.cluster.caller import Caller
+from rayft.actors.gateway.cluster.client import CLUSTER, Client
+from rayft.actors.gateway.cluster.router import Router
+from rayft.actors.rpc.codec import decode_requests
 from rayft.actors.rpc.introduction import Introduction
-from rayft.actors.rpc.requests import Op, Reply, Request, Status, decode_requests
+from rayft.actors.rpc.replies import Reply, Status
+from rayft.actors.rpc.requests import Administer, Request
+from tests.make_request import Autocommit, make_request
 
 REPLICATION_TIMEOUT = 30.0
 AGES = 1e9
@@ -31,7 +36,10 @@ class Servers:
     """Servers 1 to 3 behind a router whose home is 1."""
 
     def __init__(self) -> None:
-        self.router = Router(1, self._send, replication_timeout_s=REPLICATION_TIMEOUT)
+        loop = asyncio.get_running_loop()
+        self.router = Router(1, self._send, loop, replication_timeout_s=REPLICATION_TIMEOUT)
+        self.client = Client(login=CLUSTER)
+        self.caller = Caller(self.router, self.client)
         self.lives: dict[int, Introduction] = {}
         self.messages: list[tuple[int, list[Request]]] = []
         self.arrived: asyncio.Queue[tuple[int, Request]] = asyncio.Queue()
@@ -40,7 +48,9 @@ class Servers:
             self.start(server_id, 1)
 
     def start(self, server_id: int, incarnation: int) -> None:
-        life = self.lives[server_id] = Introduction("server", server_id, incarnation, None)
+        life = self.lives[server_id] = Introduction(
+            "server", server_id, incarnation, None, format=formats.NEWEST
+        )
         assert self.router.meet(life)
 
     def _send(self, server: Introduction, data: bytes) -> None:
@@ -55,28 +65,53 @@ class Servers:
         return await self.arrived.get()
 
     def answer(self, request: Request, status: Status, index: int = 0, **fields: Any) -> None:
-        self.router.replied([Reply(request.id, status, index, attempt=request.attempt, **fields)])
+        self.router.on_replies(
+            [Reply(request.id, status, index, attempt=request.attempt, **fields)]
+        )
 
     def kill(self, server_id: int) -> None:
-        self.router.lost(self.lives[server_id])
+        self.router.lose(self.lives[server_id])
 
     def elect(self, server_id: int, term: int) -> None:
         """As it is heard: of a candidate first, of the winner then."""
-        self.router.announced(server_id, term, 0)
-        self.router.announced(server_id, term, server_id)
+        self.router.on_announcement(server_id, term, 0)
+        self.router.on_announcement(server_id, term, server_id)
 
     def write(self) -> Request:
-        return Request(self.router.new_id(), Op.RUN, query=b"CREATE ()")
+        return make_request(Autocommit, query="CREATE ()")
+
+    async def deliver_write(self, request: Request) -> tuple[Reply, int]:
+        answer = await self.router.run(self.router.delivery.write(self.client, request))
+        return answer.reply, answer.server
+
+    async def deliver_read(self, request: Any) -> tuple[Reply, int]:
+        answer = await self.router.run(self.router.delivery.read(self.client, request))
+        return answer.reply, answer.server
+
+    async def deliver_commit(self, request: Any, server: int, term: int) -> Reply:
+        return await self.router.run(
+            self.router.delivery.commit(self.client, request, server, term)
+        )
+
+    async def tell(self, request: Request, server: int, timeout: float | None = None) -> Reply:
+        steps = self.router.delivery.ask(self.client, request, server, seconds=timeout)
+        return await self.router.run(steps)
+
+    async def administer(self, query: str, *, changes: bool = True) -> Reply:
+        request = Administer(query=query)
+        return await self.router.run(
+            self.router.delivery.administer(self.client, request, changes=changes)
+        )
 
     def start_writing(self, request: Request) -> asyncio.Task[tuple[Reply, int]]:
-        return asyncio.create_task(self.router.write(request))
+        return asyncio.create_task(self.deliver_write(request))
 
     def start_reading(self, request: Request) -> asyncio.Task[tuple[Reply, int]]:
-        return asyncio.create_task(self.router.read(request))
+        return asyncio.create_task(self.deliver_read(request))
 
     async def asked_to_write(self) -> tuple[asyncio.Task[tuple[Reply, int]], Request]:
         """A write under way, and what a server was sent of it."""
-        task = asyncio.create_task(self.router.write(self.write()))
+        task = asyncio.create_task(self.deliver_write(self.write()))
         _, sent = await self.next()
         return task, sent
 
@@ -99,6 +134,7 @@ def run(test: Callable[[Servers], Awaitable[None]]) -> None:
         await test(servers)
         assert servers.arrived.empty(), "something was sent that the test does not know of"
         assert not servers.router._waiting
+        assert not servers.router.delivery._open
 
     with asyncio.Runner(loop_factory=Loop) as runner:
         runner.run(main())
@@ -106,9 +142,6 @@ def run(test: Callable[[Servers], Awaitable[None]]) -> None:
 
 @pytest.fixture(autouse=True)
 def quick(monkeypatch: pytest.MonkeyPatch) -> None:
-    monkeypatch.setattr(router, "RETRY_SECONDS", 0.0)
+    monkeypatch.setattr(delivery, "RETRY_SECONDS", 0.0)
     monkeypatch.setattr(router, "GRACE_SECONDS", 0.0)
-    monkeypatch.setattr(request_batcher, "GATHER_SECONDS", 0.0)
-
-
-# --- Writes ---------------------------------------------------------------------------------------
+    monkeypatch.setattr(request_batcher, "LINGER_SECONDS", 0.0)

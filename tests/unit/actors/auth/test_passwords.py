@@ -6,8 +6,8 @@ import pytest
 
 from rayft.actors.auth import passwords
 from rayft.actors.auth.passwords import NO_PASSWORD, hash_password, is_hash, matches
-from rayft.actors.gateway import authentication
-from rayft.actors.gateway.authentication import (
+from rayft.actors.gateway.security import authentication
+from rayft.actors.gateway.security.authentication import (
     ENTRIES_MAX,
     FREE_BY_ADDRESS,
     FREE_BY_USER,

@@ -23,7 +23,8 @@ from rayft.actors.auth.user_changes import (
     decide,
 )
 from rayft.actors.auth.users import CLUSTER, User, UserChange, Users
-from rayft.actors.rpc.requests import Op, Status
+from rayft.actors.rpc.replies import Status
+from rayft.actors.rpc.requests import ChangeUsers
 from rayft.actors.state_machine.log_commands import (
     TransactionId,
     UsersChanged,
@@ -143,9 +144,7 @@ def test_users_are_the_same_on_all_servers_and_after_a_restart() -> None:
     cluster = LittleCluster(log_size_snapshot_threshold=12)
 
     def submit(change: Change, login: int = CLUSTER) -> int:
-        return cluster.submit(
-            Op.CHANGE_USERS, parameters=_plain(change_record(change)), login=login
-        )
+        return cluster.submit(ChangeUsers, change=_plain(change_record(change)), login=login)
 
     asked = [
         submit(change)

@@ -35,7 +35,8 @@ from rayft.actors.execution.query_service import PendingRequest, QueryService
 from rayft.actors.raft.log import RaftLog
 from rayft.actors.raft.messages import EntryKind
 from rayft.actors.raft.ready import HardState, Restored, SnapshotMark
-from rayft.actors.rpc.requests import Op, Status
+from rayft.actors.rpc.replies import Status
+from rayft.actors.rpc.requests import BackupLog
 from rayft.actors.state_machine import log_archiving
 from rayft.actors.state_machine.committed_entries import EntriesAsked, find_entries
 from rayft.actors.state_machine.log_archiving import LATE_SECONDS
@@ -71,7 +72,7 @@ class World:
         """BACKUP LOG, as the leader answers it."""
         machines, values = self.machines, (after, archived, archived_ms)
         parameters = dict(zip(("after", "archived", "archived_ms"), values, strict=True))
-        request = machines.request(Op.LOG, "BACKUP LOG", parameters=parameters)
+        request = machines.request(BackupLog, "BACKUP LOG", parameters=parameters)
         item = PendingRequest(GATEWAY, request, machines.now + 600.0, machines.now)
         QueryService.decode(item)
         machines.leader.machine.archiving.submit(item)

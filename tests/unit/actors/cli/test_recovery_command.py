@@ -15,7 +15,7 @@ from little_cluster import LittleCluster
 from rayft.actors.cli.recovery_command import recover
 from rayft.actors.errors import DirectoryRefused, DiskFailure
 from rayft.actors.raft.membership import MemberRole
-from rayft.actors.rpc.requests import Status
+from rayft.actors.rpc.replies import Status
 from rayft.actors.state_machine import recovery
 from rayft.actors.state_machine.divergence import Divergence
 from rayft.actors.state_machine.quarantine import open_case

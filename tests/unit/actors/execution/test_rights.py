@@ -5,15 +5,18 @@ from __future__ import annotations
 from typing import Any
 
 import pytest
+from msgspec import structs
 
 from rayft.actors.auth.users import CLUSTER, NOBODY, ROLES, User, Users
 from rayft.actors.errors import NotLeader
 from rayft.actors.execution.rights import _KINDS, OPERATIONS, Guard, Whoever, rights_for
-from rayft.actors.rpc.requests import Op, Request
+from rayft.actors.rpc.codec import KINDS
+from rayft.actors.rpc.requests import ChangeUsers, Commit, Request, Unknown
 from rayft.graph.cypher.analysis.analysis import Access
 from rayft.graph.engine import Engine
 from rayft.graph.errors import GraphError
 from rayft.graph.rights import Right
+from tests.make_request import Autocommit, make_request
 
 HASH = "$scrypt$ln=1,r=1,p=1$AAAA$AAAA"
 ADA, BOB, EVE, KAY, OLD, NEW = range(10, 16)
@@ -50,12 +53,12 @@ def refusal(guard: Guard, request: Request) -> str:
 
 def test_every_operation_has_a_rule() -> None:
     """A new one must say here who may ask for it."""
-    assert set(OPERATIONS) == set(Op)
+    assert set(OPERATIONS) == {*KINDS, Unknown}
 
 
-@pytest.mark.parametrize("op", Op)
-def test_what_logins_are_worth(guard: Guard, op: Op) -> None:
-    need = OPERATIONS[op]
+@pytest.mark.parametrize("kind", KINDS)
+def test_what_logins_are_worth(guard: Guard, kind: Any) -> None:
+    need = OPERATIONS[kind]
     free = need is Whoever.GATEWAY
     expected: dict[int, str] = {
         CLUSTER: "",
@@ -69,12 +72,13 @@ def test_what_logins_are_worth(guard: Guard, op: Op) -> None:
     }
     if need is Whoever.CLUSTER:
         expected[NEW] = FORBIDDEN
-    assert {login: refusal(guard, Request(1, op, login=login)) for login in expected} == expected
+    required = {field.name: None for field in structs.fields(kind) if field.required}
+    assert {one: refusal(guard, kind(login=one, **required)) for one in expected} == expected
 
 
 def test_a_transaction_that_only_changes_the_password_may_be_committed(guard: Guard) -> None:
     """``execute_query`` changes it inside a transaction, which needs no right."""
-    commit = Request(1, Op.COMMIT, login=NEW)
+    commit = Commit(transaction=1, login=NEW)
     guard.check_rights(commit, ())
     with pytest.raises(GraphError, match="must be changed before"):
         guard.check_rights(commit, {Right.READ})
@@ -84,12 +88,12 @@ def test_without_an_administrator_the_refusal_says_how_to_get_one() -> None:
     guard = Guard()
     guard.learn(Users([User("bob", HASH, BOB, ("reader",))]), 100)
     with pytest.raises(GraphError, match="--auth_administrator_file"):
-        guard.check(Request(1, Op.CHANGE_USERS, login=BOB))
+        guard.check(ChangeUsers(change=b"", login=BOB))
 
 
 def test_a_login_that_is_not_known_yet_is_no_refusal(guard: Guard) -> None:
     with pytest.raises(NotLeader):
-        guard.check(Request(1, Op.RUN, login=101))
+        guard.check(make_request(Autocommit, id=1, login=101))
 
 
 # What a statement takes; of each kind there is at least one.

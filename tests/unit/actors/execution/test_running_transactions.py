@@ -16,15 +16,25 @@ from rayft.actors.execution.running_transactions import (
     outcome,
     transaction_name,
 )
-from rayft.actors.gateway.transactions import SHOWN, read_asked
-from rayft.actors.rpc.requests import Op, Reply, Request, Status
+from rayft.actors.gateway.commands.transactions import SHOWN, read_asked
+from rayft.actors.rpc.replies import Reply, Status
+from rayft.actors.rpc.requests import (
+    Begin,
+    Cancel,
+    Commit,
+    Pull,
+    Request,
+    Run,
+    ShowTransactions,
+    Terminate,
+)
 from rayft.actors.server.dispatch import Dispatcher
 from rayft.actors.statements.selection import select
 from rayft.bolt import status as codes
 from rayft.bolt.limits import RESULTS
-from rayft.bolt.packer import Packer
 from rayft.bolt.packstream import unpack
 from rayft.graph.errors import CypherError
+from tests.make_request import Autocommit
 
 FOREVER = "UNWIND range(1, 100000) AS a UNWIND range(1, 100000) AS b "
 
@@ -46,20 +56,19 @@ class Server:
             clock=self.leader.clock,
         )
 
-    def send(self, op: Op, query: str = "", **fields: Any) -> Request:
-        request = self.machines.request(op, query, **fields)
+    def send(self, kind: Any, query: str = "", **fields: Any) -> Request:
+        request = self.machines.request(kind, query, **fields)
         self.dispatcher.submit(GATEWAY, [request])
         return request
 
     def rows(self) -> list[dict[str, Any]]:
-        request = self.send(Op.TRANSACTIONS)
+        request = self.send(ShowTransactions)
         rows, _ = unpack(self.leader.take()[request.id].body, 0, RESULTS)
         return [dict(zip(ROW, row, strict=True)) for row in rows]
 
     def terminate(self, *identities: int) -> list[str]:
         names = [transaction_name(GATEWAY, identity) for identity in identities]
-        request = self.machines.request(Op.TERMINATE)
-        request.parameters = Packer().pack(names)
+        request = self.machines.request(Terminate, names=names)
         self.dispatcher.submit(GATEWAY, [request])
         reply = next(r for r in self.leader.replies if r.id == request.id)
         found, _ = unpack(reply.body, 0, RESULTS)
@@ -80,7 +89,7 @@ STOPPED = (Status.FAILED, codes.TRANSACTION_TERMINATED)
 
 
 def test_a_write_that_waits_is_never_executed(server: Server) -> None:
-    doomed, other = server.send(Op.RUN, "CREATE (:A)"), server.send(Op.RUN, "CREATE (:B)")
+    doomed, other = server.send(Autocommit, "CREATE (:A)"), server.send(Autocommit, "CREATE (:B)")
     shown = {row["transaction"]: row for row in server.rows()}
     row = shown[transaction_name(GATEWAY, doomed.id)]
     assert (row["query"], row["status"], row["query_id"]) == ("CREATE (:A)", "Blocked", doomed.id)
@@ -95,8 +104,8 @@ def test_a_write_that_waits_is_never_executed(server: Server) -> None:
 
 def test_a_write_that_runs_ends_and_the_others_go_on(server: Server) -> None:
     """The flag comes while the batch is executed: only whom it is for is stopped by it."""
-    doomed = server.send(Op.RUN, FOREVER + "CREATE (:A)")
-    other = server.send(Op.RUN, "CREATE (:B)")
+    doomed = server.send(Autocommit, FOREVER + "CREATE (:A)")
+    other = server.send(Autocommit, "CREATE (:B)")
     item = server.activity._items[GATEWAY, doomed.id]
     looks = iter(range(1_000_000))
     server.leader.service._clock = lambda: _flag_after(looks, item)  # the budget asks the time
@@ -116,7 +125,7 @@ def _flag_after(looks: Any, item: Any) -> float:
 
 
 def test_what_has_been_executed_is_not_called_terminated(server: Server) -> None:
-    late = server.send(Op.RUN, "CREATE (:A)")
+    late = server.send(Autocommit, "CREATE (:A)")
     while (wait := server.leader.machine.turn()) > 0:
         server.machines.now += wait
     assert [row["status"] for row in server.rows()] == ["Closing"]
@@ -125,49 +134,49 @@ def test_what_has_been_executed_is_not_called_terminated(server: Server) -> None
 
 
 def test_a_read_whose_rows_are_left(server: Server) -> None:
-    read = server.send(Op.RUN, FOREVER + "RETURN a", read=True, count=1)
+    read = server.send(Autocommit, FOREVER + "RETURN a", read_only=True, rows=1)
     assert server.leader.take()[read.id].status is Status.MORE
     assert [row["status"] for row in server.rows()] == ["Running"]
     assert server.terminate(read.id) == [ENDED]
-    assert server.answer(server.send(Op.PULL, cursor=read.id, count=1)) == STOPPED
+    assert server.answer(server.send(Pull, cursor=read.id, rows=1)) == STOPPED
     assert server.rows() == []
 
 
 def test_rows_of_a_committed_write_can_be_read_all_the_same(server: Server) -> None:
-    write = server.send(Op.RUN, "UNWIND range(1, 9) AS i CREATE (a:A) RETURN i", count=1)
+    write = server.send(Autocommit, "UNWIND range(1, 9) AS i CREATE (a:A) RETURN i", rows=1)
     assert server.answer(write)[0] is Status.MORE
     assert server.terminate(write.id) == [TOO_LATE]
-    assert server.answer(server.send(Op.PULL, cursor=write.id, count=-1)) == (Status.DONE, "")
+    assert server.answer(server.send(Pull, cursor=write.id, rows=-1)) == (Status.DONE, "")
 
 
 @pytest.mark.parametrize("step", ["RUN", "COMMIT"])
 def test_an_open_transaction(server: Server, step: str) -> None:
-    begin = server.send(Op.BEGIN, name=b"mine")
+    begin = server.send(Begin, idempotency_key=b"mine")
     server.leader.machine.reads_ready([(1, 1)])
-    assert server.answer(server.send(Op.RUN, "CREATE (:A)", tx=begin.id)) == (Status.DONE, "")
+    assert server.answer(server.send(Run, "CREATE (:A)", transaction=begin.id)) == (Status.DONE, "")
     (row,) = server.rows()
     assert (row["status"], row["query_id"], row["name"]) == ("Running", 0, "mine")
     assert server.terminate(begin.id) == [ENDED]
-    following = server.send(Op[step], "CREATE (:A)" if step == "RUN" else "", tx=begin.id)
+    following = server.send(Run if step == "RUN" else Commit, "CREATE (:A)", transaction=begin.id)
     assert server.answer(following) == STOPPED
     assert server.machines.nodes() == 0
 
 
 def test_a_transaction_whose_rows_are_being_read_is_not_idle(server: Server) -> None:
-    begin = server.send(Op.BEGIN)
+    begin = server.send(Begin)
     server.leader.machine.reads_ready([(1, 1)])
-    read = server.send(Op.RUN, FOREVER + "RETURN a", tx=begin.id, count=1)
+    read = server.send(Run, FOREVER + "RETURN a", transaction=begin.id, rows=1)
     for seconds, expected in ((40, Status.MORE), (40, Status.MORE), (61, Status.FAILED)):
         server.machines.now += seconds
         server.leader.service.sessions.sweep(server.machines.now)
-        assert server.answer(server.send(Op.PULL, cursor=read.id, count=1))[0] is expected
+        assert server.answer(server.send(Pull, cursor=read.id, rows=1))[0] is expected
 
 
 def test_a_client_that_is_gone_leaves_nothing_running(server: Server) -> None:
-    mine = server.send(Op.RUN, "CREATE (:A)", connection=3)
-    other = server.send(Op.RUN, "CREATE (:B)", connection=4)
-    server.send(Op.CANCEL, cursor=3)
-    later = server.send(Op.RUN, "CREATE (:C)", connection=3)
+    mine = server.send(Autocommit, "CREATE (:A)", connection=3)
+    other = server.send(Autocommit, "CREATE (:B)", connection=4)
+    server.send(Cancel, connection=3)
+    later = server.send(Autocommit, "CREATE (:C)", connection=3)
     server.machines.settle()
     replies = server.leader.take()
     assert replies[mine.id].status is Status.FAILED
@@ -176,8 +185,8 @@ def test_a_client_that_is_gone_leaves_nothing_running(server: Server) -> None:
 
 def test_a_client_that_is_gone_leaves_no_transaction_behind(server: Server) -> None:
     """BEGIN with a query waits for a majority when its client goes: nothing may be locked by it."""
-    begin = server.send(Op.BEGIN, "CREATE (:A)", connection=3)
-    server.send(Op.CANCEL, cursor=3)
+    begin = server.send(Begin, "CREATE (:A)", connection=3)
+    server.send(Cancel, connection=3)
     server.leader.machine.reads_ready([(1, 1)])
     assert server.answer(begin) == STOPPED
     assert server.rows() == []
@@ -185,7 +194,7 @@ def test_a_client_that_is_gone_leaves_no_transaction_behind(server: Server) -> N
 
 @pytest.mark.parametrize("leads", [True, False])
 def test_unanswered_requests_are_forgotten(server: Server, leads: bool) -> None:
-    server.send(Op.RUN, "CREATE (:A)")
+    server.send(Autocommit, "CREATE (:A)")
     while (wait := server.leader.machine.turn()) > 0:
         server.machines.now += wait
     server.activity.sweep(server.machines.now, leads)
@@ -197,10 +206,10 @@ def test_unanswered_requests_are_forgotten(server: Server, leads: bool) -> None:
 def test_what_an_operator_allows(server: Server) -> None:
     server.leader.service.settings = QuerySettings(seconds_max=5.0, bytes_max=1 << 16)
     collected = "UNWIND range(1, 100000) AS x WITH collect(x) AS xs RETURN size(xs)"
-    read = server.send(Op.RUN, collected, read=True)
+    read = server.send(Autocommit, collected, read_only=True)
     assert server.answer(read) == (Status.FAILED, codes.MEMORY_POOL_OUT_OF_MEMORY)
     for asked, seconds in ((0, 5.0), (900, 0.9), (60_000, 5.0)):
-        write = server.send(Op.RUN, "CREATE (:A)", timeout_ms=asked)
+        write = server.send(Autocommit, "CREATE (:A)", timeout_ms=asked)
         assert server.activity._items[GATEWAY, write.id].deadline == server.machines.now + seconds
 
 

@@ -20,7 +20,9 @@ from rayft.actors.execution.query_service import QueryService
 from rayft.actors.execution.query_settings import QuerySettings
 from rayft.actors.execution.user_code import make_registration, read_registration
 from rayft.actors.execution.watchdog import Watchdog, _Watched
-from rayft.actors.rpc.requests import DIALECTS, Op, Reply, Request, Status
+from rayft.actors.rpc.dialects import DIALECTS
+from rayft.actors.rpc.replies import Reply, Status
+from rayft.actors.rpc.requests import Pull, Register
 from rayft.actors.state_machine.log_commands import (
     FunctionChanged,
     TransactionId,
@@ -33,6 +35,7 @@ from rayft.graph.cypher.procedures.user_functions import user_procedure
 from rayft.graph.engine import Engine, Transaction
 from rayft.graph.errors import CorruptionError
 from rayft.graph.storage.store import Root
+from tests.make_request import Autocommit, make_request
 
 FACTOR = 3
 
@@ -61,10 +64,8 @@ class Cluster(Machines):
         self.lead(1)
 
     def change(self, name: str, registration: bytes) -> Reply:
-        values = {"name": name, "registration": registration}
-        request = self.request(Op.REGISTER, parameters=values)
+        request = self.request(Register, name=name, registration=registration)
         item = PendingRequest(GATEWAY, request, self.now + 600, self.now)
-        self.leader.service.decode(item)
         self.leader.machine.submit_command(item)
         self.settle()
         return self.leader.take()[request.id]
@@ -75,7 +76,7 @@ class Cluster(Machines):
     def read(self, query: str, server_id: int = 0, deadline: float = 600.0) -> Any:
         """Rows, or code and message of the error."""
         server = self.servers[server_id] if server_id else self.leader
-        request = self.request(Op.RUN, query, read=True)
+        request = self.request(Autocommit, query, read_only=True)
         item = PendingRequest(GATEWAY, request, self.now + deadline, self.now)
         try:
             server.service.prepare(item)
@@ -86,7 +87,7 @@ class Cluster(Machines):
             reply = server.service.read(item, replica.view(), replica.applied_index)
             rows = reply.body
             while reply.status is Status.PARTIAL:  # further rows, or an error behind them
-                more = Request(request.id + 1, Op.PULL, cursor=request.id, count=-1)
+                more = make_request(Pull, id=request.id + 1, cursor=request.id, rows=-1)
                 reply = server.service.pull(
                     PendingRequest(GATEWAY, more, self.now + deadline, self.now)
                 )
@@ -324,14 +325,14 @@ def test_requests_that_run_together_keep_their_own_rights() -> None:
     logins = (10, 11, 10)
     expected = [Status.DONE, Status.FAILED, Status.DONE]
 
-    reads = [cluster.request(Op.RUN, "RETURN treble(1)", login=n, count=-1) for n in logins]
+    reads = [cluster.request(Autocommit, "RETURN treble(1)", login=n) for n in logins]
     items = [PendingRequest(GATEWAY, read, cluster.now + 600, cluster.now) for read in reads]
     for item in items:
         service.prepare(item)
     replies = service.read_batch(items, replica.view(), replica.applied_index)
     assert [reply.status for reply in replies] == expected
 
-    writes = [cluster.request(Op.RUN, "CREATE ({x: treble(1)})", login=n) for n in logins]
+    writes = [cluster.request(Autocommit, "CREATE ({x: treble(1)})", login=n) for n in logins]
     cluster.submit(*writes)
     assert [status is Status.FAILED for status in cluster.done(*writes)] == [False, True, False]
     assert cluster.nodes() == 2

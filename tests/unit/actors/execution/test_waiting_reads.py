@@ -12,11 +12,12 @@ from rayft.actors import limits
 from rayft.actors.execution.pending_request import PendingRequest
 from rayft.actors.execution.query_service import QueryService
 from rayft.actors.execution.waiting_reads import WaitingReads
-from rayft.actors.rpc.requests import DIALECTS, Op, Reply, Request, Status
-from rayft.bolt.packer import pack
+from rayft.actors.rpc.dialects import DIALECTS
+from rayft.actors.rpc.replies import Reply, Status
 from rayft.bolt.records import decode_records
 from rayft.graph.engine import Transaction
 from rayft.graph.storage.store import IdAllocator, Root
+from tests.make_request import Autocommit, make_request
 
 ONE = "MATCH (n:User {id: $id}) RETURN n.name"
 ALL = "MATCH (n:User) RETURN count(n.name)"
@@ -54,8 +55,14 @@ class Desk:
         self.root = transaction.root
 
     def item(self, query: str, number: int, count: int = -1, dialect: int = 0) -> PendingRequest:
-        request = Request(number, Op.RUN, query=query.encode(), count=count, dialect=dialect)
-        request.parameters = pack({"id": number})
+        request = make_request(
+            Autocommit,
+            id=number,
+            query=query,
+            parameters={"id": number},
+            rows=count,
+            dialect=dialect,
+        )
         item = PendingRequest(1, request, self.now + 600.0, self.now)
         self.service.prepare(item)
         return item

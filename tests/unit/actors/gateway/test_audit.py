@@ -13,7 +13,7 @@ from neo4j.exceptions import Neo4jError
 
 from rayft.actors.auth import passwords
 from rayft.actors.auth.authentication_settings import AuthenticationSettings
-from rayft.actors.gateway.audit import (
+from rayft.actors.gateway.security.audit import (
     AuditLog,
     Trail,
     open_audit_log,

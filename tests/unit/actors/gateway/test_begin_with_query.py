@@ -1,18 +1,19 @@
-"""BEGIN and the first query behind it reach the server as one request, where both have arrived."""
+"""BEGIN reaches the server with the first statement, and COMMIT only if there are writes."""
 
 from __future__ import annotations
 
 from collections.abc import Iterator
-from dataclasses import replace
 
 import bolt_cluster
 import pytest
 from bolt_cluster import BoltCluster
+from msgspec import structs
 from neo4j.exceptions import ClientError
 
-from rayft.actors.rpc.requests import Op, Request, decode_requests
+from rayft.actors.rpc.codec import decode_requests
+from rayft.actors.rpc.requests import Begin, Commit, Pull, Release, Request, Run
 
-OF_TRANSACTIONS = (Op.BEGIN, Op.RUN, Op.PULL, Op.COMMIT)
+OF_TRANSACTIONS = (Begin, Run, Pull, Commit, Release)
 
 
 @pytest.fixture(scope="module", params=["new servers", "servers of the first release"])
@@ -23,9 +24,17 @@ def asked(request: pytest.FixtureRequest) -> Iterator[tuple[BoltCluster, list[Re
 
     def decode(data: bytes) -> list[Request]:
         requests = decode_requests(data)
-        seen.extend(r for r in requests if r.op in OF_TRANSACTIONS)
+        seen.extend(r for r in requests if type(r) in OF_TRANSACTIONS)
         if old:
-            return [replace(r, query=b"", count=0) if r.op is Op.BEGIN else r for r in requests]
+            for each in requests:
+                if isinstance(each, Begin):
+                    each.only_if_small = False
+            return [
+                structs.replace(r, statement=None)
+                if isinstance(r, Begin) and not r.autocommit
+                else r
+                for r in requests
+            ]
         return requests
 
     with pytest.MonkeyPatch.context() as patch:
@@ -45,13 +54,40 @@ def test_a_query_takes_two_requests(
         records, summary, _ = driver.execute_query(
             "CREATE (n:Begun {x: $x}) WITH n UNWIND range(1, 3) AS i RETURN n.x + i AS y", x=10
         )
-        asked_for = [each.op for each in seen]
+        asked_for = [type(each) for each in seen]
         assert [record["y"] for record in records] == [11, 12, 13]
         assert summary.counters.nodes_created == 1
         records, _, _ = driver.execute_query("MATCH (n:Begun) RETURN n.x AS x ORDER BY x")
         assert [record["x"] for record in records] == [1, 10]
     new = "new servers" in request.node.name
-    assert asked_for == [Op.BEGIN, Op.COMMIT] if new else [Op.BEGIN, Op.RUN, Op.COMMIT]
+    assert asked_for == ([Begin, Commit] if new else [Begin, Run, Commit])
+
+
+@pytest.mark.parametrize("method", ["execute_read", "execute_write"])
+def test_a_transaction_that_only_reads_is_committed_at_the_gateway(asked, method):
+    """In these, the driver waits for the answer to BEGIN before it sends the query."""
+    cluster, seen = asked
+    with cluster.driver(cluster.leader()) as driver, driver.session() as session:
+        session.run("CREATE (:Read)").consume()
+        before = session.last_bookmarks().raw_values
+        seen.clear()
+        assert getattr(session, method)(lambda tx: tx.run("RETURN 1").single()[0]) == 1
+        assert session.last_bookmarks().raw_values == before
+        rows = session.run("SHOW TRANSACTIONS").data()
+        assert [row["currentQuery"] for row in rows] == ["SHOW TRANSACTIONS"]
+    assert [type(each) for each in seen if not isinstance(each, Run)] == [Begin, Release]
+
+
+def test_a_terminated_transaction_that_only_reads_is_not_committed(asked):
+    cluster, _ = asked
+    with cluster.driver() as driver, driver.session() as session:
+        transaction = session.begin_transaction()
+        transaction.run("RETURN 1").consume()
+        rows = driver.execute_query("SHOW TRANSACTIONS").records
+        (name,) = [row["transactionId"] for row in rows if not row["currentQuery"]]
+        driver.execute_query("TERMINATE TRANSACTIONS $name", name=name)
+        with pytest.raises(ClientError, match="terminated"):
+            transaction.commit()
 
 
 def test_a_large_result_goes_on(asked: tuple[BoltCluster, list[Request]]) -> None:

@@ -1,4 +1,4 @@
-"""A Bolt connection: usual queries, which need no task, and the end, whatever was under way."""
+"""A Bolt connection: a query however it goes, and the end, whatever was under way."""
 
 from __future__ import annotations
 
@@ -9,9 +9,10 @@ import pytest
 from client_fakes import RESET, Client, connected
 from router_fakes import Servers, run
 
-from rayft.actors.gateway.statements import is_known_query, kind_of
-from rayft.actors.rpc.requests import WRITTEN, Op, Request, Status
+from rayft.actors.rpc.replies import Status
+from rayft.actors.rpc.requests import Begin, Cancel, Outcome, Pull, Request
 from rayft.bolt import PROTOCOLS, Failure, Ignored, Success, decode_messages
+from tests.make_request import Autocommit
 
 DIALECT = PROTOCOLS[5, 4].dialect
 QUERY = "MATCH (n) RETURN n.x AS x"
@@ -27,16 +28,20 @@ async def failed(servers: Servers, client: Client, request: Request) -> None:
 
 
 async def in_parts(servers: Servers, client: Client, request: Request) -> None:
-    servers.answer(request, Status.PARTIAL, 7, head=HEAD, body=ROWS, tail=WRITTEN, rows=1)
+    if request.statement.rows:
+        servers.answer(request, Status.PARTIAL, 7, head=HEAD, body=ROWS, committed=True, rows=1)
+    else:
+        servers.answer(request, Status.MORE, 7, head=HEAD, committed=True)
+        servers.answer((await servers.next())[1], Status.PARTIAL, 7, body=ROWS, rows=1)
     _, rest = await servers.next()
-    assert (rest.op, rest.cursor) == (Op.PULL, request.id)
+    assert (type(rest), rest.cursor) == (Pull, request.id)
     servers.answer(rest, Status.DONE, 7, body=ROWS, tail=TAIL, rows=1)
 
 
 async def refused_at_first(servers: Servers, client: Client, request: Request) -> None:
     servers.answer(request, Status.NOT_LEADER, 5)
     _, again = await servers.next()
-    assert (again.op, again.id) == (Op.RUN, request.id)
+    assert (type(again), again.id) == (Begin, request.id)
     await done(servers, client, again)
 
 
@@ -44,8 +49,8 @@ async def server_lost(servers: Servers, client: Client, request: Request) -> Non
     servers.kill(2)
     servers.elect(3, 6)
     _, again = await servers.next()
-    if again.op is Op.OUTCOME:  # a write: it is sent again only if it was not committed
-        assert again.cursor == request.id
+    if isinstance(again, Outcome):  # a write: it is sent again only if it was not committed
+        assert again.write == request.id
         servers.answer(again, Status.ABSENT)
         _, again = await servers.next()
     assert again.id == request.id
@@ -66,7 +71,7 @@ async def next_query(servers: Servers, client: Client, request: Request) -> None
     client.send((0x10, "RETURN 1", {}, {}), (0x3F, {"n": -1}))
     await done(servers, client, request)
     _, following = await servers.next()
-    assert following.query == b"RETURN 1"
+    assert following.statement.query == "RETURN 1"
     await done(servers, client, following)
 
 
@@ -81,6 +86,7 @@ async def gone(servers: Servers, client: Client, request: Request) -> None:
 async def end_of_stream(servers: Servers, client: Client, request: Request) -> None:
     client.session.eof_received()
     client.gone = True
+    client.session.connection_lost(None)
     await servers.quiet()
     assert not servers.router.clients
     await cancelled(servers)
@@ -91,7 +97,7 @@ async def cancelled(servers: Servers) -> None:
     assert servers.arrived.qsize() == 3
     while not servers.arrived.empty():
         _, request = await servers.next()
-        assert request.op is Op.CANCEL
+        assert isinstance(request, Cancel)
 
 
 @pytest.mark.parametrize("mode", ["r", "w"])
@@ -102,24 +108,19 @@ async def cancelled(servers: Servers) -> None:
         *(reset, next_query, gone, end_of_stream),
     ],
 )
-def test_a_usual_query_is_answered_as_any_other(
+def test_a_query_is_answered_alike_whether_or_not_its_pull_comes_with_it(
     course: Callable[[Servers, Client, Request], Awaitable[None]], mode: str
 ) -> None:
-    """It comes in one piece, and is known: then it needs no task, unless something happens."""
-    kind_of(QUERY.encode())
-    assert is_known_query(QUERY.encode())
     told = []
     for together in (False, True):
 
         async def test(servers: Servers, together: bool = together) -> None:
             client = await connected(servers)
-            request = await client.ask(QUERY, Op.RUN, together=together, mode=mode)
-            assert (client.session._sent is not None) is together
-            assert (request.read, request.count, request.query) == (mode == "r", -1, QUERY.encode())
+            request = await client.ask(QUERY, Autocommit, together=together, mode=mode)
+            assert (request.read_only, request.statement.query) == (mode == "r", QUERY)
             await course(servers, client, request)
             await servers.quiet()
-            assert not client.session.busy
-            assert not servers.router._open
+            assert not client.session.session.busy
             told.append((request.login, round(request.timeout_ms, -3), client.told))
 
         run(test)
@@ -131,19 +132,17 @@ def test_a_usual_query_is_answered_as_any_other(
 def test_a_client_that_resets_and_leaves_at_once_leaves_nothing_behind() -> None:
     async def test(servers: Servers) -> None:
         client = await connected(servers)
-        await client.ask("MATCH (n) RETURN n", Op.RUN)
+        await client.ask("MATCH (n) RETURN n", Autocommit)
         assert servers.router.clients
 
         client.send(RESET)
         client.gone = True
         client.session.connection_lost(None)
-        for _ in range(5):
-            await asyncio.sleep(0)
-        assert not client.told, "nobody is there to be told"
+        await servers.quiet()
         assert not servers.router.clients
         while not servers.arrived.empty():
             _, request = await servers.next()
-            assert request.op is Op.CANCEL, "what ran for it ends"
+            assert isinstance(request, Cancel), "what ran for it ends"
 
     run(test)
 
@@ -153,7 +152,7 @@ def test_what_a_reset_stops_is_terminated() -> None:
 
     async def test(servers: Servers) -> None:
         client = await connected(servers)
-        await client.ask("MATCH (n) RETURN n", Op.RUN)
+        await client.ask("MATCH (n) RETURN n", Autocommit)
         client.send(RESET)
         for _ in range(5):
             await asyncio.sleep(0)
@@ -163,6 +162,6 @@ def test_what_a_reset_stops_is_terminated() -> None:
         assert others == [Ignored(), Success({})]
         while not servers.arrived.empty():
             _, request = await servers.next()
-            assert request.op is Op.CANCEL
+            assert isinstance(request, Cancel)
 
     run(test)

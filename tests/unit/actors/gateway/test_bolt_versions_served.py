@@ -12,16 +12,18 @@ from router_fakes import Servers, run
 from rayft.actors import limits
 from rayft.actors.execution.pending_request import PendingRequest
 from rayft.actors.execution.sessions import Cursor
-from rayft.actors.gateway.routing import called_routing_table
-from rayft.actors.gateway.statements import RequestFailed
+from rayft.actors.gateway.commands.routing import called_routing_table
+from rayft.actors.gateway.session.failures import RequestFailed
+from rayft.actors.rpc.dialects import DIALECTS, dialect_number
 from rayft.actors.rpc.introduction import Introduction
-from rayft.actors.rpc.requests import DIALECTS, Op, Request, Status, dialect_number
+from rayft.actors.rpc.replies import Status
+from rayft.actors.rpc.requests import Begin, Cancel
 from rayft.bolt.notifications import chosen
-from rayft.bolt.packer import Packer
 from rayft.bolt.records import decode_messages
 from rayft.bolt.versions import PROTOCOLS
 from rayft.graph.engine import Engine, Transaction
 from rayft.graph.storage.store import Root
+from tests.make_request import Autocommit, make_request
 
 
 def test_every_dialect_can_be_sent_to_servers() -> None:
@@ -51,8 +53,8 @@ def test_the_routing_table_as_a_procedure(query: str, database: str | None) -> N
         for server in (1, 2, 3):
             servers.router.meet(Introduction("gateway", server, 1, None, f"host{server}:7687"))
         servers.elect(2, 5)
-        parameters = Packer().pack({"context": {"address": "a:1"}, "database": "memgraph"})
-        table = called_routing_table(servers.router, query.encode(), parameters, DIALECTS[1])
+        parameters = {"context": {"address": "a:1"}, "database": "memgraph"}
+        table = called_routing_table(servers.router.view, query.encode(), parameters)
         if database is None:
             assert table is None
             return
@@ -69,10 +71,9 @@ def test_a_routing_table_of_no_database() -> None:
     async def test(servers: Servers) -> None:
         with pytest.raises(RequestFailed, match="no database 'movies'"):
             called_routing_table(
-                servers.router,
+                servers.router.view,
                 b"CALL dbms.routing.getRoutingTable($context, 'movies')",
-                b"",
-                DIALECTS[1],
+                {},
             )
 
     run(test)
@@ -91,7 +92,7 @@ async def gone(servers: Servers, client: Client) -> None:
     client.session.connection_lost(None)
     await servers.quiet()
     while not servers.arrived.empty():
-        assert servers.arrived.get_nowait()[1].op is Op.CANCEL
+        assert isinstance(servers.arrived.get_nowait()[1], Cancel)
 
 
 @pytest.mark.parametrize(("version", "wait"), [((5, 8), True), ((4, 4), False)])
@@ -109,9 +110,9 @@ def test_a_client_that_waits_hears_something(version: tuple[int, int], wait: boo
         assert hints.get("connection.recv_timeout_seconds", 0) == (
             limits.SILENCE_SECONDS_MAX if wait else 0
         )
-        await client.ask("CREATE ()", Op.RUN)
+        await client.ask("CREATE ()", Autocommit)
         client.told = b""
-        begun = client.session.last_used
+        begun = client.session.session.last_used
         client.session.keep_alive(begun + 1)
         assert client.told == b""
         for after in (0.4, 0.5, 0.8):
@@ -130,12 +131,10 @@ def test_the_home_database_comes_with_the_first_answer() -> None:
             client.send(HELLO, LOGON)
             await servers.quiet()
             client.send((0x11, {}))
-            _, begin = await servers.next()
-            assert DIALECTS[begin.dialect] == PROTOCOLS[version].dialect
-            servers.answer(begin, Status.DONE)
-            await servers.quiet()
             [success] = decode_messages(client.told, PROTOCOLS[version].dialect)
             assert success.metadata == expected  # type: ignore[union-attr]
+            begin = await client.ask("RETURN 1", Begin)
+            assert DIALECTS[begin.statement.dialect] == PROTOCOLS[version].dialect
             await gone(servers, client)
 
     run(test)
@@ -150,19 +149,20 @@ def test_the_choice_of_notifications_goes_to_the_server() -> None:
         client = opened(servers, (5, 8))
         client.send((0x01, {severity: "WARNING"}), LOGON)
         await servers.quiet()
+        run_, pull = (0x10, "RETURN 1", {}, {}), (0x3F, {"n": -1})
         asked = []
         for messages in (
-            [(0x10, "RETURN 1", {}, {}), (0x3F, {"n": -1})],
-            [(0x10, "RETURN 1", {}, off), (0x3F, {"n": -1})],
-            [(0x11, off)],
-            [(0x10, "RETURN 1", {}, {}), (0x3F, {"n": -1})],
-            [(0x13,)],
-            [(0x11, {})],
+            [run_, pull],
+            [(0x10, "RETURN 1", {}, off), pull],
+            [(0x11, off), run_, pull],
+            [run_, pull],
+            [(0x12,), (0x11, {}), run_, pull],
         ):
-            client.send(*messages)
-            _, request = await servers.next()
-            asked.append(request.notifications)
-            servers.answer(request, Status.DONE)
+            client.send(*messages, together=True)
+            while not hasattr(request := (await servers.next())[1], "statement"):
+                pass  # the end of the first transaction
+            asked.append(request.statement.notifications)
+            servers.answer(request, Status.DONE, head=b"head", unwritten=True)
             await servers.quiet()
         warnings, none = chosen({severity: "WARNING"}), chosen(off)
         assert asked[:4] == [warnings, none, none, none]
@@ -185,7 +185,9 @@ def test_a_summary_has_the_notifications_that_are_wanted() -> None:
         result = transaction.run(engine.prepare("MATCH (a:Perso), (b) RETURN a"))
         for dialect in (PROTOCOLS[5, 4].dialect, PROTOCOLS[5, 8].dialect):
             cursor = Cursor(result, dialect, 0.0)
-            cursor.item = PendingRequest(1, Request(1, Op.RUN, notifications=choice), 0.0, 0.0)
+            cursor.item = PendingRequest(
+                1, make_request(Autocommit, id=1, notifications=choice), 0.0, 0.0
+            )
             cursor.fetch(-1)
             [success] = decode_messages(cursor.summary(0, None), dialect)
             shown = success.metadata  # type: ignore[union-attr]

@@ -7,22 +7,26 @@ from typing import Any
 import pytest
 from router_fakes import Servers, run
 
-from rayft.actors.gateway.databases import (
+from rayft.actors.gateway.commands.databases import (
     belongs_to_system,
     gather_databases,
-    knows_database,
     read_databases,
-    spoken,
+    transaction_keyword,
 )
-from rayft.actors.gateway.statements import RequestFailed, answer_statement
+from rayft.actors.gateway.commands.statements import execute
+from rayft.actors.gateway.session.events import Execute
+from rayft.actors.gateway.session.failures import RequestFailed
+from rayft.actors.gateway.session.options import checked_database
+from rayft.actors.rpc.dialects import DIALECTS
 from rayft.actors.rpc.introduction import Introduction
-from rayft.actors.rpc.requests import DIALECTS
+from rayft.actors.rpc.requests import Statement
 from rayft.bolt.records import decode_records
 
 
 def test_which_databases_there_are() -> None:
-    assert all(map(knows_database, ("neo4j", "Memgraph", "system")))
-    assert not any(map(knows_database, ("", "movies")))
+    assert all(map(checked_database, ("neo4j", "Memgraph", "system")))
+    with pytest.raises(RequestFailed, match="no database"):
+        checked_database("movies")
 
 
 @pytest.mark.parametrize(
@@ -70,7 +74,7 @@ def test_a_row_for_each_server() -> None:
             servers.router.meet(Introduction("gateway", server, 1, None, f"host{server}:7687"))
         servers.elect(2, 5)
         servers.kill(3)
-        fields, rows = gather_databases(servers.router, ("neo4j",))
+        fields, rows = gather_databases(servers.caller, ("neo4j",))
         shown = [dict(zip(fields, row, strict=True)) for row in rows]
         assert [
             (row["name"], row["address"], row["writer"], row["currentStatus"]) for row in shown
@@ -79,17 +83,17 @@ def test_a_row_for_each_server() -> None:
             ("neo4j", "host2:7687", True, "online"),
             ("neo4j", "host3:7687", False, "unknown"),
         ]
-        assert gather_databases(servers.router, ("memgraph",))[1] == rows
-        system = gather_databases(servers.router, ("system",))[1]
+        assert gather_databases(servers.caller, ("memgraph",))[1] == rows
+        system = gather_databases(servers.caller, ("system",))[1]
         assert [row[:2] for row in system] == [["system", "system"]] * 3
-        assert gather_databases(servers.router, ())[1] == rows + system
+        assert gather_databases(servers.caller, ())[1] == rows + system
 
     run(test)
 
 
 def test_what_follows_is_applied() -> None:
     async def ask(servers: Servers, query: str) -> Any:
-        reply = await answer_statement(servers.router, query.encode(), b"", DIALECTS[0], -1)
+        reply = await execute(servers.caller, Execute(Statement(query), False, False, None))
         assert reply is not None
         return decode_records(reply.body, DIALECTS[0])
 
@@ -108,11 +112,11 @@ def test_what_follows_is_applied() -> None:
 
 def test_transactions_begun_with_a_query() -> None:
     """As Memgraph's clients do."""
-    assert spoken(" begin;", inside=False) == "BEGIN"
-    assert spoken("COMMIT", inside=True) == "COMMIT"
-    assert spoken("Rollback", inside=True) == "ROLLBACK"
-    assert spoken("RETURN 1", inside=True) == ""
-    assert spoken("BEGIN // now", inside=False) == "BEGIN"
+    assert transaction_keyword(" begin;", inside=False) == "BEGIN"
+    assert transaction_keyword("COMMIT", inside=True) == "COMMIT"
+    assert transaction_keyword("Rollback", inside=True) == "ROLLBACK"
+    assert transaction_keyword("RETURN 1", inside=True) == ""
+    assert transaction_keyword("BEGIN // now", inside=False) == "BEGIN"
     for word, inside in (("BEGIN", True), ("COMMIT", False), ("ROLLBACK", False)):
         with pytest.raises(RequestFailed, match="Nothing was done"):
-            spoken(word, inside=inside)
+            transaction_keyword(word, inside=inside)

@@ -8,9 +8,10 @@ import pytest
 
 from rayft.actors import limits
 from rayft.actors.errors import NotDone
-from rayft.actors.gateway.bolt_failures import failure_of
-from rayft.actors.gateway.replies import gather_raft_info
-from rayft.actors.gateway.router import Router
+from rayft.actors.gateway.cluster.caller import Caller
+from rayft.actors.gateway.cluster.router import Router
+from rayft.actors.gateway.commands.information import gather_raft_info
+from rayft.actors.gateway.session.failures import failure_of
 from rayft.actors.rpc.introduction import Introduction
 from rayft.bolt.status import DATABASE_UNAVAILABLE, retryable
 
@@ -18,13 +19,15 @@ SERVER = Introduction("server", 1, 1, None)
 
 
 def silent_router() -> Router:
-    return Router(1, lambda _server, _data: None, replication_timeout_s=1.0)
+    return Router(
+        1, lambda _server, _data: None, asyncio.get_running_loop(), replication_timeout_s=1.0
+    )
 
 
 def test_a_server_that_is_not_there_can_be_asked_again() -> None:
     async def test() -> None:
         with pytest.raises(NotDone, match="Server 1") as caught:
-            await gather_raft_info(silent_router())
+            await gather_raft_info(Caller(silent_router()))
         failure = failure_of(caught.value)
         assert (failure.code, failure.message) == (DATABASE_UNAVAILABLE, str(caught.value))
         assert retryable(failure.code)
@@ -36,9 +39,9 @@ def test_so_can_one_that_is_lost_while_it_is_asked() -> None:
     async def test() -> None:
         router = silent_router()
         router.meet(SERVER)
-        asked = asyncio.ensure_future(gather_raft_info(router))
+        asked = asyncio.ensure_future(gather_raft_info(Caller(router)))
         await asyncio.sleep(0)
-        router.lost(SERVER)
+        router.lose(SERVER)
         with pytest.raises(NotDone):
             await asked
 
@@ -52,6 +55,6 @@ def test_and_one_that_does_not_answer(monkeypatch: pytest.MonkeyPatch) -> None:
         router = silent_router()
         router.meet(SERVER)
         with pytest.raises(NotDone):
-            await gather_raft_info(router)
+            await gather_raft_info(Caller(router))
 
     asyncio.run(test())

@@ -8,8 +8,9 @@ from typing import Any
 import pytest
 
 from rayft.actors.rpc import transport
+from rayft.actors.rpc.codec import decode_replies
 from rayft.actors.rpc.introduction import Introduction
-from rayft.actors.rpc.requests import Reply, Status, decode_replies
+from rayft.actors.rpc.replies import Reply, Status
 from rayft.actors.rpc.transport import Transport
 
 KEY = 77

@@ -19,8 +19,8 @@ from ray.exceptions import ActorDiedError, ActorUnavailableError
 from rayft.actors.execution.query_settings import DEFAULT_QUERIES
 from rayft.actors.gateway import gateway
 from rayft.actors.gateway.bolt_settings import DEFAULT_BOLT
+from rayft.actors.gateway.cluster.view import ClusterView
 from rayft.actors.gateway.gateway import Gateway
-from rayft.actors.gateway.router import Router
 from rayft.actors.rpc import transport
 from rayft.actors.rpc.introduction import Introduction
 from rayft.actors.rpc.transport import Transport
@@ -186,7 +186,11 @@ def in_gateway(
     monkeypatch.setattr(gateway, "LOOK_AGAIN_SECONDS", 0.0)
 
     async def run() -> None:
-        await test(Gateway(1, str(Path()), 0, 1_000, DEFAULT_QUERIES, DEFAULT_BOLT))
+        await test(
+            Gateway(
+                1, str(Path()), 0, 1_000, DEFAULT_QUERIES, DEFAULT_BOLT, asyncio.get_running_loop()
+            )
+        )
 
     asyncio.run(run())
 
@@ -204,20 +208,20 @@ def test_a_gateway_finds_a_server_again(monkeypatch: pytest.MonkeyPatch) -> None
     async def test(gateway: Gateway) -> None:
         router, handle = gateway._router, Handle(asyncio.Future)
         await gateway.introduce([Introduction("server", 2, 1, handle)])
-        router.announced(2, 5, 2)
+        router.on_announcement(2, 5, 2)
         await settle(lambda: len(handle.watches) == 1)
         handle.watches[0].set_exception(unavailable())
         await settle(lambda: len(handle.looks) == 1)
-        assert not router.alive(2)
-        assert router.leader == 0
+        assert 2 not in router.view.servers
+        assert router.view.leader == 0
         handle.looks[0].set_exception(unavailable())
         await settle(lambda: len(handle.looks) == 2)
         handle.looks[1].set_result({"kind": "server"})
         await settle(lambda: len(handle.watches) == 2)
-        assert router.alive(2)
-        assert (router.leader, router.term) == (2, 5)
+        assert 2 in router.view.servers
+        assert (router.view.leader, router.view.term) == (2, 5)
         handle.watches[1].set_exception(ActorDiedError())
-        await settle(lambda: not router.alive(2))
+        await settle(lambda: 2 not in router.view.servers)
         assert len(handle.looks) == 2
 
     in_gateway(monkeypatch, test)
@@ -233,7 +237,7 @@ def test_a_gateway_forgets_a_life_that_was_replaced(monkeypatch: pytest.MonkeyPa
         await gateway.introduce([Introduction("server", 2, 2, new)])
         old.looks[0].set_result({"kind": "server"})
         await settle(lambda: len(gateway._tasks) == 1)
-        assert gateway._router._servers[2].introduction.incarnation == 2
+        assert gateway._router.view.servers[2].introduction.incarnation == 2
         assert len(old.watches) == 1
 
     in_gateway(monkeypatch, test)
@@ -250,22 +254,22 @@ def test_a_gateway_whose_clock_was_set_back_is_met_when_its_former_life_is_lost(
         await gateway.introduce([Introduction("gateway", 2, 2_000, old, key=7)])
         await gateway.introduce([Introduction("gateway", 2, 1_000, new, key=8)])
         await settle(lambda: len(old.watches) == 1)
-        assert gateway._router.gateways[2].key == 7
+        assert gateway._router.view.gateways[2].key == 7
         old.watches[0].set_exception(end())
         await settle(lambda: len(new.watches) == 1)
-        assert gateway._router.gateways[2].key == 8
+        assert gateway._router.view.gateways[2].key == 8
 
     in_gateway(monkeypatch, test)
 
 
 def test_a_new_life_of_a_lost_leader_does_not_lead() -> None:
-    router = Router(1, lambda _server, _data: None, replication_timeout_s=1.0)
+    router = ClusterView(1, lambda: 0.0)
     first = Introduction("server", 2, 1, None)
 
     async def test() -> None:
         router.meet(first)
-        router.announced(2, 5, 2)
-        router.lost(first)
+        router.on_announcement(2, 5, 2, 0)
+        router.lose(first)
         router.meet(Introduction("server", 2, 2, None))
         assert router.leader == 0
 

@@ -9,23 +9,30 @@ import pytest
 from router_fakes import REPLICATION_TIMEOUT, Servers, run
 
 from rayft.actors.errors import NotLeader, Overloaded
-from rayft.actors.gateway.statements import (
-    RequestFailed,
-    answer_statement,
-    bookmark_index,
-    checked_name,
-    transaction_name,
+from rayft.actors.execution.query_settings import DEFAULT_QUERIES
+from rayft.actors.gateway.commands.statements import (
+    execute,
 )
-from rayft.actors.rpc.requests import DIALECTS, Op, Status
+from rayft.actors.gateway.session.events import Execute
+from rayft.actors.gateway.session.failures import RequestFailed
+from rayft.actors.gateway.session.options import begin_request, bookmark_index, checked_key
+from rayft.actors.rpc.dialects import DIALECTS
+from rayft.actors.rpc.replies import Status
+from rayft.actors.rpc.requests import Settle, Statement
 from rayft.bolt import status as codes
 from rayft.bolt.packer import Packer
 from rayft.bolt.records import decode_records
+from tests.make_request import Autocommit, make_request
+
+
+def transaction_name(extra: dict[str, Any]) -> bytes:
+    return begin_request(extra, DEFAULT_QUERIES, autocommit=True).idempotency_key
 
 
 def ask(servers: Servers, text: str, **parameters: Any) -> asyncio.Task[Any]:
     packed = Packer().pack(parameters) if parameters else b""
     return asyncio.create_task(
-        answer_statement(servers.router, text.encode(), packed, DIALECTS[0], -1)
+        execute(servers.caller, Execute(Statement(text, packed), False, False, None))
     )
 
 
@@ -47,7 +54,13 @@ def test_what_is_asked_of_the_leader(
         servers.elect(2, 5)
         task = ask(servers, text, **parameters)
         to, sent = await servers.next()
-        assert (to, sent.op, sent.name, sent.cursor, sent.term) == (2, Op.SETTLE, name, since, 5)
+        assert (to, type(sent), sent.idempotency_key, sent.since, sent.term) == (
+            2,
+            Settle,
+            name,
+            since,
+            5,
+        )
         servers.answer(sent, Status.DONE, 99)
         reply = await task
         assert decode_records(reply.body, DIALECTS[0]) == [
@@ -140,7 +153,7 @@ def test_mistakes_are_named(text: str, code: str) -> None:
 @pytest.mark.parametrize("text", ["SHOW TRANSACTIONAL", "MATCH (n) RETURN n", "SHOW INDEXES", ""])
 def test_everything_else_is_cypher(text: str) -> None:
     async def test(servers: Servers) -> None:
-        assert await ask(servers, text) is None
+        assert await ask(servers, text) == Statement(text)
 
     run(test)
 
@@ -155,7 +168,7 @@ def test_names_in_transaction_metadata() -> None:
     for wrong in ("", "x" * 129, 7, None, b"x", ["x"]):
         with pytest.raises(RequestFailed, match="1 to 128 bytes"):
             transaction_name({"tx_metadata": {"rayft.transaction_id": wrong}})
-    assert checked_name("x" * 128) == b"x" * 128
+    assert checked_key("x" * 128) == b"x" * 128
 
 
 def test_bookmarks() -> None:
@@ -167,17 +180,15 @@ def test_bookmarks() -> None:
 
 def test_bytes_under_way_in_a_gateway_are_bounded(monkeypatch: pytest.MonkeyPatch) -> None:
     from rayft.actors import limits
-    from rayft.actors.rpc.requests import Request
 
     monkeypatch.setattr(limits, "OUTSTANDING_BYTES_MAX", 1_000)
 
     async def test(servers: Servers) -> None:
         servers.elect(2, 5)
-        router = servers.router
 
         def write(size: int) -> asyncio.Task[Any]:
-            request = Request(router.new_id(), Op.RUN, query=b"x" * size)
-            return asyncio.create_task(router.write(request))
+            request = make_request(Autocommit, query="x" * size)
+            return asyncio.create_task(servers.deliver_write(request))
 
         first = write(5_000)  # one alone is always sent
         _, sent = await servers.next()

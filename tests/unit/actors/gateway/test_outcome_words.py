@@ -8,27 +8,31 @@ from typing import Any
 import pytest
 
 from rayft.actors import limits
+from rayft.actors.compat.first_handle import FirstHandleEndpoint
 from rayft.actors.execution.query_service import Executed, PendingRequest, QueryService
 from rayft.actors.execution.sessions import Cursor
-from rayft.actors.gateway.handle_endpoint import HandleEndpoint
-from rayft.actors.gateway.router import Router
+from rayft.actors.gateway.cluster.client import Client
+from rayft.actors.gateway.cluster.router import Router
+from rayft.actors.rpc.codec import decode_requests
 from rayft.actors.rpc.introduction import Introduction
-from rayft.actors.rpc.requests import Op, Reply, Request, Status, decode_requests
+from rayft.actors.rpc.replies import Reply, Status
+from rayft.actors.rpc.requests import Run
 from rayft.bolt.packer import Packer
 from rayft.bolt.status import COMMIT_OUTCOME_UNKNOWN, retryable
 from rayft.graph.engine import Transaction
 from rayft.graph.storage.store import IdAllocator, Root
+from tests.make_request import Autocommit, make_request
 
 
 def test_a_committed_write_whose_rows_are_lost_is_not_called_undone() -> None:
     """Found by simulation, seed 18: the next leader knows the outcome and has no rows."""
 
     async def ask() -> dict[str, Any]:
-        router = Router(1, send, replication_timeout_s=1.0)
+        router = Router(1, send, asyncio.get_running_loop(), replication_timeout_s=1.0)
         router_of.append(router)
         router.meet(Introduction("server", 1, 1, None))
-        router.announced(1, 1, 1)
-        return await HandleEndpoint(router, lambda: 1).ask(
+        router.on_announcement(1, 1, 1)
+        return await FirstHandleEndpoint(router, lambda: 1).ask(
             "run", {"session": 1, "query": b"CREATE (n) RETURN n", "parameters": Packer().pack({})}
         )
 
@@ -37,7 +41,7 @@ def test_a_committed_write_whose_rows_are_lost_is_not_called_undone() -> None:
             code = COMMIT_OUTCOME_UNKNOWN.encode()
             reply = Reply(request.id, Status.FAILED, head=code, body=b"committed")
             reply.attempt = request.attempt
-            router_of[0].replied([reply])
+            router_of[0].on_replies([reply])
 
     router_of: list[Router] = []
     answer = asyncio.run(ask())
@@ -50,7 +54,7 @@ def executed_write(service: QueryService) -> Executed:
         service.engine, root, IdAllocator(0, 0), read_only=False, **service.surroundings()
     )
     result = transaction.run(service.engine.prepare("UNWIND range(1, 9) AS i CREATE (n) RETURN i"))
-    item = PendingRequest(1, Request(7, Op.RUN, count=1), 1e9, 0.0)
+    item = PendingRequest(1, make_request(Autocommit, id=7, rows=1), 1e9, 0.0)
     return service.execute(item, result, 0.0)
 
 
@@ -101,11 +105,11 @@ def test_a_statement_whose_message_is_lost_ends_with_its_own_time_out() -> None:
         loop.skipped += 2.0
 
     async def tell() -> None:
-        router = Router(1, send, replication_timeout_s=1.0)
+        router = Router(1, send, asyncio.get_running_loop(), replication_timeout_s=1.0)
         router.meet(Introduction("server", 1, 1, None))
-        request = Request(router.new_id(), Op.RUN, tx=5, timeout_ms=500)
+        request = make_request(Run, transaction=5, timeout_ms=500)
         with pytest.raises(TimeoutError):
-            await router.tell(request, 1)
+            await router.run(router.delivery.ask(Client(), request, 1))
 
     try:
         loop.run_until_complete(tell())

@@ -4,7 +4,7 @@ from __future__ import annotations
 
 import asyncio
 from collections.abc import Iterator
-from typing import Any
+from typing import Any, NamedTuple
 
 import neo4j
 import pytest
@@ -13,17 +13,31 @@ from neo4j.exceptions import Neo4jError
 from router_fakes import Servers, run
 
 from rayft.actors import limits
+from rayft.actors.compat.first_handle import FirstHandleEndpoint
 from rayft.actors.errors import NotLeader
 from rayft.actors.execution.query_settings import QuerySettings
-from rayft.actors.gateway import router
-from rayft.actors.gateway.consistency_levels import Access, access_of
-from rayft.actors.gateway.handle_endpoint import HandleEndpoint
-from rayft.actors.gateway.statements import RequestFailed
+from rayft.actors.formats import NEWEST
+from rayft.actors.gateway.session.failures import RequestFailed
+from rayft.actors.gateway.session.options import begin_request
 from rayft.actors.rpc.introduction import Introduction
-from rayft.actors.rpc.requests import ANY_STALENESS, STALE, WRITTEN, Op, Request, Status
+from rayft.actors.rpc.replies import Status
+from rayft.actors.rpc.requests import ANY_STALENESS
+from tests.make_request import Autocommit, make_request
 
 COUNT = "MATCH (n:N) RETURN count(n)"
 READ = neo4j.READ_ACCESS
+
+
+class Access(NamedTuple):
+    read_only: bool
+    staleness_ms_max: int = -1
+    bookmark: bool = True  # whether the client's bookmarks count
+
+
+def access_of(extra: dict[str, Any], level: str) -> Access:
+    extra = {**extra, "bookmarks": ["rayft:v1:7"]}
+    begin = begin_request(extra, QuerySettings(read_level=level), autocommit=True)
+    return Access(begin.read_only, begin.staleness_ms_max, begin.bookmark == 7)
 
 
 @pytest.mark.parametrize(
@@ -75,9 +89,10 @@ def test_a_server_of_an_older_version_is_not_asked_for_a_linearizable_read(exact
 
     async def test(servers: Servers) -> None:
         servers.router.meet(Introduction("server", 1, 2, None, exact_reads=exact))
+        servers.router.meet(Introduction("server", 2, 2, None))
         servers.elect(2, 5)
         for allowed, server in ((0, 1 if exact else 2), (-1, 1)):
-            request = Request(servers.router.new_id(), Op.RUN, read=True, staleness_ms_max=allowed)
+            request = make_request(Autocommit, read_only=True, staleness_ms_max=allowed)
             task = servers.start_reading(request)
             to, sent = await servers.next()
             assert (to, sent.linearizable) == (server, server == 2)
@@ -90,11 +105,11 @@ def test_a_server_of_an_older_version_is_not_asked_for_a_linearizable_read(exact
 def test_a_linearizable_read_that_its_server_refuses_goes_to_the_leader() -> None:
     async def test(servers: Servers) -> None:
         servers.router.meet(Introduction("server", 1, 2, None, exact_reads=True))
-        request = Request(servers.router.new_id(), Op.RUN, read=True, staleness_ms_max=0)
+        request = make_request(Autocommit, read_only=True, staleness_ms_max=0)
         task = servers.start_reading(request)
         to, sent = await servers.next()
         assert to == 1
-        servers.answer(sent, Status.NOT_LEADER, tail=STALE)
+        servers.answer(sent, Status.NOT_LEADER, stale=True)
         await servers.quiet()
         servers.elect(3, 5)
         to, sent = await servers.next()
@@ -105,50 +120,45 @@ def test_a_linearizable_read_that_its_server_refuses_goes_to_the_leader() -> Non
     run(test)
 
 
-def test_the_leader_answers_reads_that_are_over_in_a_moment(
-    monkeypatch: pytest.MonkeyPatch,
-) -> None:
-    """Its own server must ask the leader first, and answers what takes longer than that."""
-    monkeypatch.setattr(router, "QUICK_SECONDS_MAX", 50.0)  # this machine may be slow
+def test_an_idle_leader_is_offered_reads_and_declines_large_ones() -> None:
+    """The gateway's own server would have to ask the leader first."""
 
     async def test(servers: Servers) -> None:
-        servers.router.meet(Introduction("server", 1, 2, None, exact_reads=True))
+        servers.router.meet(Introduction("server", 1, 2, None, format=NEWEST, exact_reads=True))
         servers.elect(2, 5)
 
-        async def read(query: bytes) -> tuple[int, Request, asyncio.Task[Any]]:
-            identity = servers.router.new_id()
-            request = Request(identity, Op.RUN, read=True, staleness_ms_max=0, query=query)
-            task = servers.start_reading(request)
-            to, sent = await servers.next()
-            return to, sent, task
+        async def read() -> tuple[int, Any, asyncio.Task[Any]]:
+            task = servers.start_reading(
+                make_request(Autocommit, read_only=True, staleness_ms_max=0)
+            )
+            return *await servers.next(), task
 
-        async def answered(query: bytes, status: Status = Status.DONE, seconds: float = 0) -> int:
-            to, sent, task = await read(query)
-            await servers.skip(seconds)
-            servers.answer(sent, status)
-            await task
-            return to
-
-        assert [await answered(b"quick") for _ in range(3)] == [1, 2, 2]
-        assert [await answered(b"slow", seconds=51) for _ in range(3)] == [1, 1, 1]
-        assert [await answered(b"large", Status.PARTIAL) for _ in range(3)] == [1, 1, 1]
-
-        under_way = [await read(b"quick") for _ in range(4)]
-        assert [to for to, _, _ in under_way] == [2, 2, 1, 1], "it has others to serve"
+        under_way = [await read() for _ in range(4)]
+        offered = [(to, sent.only_if_small) for to, sent, _ in under_way]
+        assert offered == [(2, True), (2, True), (1, False), (1, False)]
         for _, sent, task in under_way:
             servers.answer(sent, Status.DONE)
             await task
-        assert await answered(b"quick", seconds=51) == 2
-        assert await answered(b"quick") == 1, "it was slow the last time"
+
+        _, sent, task = await read()
+        servers.answer(sent, Status.DECLINED)
+        to, sent = await servers.next()
+        assert (to, sent.only_if_small, sent.linearizable, sent.term) == (1, False, False, 0)
+        servers.answer(sent, Status.DONE)
+        await task
+
         servers.kill(2)
-        assert await answered(b"quick") == 1
+        to, sent, task = await read()
+        assert to == 1
+        servers.answer(sent, Status.DONE)
+        await task
 
     run(test)
 
 
 def test_without_a_leader_a_read_fails_in_time_and_says_how_to_read_what_is_there() -> None:
     async def test(servers: Servers) -> None:
-        request = Request(servers.router.new_id(), Op.RUN, read=True, staleness_ms_max=0)
+        request = make_request(Autocommit, read_only=True, staleness_ms_max=0)
         task = servers.start_reading(request)
         await servers.skip(limits.LEADER_SECONDS_MAX - 1)
         assert not task.done()
@@ -191,6 +201,7 @@ def test_a_server_that_is_cut_off(cluster: BoltCluster, monkeypatch: pytest.Monk
         assert read(cluster, follower, **{"rayft.read": "linearizable"}) == 2
 
         cluster.cut(follower, gateway=True)
+        cluster.wait(asyncio.sleep(1.0))  # the age at which its graph is too old
         for metadata in ({}, {"rayft.read": "bookmark"}):
             with monkeypatch.context() as patched, pytest.raises(Neo4jError) as caught:
                 patched.setattr(limits, "STALE_SECONDS_MAX", 0.5)
@@ -210,8 +221,9 @@ def test_a_server_that_is_cut_off(cluster: BoltCluster, monkeypatch: pytest.Monk
 def test_the_python_handle_says_it_too() -> None:
     async def test(servers: Servers) -> None:
         servers.router.meet(Introduction("server", 1, 2, None, exact_reads=True))
+        servers.router.meet(Introduction("server", 2, 2, None))
         servers.elect(2, 5)
-        door = HandleEndpoint(servers.router, lambda: 1)
+        door = FirstHandleEndpoint(servers.router, lambda: 1)
         query = {"session": 1, "query": b"RETURN 1", "parameters": b"\xa0", "bookmark": 7}
         for given, server, bookmark, allowed in (
             ({"read": "local", "staleness_ms": -1}, 1, 0, ANY_STALENESS),
@@ -223,9 +235,9 @@ def test_the_python_handle_says_it_too() -> None:
             task = asyncio.create_task(door.ask("run", query | given))
             to, sent = await servers.next()
             assert (to, sent.bookmark, sent.staleness_ms_max) == (server, bookmark, allowed)
-            servers.answer(sent, Status.MORE, tail=b"" if sent.read else WRITTEN)
+            servers.answer(sent, Status.MORE, head=b"head", committed=not sent.read_only)
             answer = await task
-        servers.kill(2)
+        servers.router.lose(servers.router.view.servers[2].introduction)
         fetched = {"session": 1, "cursor": answer["cursor"], "count": 9}
         (_, message, outcome) = (await door.ask("fetch", fetched))["error"]
         assert outcome == "unknown" and "committed" in message

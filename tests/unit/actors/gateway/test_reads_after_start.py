@@ -14,10 +14,13 @@ from machines import GATEWAY, Machines, OneMachine
 from rayft.actors import limits
 from rayft.actors.errors import NotLeader
 from rayft.actors.execution.query_service import PendingRequest
-from rayft.actors.gateway import router
-from rayft.actors.gateway.router import Router
+from rayft.actors.gateway.cluster import delivery
+from rayft.actors.gateway.cluster.caller import Caller
+from rayft.actors.gateway.cluster.router import Router
+from rayft.actors.rpc.codec import decode_requests
 from rayft.actors.rpc.introduction import Introduction
-from rayft.actors.rpc.requests import Op, Reply, Request, Status, decode_requests
+from rayft.actors.rpc.replies import Reply, Status
+from tests.make_request import Autocommit, make_request
 
 
 @pytest.fixture
@@ -38,7 +41,7 @@ def restart(machines: Machines, server_id: int, uncommitted: int = 0) -> OneMach
 
 
 def read(machines: Machines, server: OneMachine) -> Status:
-    request = machines.request(Op.RUN, "MATCH (n) RETURN count(n)", read=True)
+    request = machines.request(Autocommit, "MATCH (n) RETURN count(n)", read_only=True)
     item = PendingRequest(GATEWAY, request, machines.now + 60, machines.now)
     server.service.prepare(item)
     server.machine.submit_local_reads([item])
@@ -65,7 +68,7 @@ def test_the_end_of_its_log_may_have_been_undone(machines: Machines) -> None:
 
 def test_a_bookmark_is_not_waited_for_for_ever(machines: Machines) -> None:
     server = machines.leader
-    request = machines.request(Op.RUN, "RETURN 1", read=True)
+    request = machines.request(Autocommit, "RETURN 1", read_only=True)
     request.bookmark = len(machines.log) + 1
     item = PendingRequest(GATEWAY, request, machines.now + 600, machines.now)
     server.service.prepare(item)
@@ -83,7 +86,7 @@ def test_a_bookmark_is_not_waited_for_for_ever(machines: Machines) -> None:
 def test_a_gateway_asks_the_others_and_does_not_wait_for_ever(
     monkeypatch: pytest.MonkeyPatch,
 ) -> None:
-    monkeypatch.setattr(router, "RETRY_SECONDS", 0.0)
+    monkeypatch.setattr(delivery, "RETRY_SECONDS", 0.0)
     asked: set[int] = set()
     answers: list[Reply] = []
 
@@ -95,14 +98,16 @@ def test_a_gateway_asks_the_others_and_does_not_wait_for_ever(
         )
 
     async def test() -> None:
-        gateway = Router(1, refuse, replication_timeout_s=0.0)
+        gateway = Router(1, refuse, asyncio.get_running_loop(), replication_timeout_s=0.0)
         for server_id in (1, 2, 3):
             gateway.meet(Introduction("server", server_id, 1, None))
-        waiting = asyncio.create_task(gateway.read(Request(gateway.new_id(), Op.RUN, read=True)))
+        waiting = asyncio.create_task(
+            Caller(gateway).read(make_request(Autocommit, read_only=True))
+        )
         while not waiting.done():
             await asyncio.sleep(0)
             while answers:
-                gateway.replied([answers.pop()])
+                gateway.on_replies([answers.pop()])
         with pytest.raises(NotLeader, match="Nothing was done"):
             waiting.result()
 

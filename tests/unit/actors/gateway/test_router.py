@@ -8,34 +8,36 @@ time-out, it moves the loop's clock.
 from __future__ import annotations
 
 import asyncio
-from dataclasses import replace
 
 import pytest
 from router_fakes import AGES, REPLICATION_TIMEOUT, Servers, quick, run  # noqa: F401
 
 from rayft.actors import limits
 from rayft.actors.errors import NoLeader, NotLeader, OutcomeUnknown, Overloaded
-from rayft.actors.gateway import router
-from rayft.actors.gateway.router import ServerLost
+from rayft.actors.gateway.cluster import delivery
+from rayft.actors.gateway.cluster.steps import ServerLost
 from rayft.actors.raft.ready import Role
+from rayft.actors.rpc.codec import MESSAGE_BYTES_MAX
 from rayft.actors.rpc.introduction import Introduction
-from rayft.actors.rpc.requests import MESSAGE_BYTES_MAX, Op, Reply, Request, Status
+from rayft.actors.rpc.replies import Reply, Status
+from rayft.actors.rpc.requests import Begin, Commit, Outcome, Pull, Request
+from tests.make_request import Autocommit, make_request
 
 
 def test_a_write_goes_to_the_leader_with_its_term() -> None:
     async def test(servers: Servers) -> None:
         servers.elect(2, 5)
         request = servers.write()
-        task = asyncio.create_task(servers.router.write(request))
+        task = asyncio.create_task(servers.deliver_write(request))
         to, sent = await servers.next()
-        assert (to, sent.id, sent.term, sent.query) == (2, request.id, 5, b"CREATE ()")
+        assert (to, sent.id, sent.term, sent.statement.query) == (2, request.id, 5, "CREATE ()")
         servers.answer(sent, Status.DONE, 17)
         assert (await task)[0].index == 17
 
     run(test)
 
 
-@pytest.mark.parametrize(("format", "dialect"), [(2, 7), (3, 9)])
+@pytest.mark.parametrize(("format", "dialect"), [(2, 7), (3, 9), (4, 9)])
 def test_a_server_is_asked_for_what_it_can_write(format: int, dialect: int) -> None:
     """Rows by columns (9) are new: a server of the version before writes the same client rows."""
 
@@ -43,9 +45,9 @@ def test_a_server_is_asked_for_what_it_can_write(format: int, dialect: int) -> N
         newcomer = Introduction("server", 2, 2, None, format=format)
         servers.router.meet(newcomer)
         servers.elect(2, 5)
-        task = servers.start_writing(replace(servers.write(), dialect=9))
+        task = servers.start_writing(make_request(Autocommit, "CREATE ()", dialect=9))
         _, sent = await servers.next()
-        assert sent.dialect == dialect
+        assert sent.statement.dialect == dialect
         servers.answer(sent, Status.DONE)
         await task
 
@@ -54,9 +56,9 @@ def test_a_server_is_asked_for_what_it_can_write(format: int, dialect: int) -> N
 
 def test_a_write_waits_for_a_leader() -> None:
     async def test(servers: Servers) -> None:
-        task = asyncio.create_task(servers.router.write(servers.write()))
+        task = asyncio.create_task(servers.deliver_write(servers.write()))
         await asyncio.sleep(0)
-        servers.router.announced(1, 4, 0)
+        servers.router.on_announcement(1, 4, 0)
         servers.elect(3, 5)
         to, sent = await servers.next()
         assert (to, sent.term) == (3, 5)
@@ -68,7 +70,7 @@ def test_a_write_waits_for_a_leader() -> None:
 
 def test_without_a_leader_nothing_is_sent_and_that_is_said() -> None:
     async def test(servers: Servers) -> None:
-        task = asyncio.create_task(servers.router.write(servers.write()))
+        task = asyncio.create_task(servers.deliver_write(servers.write()))
         await servers.skip(REPLICATION_TIMEOUT)
         assert task.done()
         with pytest.raises(NotLeader, match="Nothing was done"):
@@ -81,8 +83,8 @@ def test_a_leader_that_is_dead_is_not_asked() -> None:
     async def test(servers: Servers) -> None:
         servers.elect(2, 5)
         servers.kill(2)
-        servers.router.announced(1, 5, 2)  # a follower that has not noticed yet
-        task = asyncio.create_task(servers.router.write(servers.write()))
+        servers.router.on_announcement(1, 5, 2)  # a follower that has not noticed yet
+        task = asyncio.create_task(servers.deliver_write(servers.write()))
         await servers.skip(REPLICATION_TIMEOUT)
         assert task.done()
         with pytest.raises(NotLeader):
@@ -95,7 +97,7 @@ def test_not_leader_is_tried_again_where_the_news_points() -> None:
     async def test(servers: Servers) -> None:
         servers.elect(2, 5)
         request = servers.write()
-        task = asyncio.create_task(servers.router.write(request))
+        task = asyncio.create_task(servers.deliver_write(request))
         _, sent = await servers.next()
         servers.answer(sent, Status.NOT_LEADER, 6)  # it is in term 6
         await asyncio.sleep(0)
@@ -111,7 +113,7 @@ def test_not_leader_is_tried_again_where_the_news_points() -> None:
 def test_not_leader_without_news_asks_the_same_server_again() -> None:
     async def test(servers: Servers) -> None:
         servers.elect(2, 5)
-        task = asyncio.create_task(servers.router.write(servers.write()))
+        task = asyncio.create_task(servers.deliver_write(servers.write()))
         for _ in range(3):
             to, sent = await servers.next()
             assert to == 2
@@ -131,12 +133,12 @@ def test_a_leader_that_stepped_down_is_not_asked_again_in_that_term(
         servers.elect(2, 5)
         task, sent = await servers.asked_to_write()
         if stepped_down_first:
-            servers.router.announced(2, 5, 0)
+            servers.router.on_announcement(2, 5, 0)
         servers.answer(sent, Status.NOT_LEADER, 5)
         await asyncio.sleep(0)
         if not stepped_down_first:
-            servers.router.announced(2, 5, 0)
-        servers.router.announced(3, 5, 2)  # old news
+            servers.router.on_announcement(2, 5, 0)
+        servers.router.on_announcement(3, 5, 2)  # old news
         await servers.skip(REPLICATION_TIMEOUT)
         assert task.done()
         with pytest.raises(NotLeader):
@@ -147,7 +149,7 @@ def test_a_leader_that_stepped_down_is_not_asked_again_in_that_term(
 
 def test_refused_until_the_deadline_is_not_done(monkeypatch: pytest.MonkeyPatch) -> None:
     """Not "unknown": the last answer said that it was not done, and it is not sent once more."""
-    monkeypatch.setattr(router, "RETRY_SECONDS", AGES)
+    monkeypatch.setattr(delivery, "RETRY_SECONDS", AGES)
 
     async def test(servers: Servers) -> None:
         servers.elect(2, 5)
@@ -165,8 +167,8 @@ def test_overloaded_is_not_done() -> None:
     async def test(servers: Servers) -> None:
         servers.elect(2, 5)
         for ask in (
-            servers.router.write(servers.write()),
-            servers.router.commit(Request(servers.router.new_id(), Op.COMMIT, tx=1), 2, 5),
+            servers.deliver_write(servers.write()),
+            servers.deliver_commit(make_request(Commit, transaction=1), 2, 5),
         ):
             task = asyncio.create_task(ask)
             _, sent = await servers.next()
@@ -180,7 +182,7 @@ def test_overloaded_is_not_done() -> None:
 def test_no_answer_until_the_deadline_is_unknown() -> None:
     async def test(servers: Servers) -> None:
         servers.elect(2, 5)
-        task = asyncio.create_task(servers.router.write(servers.write()))
+        task = asyncio.create_task(servers.deliver_write(servers.write()))
         await servers.next()
         await servers.skip(AGES)
         assert task.done()
@@ -206,7 +208,12 @@ def test_the_next_leader_says_that_it_was_done() -> None:
         task, sent = await lost_write(servers)
         servers.elect(3, 6)
         to, asked = await servers.next()
-        assert (to, asked.op, asked.cursor, asked.query) == (3, Op.OUTCOME, sent.id, sent.query)
+        assert (to, type(asked), asked.write, asked.statement) == (
+            3,
+            Outcome,
+            sent.id,
+            sent.statement,
+        )
         assert asked.id != sent.id
         assert asked.acknowledged <= sent.id
         servers.answer(asked, Status.DONE, 44)
@@ -223,7 +230,7 @@ def test_what_was_not_done_is_sent_again_under_its_id() -> None:
         _, asked = await servers.next()
         servers.answer(asked, Status.ABSENT)
         to, again = await servers.next()
-        assert (to, again.op, again.id, again.term) == (3, Op.RUN, sent.id, 6)
+        assert (to, type(again), again.id, again.term) == (3, Begin, sent.id, 6)
         servers.answer(again, Status.DONE, 45)
         assert (await task)[0].index == 45
 
@@ -255,13 +262,13 @@ def test_a_leader_of_the_same_term_is_not_asked() -> None:
     async def test(servers: Servers) -> None:
         task, _ = await lost_write(servers)
         servers.start(2, 2)
-        servers.router.announced(2, 5, 2)
-        servers.router.announced(3, 5, 2)
+        servers.router.on_announcement(2, 5, 2)
+        servers.router.on_announcement(3, 5, 2)
         await servers.quiet()
         assert servers.arrived.empty()
         servers.elect(2, 6)
         to, asked = await servers.next()
-        assert (to, asked.op) == (2, Op.OUTCOME)
+        assert (to, type(asked)) == (2, Outcome)
         servers.answer(asked, Status.DONE)
         await task
 
@@ -274,10 +281,10 @@ def test_a_leader_that_has_answered_knows_what_its_lost_answer_was() -> None:
         task, sent = await servers.asked_to_write()
         servers.answer(sent, Status.LOST)
         to, asked = await servers.next()
-        assert (to, asked.op, asked.cursor, asked.term) == (2, Op.OUTCOME, sent.id, 5)
+        assert (to, type(asked), asked.write, asked.term) == (2, Outcome, sent.id, 5)
         servers.answer(asked, Status.DONE, 17)
         assert (await task)[0].index == 17
-        reading = servers.start_reading(Request(servers.router.new_id(), Op.RUN, read=True))
+        reading = servers.start_reading(make_request(Autocommit, read_only=True))
         _, sent = await servers.next()
         servers.answer(sent, Status.LOST)
         _, sent = await servers.next()
@@ -295,12 +302,12 @@ def test_the_question_itself_survives_the_loss_of_its_server() -> None:
         servers.kill(3)
         servers.elect(1, 7)
         to, asked = await servers.next()
-        assert (to, asked.op, asked.cursor) == (1, Op.OUTCOME, sent.id)
+        assert (to, type(asked), asked.write) == (1, Outcome, sent.id)
         servers.answer(asked, Status.NOT_LEADER, 8)
         await asyncio.sleep(0)
         servers.elect(1, 8)
         to, asked = await servers.next()
-        assert (to, asked.op, asked.cursor) == (1, Op.OUTCOME, sent.id)
+        assert (to, type(asked), asked.write) == (1, Outcome, sent.id)
         servers.answer(asked, Status.DONE)
         await task
 
@@ -333,7 +340,7 @@ def test_without_a_next_leader_it_is_unknown() -> None:
 def test_a_question_refused_until_the_deadline_leaves_it_unknown(
     monkeypatch: pytest.MonkeyPatch,
 ) -> None:
-    monkeypatch.setattr(router, "RETRY_SECONDS", AGES)
+    monkeypatch.setattr(delivery, "RETRY_SECONDS", AGES)
 
     async def test(servers: Servers) -> None:
         task, _ = await lost_write(servers)
@@ -357,7 +364,7 @@ def test_the_question_is_asked_even_when_the_gateway_is_full(
     async def test(servers: Servers) -> None:
         task, _ = await lost_write(servers)
         with pytest.raises(Overloaded):
-            servers.router.new_id()
+            await servers.deliver_write(servers.write())
         servers.elect(3, 6)
         _, asked = await servers.next()
         servers.answer(asked, Status.DONE)
@@ -371,11 +378,11 @@ def test_a_message_that_cannot_be_sent_may_have_been() -> None:
         servers.elect(2, 5)
         servers.broken.add(2)
         request = servers.write()
-        task = asyncio.create_task(servers.router.write(request))
+        task = asyncio.create_task(servers.deliver_write(request))
         await asyncio.sleep(0)
         servers.elect(3, 6)
         _, asked = await servers.next()
-        assert (asked.op, asked.cursor) == (Op.OUTCOME, request.id)
+        assert (type(asked), asked.write) == (Outcome, request.id)
         servers.answer(asked, Status.DONE)
         await task
 
@@ -393,11 +400,11 @@ def test_a_successor_is_asked_about_what_a_deposed_leader_holds(candidate_first:
         servers.elect(2, 5)
         task, sent = await servers.asked_to_write()
         if candidate_first:
-            servers.router.announced(3, 6, 0)
-            servers.router.announced(2, 6, 0)
-        servers.router.announced(3, 6, 3)
+            servers.router.on_announcement(3, 6, 0)
+            servers.router.on_announcement(2, 6, 0)
+        servers.router.on_announcement(3, 6, 3)
         to, asked = await servers.next()
-        assert (to, asked.op, asked.cursor) == (3, Op.OUTCOME, sent.id)
+        assert (to, type(asked), asked.write) == (3, Outcome, sent.id)
         servers.answer(asked, Status.DONE, 9)
         assert (await task)[0].index == 9
 
@@ -420,7 +427,7 @@ def test_writes_of_the_new_term_are_not_lost_with_those_of_the_old() -> None:
         servers.elect(2, 5)
         servers.elect(3, 6)
         task, sent = await servers.asked_to_write()
-        servers.router.announced(2, 6, 3)
+        servers.router.on_announcement(2, 6, 3)
         await servers.quiet()
         assert not task.done()
         servers.answer(sent, Status.DONE)
@@ -432,10 +439,10 @@ def test_writes_of_the_new_term_are_not_lost_with_those_of_the_old() -> None:
 def test_a_step_down_without_a_successor_ends_in_unknown() -> None:
     async def test(servers: Servers) -> None:
         servers.elect(2, 5)
-        task = asyncio.create_task(servers.router.write(servers.write()))
+        task = asyncio.create_task(servers.deliver_write(servers.write()))
         await servers.next()
-        servers.router.announced(2, 5, 0)
-        assert servers.router.leader == 0
+        servers.router.on_announcement(2, 5, 0)
+        assert servers.router.view.leader == 0
         await servers.quiet()
         assert not task.done()
         await servers.skip(REPLICATION_TIMEOUT)
@@ -450,10 +457,10 @@ def test_a_step_down_with_a_successor_does_not() -> None:
     async def test(servers: Servers) -> None:
         servers.elect(2, 5)
         task, sent = await servers.asked_to_write()
-        servers.router.announced(2, 5, 0)
+        servers.router.on_announcement(2, 5, 0)
         servers.elect(2, 6)
         _, asked = await servers.next()
-        assert (asked.op, asked.cursor) == (Op.OUTCOME, sent.id)
+        assert (type(asked), asked.write) == (Outcome, sent.id)
         servers.answer(asked, Status.DONE)
         await task
 
@@ -463,9 +470,9 @@ def test_a_step_down_with_a_successor_does_not() -> None:
 def test_what_a_follower_does_not_know_deposes_nobody() -> None:
     async def test(servers: Servers) -> None:
         servers.elect(2, 5)
-        servers.router.announced(3, 5, 0)
-        servers.router.announced(3, 4, 3)
-        assert (servers.router.leader, servers.router.term) == (2, 5)
+        servers.router.on_announcement(3, 5, 0)
+        servers.router.on_announcement(3, 4, 3)
+        assert (servers.router.view.leader, servers.router.view.term) == (2, 5)
 
     run(test)
 
@@ -474,12 +481,12 @@ def test_a_candidate_heard_after_its_voters_has_not_stepped_down() -> None:
     """Found by simulation, seed 13: its news takes longer than that of those who elected it."""
 
     async def test(servers: Servers) -> None:
-        servers.router.announced(3, 5, 2, Role.FOLLOWER)
-        servers.router.announced(2, 5, 0, Role.CANDIDATE)
-        servers.router.announced(2, 5, 2, Role.LEADER)
-        assert (servers.router.leader, servers.router.term) == (2, 5)
-        servers.router.announced(2, 5, 0, Role.PRE_CANDIDATE)
-        assert servers.router.leader == 0
+        servers.router.on_announcement(3, 5, 2, Role.FOLLOWER)
+        servers.router.on_announcement(2, 5, 0, Role.CANDIDATE)
+        servers.router.on_announcement(2, 5, 2, Role.LEADER)
+        assert (servers.router.view.leader, servers.router.view.term) == (2, 5)
+        servers.router.on_announcement(2, 5, 0, Role.PRE_CANDIDATE)
+        assert servers.router.view.leader == 0
 
     run(test)
 
@@ -489,12 +496,12 @@ def test_a_term_without_a_leader_leaves_no_trace() -> None:
 
     async def test(servers: Servers) -> None:
         servers.elect(2, 4)
-        servers.router.announced(3, 6, 0, Role.CANDIDATE)
-        servers.router.announced(1, 7, 0, Role.CANDIDATE)
-        assert (servers.router.leader, servers.router.term) == (2, 4)
+        servers.router.on_announcement(3, 6, 0, Role.CANDIDATE)
+        servers.router.on_announcement(1, 7, 0, Role.CANDIDATE)
+        assert (servers.router.view.leader, servers.router.view.term) == (2, 4)
         servers.kill(2)
-        servers.router.announced(3, 5, 3, Role.LEADER)
-        assert (servers.router.leader, servers.router.term) == (3, 5)
+        servers.router.on_announcement(3, 5, 3, Role.LEADER)
+        assert (servers.router.view.leader, servers.router.view.term) == (3, 5)
 
     run(test)
 
@@ -502,12 +509,12 @@ def test_a_term_without_a_leader_leaves_no_trace() -> None:
 def test_who_led_and_is_in_a_later_term_leads_no_more() -> None:
     async def test(servers: Servers) -> None:
         servers.elect(2, 4)
-        servers.router.announced(2, 6, 0, Role.CANDIDATE)
-        assert servers.router.leader == 0
-        servers.router.announced(3, 4, 2, Role.FOLLOWER)  # old news
-        assert servers.router.leader == 0
-        servers.router.announced(3, 5, 3, Role.LEADER)
-        assert (servers.router.leader, servers.router.term) == (3, 5)
+        servers.router.on_announcement(2, 6, 0, Role.CANDIDATE)
+        assert servers.router.view.leader == 0
+        servers.router.on_announcement(3, 4, 2, Role.FOLLOWER)  # old news
+        assert servers.router.view.leader == 0
+        servers.router.on_announcement(3, 5, 3, Role.LEADER)
+        assert (servers.router.view.leader, servers.router.view.term) == (3, 5)
 
     run(test)
 
@@ -520,10 +527,10 @@ def test_a_refusal_from_a_later_term_does_not_hide_the_next_leader() -> None:
         task, sent = await servers.asked_to_write()
         servers.answer(sent, Status.NOT_LEADER, 7)
         await servers.quiet()
-        servers.router.announced(3, 4, 2, Role.FOLLOWER)  # old news
+        servers.router.on_announcement(3, 4, 2, Role.FOLLOWER)  # old news
         await servers.quiet()
         assert servers.arrived.empty()
-        servers.router.announced(3, 5, 3, Role.LEADER)
+        servers.router.on_announcement(3, 5, 3, Role.LEADER)
         to, again = await servers.next()
         assert to == 3
         servers.answer(again, Status.DONE)
@@ -538,14 +545,14 @@ def test_a_refusal_from_a_later_term_does_not_hide_the_next_leader() -> None:
 def test_a_commit_is_resolved_and_never_sent_again() -> None:
     async def test(servers: Servers) -> None:
         servers.elect(2, 5)
-        request = Request(servers.router.new_id(), Op.COMMIT, tx=1)
-        task = asyncio.create_task(servers.router.commit(request, 2, 5))
+        request = make_request(Commit, transaction=1)
+        task = asyncio.create_task(servers.deliver_commit(request, 2, 5))
         _, sent = await servers.next()
         assert sent.term == 5
         servers.kill(2)
         servers.elect(3, 6)
         _, asked = await servers.next()
-        assert (asked.op, asked.cursor, asked.query) == (Op.OUTCOME, request.id, b"")
+        assert (type(asked), asked.write, asked.statement) == (Outcome, request.id, None)
         servers.answer(asked, Status.ABSENT)
         assert (await task).status is Status.ABSENT
 
@@ -556,8 +563,8 @@ def test_a_commit_to_a_server_that_is_gone_is_resolved_too() -> None:
     async def test(servers: Servers) -> None:
         servers.elect(2, 5)
         servers.kill(2)
-        request = Request(servers.router.new_id(), Op.COMMIT, tx=1)
-        task = asyncio.create_task(servers.router.commit(request, 2, 5))
+        request = make_request(Commit, transaction=1)
+        task = asyncio.create_task(servers.deliver_commit(request, 2, 5))
         await servers.quiet()
         servers.elect(3, 6)
         _, asked = await servers.next()
@@ -570,16 +577,15 @@ def test_a_commit_to_a_server_that_is_gone_is_resolved_too() -> None:
 def test_begin_is_tried_again_because_it_does_nothing() -> None:
     async def test(servers: Servers) -> None:
         servers.elect(2, 5)
-        request = Request(servers.router.new_id(), Op.BEGIN)
-        task = asyncio.create_task(servers.router.begin(request))
+        request = make_request(Begin)
+        task = asyncio.create_task(servers.deliver_read(request))
         await servers.next()
         servers.kill(2)
         servers.elect(3, 6)
         to, sent = await servers.next()
-        assert (to, sent.op, sent.id, sent.term) == (3, Op.BEGIN, request.id, 6)
+        assert (to, type(sent), sent.id, sent.term) == (3, Begin, request.id, 6)
         servers.answer(sent, Status.DONE)
-        _, server, term = await task
-        assert (server, term) == (3, 6)
+        assert (await task)[1] == 3
 
     run(test)
 
@@ -588,12 +594,12 @@ def test_begin_is_tried_again_because_it_does_nothing() -> None:
 
 
 def read_request(servers: Servers) -> Request:
-    return Request(servers.router.new_id(), Op.RUN, read=True, query=b"RETURN 1")
+    return make_request(Autocommit, read_only=True, query="RETURN 1")
 
 
 def test_a_read_is_answered_at_home_without_any_leader() -> None:
     async def test(servers: Servers) -> None:
-        task = asyncio.create_task(servers.router.read(read_request(servers)))
+        task = asyncio.create_task(servers.deliver_read(read_request(servers)))
         to, sent = await servers.next()
         assert to == 1
         servers.answer(sent, Status.DONE)
@@ -604,7 +610,7 @@ def test_a_read_is_answered_at_home_without_any_leader() -> None:
 
 def test_a_read_goes_to_another_server_when_its_server_is_lost() -> None:
     async def test(servers: Servers) -> None:
-        task = asyncio.create_task(servers.router.read(read_request(servers)))
+        task = asyncio.create_task(servers.deliver_read(read_request(servers)))
         to, first = await servers.next()
         servers.kill(to)
         to, again = await servers.next()
@@ -621,10 +627,10 @@ def test_a_read_goes_to_another_server_when_its_server_is_lost() -> None:
 def test_a_read_is_not_disturbed_by_an_election() -> None:
     async def test(servers: Servers) -> None:
         servers.elect(2, 5)
-        task = asyncio.create_task(servers.router.read(read_request(servers)))
+        task = asyncio.create_task(servers.deliver_read(read_request(servers)))
         _, sent = await servers.next()
         servers.elect(3, 6)
-        servers.router.announced(3, 6, 0)
+        servers.router.on_announcement(3, 6, 0)
         await servers.skip(REPLICATION_TIMEOUT)
         assert not task.done()
         servers.answer(sent, Status.DONE)
@@ -637,7 +643,7 @@ def test_reads_without_any_server_end() -> None:
     async def test(servers: Servers) -> None:
         for server_id in (1, 2, 3):
             servers.kill(server_id)
-        task = asyncio.create_task(servers.router.read(read_request(servers)))
+        task = asyncio.create_task(servers.deliver_read(read_request(servers)))
         await servers.skip(REPLICATION_TIMEOUT)
         assert task.done()
         with pytest.raises(NotLeader, match="No server"):
@@ -648,16 +654,16 @@ def test_reads_without_any_server_end() -> None:
 
 def test_tell_asks_one_server_only() -> None:
     async def test(servers: Servers) -> None:
-        pull = Request(servers.router.new_id(), Op.PULL, cursor=3)
-        task = asyncio.create_task(servers.router.tell(pull, 3))
+        pull = make_request(Pull, cursor=3)
+        task = asyncio.create_task(servers.tell(pull, 3))
         to, _ = await servers.next()
         assert to == 3
         servers.kill(3)
         with pytest.raises(ServerLost):
             await task
         with pytest.raises(ServerLost):
-            await servers.router.tell(pull, 3)
-        task = asyncio.create_task(servers.router.tell(pull, 2, timeout=5.0))
+            await servers.tell(pull, 3)
+        task = asyncio.create_task(servers.tell(pull, 2, timeout=5.0))
         await servers.next()
         await servers.skip(5.0)
         assert task.done()
@@ -673,7 +679,7 @@ def test_tell_asks_one_server_only() -> None:
 def test_requests_that_wait_together_travel_together() -> None:
     async def test(servers: Servers) -> None:
         servers.elect(2, 5)
-        tasks = [asyncio.create_task(servers.router.write(servers.write())) for _ in range(50)]
+        tasks = [asyncio.create_task(servers.deliver_write(servers.write())) for _ in range(50)]
         sent = [await servers.next() for _ in tasks]
         assert [len(requests) for _, requests in servers.messages] == [50]
         assert [request.id for _, request in sent] == list(range(1, 51))
@@ -689,10 +695,8 @@ def test_a_message_is_bounded_in_requests_and_bytes(monkeypatch: pytest.MonkeyPa
 
     async def test(servers: Servers) -> None:
         sizes = [0] * 9 + [MESSAGE_BYTES_MAX // 2] * 3 + [MESSAGE_BYTES_MAX + 1, 0]
-        requests = [
-            Request(servers.router.new_id(), Op.RUN, parameters=bytes(size)) for size in sizes
-        ]
-        tasks = [asyncio.create_task(servers.router.tell(r, 3)) for r in requests]
+        requests = [make_request(Autocommit, parameters=bytes(size)) for size in sizes]
+        tasks = [asyncio.create_task(servers.tell(r, 3)) for r in requests]
         sent = [(await servers.next())[1] for _ in tasks]
         assert sent == requests
         assert [len(batch) for _, batch in servers.messages] == [4, 4, 3, 1, 1, 1]
@@ -720,14 +724,19 @@ def test_a_late_answer_is_ignored() -> None:
 
 def test_ids_below_the_oldest_open_one_are_acknowledged() -> None:
     async def test(servers: Servers) -> None:
-        ids = [servers.router.new_id() for _ in range(4)]
+        servers.elect(2, 5)
+        writes = [await servers.asked_to_write() for _ in range(3)]
+        ids = [sent.id for _, sent in writes]
         assert ids == sorted(set(ids))
-        assert servers.router.acknowledged() == ids[0]
-        servers.router.finish(ids[1])
-        assert servers.router.acknowledged() == ids[0]
-        servers.router.finish(ids[0])
-        assert servers.router.acknowledged() == ids[2]
-        assert servers.router.new_id() > ids[3]
+        for answered, oldest in ((1, ids[0]), (0, ids[2])):
+            task, sent = writes[answered]
+            servers.answer(sent, Status.DONE)
+            await task
+            writes.append(await servers.asked_to_write())
+            assert writes[-1][1].acknowledged == oldest
+        for task, sent in writes[2:]:
+            servers.answer(sent, Status.DONE)
+            await task
 
     run(test)
 
@@ -736,11 +745,15 @@ def test_requests_under_way_are_bounded(monkeypatch: pytest.MonkeyPatch) -> None
     monkeypatch.setattr(limits, "OUTSTANDING_REQUESTS_MAX", 2)
 
     async def test(servers: Servers) -> None:
-        first, _ = servers.router.new_id(), servers.router.new_id()
+        servers.elect(2, 5)
+        (first, sent), second = await servers.asked_to_write(), await servers.asked_to_write()
         with pytest.raises(Overloaded):
-            servers.router.new_id()
-        servers.router.finish(first)
-        servers.router.new_id()
+            await servers.deliver_write(servers.write())
+        servers.answer(sent, Status.DONE)
+        await first
+        for task, sent in (second, await servers.asked_to_write()):
+            servers.answer(sent, Status.DONE)
+            await task
 
     run(test)
 
@@ -748,15 +761,14 @@ def test_requests_under_way_are_bounded(monkeypatch: pytest.MonkeyPatch) -> None
 def test_a_new_life_takes_the_place_of_the_old() -> None:
     async def test(servers: Servers) -> None:
         old = servers.lives[3]
-        task = asyncio.create_task(servers.router.tell(servers.write(), 3))
+        task = asyncio.create_task(servers.tell(servers.write(), 3))
         await servers.next()
         servers.start(3, 2)
         with pytest.raises(ServerLost):
             await task
         assert not servers.router.meet(old)
-        servers.router.lost(old)  # its watch ends late
-        assert servers.router.alive(3)
-        assert servers.router.servers() == [1, 2, 3]
+        servers.router.lose(old)  # its watch ends late
+        assert servers.router.view.servers.keys() == {1, 2, 3}
 
     run(test)
 
@@ -767,10 +779,10 @@ def test_an_older_life_of_a_gateway_is_no_news() -> None:
         new = Introduction("gateway", 2, 20, None, "host:2", key=78)
         assert servers.router.meet(new)
         assert not servers.router.meet(old)
-        servers.router.lost(old)
-        assert servers.router.gateways == {2: new}
-        servers.router.lost(new)
-        assert servers.router.gateways == {}
+        servers.router.lose(old)
+        assert servers.router.view.gateways == {2: new}
+        servers.router.lose(new)
+        assert servers.router.view.gateways == {}
 
     run(test)
 
@@ -783,12 +795,12 @@ def test_processes_that_share_a_port_are_one_gateway() -> None:
             for n in range(2)
         ]
         assert all(map(router.meet, both))
-        assert {one.address for one in router.gateways.values()} == {"a:1"}
-        assert len(router.gateway_processes) == 2
-        router.lost(both[1])
-        assert router.gateways == {2: both[0]}
-        router.lost(both[0])
-        assert router.gateways == {}
+        assert {one.address for one in router.view.gateways.values()} == {"a:1"}
+        assert len(router.view.gateway_processes) == 2
+        router.lose(both[1])
+        assert router.view.gateways == {2: both[0]}
+        router.lose(both[0])
+        assert router.view.gateways == {}
 
     run(test)
 
@@ -798,7 +810,7 @@ def test_an_operator_hears_which_servers_are_silent() -> None:
         servers.kill(3)
         await servers.skip(60)
         servers.kill(2)
-        task = asyncio.create_task(servers.router.administer(servers.write()))
+        task = asyncio.create_task(servers.administer("REMOVE SERVER 3"))
         await servers.skip(REPLICATION_TIMEOUT)
         with pytest.raises(NotLeader, match=r"do not answer: 2 \(for 30 s\), 3 \(for 90 s\)"):
             await task
@@ -812,7 +824,7 @@ def test_a_leader_that_hangs_leaves_only_changes_in_doubt(
 ) -> None:
     async def test(servers: Servers) -> None:
         servers.elect(2, 5)
-        task = asyncio.create_task(servers.router.administer(servers.write(), changes=changes))
+        task = asyncio.create_task(servers.administer("REMOVE SERVER 3", changes=changes))
         await servers.next()
         await servers.skip(limits.ADMINISTRATION_SECONDS_MAX if changes else REPLICATION_TIMEOUT)
         with pytest.raises(error):

@@ -9,14 +9,19 @@ import pytest
 from router_fakes import REPLICATION_TIMEOUT, Servers, quick, run
 
 from rayft.actors import limits
-from rayft.actors.errors import NotLeader, OutcomeUnknown, Overloaded
-from rayft.actors.gateway.databases import gather_databases
-from rayft.actors.gateway.routing import home_routing_table, routing_table
-from rayft.actors.gateway.statements import AdministrationFailed, gather_administration
+from rayft.actors.errors import NoLeader, NotLeader, OutcomeUnknown, Overloaded
+from rayft.actors.gateway.cluster.routing_table import home_routing_table, routing_table
+from rayft.actors.gateway.commands.databases import gather_databases
+from rayft.actors.gateway.commands.statements import gather_administration
+from rayft.actors.gateway.session.failures import RequestFailed
+from rayft.actors.gateway.session.transaction import Transaction
 from rayft.actors.rpc.introduction import Introduction
-from rayft.actors.rpc.requests import Op, Request, Status
+from rayft.actors.rpc.replies import Status
+from rayft.actors.rpc.requests import Administer, Begin, Commit
 from rayft.bolt.packer import Packer
 from rayft.bolt.status import STATEMENT_SYNTAX_ERROR
+from rayft.graph.errors import GraphError
+from tests.make_request import Autocommit, make_request
 
 __all__ = ["quick"]  # the fixture: without pauses
 
@@ -25,7 +30,7 @@ STATEMENT = b"REMOVE SERVER 3"
 
 
 def asked(servers: Servers, query: bytes = STATEMENT, **mode: bool) -> asyncio.Task[object]:
-    return asyncio.create_task(gather_administration(servers.router, query, **mode))
+    return asyncio.create_task(gather_administration(servers.caller, query, **mode))
 
 
 # --- Statements about the cluster -----------------------------------------------------------------
@@ -36,8 +41,8 @@ def test_a_statement_goes_to_the_leader_and_its_table_comes_back() -> None:
         servers.elect(2, 5)
         task = asked(servers)
         to, sent = await servers.next()
-        assert (to, sent.op, sent.term, sent.query) == (2, Op.ADMINISTER, 5, STATEMENT)
-        assert sent.cursor == 0
+        assert (to, type(sent), sent.term, sent.query) == (2, Administer, 5, STATEMENT.decode())
+        assert not sent.repeated
         servers.answer(sent, Status.DONE, body=PACK([["result"], [["done"]]]))
         assert await task == (["result"], [["done"]])
 
@@ -51,7 +56,7 @@ def test_a_leader_of_an_older_version_cannot_read_it() -> None:
         _, sent = await servers.next()
         text = b"LEARNER is expected where 'WITNESS' stands."
         servers.answer(sent, Status.FAILED, head=STATEMENT_SYNTAX_ERROR.encode(), body=text)
-        with pytest.raises(AdministrationFailed, match=r"older version.* upgrade all servers"):
+        with pytest.raises(RequestFailed, match=r"older version.* upgrade all servers"):
             await task
 
     run(test)
@@ -65,7 +70,7 @@ def test_who_does_not_lead_was_not_asked() -> None:
         servers.answer(sent, Status.NOT_LEADER, 6)
         servers.elect(3, 6)
         to, again = await servers.next()
-        assert (to, again.cursor) == (3, 0), "the first one has certainly not done it"
+        assert (to, again.repeated) == (3, 0), "the first one has certainly not done it"
         servers.answer(again, Status.DONE, body=PACK([["result"], []]))
         await task
 
@@ -85,7 +90,7 @@ def test_the_next_leader_is_told_that_it_may_be_done(dies: bool) -> None:
             assert servers.arrived.empty()
         servers.elect(3, 6)
         to, again = await servers.next()
-        assert (to, again.term, again.cursor) == (3, 6, 1)
+        assert (to, again.term, again.repeated) == (3, 6, 1)
         servers.answer(again, Status.DONE, body=PACK([["result"], []]))
         await task
 
@@ -133,7 +138,7 @@ def test_refusals_and_overload_are_handed_on() -> None:
         task = asked(servers)
         _, sent = await servers.next()
         servers.answer(sent, Status.FAILED, head=b"Neo.X", body=b"because")
-        with pytest.raises(AdministrationFailed, match="because") as caught:
+        with pytest.raises(GraphError, match="because") as caught:
             await task
         assert caught.value.code == "Neo.X"
         task = asked(servers)
@@ -156,7 +161,7 @@ def test_refusals_and_overload_are_handed_on() -> None:
 def test_what_is_wrong_is_not_sent(query: bytes, mode: dict[str, bool], message: str) -> None:
     async def test(servers: Servers) -> None:
         servers.elect(2, 5)
-        with pytest.raises(AdministrationFailed, match=message):
+        with pytest.raises(RequestFailed, match=message):
             await asked(servers, query, **mode)
 
     run(test)
@@ -180,11 +185,11 @@ def test_a_transaction_of_an_earlier_term_is_certainly_not_committed() -> None:
     async def test(servers: Servers) -> None:
         servers.elect(2, 5)
         servers.elect(3, 6)
-        request = Request(servers.router.new_id(), Op.COMMIT, tx=1)
-        assert (await servers.router.commit(request, 2, 5)).status is Status.ABSENT
+        request = make_request(Commit, transaction=1)
+        assert (await servers.deliver_commit(request, 2, 5)).status is Status.ABSENT
         # One that only reads relies on no term.
-        request = Request(servers.router.new_id(), Op.COMMIT, tx=1)
-        task = asyncio.create_task(servers.router.commit(request, 2, 0))
+        request = make_request(Commit, transaction=1)
+        task = asyncio.create_task(servers.deliver_commit(request, 2, 0))
         _, sent = await servers.next()
         servers.answer(sent, Status.DONE)
         assert (await task).status is Status.DONE
@@ -197,8 +202,8 @@ def test_a_transaction_of_an_earlier_term_is_certainly_not_committed() -> None:
 
 async def reader(servers: Servers) -> int:
     """Who is asked for a read in read mode."""
-    request = Request(servers.router.new_id(), Op.RUN, read=True)
-    task = asyncio.create_task(servers.router.read(request))
+    request = make_request(Autocommit, read_only=True)
+    task = asyncio.create_task(servers.deliver_read(request))
     to, sent = await servers.next()
     servers.answer(sent, Status.DONE)
     await task
@@ -208,11 +213,11 @@ async def reader(servers: Servers) -> int:
 def test_reads_go_to_a_server_that_may_read() -> None:
     async def test(servers: Servers) -> None:
         assert await reader(servers) == 1, "nobody has said anything: its own server"
-        servers.router.readers_announced(5, (2, 3))
+        servers.router.view.on_readers(5, (2, 3))
         assert {await reader(servers) for _ in range(6)} == {2, 3}
-        servers.router.readers_announced(5, (1, 2, 3))
+        servers.router.view.on_readers(5, (1, 2, 3))
         assert await reader(servers) == 1
-        servers.router.readers_announced(4, (2,))  # of an older term, late
+        servers.router.view.on_readers(4, (2,))  # of an older term, late
         assert await reader(servers) == 1
 
     run(test)
@@ -220,7 +225,7 @@ def test_reads_go_to_a_server_that_may_read() -> None:
 
 def test_if_nobody_else_is_there_its_own_server_reads() -> None:
     async def test(servers: Servers) -> None:
-        servers.router.readers_announced(5, (2, 3))
+        servers.router.view.on_readers(5, (2, 3))
         servers.kill(2)
         servers.kill(3)
         assert await reader(servers) == 1
@@ -234,15 +239,70 @@ def test_the_routing_table_lists_members_that_may_read() -> None:
             gateway = Introduction("gateway", server, 1, None, f"host:{server}", key=server)
             servers.router.meet(gateway)
         servers.elect(2, 5)
-        servers.router.readers_announced(5, (1, 2, 4))
+        servers.router.view.on_readers(5, (1, 2, 4))
         table = {
-            s["role"]: s["addresses"] for s in routing_table(servers.router, "neo4j")["servers"]
+            s["role"]: s["addresses"]
+            for s in routing_table(servers.router.view, "neo4j")["servers"]
         }
         assert table == {
             "WRITE": ["host:2"],
             "READ": ["host:1", "host:4"],
             "ROUTE": ["host:1", "host:2", "host:4"],
         }
+
+    run(test)
+
+
+def roles(servers: Servers) -> dict[str, list[str]]:
+    table = routing_table(servers.router.view, "neo4j")
+    return {entry["role"]: entry["addresses"] for entry in table["servers"]}
+
+
+def meet_gateways(servers: Servers) -> list[Introduction]:
+    gateways = [Introduction("gateway", s, 1, None, f"host:{s}", key=s) for s in (1, 2, 3)]
+    assert all(map(servers.router.meet, gateways))
+    return gateways
+
+
+def test_a_dead_server_beside_a_witness_is_not_the_only_reader() -> None:
+    """Its host has lost power, so no connection breaks. Only the leader notices its silence."""
+
+    async def test(servers: Servers) -> None:
+        meet_gateways(servers)
+        servers.elect(1, 5)
+        servers.router.view.on_readers(5, (1, 2))
+        assert roles(servers)["READ"] == ["host:1", "host:2"]
+        servers.router.view.on_unheard(5, (2,))
+        assert roles(servers) == {"WRITE": ["host:1"], "READ": ["host:1"], "ROUTE": ["host:1"]}
+        servers.router.view.on_unheard(5, ())
+        assert roles(servers)["ROUTE"] == ["host:1", "host:2"]
+
+    run(test)
+
+
+@pytest.mark.parametrize("routed", [True, False])
+def test_a_leader_that_is_cut_off_sends_routing_drivers_elsewhere(routed: bool) -> None:
+    """A driver without a routing table has nowhere else to go, so it waits."""
+
+    async def test(servers: Servers) -> None:
+        for gateway in meet_gateways(servers)[1:]:
+            servers.router.lose(gateway)
+        servers.client.routed = routed
+        servers.elect(1, 5)
+        proposed, _ = await servers.asked_to_write()
+        servers.router.on_announcement(1, 5, 0)
+        new = servers.start_writing(servers.write())
+        await servers.skip(limits.ISOLATED_SECONDS)
+        assert (new.done(), proposed.done()) == (routed, False)
+        assert roles(servers)["WRITE"] == ["host:2", "host:3"]
+        assert roles(servers)["ROUTE"] == ["host:2", "host:3", "host:1"]
+        await servers.skip(limits.ISOLATED_WRITE_SECONDS)
+        assert proposed.done() is routed
+        await servers.skip(REPLICATION_TIMEOUT)
+        assert isinstance(new.exception(), NoLeader)
+        assert isinstance(proposed.exception(), OutcomeUnknown)
+        servers.elect(1, 6)
+        assert roles(servers)["WRITE"] == ["host:1"]
 
     run(test)
 
@@ -254,24 +314,23 @@ def test_a_witness_answers_statements_about_servers_alone() -> None:
             gateway = Introduction("gateway", server, 1, None, f"host:{server}", key=server)
             servers.router.meet(gateway)
         assert {await reader(servers) for _ in range(6)} == {2, 3}
-        databases = gather_databases(servers.router, ("neo4j",))[1]
+        databases = gather_databases(servers.caller, ("neo4j",))[1]
         assert [row[4] for row in databases] == ["host:2", "host:3"]
         servers.elect(1, 5)
-        table = routing_table(servers.router, "neo4j")["servers"]
+        table = routing_table(servers.router.view, "neo4j")["servers"]
         assert table == [
             {"role": "WRITE", "addresses": []},
             *({"role": role, "addresses": ["host:2", "host:3"]} for role in ("READ", "ROUTE")),
         ]
-        write = asyncio.create_task(servers.router.write(servers.write()))
-        statement = Request(servers.router.new_id(), Op.ADMINISTER, query=b"SHOW SERVERS")
-        shown = asyncio.create_task(servers.router.administer(statement))
+        write = asyncio.create_task(servers.deliver_write(servers.write()))
+        shown = asyncio.create_task(servers.administer("SHOW SERVERS"))
         to, sent = await servers.next()
-        assert (to, sent.op) == (1, Op.ADMINISTER)
+        assert (to, type(sent)) == (1, Administer)
         servers.answer(sent, Status.DONE)
         await shown
         servers.elect(2, 6)
         to, sent = await servers.next()
-        assert (to, sent.op) == (2, Op.RUN)
+        assert (to, type(sent)) == (2, Begin)
         servers.answer(sent, Status.DONE)
         await write
 
@@ -300,7 +359,7 @@ def test_each_driver_gets_a_home_table_that_outlives_the_server_of_its_url(
             gateway = Introduction("gateway", server, 1, None, f"host:{server}", key=server)
             servers.router.meet(gateway)
         servers.elect(2, 5)
-        table = home_routing_table(servers.router, "neo4j", hello)
+        table = home_routing_table(routing_table(servers.router.view, "neo4j"), hello)
         assert (table.get("db"), table["ttl"]) == (name, seconds)
         assert table["servers"][0] == {"role": "WRITE", "addresses": writers}
 
@@ -314,10 +373,12 @@ def test_servers_of_another_cluster_are_not_asked() -> None:
 
         assert servers.router.meet(server(2, 2, "old"))
         assert servers.router.meet(server(1, 2, "new")), "its own server"
-        assert servers.router.servers() == [1, 3], "server 3 has not said of which cluster it is"
+        assert servers.router.view.servers.keys() == {1, 3}, (
+            "server 3 has not said of which cluster it is"
+        )
         assert not servers.router.meet(server(2, 3, "old"))
         assert servers.router.meet(server(2, 4, "new"))
-        assert servers.router.servers() == [1, 2, 3]
+        assert servers.router.view.servers.keys() == {1, 2, 3}
 
     run(test)
 
@@ -329,18 +390,16 @@ def test_a_gateway_that_ends_finishes_and_begins_nothing() -> None:
     async def test(servers: Servers) -> None:
         servers.elect(2, 5)
         task, sent = await servers.asked_to_write()
-        servers.router.leaving = True
-        for refused in (
-            servers.router.write(servers.write()),
-            servers.router.read(Request(servers.router.new_id(), Op.RUN, read=True)),
-            servers.router.begin(Request(servers.router.new_id(), Op.BEGIN)),
-        ):
+        servers.router.view.leaving = True
+        for refused in (servers.caller.write, servers.caller.read):
             with pytest.raises(NotLeader, match="Nothing was done"):
-                await refused
+                await refused(servers.write())
+        with pytest.raises(NotLeader, match="Nothing was done"):
+            Transaction(servers.router.delivery, servers.client, Begin(), servers.router.notify)
         servers.answer(sent, Status.DONE, 9)
         assert (await task)[0].index == 9
-        commit = Request(servers.router.new_id(), Op.COMMIT, tx=3)
-        task = asyncio.create_task(servers.router.commit(commit, 2, 5))  # type: ignore[arg-type]
+        commit = make_request(Commit, transaction=3)
+        task = asyncio.create_task(servers.deliver_commit(commit, 2, 5))
         _, sent = await servers.next()
         servers.answer(sent, Status.DONE)
         await task

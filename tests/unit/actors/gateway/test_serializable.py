@@ -9,6 +9,7 @@ from neo4j import unit_of_work
 from neo4j.exceptions import ClientError, Neo4jError, TransientError
 
 from rayft.actors import limits
+from rayft.actors.execution.query_settings import QuerySettings
 
 SERIALIZABLE = {"rayft.isolation": "serializable"}
 SNAPSHOT = {"rayft.isolation": "snapshot"}
@@ -65,7 +66,9 @@ def both_leave(driver, metadata):
     ],
 )
 def test_write_skew(cluster, driver, monkeypatch, default, metadata, skewed):
-    monkeypatch.setattr(cluster.routers[1], "isolation_level", default)
+    monkeypatch.setattr(
+        cluster.routers[1].delivery, "queries", QuerySettings(isolation_level=default)
+    )
     assert both_leave(driver, metadata) == skewed
     assert value(driver, ON_CALL) == (0 if skewed else 1)
 
@@ -189,10 +192,10 @@ def test_an_unknown_level_is_refused(driver, level):
 
 
 def test_a_leader_that_would_overlook_the_level_is_not_asked(cluster, driver, monkeypatch):
-    server = cluster.routers[1]._servers[cluster.leader()]
+    server = cluster.routers[1].view.servers[cluster.leader()]
     monkeypatch.setattr(server, "introduction", replace(server.introduction, format=2))
     with driver.session() as session:
         with pytest.raises(Neo4jError, match="older version") as refused:
-            session.begin_transaction(metadata=SERIALIZABLE)
+            session.begin_transaction(metadata=SERIALIZABLE).run("RETURN 1")
         assert refused.value.is_retryable()
         session.begin_transaction(metadata=SNAPSHOT).commit()

@@ -7,11 +7,12 @@ import time
 from collections.abc import Awaitable, Callable, Sequence
 from typing import Any
 
-from rayft.actors.gateway.server_channel import ServerChannel
+from rayft.actors.gateway.cluster.server_channel import ServerChannel
 from rayft.actors.rpc.channels import Channels
+from rayft.actors.rpc.codec import decode_replies
 from rayft.actors.rpc.introduction import Introduction
 from rayft.actors.rpc.message_order import Receiver
-from rayft.actors.rpc.requests import Reply, Status, decode_replies
+from rayft.actors.rpc.replies import Reply, Status
 
 KEY = 77
 

@@ -5,25 +5,24 @@ from __future__ import annotations
 from client_fakes import FAILURE, SUCCESS, connected
 from router_fakes import Servers, run
 
-from rayft.actors.rpc.requests import Op, Status
+from rayft.actors.rpc.replies import Status
+from rayft.actors.rpc.requests import Begin, Cancel, Commit
 
 
 def test_begin_and_commit() -> None:
     async def test(servers: Servers) -> None:
         client = await connected(servers)
 
-        begin = await client.ask("BEGIN", Op.BEGIN)
-        servers.answer(begin, Status.DONE)
-        await servers.quiet()
+        client.send((0x10, "BEGIN", {}, {}), (0x3F, {"n": -1}))
         assert client.told.count(SUCCESS) == 2, "one for the query, one for its rows"
 
-        inside = await client.ask("CREATE ()", Op.RUN)
-        assert inside.tx == begin.id
-        servers.answer(inside, Status.DONE)
+        begin = await client.ask("CREATE ()", Begin)
+        assert not begin.autocommit
+        servers.answer(begin, Status.DONE, head=b"\0\3" + SUCCESS + b"\xa0\0\0")
         await servers.quiet()
 
-        commit = await client.ask("commit;", Op.COMMIT)
-        assert commit.tx == begin.id
+        commit = await client.ask("commit;", Commit)
+        assert commit.transaction == begin.id
         servers.answer(commit, Status.DONE, 7)
         await servers.quiet()
         assert client.told.count(SUCCESS) == 2
@@ -34,6 +33,6 @@ def test_begin_and_commit() -> None:
         client.session.connection_lost(None)
         await servers.quiet()
         while not servers.arrived.empty():  # that the client is gone
-            assert servers.arrived.get_nowait()[1].op is Op.CANCEL
+            assert isinstance(servers.arrived.get_nowait()[1], Cancel)
 
     run(test)

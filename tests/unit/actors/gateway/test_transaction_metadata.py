@@ -31,7 +31,8 @@ def test_metadata_is_shown_while_the_transaction_is_open() -> None:
             session.run("CALL tx.setMetaData(1)").consume()
         # On the connection that the transaction had.
         assert session.run("SHOW TRANSACTIONS YIELD metaData").value() == [{}]
-        with session.begin_transaction():
+        with session.begin_transaction() as transaction:
+            transaction.run("RETURN 1").consume()
             assert shown(other) == [{}]
         with session.begin_transaction(metadata={"who": "me"}) as transaction:
             transaction.run("CALL tx.setMetaData({app: $app})", app="import").consume()

@@ -16,10 +16,10 @@ from websockets.http11 import Request
 
 from rayft.actors.auth import passwords
 from rayft.actors.auth.authentication_settings import AuthenticationSettings
-from rayft.actors.gateway.authentication import NO_ADMINISTRATOR, NOT_NEEDED, Authenticator
+from rayft.actors.compat.first_handle import FirstHandleEndpoint
+from rayft.actors.gateway.connections.metrics import Metrics
 from rayft.actors.gateway.connections.pages import Pages
-from rayft.actors.gateway.handle_endpoint import HandleEndpoint
-from rayft.actors.gateway.metrics import Metrics
+from rayft.actors.gateway.security.authentication import NO_ADMINISTRATOR, NOT_NEEDED, Authenticator
 
 ADMIN = ("ada", "first")
 
@@ -166,7 +166,7 @@ def test_who_has_no_role_gets_nothing(cluster: BoltCluster) -> None:
 
 
 def test_the_python_handle_is_an_administrator(cluster: BoltCluster) -> None:
-    door = HandleEndpoint(cluster.routers[2], lambda: 1_000_000)
+    door = FirstHandleEndpoint(cluster.routers[2], lambda: 1_000_000)
     query = b"CREATE USER hal SET PASSWORD 'x' CHANGE NOT REQUIRED"
     asked = door.ask("run", {"session": 1_000_000, "query": query, "parameters": b""})
     answer = asyncio.run_coroutine_threadsafe(asked, cluster._loop).result(10)

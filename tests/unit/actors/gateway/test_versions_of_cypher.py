@@ -207,7 +207,7 @@ def test_the_code_of_a_timeout_says_who_has_set_it(timeout, ending):
     queries = QuerySettings(seconds_max=0.2)
     with BoltCluster(1, queries=queries) as cluster, cluster.driver() as driver:
         cluster.leader()
-        cluster.routers[1]._query_seconds = queries.seconds
+        cluster.routers[1].delivery.queries = queries
         with driver.session() as session:
             tx = session.begin_transaction(timeout=timeout)
             with pytest.raises(ClientError) as stopped:

@@ -14,7 +14,7 @@ from little_cluster import Ended, LittleCluster, Server
 
 from rayft.actors.raft.messages import Entry, EntryKind
 from rayft.actors.raft.ready import HardState, Restored, SnapshotMark
-from rayft.actors.rpc.requests import Status
+from rayft.actors.rpc.replies import Status
 from rayft.actors.storage.wal import WriteAheadLog
 from rayft.graph.storage.digest import digest
 

@@ -15,10 +15,11 @@ import trustme
 
 from rayft.actors.rpc import channels, connection
 from rayft.actors.rpc.channels import Channels
+from rayft.actors.rpc.codec import decode_replies
 from rayft.actors.rpc.connection import Connection, Encryption
 from rayft.actors.rpc.dial import dial
 from rayft.actors.rpc.frames import Caller, FrameReader, Greeting, Kind, encode_frame
-from rayft.actors.rpc.requests import Reply, Status, decode_replies
+from rayft.actors.rpc.replies import Reply, Status
 
 GATEWAY = 77
 

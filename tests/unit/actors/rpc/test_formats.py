@@ -14,9 +14,11 @@ from machines import Machines
 from rayft.actors import formats
 from rayft.actors.errors import Outdated
 from rayft.actors.raft.messages import Entry, EntryKind
+from rayft.actors.rpc.codec import decode_requests, encode_requests
 from rayft.actors.rpc.envelope import Sender
 from rayft.actors.rpc.introduction import Introduction
-from rayft.actors.rpc.requests import Op, Request, Status, decode_requests, encode_requests
+from rayft.actors.rpc.replies import Status
+from rayft.actors.rpc.requests import Commit, Pull, Unknown
 from rayft.actors.state_machine import log_commands
 from rayft.actors.state_machine.log_commands import (
     ClusterNamed,
@@ -171,6 +173,7 @@ def test_introductions_of_other_versions() -> None:
 
 
 def test_an_operation_of_a_newer_gateway_does_not_spoil_the_others() -> None:
-    data = bytearray(encode_requests([Request(1, Op.RUN, query=b"a"), Request(2, Op.PULL)]))
+    older = encode_requests([Commit(id=1, transaction=1), Pull(id=2, cursor=1)], 3)
+    data = bytearray(older)
     data[16] = 50
-    assert [request.op for request in decode_requests(bytes(data))] == [Op.UNKNOWN, Op.PULL]
+    assert list(map(type, decode_requests(bytes(data)))) == [Unknown, Pull]

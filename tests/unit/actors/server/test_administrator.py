@@ -20,7 +20,8 @@ from rayft.actors.raft.messages import Applied, PeerDown, Persisted, Tick
 from rayft.actors.raft.ready import Restored, Role
 from rayft.actors.rpc.envelope import Sender
 from rayft.actors.rpc.peer_messages import Connected, SendNote
-from rayft.actors.rpc.requests import Op, Reply, Request, Status
+from rayft.actors.rpc.replies import Reply, Status
+from rayft.actors.rpc.requests import Administer
 from rayft.actors.server.administration_server import (
     START_PATIENCE_SECONDS,
     Administrator,
@@ -34,6 +35,7 @@ from rayft.actors.server.event_loop import FromPeer, RaftServer
 from rayft.actors.statements.administration import SERVER_COLUMNS
 from rayft.bolt.limits import RESULTS
 from rayft.bolt.packstream import unpack
+from tests.make_request import make_request
 
 CLUSTER = "0123456789abcdef" * 2
 STEP_MS = 50
@@ -175,7 +177,7 @@ class Cluster:
     def send(self, node: Node, text: str, *, retry: bool = False, term: int = 0) -> int:
         """A statement for ``node``, on its way; its id."""
         number = next(self.numbers)
-        request = Request(number, Op.ADMINISTER, query=text.encode(), cursor=int(retry))
+        request = make_request(Administer, id=number, query=text, repeated=retry)
         request.term = term or node.core.term
         node.advance(AdminRequest(7, request, self.now_ms / 1000 + 60))
         self.deliver()

@@ -7,7 +7,8 @@ from typing import Any
 import pytest
 from machines import Machines
 
-from rayft.actors.rpc.requests import Op, Status
+from rayft.actors.rpc.replies import Status
+from rayft.actors.rpc.requests import Commit
 from rayft.graph.storage.digest import digest
 from rayft.graph.storage.store import Root
 
@@ -31,7 +32,7 @@ def test_one_at_a_commit_leaves_nothing_of_that_transaction(
             raise ZeroDivisionError("half-way")
         return counters
 
-    commits = [machines.request(Op.COMMIT, tx=transaction.id) for transaction in opened]
+    commits = [machines.request(Commit, transaction=transaction.id) for transaction in opened]
     monkeypatch.setattr(Root, "apply", apply)
     machines.submit(*commits)
     machines.settle()

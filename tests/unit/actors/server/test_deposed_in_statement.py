@@ -8,7 +8,8 @@ import pytest
 from machines import GATEWAY, Machines
 
 from rayft.actors.execution.query_service import PendingRequest
-from rayft.actors.rpc.requests import Op, Status
+from rayft.actors.rpc.replies import Status
+from rayft.actors.rpc.requests import Begin, Run
 
 
 def test_a_statement_whose_leader_is_deposed_can_be_retried(
@@ -18,7 +19,7 @@ def test_a_statement_whose_leader_is_deposed_can_be_retried(
     machines = Machines(1)
     machines.lead(1)
     service, replica = machines.leader.service, machines.leader.machine.replica
-    begin = machines.request(Op.BEGIN)
+    begin = machines.request(Begin)
     service.begin(
         PendingRequest(GATEWAY, begin, machines.now + 600, machines.now),
         replica.view().fork(),
@@ -35,7 +36,9 @@ def test_a_statement_whose_leader_is_deposed_can_be_retried(
         return run(*arguments)
 
     monkeypatch.setattr(type(opened.transaction), "run", deposed)
-    inside = machines.request(Op.RUN, "UNWIND range(1, 10) AS i CREATE (:A {i: i})", tx=begin.id)
+    inside = machines.request(
+        Run, "UNWIND range(1, 10) AS i CREATE (:A {i: i})", transaction=begin.id
+    )
     reply = service.run_inside(PendingRequest(GATEWAY, inside, machines.now + 600, machines.now))
     code = "Neo.TransientError.Transaction.LeaderSwitch"
     assert (reply.status, reply.head.decode()) == (Status.FAILED, code)

@@ -7,7 +7,8 @@ from machines import GATEWAY, Machines
 
 from rayft.actors import limits
 from rayft.actors.execution.query_service import PendingRequest
-from rayft.actors.rpc.requests import Op, Status
+from rayft.actors.rpc.replies import Status
+from rayft.actors.rpc.requests import Begin, Commit, Run
 from rayft.graph.storage.digest import digest
 
 LARGE = "UNWIND range(1, 2000) AS x CREATE (:Large {x: toString(x)})"
@@ -54,13 +55,13 @@ def test_together_too_large_but_not_alone(machines: Machines) -> None:
 
 
 def test_an_explicit_transaction(machines: Machines) -> None:
-    begin = machines.request(Op.BEGIN)
+    begin = machines.request(Begin)
     machines.leader.machine.submit_local_reads(
         [PendingRequest(GATEWAY, begin, machines.now + 60, 0.0)]
     )
-    run = machines.request(Op.RUN, LARGE, tx=begin.id)
+    run = machines.request(Run, LARGE, transaction=begin.id)
     machines.leader.service.run_inside(PendingRequest(GATEWAY, run, machines.now + 60, 0.0))
-    commit = machines.request(Op.COMMIT, tx=begin.id)
+    commit = machines.request(Commit, transaction=begin.id)
     machines.submit(commit)
     machines.settle()
     reply = machines.leader.take()[commit.id]

@@ -11,9 +11,11 @@ from little_cluster import LittleCluster
 from neo4j.exceptions import Neo4jError
 from router_fakes import Servers, run
 
-from rayft.actors.rpc.requests import DIALECTS, Op, Request, Status
+from rayft.actors.rpc.dialects import DIALECTS
+from rayft.actors.rpc.replies import Status
 from rayft.bolt.messages import Success
 from rayft.bolt.records import decode_messages
+from tests.make_request import Autocommit, make_request
 
 UNKNOWN = "Neo.DatabaseError.Transaction.TransactionCommitFailed"
 LEADER_SWITCH = "Neo.TransientError.Transaction.LeaderSwitch"
@@ -75,7 +77,7 @@ def test_others_write_while_the_leader_has_no_gateway(cluster: BoltCluster) -> N
 
 def test_what_waited_has_the_rest_of_its_time() -> None:
     async def test(servers: Servers) -> None:
-        request = Request(servers.router.new_id(), Op.RUN, query=b"CREATE ()", timeout_ms=9_000)
+        request = make_request(Autocommit, query="CREATE ()", timeout_ms=9_000)
         task = servers.start_writing(request)
         await servers.skip(4.0)
         servers.elect(2, 5)
@@ -93,7 +95,7 @@ def test_a_summary_says_how_long_it_took() -> None:
     followers = [server for server in cluster.servers.values() if server is not leader]
     for server in followers:
         server.cut = True
-    write = cluster.submit(Op.RUN, "CREATE (n) RETURN 1")
+    write = cluster.submit(Autocommit, "CREATE (n) RETURN 1")
     cluster.pass_time(0.3)
     for server in followers:
         server.cut = False

@@ -8,18 +8,21 @@ import pytest
 from little_cluster import GATEWAY, LittleCluster
 
 from rayft.actors import limits
-from rayft.actors.rpc.requests import DIALECTS, Op, Request
+from rayft.actors.rpc.dialects import DIALECTS
 from rayft.bolt.messages import Record
 from rayft.bolt.records import decode_messages
+from tests.make_request import Autocommit, make_request
 
-QUERY = b"MATCH (n) RETURN count(n)"
+QUERY = "MATCH (n) RETURN count(n)"
 
 
 def ask(cluster: LittleCluster, *, read: bool) -> int:
     """Ask the leader for the number of nodes; the request's id."""
     leader = cluster.leader()
     cluster._ids += 1
-    request = Request(cluster._ids, Op.RUN, query=QUERY, read=read, staleness_ms_max=0)
+    request = make_request(
+        Autocommit, id=cluster._ids, query=QUERY, read_only=read, staleness_ms_max=0
+    )
     leader.assembly.dispatcher.submit(GATEWAY, [request])
     return request.id
 
@@ -46,7 +49,7 @@ def test_what_was_committed_since_is_waited_for() -> None:
     assert count(cluster, ask(cluster, read=True)) == 1
     leader = cluster.leader()
     machine = leader.assembly.machine_thread.worker
-    write = cluster.submit(Op.RUN, "CREATE (:N)")
+    write = cluster.submit(Autocommit, "CREATE (:N)")
     while leader.core.last_index == leader.core.commit_index:
         leader.run()
     machine.stalled = True  # it has proposed the write, and will not hear that it is committed
@@ -69,7 +72,7 @@ def leased() -> tuple[LittleCluster, list[Callable[[], None]]]:
     cluster.write("CREATE INDEX FOR (n:N) ON (n.id)")
     cluster.write("CREATE (:N {id: 1})")
     cluster.tick()  # from here on all are known to understand leases
-    cluster.ask(Op.RUN, "RETURN 1")
+    cluster.ask(Autocommit, "RETURN 1")
     for_readers: list[Callable[[], None]] = []
     waiting = cluster.leader().machine.reading.waiting
     waiting._shared._run_reads = waiting._alone._run_reads = for_readers.append
@@ -79,7 +82,7 @@ def leased() -> tuple[LittleCluster, list[Callable[[], None]]]:
 def test_a_short_read_is_answered_by_the_thread_that_received_it() -> None:
     cluster, for_readers = leased()
     replies = cluster.leader().replies
-    assert cluster.submit(Op.RUN, SHORT) in replies
+    assert cluster.submit(Autocommit, SHORT) in replies
     assert not for_readers
 
 
@@ -90,11 +93,11 @@ def test_a_long_read_is_left_to_a_reader(
     monkeypatch.setattr(limits, "MOMENT_SECONDS", moment)
     cluster, for_readers = leased()
     replies = cluster.leader().replies
-    first = cluster.submit(Op.RUN, query)
+    first = cluster.submit(Autocommit, query)
     assert first not in replies
     for_readers.pop()()
     rows = decode_messages(replies[first].body, DIALECTS[0])
     assert next(m.values for m in rows if isinstance(m, Record)) == [1]
     monkeypatch.setattr(limits, "MOMENT_SECONDS", 1.0)
-    assert cluster.submit(Op.RUN, query) not in replies  # not tried again soon
+    assert cluster.submit(Autocommit, query) not in replies  # not tried again soon
     assert len(for_readers) == 1

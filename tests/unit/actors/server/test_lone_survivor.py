@@ -11,17 +11,22 @@ from bolt_cluster import BoltCluster
 from little_cluster import GATEWAY, LittleCluster, Server
 
 from rayft.actors import limits
+from rayft.actors.rpc.dialects import DIALECTS
 from rayft.actors.rpc.introduction import Introduction
-from rayft.actors.rpc.requests import ANY_STALENESS, DIALECTS, Op, Reply, Request, Status
+from rayft.actors.rpc.replies import Reply, Status
+from rayft.actors.rpc.requests import ANY_STALENESS
 from rayft.actors.storage.wal import WriteAheadLog
 from rayft.bolt.messages import Record
 from rayft.bolt.records import decode_messages
+from tests.make_request import Autocommit, make_request
 
 
 def local_read(cluster: LittleCluster, server: Server) -> Reply:
     cluster._ids += 1
-    query = b"MATCH (n) RETURN count(n)"
-    request = Request(cluster._ids, Op.RUN, query=query, read=True, staleness_ms_max=ANY_STALENESS)
+    query = "MATCH (n) RETURN count(n)"
+    request = make_request(
+        Autocommit, id=cluster._ids, query=query, read_only=True, staleness_ms_max=ANY_STALENESS
+    )
     server.assembly.dispatcher.submit(GATEWAY, [request])
     return cluster.answer(request.id)
 
@@ -62,7 +67,7 @@ def test_it_does_not_show_what_may_not_be_committed() -> None:
     leader = cluster.leader()
     for other in cluster.servers.values():
         other.cut = other is not leader
-    cluster.submit(Op.RUN, "CREATE (:Unknown)")
+    cluster.submit(Autocommit, "CREATE (:Unknown)")
     cluster.settle()
     stop_all_and_start(cluster, leader, power_fails=True)
     cluster.pass_time(1.0)
@@ -84,7 +89,7 @@ def test_a_driver_reads_from_it(uncommitted: bool) -> None:
         if uncommitted:
             for other in others:
                 cluster.cut(other)
-            cluster.do(lambda: cluster.cluster.submit(Op.RUN, "CREATE (:Unknown)"))
+            cluster.do(lambda: cluster.cluster.submit(Autocommit, "CREATE (:Unknown)"))
             cluster.do(cluster.cluster.settle)
         else:
             cluster.do(lambda: cluster.cluster.pass_time(1.0))

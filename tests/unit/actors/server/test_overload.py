@@ -12,12 +12,14 @@ from rayft.actors.errors import DiskFailure
 from rayft.actors.execution.query_service import PendingRequest
 from rayft.actors.raft.messages import Tick
 from rayft.actors.raft.ready import Role
-from rayft.actors.rpc.requests import Op, Reply, Request, Status
+from rayft.actors.rpc.replies import Reply, Status
+from rayft.actors.rpc.requests import Begin, Commit, Outcome, Run, Settle
 from rayft.actors.server.assembly import Inbox
 from rayft.actors.server.event_loop import FromPeer
 from rayft.actors.state_machine.overload import DISK_NEARLY_FULL, Backlog
 from rayft.actors.storage.disk import FileDisk
 from rayft.graph.storage.digest import digest
+from tests.make_request import Autocommit, make_request
 
 FULL = 1 << 20
 
@@ -37,7 +39,9 @@ def flood(cluster: LittleCluster, count: int, **fields: Any) -> list[int]:
     """So many writes at once; their ids."""
     leader = cluster.leader()
     requests = [
-        Request(10_000 + n, Op.RUN, term=leader.core.term, query=b"CREATE (:N)", **fields)
+        make_request(
+            Autocommit, id=10_000 + n, term=leader.core.term, query="CREATE (:N)", **fields
+        )
         for n in range(count)
     ]
     leader.assembly.dispatcher.submit(GATEWAY, requests)
@@ -105,7 +109,7 @@ def test_waiting_writes_are_bounded_in_bytes(monkeypatch: pytest.MonkeyPatch) ->
     backlog = Backlog()
 
     def item(size: int) -> PendingRequest:
-        return PendingRequest(1, Request(1, Op.RUN, parameters=b"x" * size), 0.0, 0.0)
+        return PendingRequest(1, make_request(Autocommit, id=1, parameters=b"x" * size), 0.0, 0.0)
 
     large = item(5_000)
     assert backlog.offer(large)  # one alone is always taken
@@ -117,12 +121,12 @@ def test_waiting_writes_are_bounded_in_bytes(monkeypatch: pytest.MonkeyPatch) ->
 
 def test_what_a_commit_is_refused_for_does_not_stay_open(monkeypatch: pytest.MonkeyPatch) -> None:
     cluster = LittleCluster()
-    begun = cluster.submit(Op.BEGIN)
+    begun = cluster.submit(Begin)
     cluster.answer(begun)
-    cluster.ask(Op.RUN, "CREATE (:N)", tx=begun)
+    cluster.ask(Run, "CREATE (:N)", transaction=begun)
     leader = cluster.leader()
     monkeypatch.setattr(limits, "WAITING_WRITES_MAX", 0)
-    assert cluster.ask(Op.COMMIT, tx=begun).status is Status.OVERLOADED
+    assert cluster.ask(Commit, transaction=begun).status is Status.OVERLOADED
     assert leader.machine.service.sessions.transaction(GATEWAY, begun) is None
 
 
@@ -140,7 +144,7 @@ def test_a_nearly_full_disk_refuses_writes_and_serves_reads() -> None:
     assert (reply.status, reply.head.decode()) == (Status.FAILED, DISK_NEARLY_FULL)
     assert b"server %d, which leads, is nearly full: 1 MiB are free" % leader.id in reply.body
     assert b"Nothing was done" in reply.body
-    assert cluster.ask(Op.RUN, "MATCH (n) RETURN count(n)", count=-1).status is Status.DONE
+    assert cluster.ask(Autocommit, "MATCH (n) RETURN count(n)", rows=-1).status is Status.DONE
     assert "nearly full" in leader.machine.health
     index = leader.core.last_index
     cluster.pass_time(60.0)
@@ -182,15 +186,15 @@ def test_servers_that_share_a_full_disk_hand_over_to_nobody() -> None:
 
 def test_a_transaction_that_finds_the_disk_full_is_gone_and_its_outcome_can_be_asked() -> None:
     cluster = LittleCluster()
-    begun = cluster.submit(Op.BEGIN, name=b"t")
+    begun = cluster.submit(Begin, idempotency_key=b"t")
     cluster.answer(begun)
-    cluster.ask(Op.RUN, "CREATE (:N)", tx=begun)
+    cluster.ask(Run, "CREATE (:N)", transaction=begun)
     leader = cluster.leader()
     leader.disk.free = FULL
     cluster.pass_time(0.2)
-    assert cluster.ask(Op.COMMIT, tx=begun).status is Status.FAILED
+    assert cluster.ask(Commit, transaction=begun).status is Status.FAILED
     assert leader.machine.service.sessions.transaction(GATEWAY, begun) is None
-    assert cluster.ask(Op.SETTLE, name=b"t").status is Status.ABSENT
+    assert cluster.ask(Settle, idempotency_key=b"t").status is Status.ABSENT
 
 
 @pytest.mark.parametrize(("full", "refused"), [(1, False), (2, True)])
@@ -217,7 +221,7 @@ def test_a_log_that_cannot_be_written_ends_the_process_and_loses_nothing() -> No
     for number in range(60):
         if number == 20:
             victim.disk.fail_at = len(victim.disk.log) + 3
-        identity = cluster.submit(Op.RUN, "CREATE (:N)")
+        identity = cluster.submit(Autocommit, "CREATE (:N)")
         cluster.pass_time(0.3)
         replies = [s.replies[identity] for s in cluster.servers.values() if identity in s.replies]
         done += any(reply.status is Status.DONE for reply in replies)
@@ -264,7 +268,7 @@ def test_a_leader_whose_disk_stalls_steps_down_and_comes_back_as_a_follower() ->
         w for w in leader.workers if w._after_batch == leader.assembly.log_thread._sync
     )
     log_worker.stalled = True
-    identity = cluster.submit(Op.RUN, "CREATE (:M)")
+    identity = cluster.submit(Autocommit, "CREATE (:M)")
     assert cluster.pass_time(30.0, lambda: leader.core.role is not Role.LEADER)
     other = cluster.leader()
     assert other is not leader
@@ -274,7 +278,7 @@ def test_a_leader_whose_disk_stalls_steps_down_and_comes_back_as_a_follower() ->
     assert leader.alive
     assert len({digest(s.view()) for s in cluster.servers.values()}) == 1
     # The followers had that write; whoever asks is told that it was committed.
-    asked = cluster.ask(Op.OUTCOME, cursor=identity)
+    asked = cluster.ask(Outcome, write=identity)
     assert asked.status is Status.DONE
 
 
@@ -291,14 +295,14 @@ def test_when_replication_timeout_passes_the_waiting_go_on_waiting_and_new_write
     stalled = [worker for server in followers(cluster) for worker in log_workers(server)]
     for worker in stalled:
         worker.stalled = True
-    first = cluster.submit(Op.RUN, "CREATE (:First)")
+    first = cluster.submit(Autocommit, "CREATE (:First)")
     cluster.pass_time(1.0)
-    second = cluster.submit(Op.RUN, "CREATE (:Second)")
+    second = cluster.submit(Autocommit, "CREATE (:Second)")
     cluster.pass_time(2.0)
     assert leader.leads
     assert first not in leader.replies  # it may be committed yet: it is not called undone
     assert leader.replies[second].status is Status.OVERLOADED  # it was never executed
-    third = cluster.submit(Op.RUN, "CREATE (:Third)")
+    third = cluster.submit(Autocommit, "CREATE (:Third)")
     cluster.pass_time(1.0)
     assert leader.replies[third].status is Status.OVERLOADED
     for worker in stalled:
@@ -316,15 +320,15 @@ def test_a_majority_that_is_lost_leaves_the_outcome_open() -> None:
     others = followers(cluster)
     for server in others:
         server.cut = True
-    identity = cluster.submit(Op.RUN, "CREATE (:Open)", name=b"open")
+    identity = cluster.submit(Autocommit, "CREATE (:Open)", idempotency_key=b"open")
     cluster.pass_time(10.0)
     assert not leader.leads and identity not in leader.replies
     leader.cut = True
     for server in others:
         server.cut = False
-    asked: Reply = cluster.ask(Op.OUTCOME, cursor=identity)
+    asked: Reply = cluster.ask(Outcome, write=identity)
     assert asked.status is Status.ABSENT  # final: the others never had it
-    assert cluster.ask(Op.SETTLE, name=b"open").status is Status.ABSENT
+    assert cluster.ask(Settle, idempotency_key=b"open").status is Status.ABSENT
     leader.cut = False
     cluster.pass_time(3.0)
     assert len({digest(s.view()) for s in cluster.servers.values()}) == 1

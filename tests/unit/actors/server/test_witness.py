@@ -9,17 +9,20 @@ from little_cluster import GATEWAY, LittleCluster, Server
 
 from rayft.actors import formats
 from rayft.actors.errors import Restart
-from rayft.actors.rpc.requests import DIALECTS, Op, Reply, Request, Status
+from rayft.actors.rpc.dialects import DIALECTS
+from rayft.actors.rpc.replies import Reply, Status
+from rayft.actors.rpc.requests import Administer
 from rayft.bolt.limits import RESULTS
 from rayft.bolt.messages import Record
 from rayft.bolt.packstream import unpack
 from rayft.bolt.records import decode_messages
+from tests.make_request import Autocommit, make_request
 
 
 def add_witness(cluster: LittleCluster) -> Server:
     """Server 3 comes as any server does, and learns from the leader that it is to be a witness."""
     witness = cluster.join()
-    request = cluster.submit(Op.ADMINISTER, "ADD SERVER 3 AT '10.0.0.3:7000' AS WITNESS")
+    request = cluster.submit(Administer, "ADD SERVER 3 AT '10.0.0.3:7000' AS WITNESS")
     assert cluster.pass_time(5, lambda: isinstance(witness.ended, Restart))
     witness.start()
     assert cluster.answer(request).status is Status.DONE
@@ -35,20 +38,22 @@ def two_and_a_witness(**settings: int) -> LittleCluster:
 
 
 def count(cluster: LittleCluster) -> int:
-    reply = cluster.ask(Op.RUN, "MATCH (n:N) RETURN count(n)", read=True, linearizable=True)
+    reply = cluster.ask(
+        Autocommit, "MATCH (n:N) RETURN count(n)", read_only=True, linearizable=True
+    )
     assert reply.status is Status.DONE, reply
     messages = decode_messages(reply.body, DIALECTS[0])
     return next(message.values[0] for message in messages if isinstance(message, Record))
 
 
 def rows(cluster: LittleCluster) -> dict[int, dict[str, object]]:
-    reply = cluster.ask(Op.ADMINISTER, "SHOW SERVERS")
+    reply = cluster.ask(Administer, "SHOW SERVERS")
     (columns, found), _ = unpack(reply.body, 0, RESULTS)
     return {row[0]: dict(zip(columns, row, strict=True)) for row in found}
 
 
 def administer(cluster: LittleCluster, statement: str) -> Reply:
-    return cluster.ask(Op.ADMINISTER, statement, seconds=60)
+    return cluster.ask(Administer, statement, seconds=60)
 
 
 def test_it_votes_and_has_no_graph() -> None:
@@ -61,7 +66,7 @@ def test_it_votes_and_has_no_graph() -> None:
     assert witness.view().node_count == 0
     assert rows(cluster)[3]["role"] == "witness"
     assert cluster.leader().assembly.administrator.readers == (1, 2)
-    request = Request(1 << 20, Op.RUN, query=b"RETURN 1", read=True)
+    request = make_request(Autocommit, id=1 << 20, query="RETURN 1", read_only=True)
     witness.assembly.dispatcher.submit(GATEWAY, [request])
     assert cluster.answer(request.id).status is Status.NOT_LEADER
 
@@ -116,7 +121,7 @@ def test_its_log_does_not_grow_for_ever() -> None:
 def test_all_servers_must_know_of_witnesses() -> None:
     cluster = LittleCluster(2, newest_format=formats.WITNESSES - 1)
     cluster.join()
-    reply = cluster.ask(Op.ADMINISTER, "ADD SERVER 3 AT '10.0.0.3:7000' AS WITNESS")
+    reply = cluster.ask(Administer, "ADD SERVER 3 AT '10.0.0.3:7000' AS WITNESS")
     assert reply.status is Status.FAILED
     assert "runs an older version" in reply.body.decode()
     assert cluster.leader().core.membership.ids == (1, 2)

@@ -10,13 +10,15 @@ from machines import GATEWAY, Machines
 from rayft.actors.execution.query_service import PendingRequest, QueryService
 from rayft.actors.raft.messages import Entry, EntryKind
 from rayft.actors.raft.ready import Role, SoftState
-from rayft.actors.rpc.requests import Op, Reply, Request, Status
+from rayft.actors.rpc.replies import Reply, Status
+from rayft.actors.rpc.requests import Commit
 from rayft.actors.state_machine.events import Proposal
 from rayft.actors.state_machine.replica import Replica
 from rayft.actors.state_machine.state_machine import StateMachine
 from rayft.bolt.status import TRANSACTION_TIMED_OUT
+from tests.make_request import Autocommit, make_request
 
-CREATE = b"CREATE (:N)"
+CREATE = "CREATE (:N)"
 
 
 def test_an_impatient_write_does_not_time_out_the_others() -> None:
@@ -39,7 +41,7 @@ def test_an_impatient_write_does_not_time_out_the_others() -> None:
     now = time.monotonic()
     late, early = now + 600.0, now - 1.0
     items = [
-        PendingRequest(7, Request(number, Op.RUN, term=1, query=CREATE), deadline, now)
+        PendingRequest(7, make_request(Autocommit, id=number, term=1, query=CREATE), deadline, now)
         for number, deadline in enumerate((late, early, late), 1)
     ]
     for item in items:
@@ -64,7 +66,7 @@ def test_a_transaction_that_was_left_open_for_too_long() -> None:
     service = machines.leader.service
     service.sessions.sweep(service.sessions.transaction(GATEWAY, used.id).deadline + 1)
     assert machines.run(used, "RETURN 1").head == TRANSACTION_TIMED_OUT.encode()
-    commit = machines.request(Op.COMMIT, tx=unused.id)
+    commit = machines.request(Commit, transaction=unused.id)
     machines.submit(commit)
     machines.settle()
     assert machines.leader.take()[commit.id].head == TRANSACTION_TIMED_OUT.encode()

@@ -8,11 +8,14 @@ import pytest
 from machines import GATEWAY, Machines, metadata
 
 from rayft.actors.execution.running_transactions import ENDED, outcome
-from rayft.actors.rpc.requests import DIALECTS, Op, Reply, Request, Status
+from rayft.actors.rpc.dialects import DIALECTS
+from rayft.actors.rpc.replies import Reply, Status
+from rayft.actors.rpc.requests import Begin, Cancel, Outcome, Request, Run, ShowTransactions
 from rayft.actors.server.dispatch import Dispatcher
 from rayft.actors.state_machine.events import ReadRequest
 from rayft.bolt.records import decode_messages
 from rayft.bolt.status import COMMIT_OUTCOME_UNKNOWN
+from tests.make_request import Autocommit, make_request
 
 CREATE = "UNWIND range(1, 5) AS x CALL (x) { CREATE (:N {v: x}) } IN TRANSACTIONS OF 2 ROWS"
 
@@ -38,7 +41,7 @@ class Servers(Machines):
 
     def send(self, query: str, **fields: Any) -> Request:
         """To the leader; a majority confirms that it leads."""
-        request = self.request(Op.RUN, query, **fields)
+        request = self.request(Run if "transaction" in fields else Autocommit, query, **fields)
         self.resend(request)
         return request
 
@@ -171,7 +174,7 @@ def test_the_next_leader_knows_how_many_batches_were_committed(committed: int) -
     servers.lead(2)
     # Of that the deposed leader knows nothing, so it says nothing.
     assert request.id not in servers.servers[1].take()
-    asked = servers.request(Op.OUTCOME, CREATE, cursor=request.id)
+    asked = servers.request(Outcome, CREATE, write=request.id)
     servers.resend(asked)
     reply = servers.reply(asked)
     if not committed:
@@ -186,7 +189,7 @@ def test_a_client_that_is_gone_ends_it() -> None:
     servers = Servers()
     request = servers.send(CREATE, connection=9)
     servers.step()
-    cancel = servers.request(Op.CANCEL, cursor=9)
+    cancel = servers.request(Cancel, connection=9)
     servers.dispatchers[1].submit(GATEWAY, [cancel])
     reply = servers.reply(request)
     assert reply.status is Status.FAILED
@@ -198,7 +201,7 @@ def test_it_can_be_terminated_between_batches() -> None:
     request = servers.send(CREATE)
     servers.step()
     servers.leader.machine.turn()  # the second batch is on its way, and stays
-    asker = Request(0, Op.TRANSACTIONS)
+    asker = make_request(ShowTransactions, id=0)
     (row,) = servers.leader.service.activity.rows(asker)
     found = servers.leader.service.activity.terminate(asker, [row[2]])
     assert [outcome(target) for target in found.values()] == [ENDED]
@@ -210,10 +213,10 @@ def test_it_can_be_terminated_between_batches() -> None:
 
 def test_it_cannot_be_a_part_of_a_transaction() -> None:
     servers = Servers()
-    begin = servers.request(Op.BEGIN)
+    begin = servers.request(Begin)
     servers.resend(begin)
     assert servers.reply(begin).status is Status.DONE
-    inside = servers.send(CREATE, tx=begin.id)
+    inside = servers.send(CREATE, transaction=begin.id)
     reply = servers.reply(inside)
     assert reply.status is Status.FAILED
     assert reply.head == b"Neo.DatabaseError.Transaction.TransactionStartFailed"
@@ -222,8 +225,8 @@ def test_it_cannot_be_a_part_of_a_transaction() -> None:
 
 def test_it_has_no_name_and_needs_write_access() -> None:
     servers = Servers()
-    assert b"several transactions" in servers.reply(servers.send(CREATE, name=b"a")).body
-    assert b"read access mode" in servers.reply(servers.send(CREATE, read=True)).body
+    assert b"several transactions" in servers.reply(servers.send(CREATE, idempotency_key=b"a")).body
+    assert b"read access mode" in servers.reply(servers.send(CREATE, read_only=True)).body
     assert servers.nodes() == 0
 
 

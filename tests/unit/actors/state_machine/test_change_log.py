@@ -9,7 +9,9 @@ import pytest
 from machines import Machines
 from neo4j.time import Date
 
-from rayft.actors.rpc.requests import Op, Request, Status
+from rayft.actors.rpc import requests
+from rayft.actors.rpc.replies import Status
+from rayft.actors.rpc.requests import Commit, Request
 from rayft.actors.state_machine import log_commands
 from rayft.actors.statements.change_statements import parse_change_statement
 from rayft.bolt.packer import Packer
@@ -19,13 +21,14 @@ from rayft.graph.errors import GraphError
 from rayft.graph.storage.changes.change_log import ChangeLog
 from rayft.graph.storage.digest import digest
 from rayft.graph.storage.write_set_codec import decode
+from tests.make_request import Autocommit
 
 ENABLE = "ALTER DATABASE neo4j SET OPTION txLogEnrichment "
 
 
 def ask(machines: Machines, text: str, **values: Any) -> Request:
     """Submit a statement as a gateway does."""
-    request = machines.request(Op.CHANGE_LOG, parameters=parse_change_statement(text, values, 7))
+    request = machines.request(requests.ChangeLog, change=parse_change_statement(text, values, 7))
     machines.leader.machine.submit_writes([machines._item(request)])
     return request
 
@@ -38,9 +41,9 @@ def started(mode: str = "'FULL'") -> Machines:
 
 
 def run(machines: Machines, *queries: str) -> None:
-    requests = [machines.request(Op.RUN, query) for query in queries]
-    machines.submit(*requests)  # together, as one batch
-    assert machines.done(*requests) == [Status.DONE] * len(queries)
+    writes = [machines.request(Autocommit, query) for query in queries]
+    machines.submit(*writes)  # together, as one batch
+    assert machines.done(*writes) == [Status.DONE] * len(queries)
 
 
 def rows(machines: Machines, query: str, server_id: int = 0, **values: Any) -> list[Any]:
@@ -73,7 +76,7 @@ def test_every_server_tells_the_same() -> None:
     run(machines, "CREATE (:A {x: 1})", "CREATE (:A {x: 1})", "MATCH (a:A) SET a.x = a.x + 1")
     opened = machines.begin()
     machines.run(opened, "MATCH (a:A) WITH a LIMIT 1 CREATE (a)-[:R {y: 1}]->(:B)")
-    machines.submit(commit := machines.request(Op.COMMIT, tx=opened.id))
+    machines.submit(commit := machines.request(Commit, transaction=opened.id))
     assert machines.done(commit) == [Status.DONE]
     found = changes(machines, begin)
     assert short(found) == [
@@ -216,8 +219,7 @@ def test_a_second_database_follows() -> None:
         roots = (m.servers[server_id].machine.replica.view() for m in (source, target))
         one, other = roots
         assert digest(one) == digest(other) and one.changes.next == other.changes.next
-    twice = target.request(Op.CHANGE_LOG)
-    twice.parameters = applied.parameters
+    twice = target.request(requests.ChangeLog, change=applied.change)
     target.leader.machine.submit_writes([target._item(twice)])
     refused = target.write("CREATE (:A)")
     wrong = ask(target, "CALL rayft.follow.apply($f, $r)", f=newest(target), r=[2**40])

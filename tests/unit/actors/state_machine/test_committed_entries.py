@@ -8,7 +8,7 @@ from machines import Machines
 from rayft.actors.raft.log import RaftLog
 from rayft.actors.raft.messages import Entry, EntryKind
 from rayft.actors.raft.ready import HardState, Restored, SnapshotMark
-from rayft.actors.rpc.requests import Status
+from rayft.actors.rpc.replies import Status
 from rayft.actors.state_machine import log_commands
 from rayft.actors.state_machine.committed_entries import (
     Commands,

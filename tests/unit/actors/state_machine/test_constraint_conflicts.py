@@ -8,7 +8,8 @@ from __future__ import annotations
 import pytest
 from machines import Machines
 
-from rayft.actors.rpc.requests import Op, Request, Status
+from rayft.actors.rpc.replies import Status
+from rayft.actors.rpc.requests import Commit, Request
 from rayft.bolt.status import CONSTRAINT_VALIDATION_FAILED, OUTDATED
 
 MERGE = "MERGE (u:User {key: 1}) SET u.seen = true"
@@ -25,7 +26,7 @@ def machines() -> Machines:
 
 
 def commit(machines: Machines, *transactions: Request) -> list[tuple[Status, str]]:
-    requests = [machines.request(Op.COMMIT, tx=opened.id) for opened in transactions]
+    requests = [machines.request(Commit, transaction=opened.id) for opened in transactions]
     machines.submit(*requests)
     machines.settle()
     replies = machines.leader.take()

@@ -13,7 +13,8 @@ from little_cluster import LittleCluster, Server
 
 from rayft.actors.errors import DirectoryRefused, Diverged, Restart
 from rayft.actors.rpc.peer_messages import DigestFound
-from rayft.actors.rpc.requests import Op, Status
+from rayft.actors.rpc.replies import Status
+from rayft.actors.rpc.requests import Administer
 from rayft.actors.state_machine import quarantine
 from rayft.actors.state_machine.divergence import DigestWatch, Divergence
 from rayft.actors.state_machine.log_commands import DigestAgreed
@@ -24,6 +25,7 @@ from rayft.graph.storage.digest import digest
 from rayft.graph.storage.store import Root
 from rayft.graph.storage.write_set import WriteSet
 from rayft.graph.values.vector import Vector
+from tests.make_request import Autocommit, make_request
 
 SETTINGS = {"digest_entries": 10, "digest_seconds": 1.0}
 
@@ -230,10 +232,9 @@ def test_apart_it_serves_nobody_votes_and_does_not_stand() -> None:
 
 
 def _local_read(cluster: LittleCluster, server: Server) -> Any:
-    from rayft.actors.rpc.requests import Request
 
     server.assembly.dispatcher.submit(
-        7, [Request(9_999, Op.RUN, read=True, query=b"MATCH (n) RETURN count(n)")]
+        7, [make_request(Autocommit, id=9_999, read_only=True, query="MATCH (n) RETURN count(n)")]
     )
     cluster.settle()
     return server.replies[9_999]
@@ -434,7 +435,7 @@ def test_show_servers_tells_what_is_the_matter() -> None:
     other.disk.free = 1 << 20
     cluster.pass_time(3.0)
     assert "nearly full" in leader.machine.ailing()[other.id]
-    reply = cluster.ask(Op.ADMINISTER, "SHOW SERVERS")
+    reply = cluster.ask(Administer, "SHOW SERVERS")
     (fields, rows), _ = unpack(reply.body, 0, RESULTS)
     notes = {row[fields.index("id")]: row[fields.index("note")] for row in rows}
     assert "diverged" in notes[victim.id] and "nearly full" in notes[other.id]

@@ -10,7 +10,7 @@ from machines import Machines
 from rayft.actors import formats
 from rayft.actors.execution.backup import BackupResult
 from rayft.actors.raft.messages import Entry, EntryKind
-from rayft.actors.rpc.requests import Status
+from rayft.actors.rpc.replies import Status
 from rayft.actors.state_machine import log_commands
 from rayft.actors.state_machine.log_commands import RestoreEnded, RestorePart, TransactionId
 from rayft.actors.state_machine.replica import Replica

@@ -6,7 +6,7 @@ import pytest
 from machines import Machines
 
 from rayft.actors import limits
-from rayft.actors.rpc.requests import Op
+from tests.make_request import Autocommit
 
 
 @pytest.mark.parametrize(
@@ -20,14 +20,14 @@ def test_stragglers_wait(
     monkeypatch.setattr(limits, "GATHER_SECONDS_MAX", 0.010)
     machines = Machines()
     leader = machines.lead(1)
-    machines.submit(*(machines.request(Op.RUN, "CREATE (:A)") for _ in range(10)))
+    machines.submit(*(machines.request(Autocommit, "CREATE (:A)") for _ in range(10)))
     assert leader.machine.turn() == 0.0
     (proposal,) = leader.proposals()
     machines.append(*proposal.payloads)
     machines.now += round_seconds
     machines.feed()
 
-    machines.submit(machines.request(Op.RUN, "CREATE (:A)"))
+    machines.submit(machines.request(Autocommit, "CREATE (:A)"))
     assert leader.machine.turn() == pytest.approx(wait)
     assert not leader.proposals()
     machines.now += wait + 1e-6

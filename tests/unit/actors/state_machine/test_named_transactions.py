@@ -12,7 +12,8 @@ from hypothesis import strategies as st
 from machines import Machines, metadata
 
 from rayft.actors.raft.ready import RefusalReason
-from rayft.actors.rpc.requests import Op, Request, Status
+from rayft.actors.rpc.replies import Status
+from rayft.actors.rpc.requests import Commit, Request, Settle
 from rayft.actors.state_machine import outcomes
 from rayft.actors.state_machine.log_commands import Named
 from rayft.actors.state_machine.outcomes import NameTable, OutcomeTable
@@ -30,7 +31,7 @@ def machines() -> Machines:
 
 
 def ask(machines: Machines, name: bytes, since: int = 0) -> tuple[Status, int]:
-    request = machines.request(Op.SETTLE, name=name, cursor=since)
+    request = machines.request(Settle, idempotency_key=name, since=since)
     machines.submit(request)
     machines.settle()
     reply = machines.leader.take()[request.id]
@@ -44,7 +45,7 @@ def begin(machines: Machines, name: bytes) -> Request:
 
 
 def commit(machines: Machines, opened: Request) -> Request:
-    request = machines.request(Op.COMMIT, tx=opened.id)
+    request = machines.request(Commit, transaction=opened.id)
     machines.submit(request)
     return request
 
@@ -53,9 +54,9 @@ def commit(machines: Machines, opened: Request) -> Request:
 
 
 def test_a_second_write_of_the_same_name_is_not_executed(machines: Machines) -> None:
-    assert machines.done(machines.write(CREATE, name=b"a")) == [Status.DONE]
+    assert machines.done(machines.write(CREATE, idempotency_key=b"a")) == [Status.DONE]
     index = machines.leader.machine.replica.applied_index
-    again = machines.write(CREATE, name=b"a")
+    again = machines.write(CREATE, idempotency_key=b"a")
     machines.settle()
     reply = machines.leader.take()[again.id]
     assert (reply.status, reply.index, reply.rows, reply.body) == (Status.DONE, index, 0, b"")
@@ -67,16 +68,18 @@ def test_a_second_write_of_the_same_name_is_not_executed(machines: Machines) -> 
 
 
 def test_two_of_one_name_in_one_batch_are_one(machines: Machines) -> None:
-    writes = [machines.write(CREATE, name=name) for name in (b"a", b"b", b"a", b"", b"a")]
+    writes = [
+        machines.write(CREATE, idempotency_key=name) for name in (b"a", b"b", b"a", b"", b"a")
+    ]
     assert machines.done(*writes) == [Status.DONE] * 5
     assert machines.nodes() == 3
 
 
 def test_a_repeat_of_what_is_pending_is_answered_after_it(machines: Machines) -> None:
-    first = machines.write(CREATE, name=b"a")
+    first = machines.write(CREATE, idempotency_key=b"a")
     machines.leader.machine.turn()
     (pending,) = machines.leader.proposals()
-    second = machines.write(CREATE, name=b"a")
+    second = machines.write(CREATE, idempotency_key=b"a")
     machines.leader.machine._execute([machines.leader.machine._waiting.popleft()])
     assert machines.leader.take() == {}
     machines.append(*pending.payloads)
@@ -88,8 +91,8 @@ def test_a_repeat_of_what_is_pending_is_answered_after_it(machines: Machines) ->
 
 
 def test_a_write_that_failed_may_be_sent_again_under_its_name(machines: Machines) -> None:
-    wrong = machines.write("CREATE (n:N {x: 1 / 0})", name=b"a")
-    right = machines.write(CREATE, name=b"a")
+    wrong = machines.write("CREATE (n:N {x: 1 / 0})", idempotency_key=b"a")
+    right = machines.write(CREATE, idempotency_key=b"a")
     assert machines.done(wrong, right) == [Status.FAILED, Status.DONE]
     assert machines.nodes() == 1
 
@@ -105,38 +108,38 @@ def test_an_explicit_transaction_has_its_name_from_its_beginning(machines: Machi
 
 
 def test_a_repeat_after_a_change_of_leader(machines: Machines) -> None:
-    machines.done(machines.write(CREATE, name=b"a"))
+    machines.done(machines.write(CREATE, idempotency_key=b"a"))
     machines.lead(2)
-    assert machines.done(machines.write(CREATE, name=b"a")) == [Status.DONE]
+    assert machines.done(machines.write(CREATE, idempotency_key=b"a")) == [Status.DONE]
     assert machines.nodes(1) == machines.nodes(2) == 1
 
 
 def test_a_repeat_after_a_snapshot(machines: Machines) -> None:
-    machines.done(machines.write(CREATE, name=b"a"))
+    machines.done(machines.write(CREATE, idempotency_key=b"a"))
     ask(machines, b"never")
     machines.servers[2].restore_from(machines.servers[1])
     machines.lead(2)
-    assert machines.done(machines.write(CREATE, name=b"a")) == [Status.DONE]
-    assert machines.done(machines.write(CREATE, name=b"never")) == [Status.FAILED]
+    assert machines.done(machines.write(CREATE, idempotency_key=b"a")) == [Status.DONE]
+    assert machines.done(machines.write(CREATE, idempotency_key=b"never")) == [Status.FAILED]
     assert machines.nodes() == 1
 
 
 def test_what_was_lost_with_its_leader_may_be_sent_again(machines: Machines) -> None:
-    machines.write(CREATE, name=b"a")
+    machines.write(CREATE, idempotency_key=b"a")
     machines.leader.machine.turn()
     machines.lead(2)  # the batch of server 1 is in nobody's log
     machines.lead(1)
-    assert machines.done(machines.write(CREATE, name=b"a")) == [Status.DONE]
+    assert machines.done(machines.write(CREATE, idempotency_key=b"a")) == [Status.DONE]
     assert machines.nodes() == 1
 
 
 def test_what_was_refused_may_be_sent_again(machines: Machines) -> None:
-    lost = machines.write(CREATE, name=b"a")
+    lost = machines.write(CREATE, idempotency_key=b"a")
     machines.leader.machine.turn()
     (proposal,) = machines.leader.proposals()
     machines.leader.machine.proposal_refused(proposal.token, RefusalReason.OVERLOADED)
     assert machines.leader.take()[lost.id].status is Status.OVERLOADED
-    assert machines.done(machines.write(CREATE, name=b"a")) == [Status.DONE]
+    assert machines.done(machines.write(CREATE, idempotency_key=b"a")) == [Status.DONE]
     assert machines.nodes() == 1
 
 
@@ -144,7 +147,7 @@ def test_what_was_refused_may_be_sent_again(machines: Machines) -> None:
 
 
 def test_what_was_committed_is_said_with_its_index(machines: Machines) -> None:
-    machines.done(machines.write(CREATE, name=b"a"))
+    machines.done(machines.write(CREATE, idempotency_key=b"a"))
     index = machines.leader.machine.replica.applied_index
     assert ask(machines, b"a") == (Status.DONE, index)
     machines.lead(2)
@@ -153,7 +156,7 @@ def test_what_was_committed_is_said_with_its_index(machines: Machines) -> None:
 
 def test_who_asks_first_settles_it(machines: Machines) -> None:
     assert ask(machines, b"late")[0] is Status.ABSENT
-    write = machines.write(CREATE, name=b"late")
+    write = machines.write(CREATE, idempotency_key=b"late")
     machines.settle()
     reply = machines.leader.take()[write.id]
     assert (reply.status, reply.head.decode()) == (Status.FAILED, NEVER)
@@ -161,29 +164,29 @@ def test_who_asks_first_settles_it(machines: Machines) -> None:
     opened = begin(machines, b"late")
     assert machines.done(commit(machines, opened)) == [Status.FAILED]
     machines.lead(2)
-    assert machines.done(machines.write(CREATE, name=b"late")) == [Status.FAILED]
+    assert machines.done(machines.write(CREATE, idempotency_key=b"late")) == [Status.FAILED]
     assert ask(machines, b"late")[0] is Status.ABSENT
     assert machines.nodes(1) == machines.nodes(2) == 0
 
 
 def test_never_is_said_only_when_it_is_final(machines: Machines) -> None:
     """A tombstone that is lost with its leader has settled nothing, so nobody was told."""
-    question = machines.request(Op.SETTLE, name=b"a")
+    question = machines.request(Settle, idempotency_key=b"a")
     machines.submit(question)
     machines.leader.machine.turn()
     assert machines.leader.take() == {}
     machines.lead(2)
     assert machines.servers[1].take() == {}
-    assert machines.done(machines.write(CREATE, name=b"a")) == [Status.DONE]
+    assert machines.done(machines.write(CREATE, idempotency_key=b"a")) == [Status.DONE]
     assert ask(machines, b"a")[0] is Status.DONE
 
 
 def test_question_and_write_in_one_batch_keep_their_order(machines: Machines) -> None:
-    first = machines.write(CREATE, name=b"a")
-    question = machines.request(Op.SETTLE, name=b"a")
-    other = machines.request(Op.SETTLE, name=b"b")
+    first = machines.write(CREATE, idempotency_key=b"a")
+    question = machines.request(Settle, idempotency_key=b"a")
+    other = machines.request(Settle, idempotency_key=b"b")
     machines.submit(question, other)
-    late = machines.write(CREATE, name=b"b")
+    late = machines.write(CREATE, idempotency_key=b"b")
     statuses = machines.done(first, question, other, late)
     assert statuses == [Status.DONE, Status.DONE, Status.ABSENT, Status.FAILED]
     assert ask(machines, b"b")[0] is Status.ABSENT
@@ -191,7 +194,9 @@ def test_question_and_write_in_one_batch_keep_their_order(machines: Machines) ->
 
 
 def test_followers_know_what_the_leader_knows(machines: Machines) -> None:
-    machines.done(machines.write(CREATE, name=b"a"), machines.write(CREATE, name=b"b"))
+    machines.done(
+        machines.write(CREATE, idempotency_key=b"a"), machines.write(CREATE, idempotency_key=b"b")
+    )
     ask(machines, b"c")
     one, two = (machines.servers[i].machine.replica for i in (1, 2))
     assert one.outcomes.encode() == two.outcomes.encode()
@@ -206,7 +211,7 @@ def test_what_may_be_forgotten_is_unknown_unless_it_is_newer(
 ) -> None:
     monkeypatch.setattr(outcomes, "NAMES_MAX", 2)
     for name in (b"a", b"b", b"c"):
-        machines.done(machines.write(CREATE, name=name))
+        machines.done(machines.write(CREATE, idempotency_key=name))
     table = machines.leader.machine.replica.outcomes.names
     assert ask(machines, b"a") == (Status.FORGOTTEN, 0)
     assert ask(machines, b"new") == (Status.FORGOTTEN, 0)

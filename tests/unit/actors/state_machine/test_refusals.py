@@ -13,12 +13,14 @@ from rayft.actors.execution.query_service import Executed, PendingRequest
 from rayft.actors.execution.sessions import Sessions
 from rayft.actors.raft.messages import Applied, Entry, EntryKind
 from rayft.actors.raft.ready import RefusalReason, Role, SoftState
-from rayft.actors.rpc.requests import Op, Reply, Request, Status
+from rayft.actors.rpc.replies import Reply, Status
+from rayft.actors.rpc.requests import Commit
 from rayft.actors.state_machine import log_commands
 from rayft.actors.state_machine.events import Proposal
 from rayft.actors.state_machine.log_commands import TransactionId
 from rayft.actors.state_machine.replica import Replica, Speculation
 from rayft.actors.state_machine.state_machine import StateMachine
+from tests.make_request import Autocommit, make_request
 
 OVERLOADED, NOT_LEADER = RefusalReason.OVERLOADED, RefusalReason.NOT_LEADER
 
@@ -75,7 +77,7 @@ class Bench:
 
     def execute(self, identity: int) -> Proposal:
         """A batch of one request that changes nothing, executed and proposed."""
-        item = PendingRequest(7, Request(identity, Op.RUN), 0.0, 0.0)
+        item = PendingRequest(7, make_request(Autocommit, id=identity), 0.0, 0.0)
         ids = (TransactionId(7, identity, 0),)
         payload = log_commands.encode_transactions(ids, [])
         self.machine._propose(payload, ids, [Executed(item)])
@@ -96,12 +98,14 @@ def test_who_does_not_lead_keeps_no_write_waiting() -> None:
     bench = Bench()
     bench.machine.role_changed(SoftState(Role.FOLLOWER, 2, 3))
     bench.answers()
-    for identity, op in [(1, Op.RUN), (2, Op.COMMIT)]:
-        bench.machine.submit_writes([PendingRequest(7, Request(identity, op, term=1), 600.0, 0.0)])
-        assert bench.answers() == [(identity, Status.NOT_LEADER)]
+    for request in (make_request(Autocommit, id=1, term=1), Commit(id=2, term=1, transaction=1)):
+        bench.machine.submit_writes([PendingRequest(7, request, 600.0, 0.0)])
+        assert bench.answers() == [(request.id, Status.NOT_LEADER)]
     # A leader keeps them until it is ready.
     bench.machine.role_changed(SoftState(Role.LEADER, 3, 1))
-    bench.machine.submit_writes([PendingRequest(7, Request(3, Op.RUN, term=3), 600.0, 0.0)])
+    bench.machine.submit_writes(
+        [PendingRequest(7, make_request(Autocommit, id=3, term=3), 600.0, 0.0)]
+    )
     assert bench.answers() == []
     assert len(bench.machine._waiting) == 1
 

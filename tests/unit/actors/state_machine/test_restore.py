@@ -13,7 +13,8 @@ from rayft.actors.execution.backup import BackupResult
 from rayft.actors.execution.query_service import PendingRequest, QueryService
 from rayft.actors.raft.messages import EntryKind
 from rayft.actors.raft.ready import RefusalReason
-from rayft.actors.rpc.requests import Op, Reply, Request, Status
+from rayft.actors.rpc.replies import Reply, Status
+from rayft.actors.rpc.requests import Backup, Begin, Commit, Pull, Request, Restore, Run
 from rayft.actors.state_machine import restore as restore_module
 from rayft.actors.state_machine.log_commands import RestorePart, decode, encode_restore, join
 from rayft.actors.state_machine.restore_parts import RestoreParts
@@ -58,9 +59,7 @@ class Client:
         self.name = ""
 
     def send(self, verb: str, **parameters: Any) -> Request:
-        request = self.machines.request(
-            Op.RESTORE, f"RESTORE DATABASE {verb}", parameters=parameters
-        )
+        request = self.machines.request(Restore, f"RESTORE DATABASE {verb}", parameters=parameters)
         item = PendingRequest(GATEWAY, request, self.machines.now + 600.0, self.machines.now)
         QueryService.decode(item)
         self.machines.leader.machine.submit_restore([item])
@@ -161,15 +160,15 @@ def test_a_part_of_many_entries_is_answered_once(
 
 def test_an_open_transaction_conflicts(machines: Machines) -> None:
     machines.done(machines.write("CREATE (:Mine)"))
-    begin = machines.request(Op.BEGIN)
+    begin = machines.request(Begin)
     machines.leader.machine.submit_local_reads(
         [PendingRequest(GATEWAY, begin, machines.now + 60, 0.0)]
     )
-    run = machines.request(Op.RUN, "CREATE (:Late)", tx=begin.id)
+    run = machines.request(Run, "CREATE (:Late)", transaction=begin.id)
     machines.leader.service.run_inside(PendingRequest(GATEWAY, run, machines.now + 60, 0.0))
     data, found = backup_of(10)
     assert Client(machines).restore(data, replace=True).status is Status.DONE
-    commit = machines.request(Op.COMMIT, tx=begin.id)
+    commit = machines.request(Commit, transaction=begin.id)
     machines.submit(commit)
     machines.settle()
     assert "run it again" in said(machines.leader.take()[commit.id])
@@ -387,7 +386,7 @@ def test_cancelled(machines: Machines) -> None:
 def test_a_request_of_another_term_is_not_the_leaders(machines: Machines) -> None:
     client = Client(machines)
     request = machines.request(
-        Op.RESTORE, "RESTORE DATABASE BEGIN", parameters={"size": 9, "replace": False}
+        Restore, "RESTORE DATABASE BEGIN", parameters={"size": 9, "replace": False}
     )
     request.term = machines.term + 1
     item = PendingRequest(GATEWAY, request, machines.now + 600.0, machines.now)
@@ -426,13 +425,13 @@ def test_a_server_from_a_snapshot_gathers_what_comes_after(machines: Machines) -
 
 def test_a_backup_in_rows_is_a_file(machines: Machines) -> None:
     machines.done(machines.write("UNWIND range(1, 5000) AS x CREATE (:N {x: x, t: toString(x)})"))
-    request = machines.request(Op.BACKUP, read=True, count=-1)
+    request = machines.request(Backup, read_only=True, rows=-1)
     item = PendingRequest(GATEWAY, request, machines.now + 60, machines.now)
     machines.leader.machine.submit_local_reads([item])
     reply = machines.leader.take()[request.id]
     rows = reply.body
     while reply.status is Status.PARTIAL:
-        more = machines.request(Op.PULL, cursor=request.id, count=-1)
+        more = machines.request(Pull, cursor=request.id, rows=-1)
         pull = PendingRequest(GATEWAY, more, machines.now + 60, machines.now)
         reply = machines.leader.service.pull(pull)
         rows += reply.body

@@ -11,7 +11,7 @@ import pytest
 from little_cluster import LittleCluster
 from neo4j.time import DateTime
 
-from rayft.actors.rpc.requests import Status
+from rayft.actors.rpc.replies import Status
 from rayft.actors.storage.neighbour_files import NeighbourFiles
 from rayft.graph.engine import Engine, QueryLimits, Transaction
 from rayft.graph.storage.index import neighbours

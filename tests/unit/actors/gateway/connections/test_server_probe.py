@@ -30,10 +30,12 @@ def verdicts(monkeypatch: pytest.MonkeyPatch, *tables: Any, callers: int = 1) ->
         return list(WELL), [list(row.values()) for row in rows]
 
     async def ask() -> list[str]:
-        probe = server_probe.ServerProbe(SimpleNamespace(home=2, leaving=False))  # type: ignore[arg-type]
+        probe = server_probe.ServerProbe(
+            SimpleNamespace(view=SimpleNamespace(home=2, leaving=False))
+        )
         return await asyncio.gather(*(probe.why_not_caught_up() for _ in range(callers)))
 
-    monkeypatch.setattr(server_probe, "answer_of", answers)
+    monkeypatch.setattr(server_probe, "Caller", lambda _: SimpleNamespace(ask=answers))
     monkeypatch.setattr(server_probe, "gather_administration", show_servers)
     monkeypatch.setattr(server_probe, "POLL_SECONDS", 0)
     return asyncio.run(ask())

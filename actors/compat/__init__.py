@@ -1,0 +1,1 @@
+"""What is kept only for servers, gateways and handles of earlier releases."""

@@ -1,0 +1,71 @@
+"""Requests to servers as coroutines, for the gateway's code that runs in tasks."""
+
+from __future__ import annotations
+
+from typing import Any
+
+from rayft.actors import limits
+from rayft.actors.gateway.cluster.client import CLUSTER, Client
+from rayft.actors.gateway.cluster.router import Router
+from rayft.actors.gateway.cluster.steps import ServerLost
+from rayft.actors.rpc.replies import Reply, Status
+from rayft.actors.rpc.requests import Administer, Request, Settle, StateRequest
+from rayft.bolt.limits import RESULTS
+from rayft.bolt.packstream import unpack
+from rayft.graph.errors import GraphError
+
+__all__ = ["Caller", "value_of"]
+
+
+class Caller:
+    """Asks servers for one client, or without one for the gateway itself, which has all rights.
+
+    The methods raise what those of ``Delivery`` raise, and ``GraphError`` if a server refuses.
+    """
+
+    def __init__(self, router: Router, client: Client | None = None) -> None:
+        self.router = router
+        self.view = router.view
+        self.client = client or Client(login=CLUSTER)
+        self._delivery = router.delivery
+
+    async def write(self, request: Request) -> Reply:
+        """Have the leader execute a request exactly once."""
+        self._delivery.check_open()
+        answer = await self.router.run(self._delivery.write(self.client, request))
+        return _checked(answer.reply)
+
+    async def read(self, request: StateRequest) -> Any:
+        """The value with which the leader answers, or any server if the request allows that."""
+        self._delivery.check_open()
+        answer = await self.router.run(self._delivery.read(self.client, request))
+        return value_of(_checked(answer.reply))
+
+    async def ask(self, server: int, request: Request) -> Any:
+        """The value with which one server answers within a second."""
+        seconds = limits.INFORMATION_SECONDS_MAX
+        reply = await self.router.run(self._delivery.ask(self.client, request, server, 0, seconds))
+        if _checked(reply).status is not Status.DONE:  # it does not know the client's login yet
+            raise ServerLost
+        return value_of(reply)
+
+    async def settle(self, request: Settle) -> Reply:
+        """Ask the leader what became of a transaction."""
+        return _checked(await self.router.run(self._delivery.settle(self.client, request)))
+
+    async def administer(self, request: Administer, *, changes: bool) -> Any:
+        """The columns and rows with which the leader answers a statement about servers."""
+        steps = self._delivery.administer(self.client, request, changes=changes)
+        return value_of(_checked(await self.router.run(steps)))
+
+
+def value_of(reply: Reply) -> Any:
+    """The PackStream value in a reply's body."""
+    value, _ = unpack(reply.body, 0, RESULTS)
+    return value
+
+
+def _checked(reply: Reply) -> Reply:
+    if reply.status is Status.FAILED:
+        raise GraphError(reply.body.decode(), code=reply.head.decode())
+    return reply

@@ -1,0 +1,54 @@
+"""The context of a request at a gateway: which connection asks, and who is logged on there."""
+
+from __future__ import annotations
+
+from dataclasses import dataclass
+from typing import Any
+
+from rayft.actors import limits
+from rayft.actors.auth import users
+from rayft.bolt.packer import Packer
+
+__all__ = ["CLUSTER", "NOBODY", "TRUSTED", "Client", "Login", "addresses_of", "metadata_of"]
+
+_PACKER = Packer()
+
+
+@dataclass(frozen=True, slots=True)
+class Login:
+    """Who is logged on. Servers look up the rights of ``number`` (``auth/users.py``)."""
+
+    number: int
+    name: str = ""  # the user's; empty if the login is no user's
+    trusted: bool = False  # the client may run code on the servers: see ``handle_access.py``
+
+
+NOBODY = Login(users.NOBODY)
+CLUSTER = Login(users.CLUSTER)
+TRUSTED = Login(users.CLUSTER, trusted=True)
+
+
+@dataclass(slots=True)
+class Client:
+    """A client's connection. Servers refuse its requests until somebody has logged on."""
+
+    number: int = 0  # names the connection in requests; 0 stands for the gateway itself
+    login: Login = NOBODY
+    address: str = ""  # host:port; empty for a Unix socket
+    routed: bool = False  # its driver has a routing table, and so can turn to another gateway
+    metadata: bytes = b""  # of its newest transaction, as a PackStream map
+
+    def set_metadata(self, metadata: dict[str, Any] | None) -> None:
+        """Keep a transaction's metadata for SHOW TRANSACTIONS, unless it is too large."""
+        packed = _PACKER.pack(metadata) if metadata else b""
+        self.metadata = packed if len(packed) <= limits.METADATA_BYTES_MAX else b""
+
+
+def addresses_of(clients: dict[int, Client]) -> dict[int, str]:
+    """The addresses of clients by their numbers, as gateways of all versions exchange them."""
+    return {number: client.address for number, client in clients.copy().items()}
+
+
+def metadata_of(clients: dict[int, Client]) -> dict[int, bytes]:
+    """The metadata of those clients that have some, in the same form."""
+    return {number: one.metadata for number, one in clients.copy().items() if one.metadata}

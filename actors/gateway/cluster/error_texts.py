@@ -1,0 +1,117 @@
+"""What a client is told where no server has said anything: what happened, and what to do.
+
+Each text says whether the thing was done, was not done, or is unknown.
+"""
+
+from collections.abc import Mapping
+
+__all__ = [
+    "INTERRUPTED",
+    "ISOLATED",
+    "LEAVING",
+    "NOT_ALONE",
+    "NOT_ANSWERED",
+    "NOT_SERIALIZABLE",
+    "NO_ANSWER",
+    "NO_CURRENT_READ",
+    "NO_LEADER",
+    "NO_PARTS",
+    "NO_READER",
+    "NO_RESULT",
+    "OUT_OF_TIME",
+    "OVERLOADED",
+    "PARTS_LOST",
+    "ROWS_LOST",
+    "STALE",
+    "TIMED_OUT",
+    "UNKNOWN",
+    "UNKNOWN_CHANGE",
+    "gateway_full",
+    "no_leader_because",
+]
+
+NO_LEADER = (
+    "No server leads the cluster at the moment: a majority of its servers is needed. Nothing was "
+    "done; try again."
+)
+NO_CURRENT_READ = (
+    "A read must show every write that was acknowledged before it, and without a majority of the "
+    "cluster's servers nobody can say which these are. Nothing was done; try again. To read the "
+    "data that a server has, however old it is, set rayft.read: local in the transaction's "
+    "metadata."
+)
+INTERRUPTED = (
+    "The client stopped the request with a RESET. A write that was no part of a transaction may be "
+    "done all the same; read the data to find out."
+)
+NO_PARTS = (
+    "Only a query that reads the graph can be read in parts, and no statement about the servers or "
+    "users. Nothing was done."
+)
+PARTS_LOST = (
+    "The server that kept the state of the graph for this read was lost, or does not answer. Begin "
+    "the read again."
+)
+LEAVING = (
+    "This server is being stopped, or leaves the cluster. Nothing was done; use another server."
+)
+OVERLOADED = "The server has too many writes waiting. Nothing was done; try again."
+NO_READER = (
+    "No server of the cluster can answer: none can be reached, or those that can have just "
+    "started and are not up to date yet. Nothing was done; try again."
+)
+OUT_OF_TIME = "The request timed out before a leader could execute it. Nothing was done; try again."
+ROWS_LOST = (
+    "The write was committed, but the rest of its rows is lost with the server that had them. Do "
+    "not run it again; read the data with another query."
+)
+STALE = (
+    "No server that can be reached from here is up to date: they have not heard from a leader "
+    "for some time, so their data may be old. Nothing was done; use another server. To read that "
+    "data all the same, set rayft.read: local in the transaction's metadata."
+)
+NOT_ANSWERED = (
+    "The outcome could not be determined in time, because no majority of the servers answers. "
+    "Ask again."
+)
+UNKNOWN = (
+    "The outcome of this write is unknown: its server was lost, and no other one could say in "
+    "time whether the write was committed. Check the data before you run it again. To find out "
+    "such outcomes, give your transactions a rayft.transaction_id and use SHOW TRANSACTION "
+    "OUTCOME."
+)
+UNKNOWN_CHANGE = (
+    "It is unknown whether this was done, because no majority of the servers answered in time. "
+    "SHOW SERVERS shows it as soon as one does."
+)
+NOT_SERIALIZABLE = (
+    "The leader runs an older version, which has no serializable transactions. Nothing was done. "
+    "Try again when it is upgraded, or use the isolation level 'snapshot'."
+)
+ISOLATED = (
+    "This server has lost its connection to a majority of the cluster, and does not lead any more. "
+    "Nothing was done; use another server."
+)
+NO_ANSWER = "The server did not answer in time. Nothing of the transaction was done."
+TIMED_OUT = (
+    "The transaction was open for longer than its timeout and was closed. Nothing of it was done. "
+    "Raise the timeout, or end the transaction sooner."
+)
+NO_RESULT = "There is no open result to read from. Run a query first."
+NOT_ALONE = (
+    "A statement that changes users or the database's settings must be the only one in its "
+    "transaction. Nothing of the transaction was done."
+)
+
+
+def gateway_full(what: str) -> str:
+    """The refusal of a gateway that waits for the answers to too much."""
+    return f"This gateway is already waiting for {what}. Nothing was done; try again."
+
+
+def no_leader_because(silent: Mapping[int, int | None]) -> str:
+    """``NO_LEADER``, and which servers are silent, for how many seconds if that is known."""
+    if not silent:
+        return NO_LEADER
+    since = [f"{i} (for {s} s)" if s is not None else str(i) for i, s in silent.items()]
+    return f"{NO_LEADER} Servers that do not answer: {', '.join(since)}."

@@ -1,0 +1,99 @@
+"""Collects the requests for one server, so that they travel in one message.
+
+A message costs both sides the same however few requests it has, and clients that were answered
+together come back together. So the first of many such clients wait briefly for the others.
+"""
+
+from __future__ import annotations
+
+import asyncio
+from collections.abc import Callable, Iterator
+
+from rayft.actors import limits
+from rayft.actors.rpc.codec import MESSAGE_BYTES_MAX, encode_requests
+from rayft.actors.rpc.requests import Request
+
+__all__ = ["RequestBatcher"]
+
+# If recent messages had at least so many replies, requests wait for this fraction of that number.
+BATCH_MIN = 6
+BATCH_FRACTION = 0.8
+BATCH_DECAY = 0.75
+# No request waits for others for longer than this.
+LINGER_SECONDS = 0.004
+
+
+class RequestBatcher:
+    """The outbox for one life of a server, which reads formats up to ``server_format``.
+
+    ``send`` takes a message, and may raise. ``lost`` is told of each request that was not sent.
+    """
+
+    def __init__(
+        self,
+        loop: asyncio.AbstractEventLoop,
+        server_format: int,
+        send: Callable[[bytes], None],
+        lost: Callable[[Request], None],
+    ) -> None:
+        self._loop = loop
+        self._format = server_format
+        self._send = send
+        self._lost = lost
+        self._requests: list[Request] = []
+        self._urgent = 0  # how many of them a client waits for
+        self._flushing = False  # they leave at the end of this turn of the loop
+        self._lingering = False  # a timer is set that sends whatever waits then
+        self._expected = 0.0  # how many replies lately came in one message
+
+    def on_replies(self, count: int) -> None:
+        """Take note of how many replies came in one message."""
+        self._expected = max(float(count), self._expected * BATCH_DECAY)
+
+    def put(self, request: Request, *, urgent: bool = True) -> None:
+        """Send a request soon. One that is not ``urgent`` waits for the next message."""
+        self._requests.append(request)
+        self._urgent += urgent
+        if self._flushing:
+            return
+        expected = self._expected
+        if urgent and (expected < BATCH_MIN or self._urgent >= BATCH_FRACTION * expected):
+            self._flushing = True
+            self._loop.call_soon(self._flush)
+        elif not self._lingering:
+            self._lingering = True
+            self._loop.call_later(LINGER_SECONDS, self._end_lingering)
+
+    def close(self) -> None:
+        """Drop what waits, because the server is lost."""
+        self._requests = []
+
+    def _end_lingering(self) -> None:
+        self._lingering = False
+        self._flush()
+
+    def _flush(self) -> None:
+        batch, self._requests = self._requests, []
+        self._flushing, self._urgent = False, 0
+        for piece in _messages(batch):
+            try:
+                self._send(encode_requests(piece, self._format))
+            except Exception:
+                for request in piece:
+                    self._lost(request)
+
+
+def _messages(batch: list[Request]) -> Iterator[list[Request]]:
+    """The batch in pieces that fit into a message each. A larger request travels alone."""
+    piece: list[Request] = []
+    size = 0
+    for request in batch:
+        request_bytes = request.size
+        full = len(piece) == limits.BATCH_REQUESTS_MAX or size + request_bytes > MESSAGE_BYTES_MAX
+        if piece and full:
+            yield piece
+            piece, size = [], 0
+        piece.append(request)
+        size += request_bytes
+    if piece:
+        yield piece

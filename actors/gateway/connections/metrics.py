@@ -1,0 +1,134 @@
+"""What a gateway tells Prometheus: its clients, how long it took to answer them, and its server.
+
+Requests are counted as they are answered. A server is asked for its numbers when somebody wants to
+see them; one that does not answer within a second is down, and has none.
+"""
+
+from __future__ import annotations
+
+import asyncio
+import time
+from bisect import bisect_left
+from collections.abc import Iterable
+from itertools import accumulate
+from typing import Any
+
+from prometheus_client import CollectorRegistry, Gauge, generate_latest
+from prometheus_client.core import HistogramMetricFamily
+from prometheus_client.registry import Collector
+
+from rayft.actors.errors import RayftError
+from rayft.actors.gateway.cluster.caller import Caller
+from rayft.actors.gateway.cluster.router import Router
+from rayft.actors.gateway.cluster.steps import ServerLost
+from rayft.actors.gateway.commands.statements import gather_administration
+from rayft.actors.limits import INFORMATION_SECONDS_MAX
+from rayft.actors.rpc import requests
+from rayft.graph.errors import GraphError
+
+__all__ = ["Metrics"]
+
+SECONDS = (0.001, 0.003, 0.01, 0.03, 0.1, 0.3, 1.0, 3.0, 10.0, 30.0, 100.0)
+
+_VOTERS = ("leader", "follower", "witness")  # roles in SHOW SERVERS
+
+# By the items of SHOW STORAGE INFO.
+_STORAGE = {
+    "vertex_count": ("rayft_nodes", "Nodes in the graph"),
+    "edge_count": ("rayft_relationships", "Relationships in the graph"),
+    "memory_usage": ("rayft_memory_bytes", "Resident memory of the server"),
+    "disk_usage": ("rayft_disk_bytes", "Size of the server's data directory"),
+}
+
+
+class RequestTimes(Collector):
+    """A histogram that one thread fills: the library's own takes two locks for each request."""
+
+    def __init__(self) -> None:
+        # By request and outcome: how many are in each bucket and in none, and their seconds.
+        self._kinds: dict[tuple[str, str], list[float]] = {}
+        self._created: dict[tuple[str, str], float] = {}
+
+    def answered(self, request: str, outcome: str, seconds: float) -> None:
+        """A Bolt request, by the name of its message, was answered after so long."""
+        numbers = self._kinds.get((request, outcome))
+        if numbers is None:
+            numbers = self._kinds[request, outcome] = [0] * (len(SECONDS) + 2)
+            self._created[request, outcome] = time.time()
+        numbers[bisect_left(SECONDS, seconds)] += 1
+        numbers[-1] += seconds
+
+    def collect(self) -> Iterable[HistogramMetricFamily]:
+        name, labels = "rayft_bolt_request_seconds", ("request", "outcome")
+        family = HistogramMetricFamily(name, "From a Bolt request to its answer", labels=labels)
+        bounds = [*map(str, SECONDS), "+Inf"]
+        for kind, (*counts, seconds) in self._kinds.items():
+            family.add_metric(kind, list(zip(bounds, accumulate(counts), strict=True)), seconds)
+            named = dict(zip(labels, kind, strict=True))
+            family.add_sample(f"{name}_created", named, self._created[kind])
+        return [family]
+
+
+class Metrics:
+    """Of one gateway. Belongs to its event loop."""
+
+    def __init__(self, router: Router) -> None:
+        self._router = router
+        self._caller = Caller(router)
+        self._registry = CollectorRegistry()
+        self._clients = Gauge(
+            "rayft_bolt_clients", "Bolt connections of this gateway", registry=self._registry
+        )
+        self.requests = RequestTimes()
+        self._registry.register(self.requests)
+        self._up = self._gauge("rayft_server_up", "Whether the server answers")
+        self._ails = self._gauge("rayft_server_ailing", "Whether it has no good graph at present")
+        self._leads = self._gauge("rayft_leader", "Whether the server leads")
+        self._term = self._gauge("rayft_term", "The server's term")
+        self._storage = {item: self._gauge(*names) for item, names in _STORAGE.items()}
+        self._member_up = self._gauge("rayft_member_up", "Whether the leader hears the member")
+        self._voter = self._gauge("rayft_member_voter", "Whether the member votes")
+        self._lag = self._gauge("rayft_member_lag", "Log entries that the member lacks")
+        self._told = [self._ails, self._leads, self._term, self._member_up, self._lag]
+        self._told += [self._voter, *self._storage.values()]
+
+    def _gauge(self, name: str, text: str) -> Gauge:
+        return Gauge(name, text, ("server",), registry=self._registry)
+
+    async def text(self) -> str:
+        """All of it, in Prometheus' format."""
+        storage, raft, members = await self._ask()
+        # From here on nothing waits, so two who ask at once cannot mix what they are told.
+        for gauge in self._told:
+            gauge.clear()
+        home = self._router.view.home
+        self._clients.set(len(self._router.clients))
+        self._up.labels(home).set(raft is not None)
+        if raft is not None:
+            self._leads.labels(home).set(raft[0])
+            self._term.labels(home).set(raft[1])
+            self._ails.labels(home).set(any(item == "health" for _, item, _ in storage))
+        for _, item, value in storage:
+            if item in self._storage:
+                self._storage[item].labels(home).set(value)
+        for member in members:
+            self._member_up.labels(member["id"]).set(member["health"] == "up")
+            self._voter.labels(member["id"]).set(member["role"] in _VOTERS)
+            if member["lag"] is not None:
+                self._lag.labels(member["id"]).set(member["lag"])
+        return generate_latest(self._registry).decode()
+
+    async def _ask(self) -> tuple[list[Any], Any, Iterable[dict[str, Any]]]:
+        """Of the own server: its storage and (leads, term), and the members if it leads."""
+        storage: list[Any] = []
+        raft, home = None, self._router.view.home
+        try:
+            async with asyncio.timeout(INFORMATION_SECONDS_MAX):
+                storage = await self._caller.ask(home, requests.StorageInfo())
+                raft = await self._caller.ask(home, requests.RaftInfo())
+                if raft[0]:
+                    columns, rows = await gather_administration(self._caller, b"SHOW SERVERS")
+                    return storage, raft, [dict(zip(columns, row, strict=True)) for row in rows]
+        except (GraphError, RayftError, ServerLost, TimeoutError):
+            pass
+        return storage, raft, ()

@@ -1,0 +1,65 @@
+"""What a session hands to whoever runs it: ``Ready``, and the steps that need the event loop."""
+
+from __future__ import annotations
+
+from collections.abc import Awaitable, Callable
+from typing import Any
+
+from msgspec import Struct
+
+from rayft.actors.gateway.cluster.steps import Step
+from rayft.actors.rpc.requests import Request, Statement
+
+__all__ = ["Answered", "Apply", "Drain", "Execute", "HeldChange", "LogOn", "Ready"]
+
+# A change of users or settings that is made when its transaction commits. It returns its log index.
+HeldChange = Callable[[], Awaitable[int]]
+
+
+class Drain(Step):
+    """Wait until the client has read enough of what it was sent."""
+
+
+class LogOn(Step):
+    """Check a token of HELLO or LOGON. The result is a ``Login``."""
+
+    token: dict[str, Any]
+
+
+class Execute(Step):
+    """Execute a command: a statement that is not, or not only, a query of the graph.
+
+    The result is a ``Reply`` with the whole answer, or the ``Statement`` that a server is to run.
+    """
+
+    statement: Statement
+    explicit: bool  # the command is part of an explicit transaction
+    read_only: bool
+    held: list[HeldChange] | None  # takes a change; None if the transaction has run a query
+
+
+class Apply(Step):
+    """Make a change that a transaction has held back. The result is its log index."""
+
+    change: HeldChange
+
+
+class Answered(Struct):
+    """A Bolt request was answered after ``seconds``."""
+
+    request: Any
+    seconds: float
+    code: str = ""  # of its failure; empty if it succeeded
+    user: str = ""  # who asked, or who failed to log on
+    interrupted: bool = False
+
+
+class Ready(Struct):
+    """All that a session wants done, in this order."""
+
+    abandon: bool = False  # give up the step that is under way
+    output: list[bytes] = []  # for the client
+    notices: list[tuple[Request, int]] = []  # for ``Router.notify``
+    answered: list[Answered] = []  # for the metrics and the audit log
+    step: Step | None = None  # to be started; ``Session.resume`` takes its result
+    close: bool = False  # end the connection

@@ -1,0 +1,205 @@
+"""A client's transaction as its gateway sees it, whatever the protocol. It does no I/O.
+
+Every statement of the graph runs in a ``Transaction``. The server hears of the transaction with its
+first statement. An autocommit transaction has no other, and that request commits it, too.
+
+The gateway keeps no rows. A ``Result`` only says where the next ones are, so a slow client holds
+memory nowhere but in the server's cursor.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Callable
+
+from msgspec import Struct
+
+from rayft.actors.errors import NotDone, NotLeader
+from rayft.actors.gateway.cluster import error_texts
+from rayft.actors.gateway.cluster.client import Client
+from rayft.actors.gateway.cluster.delivery import Delivery
+from rayft.actors.gateway.cluster.steps import ServerLost, Steps
+from rayft.actors.gateway.session.failures import RequestFailed, leader_switched, rows_lost
+from rayft.actors.rpc.replies import Reply, Status
+from rayft.actors.rpc.requests import (
+    Backup,
+    Begin,
+    Commit,
+    Discard,
+    Pull,
+    ReadPart,
+    Release,
+    Request,
+    Rollback,
+    Run,
+    Statement,
+)
+from rayft.bolt import status as codes
+
+__all__ = ["Result", "Transaction"]
+
+ROLLBACK_SECONDS_MAX = 5.0
+_SUCCESSES = (Status.DONE, Status.MORE, Status.PARTIAL)
+
+
+class Result(Struct):
+    """The newest reply about a statement's result, and the cursor that has its other rows."""
+
+    reply: Reply
+    cursor: int = 0
+    committed: bool = False  # the statement has written, and is committed
+
+
+class Transaction:
+    """The transaction that ``begin`` describes. Its methods are generators of steps.
+
+    They raise ``RequestFailed``, and what ``Delivery`` raises. ``notify`` sends a request that has
+    no reply to a server.
+    """
+
+    __slots__ = (
+        "_client",
+        "_deadline",
+        "_delivery",
+        "_index",
+        "_notify",
+        "_term",
+        "_unwritten",
+        "begin",
+        "server",
+        "used",
+    )
+
+    def __init__(
+        self,
+        delivery: Delivery,
+        client: Client,
+        begin: Begin,
+        notify: Callable[[Request, int], None],
+    ) -> None:
+        delivery.check_open()
+        self.begin = begin
+        self.server = 0  # until a server has begun the transaction
+        self.used = False  # a statement has run on that server
+        self._delivery = delivery
+        self._client = client
+        self._notify = notify
+        self._term = 0  # in which that server must lead; 0 in read mode
+        self._deadline = delivery.view.clock() + delivery.queries.seconds(begin.timeout_ms)
+        self._index = 0  # the log index of the state that the transaction reads
+        self._unwritten = False  # the server has said that there is nothing to commit
+
+    def run(self, statement: Statement) -> Steps[Result]:
+        """Run a statement, and fetch the first rows that it asks for."""
+        self.used = True
+        if not self.server:
+            reply = yield from self.open(statement)
+            if reply.head or self.begin.autocommit:  # servers of format 2 answer BEGIN alone
+                return Result(reply, self.begin.id, reply.committed)
+        request = Run(transaction=self.begin.id, statement=statement)
+        return Result((yield from self._ask(request)), request.id)
+
+    def open(self, statement: Statement | None = None, *, away: bool = False) -> Steps[Reply]:
+        """Have a server begin the transaction; with ``away``, a follower if there is one."""
+        begin, delivery = self.begin, self._delivery
+        left = self._deadline - delivery.view.clock()
+        if left <= 0:
+            raise RequestFailed(codes.TRANSACTION_TIMED_OUT, error_texts.TIMED_OUT)
+        begin.statement, begin.timeout_ms = statement, max(1, round(left * 1000))
+        if begin.autocommit and not begin.read_only:
+            answer = yield from delivery.write(self._client, begin)
+        else:
+            answer = yield from delivery.read(self._client, begin, away=away)
+        begin.statement = None  # its parameters may be large
+        self.server = answer.server
+        self._checked(answer.reply)
+        if not begin.autocommit:
+            self._term = 0 if begin.read_only else answer.term
+            delivery.open_transactions.add(begin.id)
+        return answer.reply
+
+    def back_up(self, statement: Statement) -> Steps[Result]:
+        """Run BACKUP DATABASE, on any server that has the transaction's bookmark."""
+        request = Backup(
+            statement=statement,
+            read_only=True,
+            bookmark=self.begin.bookmark,
+            timeout_ms=self.begin.timeout_ms,
+        )
+        answer = yield from self._delivery.read(self._client, request)
+        self.server = answer.server
+        return Result(self._checked(answer.reply), request.id)
+
+    def read_part(self, server: int, request: ReadPart) -> Steps[Result]:
+        """Read a part of a result in the state of another transaction, which ``server`` has."""
+        self.server, request.timeout_ms = server, self.begin.timeout_ms
+        try:
+            reply = yield from self._delivery.ask(self._client, request, server)
+        except (ServerLost, TimeoutError):
+            raise RequestFailed(codes.TRANSACTION_TERMINATED, error_texts.PARTS_LOST) from None
+        return Result(self._checked(reply), request.id)
+
+    def fetch(self, result: Result, rows: int | None) -> Steps[Reply]:
+        """Fetch so many more rows of a result (-1: all), or with None discard the rest."""
+        cursor = result.cursor
+        try:
+            result.reply = yield from self._ask(
+                Discard(cursor=cursor) if rows is None else Pull(cursor=cursor, rows=rows)
+            )
+        except (RequestFailed, NotDone) as error:
+            if result.committed:
+                raise rows_lost() from error
+            raise
+        return result.reply
+
+    def commit(self) -> Steps[int]:
+        """Commit an explicit transaction, and return the log index for its bookmark.
+
+        One that has only read is committed here, unless its server may have ended it.
+        """
+        if not self.server:
+            yield from self.open()
+        delivery, identity = self._delivery, self.begin.id
+        intact = identity in delivery.open_transactions and delivery.view.clock() < self._deadline
+        self.forget()
+        if self._unwritten and intact:
+            self._notify(Release(transaction=identity), self.server)
+            return self._index
+        request = Commit(transaction=identity)
+        reply = yield from delivery.commit(self._client, request, self.server, self._term)
+        if reply.status in (Status.ABSENT, Status.NOT_LEADER):
+            raise leader_switched()
+        return self._checked(reply).index
+
+    def rollback(self) -> Steps[None]:
+        """Roll an explicit transaction back. If its server is lost, nothing of it is left."""
+        self.forget()
+        if self.server:
+            request = Rollback(transaction=self.begin.id)
+            try:
+                yield from self._delivery.ask(
+                    self._client, request, self.server, seconds=ROLLBACK_SECONDS_MAX
+                )
+            except (ServerLost, TimeoutError):
+                pass
+
+    def forget(self) -> None:
+        """Drop what the gateway keeps of the transaction."""
+        self._delivery.open_transactions.discard(self.begin.id)
+
+    def _ask(self, request: Request) -> Steps[Reply]:
+        """Ask the server that has the transaction, and fail as soon as that server is lost."""
+        try:
+            reply = yield from self._delivery.ask(self._client, request, self.server, self._term)
+        except ServerLost:
+            raise leader_switched(read=self.begin.read_only) from None
+        except TimeoutError:
+            raise RequestFailed(codes.TRANSACTION_TIMED_OUT, error_texts.NO_ANSWER) from None
+        return self._checked(reply)
+
+    def _checked(self, reply: Reply) -> Reply:
+        self._index, self._unwritten = reply.index, reply.unwritten
+        if reply.status in _SUCCESSES:
+            return reply
+        if reply.status is Status.FAILED:
+            raise RequestFailed(reply.head.decode(), reply.body.decode(), reply.tail.decode())
+        raise NotLeader(error_texts.NO_LEADER)
