@@ -122,11 +122,11 @@ _SPAN_MIN = 64
 class Chunk:
     """The cells of 4,096 ids, and the epoch that may write them in place.
 
-    ``digest`` and ``codes`` are kept by ``digest.py`` and ``value_codes.py`` for as long as nobody
-    writes: None means not known.
+    ``digest``, ``codes`` and ``counts`` are kept by ``digest.py``, ``value_codes.py`` and
+    ``procedures/chunk_counts.py`` for as long as nobody writes: None means not known.
     """
 
-    __slots__ = ("arrays", "codes", "digest", "epoch")
+    __slots__ = ("arrays", "codes", "counts", "digest", "epoch")
 
     def __init__(
         self, epoch: Epoch | None, arrays: Arrays, digest: bytes | None = None, codes: Any = None
@@ -135,6 +135,7 @@ class Chunk:
         self.arrays = arrays
         self.digest = digest
         self.codes = codes
+        self.counts: Any = None
 
 
 class _Flat:
@@ -198,7 +199,7 @@ class Chunked:
             chunk = Chunk(self.epoch, tuple([array.copy() for array in chunk.arrays]))
             self.chunks[number] = chunk
         else:
-            chunk.digest = chunk.codes = None
+            chunk.digest = chunk.codes = chunk.counts = None
         if self._flat is not None:
             self._flat.mark(number)
         return chunk.arrays
@@ -282,6 +283,7 @@ class Chunked:
             for view, source in zip(views, chunk.arrays, strict=True):
                 view[:] = source
             self.chunks[number] = Chunk(None, views, chunk.digest, chunk.codes)
+            self.chunks[number].counts = chunk.counts
         self._flat = _Flat(arrays, np.zeros(chunk_count + 2, np.bool_), False)
 
     def memory_bytes(self) -> int:

@@ -54,7 +54,7 @@ def _graph(call: Call, config: Config) -> Iterator[Any]:
     the other, and ``count`` all of the type. Ids are negative: nothing of it is stored.
     """
     root, choice = call.root, _Choice(config)
-    joined = joined_labels(survey(root, call.budget))
+    joined = joined_labels(survey(root, call.budget, properties=False))
     labels = [label for label in sorted(root.labels()) if choice.has_label(label)]
     ids = {label: -number for number, label in enumerate(labels, 1)}
     nodes = [
@@ -74,7 +74,7 @@ def _graph(call: Call, config: Config) -> Iterator[Any]:
 
 def _ends(call: Call) -> tuple[Counter[tuple[str, str]], Counter[tuple[str, str]]]:
     """(label, type) -> how many relationships begin, and how many end, at such nodes."""
-    found = call.memo.setdefault("survey", survey(call.root, call.budget))
+    found = survey(call.root, call.budget, properties=False)
     leaving: Counter[tuple[str, str]] = Counter()
     entering: Counter[tuple[str, str]] = Counter()
     for (name, source, target), group in found.connections.items():

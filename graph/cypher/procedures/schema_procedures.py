@@ -104,7 +104,7 @@ _LABEL_GRAPH = (("nodes", "list of node"), ("relationships", "list of relationsh
 
 def _visualization(call: Call, arguments: Row) -> list[Chunk]:
     """Nodes and relationships that stand for labels and types. Their ids are negative."""
-    joined = joined_labels(survey(call.root, call.budget))
+    joined = joined_labels(survey(call.root, call.budget, properties=False))
     labels = {label: -number for number, label in enumerate(call.root.labels(), 1)}
     nodes = [Node(id, (label,), _shown_label(call.root, label)) for label, id in labels.items()]
     relationships = [
@@ -149,7 +149,7 @@ _META = (
 def _meta(call: Call, arguments: Row) -> list[Chunk]:
     """One row for each property of a label or type, and one for what each label is joined by.
 
-    The whole graph is read, so ``sample`` in the configuration has nothing to choose.
+    The whole graph is counted, so ``sample`` in the configuration has nothing to choose.
     """
     root = call.root
     found = survey(root, call.budget)

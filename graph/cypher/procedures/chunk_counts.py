@@ -1,0 +1,186 @@
+"""Counters of what each chunk of 4,096 nodes or relationships holds, for ``graph_schema.py``.
+
+A chunk keeps its counters until somebody writes to it (``Chunk.counts``), and all roots that share
+the chunk share them. So writes pay nothing, and a survey counts only the chunks that were written
+since the last one. Counters that depend on other chunks, of labels or of a property, remember the
+*stamps* of those: a stamp is an object that a chunk loses when it is written to.
+
+The counters of relationships depend on the labels of their ends, which may be in any chunk. They
+remember the counters of all nodes that they were made with, and stay valid as long as no node that
+existed then has other labels now.
+"""
+
+from __future__ import annotations
+
+from collections import Counter
+from collections.abc import Callable, Hashable, Iterator, Sequence
+from dataclasses import dataclass, field, replace
+from typing import Any
+
+import numpy as np
+import numpy.typing as npt
+
+from rayft.graph.cypher.runtime.budget import Budget
+from rayft.graph.storage import columns
+from rayft.graph.storage.chunked import CHUNK_BITS, CHUNK_IDS, CHUNK_MASK, Chunk
+from rayft.graph.storage.property_types import type_of
+from rayft.graph.storage.store import Root
+from rayft.graph.values.vector import IntArray, Vector
+
+__all__ = ["ChunkCounts", "node_counts", "relationship_counts"]
+
+_TYPES = {
+    columns.BOOLEAN: "BOOLEAN",
+    columns.INTEGER: "INTEGER",
+    columns.FLOAT: "FLOAT",
+    columns.STRING: "STRING",
+}
+
+# (place of a group, type of value as in ``property_types.py``) -> how many entities have it.
+TypeCounts = Counter[tuple[int, str]]
+
+
+@dataclass(frozen=True, slots=True, eq=False)
+class ChunkCounts:
+    """The entities of one chunk in groups.
+
+    A group of nodes is named by its labels, and one of relationships by its type and the labels
+    of both ends.
+    """
+
+    number: int  # of the chunk
+    groups: Sequence[Any]
+    sizes: Sequence[int]
+    places: npt.NDArray[np.int16]  # for each id of the chunk: that of its group, or -1
+    basis: Any  # what the groups depend on besides the chunk itself
+    # Key -> the stamp of the column's chunk, and what was counted in it.
+    _types: dict[str, tuple[Hashable, TypeCounts]] = field(default_factory=dict)
+
+    def types(
+        self, key: str, column: columns.Column, read: Callable[[IntArray, str], Vector]
+    ) -> TypeCounts | None:
+        """The types of one property in each group; None if no entity here has the property."""
+        chunk = column.chunks.get(self.number)
+        if chunk is None:
+            return None
+        stamp, known = _stamp(chunk), self._types.get(key)
+        if known is not None and known[0] is stamp:
+            return known[1]
+        tags = np.where(self.places >= 0, chunk.arrays[0], columns.NULL)
+        table = np.bincount(np.maximum(self.places, 0).astype(np.int64) * columns.TAGS + tags)
+        found: TypeCounts = Counter()
+        for cell in np.flatnonzero(table).tolist():
+            place, tag = divmod(cell, columns.TAGS)
+            if tag in _TYPES:
+                found[place, _TYPES[tag]] = table.item(cell)
+        offsets = np.flatnonzero(tags == columns.OBJECT)
+        if len(offsets):
+            values = read(offsets + (self.number << CHUNK_BITS), key).to_list()
+            found.update(zip(self.places[offsets].tolist(), map(type_of, values), strict=True))
+        self._types[key] = stamp, found
+        return found
+
+
+def _stamp(chunk: Chunk) -> Hashable:
+    if chunk.counts is None:
+        chunk.counts = object()
+    stamp: Hashable = chunk.counts
+    return stamp
+
+
+def _counted(
+    number: int, offsets: IntArray, places: IntArray, groups: Sequence[Any], basis: Any
+) -> ChunkCounts:
+    all_places = np.full(CHUNK_IDS, -1, dtype=np.int16)
+    all_places[offsets] = places
+    return ChunkCounts(number, groups, np.bincount(places).tolist(), all_places, basis)
+
+
+def node_counts(root: Root, budget: Budget) -> dict[int, ChunkCounts]:
+    """The counters of all nodes by chunk; groups are in the order of their first nodes."""
+    stamps: dict[int, list[Hashable]] = {}
+    for members in root.labels_members:
+        for number, chunk in members.chunks.items():
+            stamps.setdefault(number, []).append(_stamp(chunk))
+    found: dict[int, ChunkCounts] = {}
+    for number in root.alive.order():
+        chunk, basis = root.alive.chunks[number], stamps.get(number, [])
+        counts = chunk.counts
+        if counts is None or counts.basis != basis:
+            budget.check()
+            offsets = np.flatnonzero(chunk.arrays[0])
+            places, sets = root.label_sets(offsets + (number << CHUNK_BITS))
+            order = np.argsort(np.unique(places, return_index=True)[1])
+            groups = [sets[place] for place in order.tolist()]
+            counts = _counted(number, offsets, np.argsort(order)[places], groups, basis)
+            chunk.counts = counts
+        found[number] = counts
+    return found
+
+
+def relationship_counts(
+    root: Root, nodes: dict[int, ChunkCounts], budget: Budget
+) -> Iterator[ChunkCounts]:
+    """The counters of all relationships. ``nodes`` is what ``node_counts`` has returned."""
+    labels: _NodeLabels | None = None
+    judged: dict[int, tuple[Any, bool]] = {}  # holds each basis, so that its id stays its own
+    for number in root.table.order():
+        chunk = root.table.chunks[number]
+        counts = chunk.counts
+        if counts is not None and id(counts.basis) not in judged:
+            judged[id(counts.basis)] = counts.basis, _labels_are_kept(counts.basis, nodes)
+        if counts is not None and judged[id(counts.basis)][1]:
+            counts = replace(counts, basis=nodes)
+        else:
+            budget.check()
+            labels = labels or _NodeLabels(nodes, root.next_node_id)
+            counts = _count_relationships(root, number, labels, nodes)
+        if not root.dangling:  # else some ends are deleted here, and have labels in other roots
+            chunk.counts = counts
+        yield counts
+
+
+def _labels_are_kept(before: dict[int, ChunkCounts], now: dict[int, ChunkCounts]) -> bool:
+    """Whether all nodes that both have have the same labels in both."""
+    for number, new in now.items():
+        old = before.get(number, new)
+        if old is not new:
+            place_now = {labels: place for place, labels in enumerate(new.groups)}
+            moved = np.array([*[place_now.get(labels, -1) for labels in old.groups], -1])
+            both = (old.places >= 0) & (new.places >= 0)
+            if (moved[old.places] != new.places)[both].any():
+                return False
+    return True
+
+
+class _NodeLabels:
+    """A number for the set of labels of each node. ``sets[0]`` is the empty set."""
+
+    def __init__(self, nodes: dict[int, ChunkCounts], next_node_id: int) -> None:
+        numbers: dict[tuple[str, ...], int] = {(): 0}
+        self._table = np.zeros((len(nodes) + 1, CHUNK_IDS), dtype=np.int32)
+        self._rows = np.zeros((next_node_id >> CHUNK_BITS) + 1, dtype=np.int64)
+        for row, (number, counts) in enumerate(nodes.items(), 1):
+            known = [numbers.setdefault(labels, len(numbers)) for labels in counts.groups]
+            self._table[row] = np.array([*known, 0])[counts.places]
+            self._rows[number] = row
+        self.sets = list(numbers)
+
+    def of(self, ids: IntArray) -> IntArray:
+        return self._table[self._rows[ids >> CHUNK_BITS], ids & CHUNK_MASK].astype(np.int64)
+
+
+def _count_relationships(
+    root: Root, number: int, labels: _NodeLabels, basis: dict[int, ChunkCounts]
+) -> ChunkCounts:
+    types, sources, targets = root.table.chunks[number].arrays
+    offsets = np.flatnonzero(types)
+    width = len(labels.sets)
+    ends = labels.of(sources[offsets]) * width + labels.of(targets[offsets])
+    codes, places = np.unique(ends * len(root.type_names) + types[offsets] - 1, return_inverse=True)
+    groups = []
+    for code in codes.tolist():
+        pair, type_number = divmod(code, len(root.type_names))
+        source, target = divmod(pair, width)
+        groups.append((root.type_name(type_number), labels.sets[source], labels.sets[target]))
+    return _counted(number, offsets, places, groups, basis)
