@@ -21,7 +21,7 @@ from rayft.graph.cypher.runtime.references import NodeRef, PathRef, Relationship
 from rayft.graph.cypher.runtime.semantics import crs_name
 from rayft.graph.values import Node, Relationship
 
-__all__ = ["CONVERSIONS", "from_json"]
+__all__ = ["CONVERSIONS", "from_json", "json_text", "json_value"]
 
 CONVERSIONS = Namespace()
 _INTEGERS = range(-(1 << 63), 1 << 63)
@@ -101,7 +101,7 @@ def _node_json(context: Context, node: Any) -> dict[str, Any]:
         found["labels"] = list(labels)
     properties = properties_from(context, node)
     if properties:
-        found["properties"] = _plain(context, properties)
+        found["properties"] = json_value(context, properties)
     return found
 
 
@@ -110,7 +110,7 @@ def _relationship_json(context: Context, value: Any) -> dict[str, Any]:
     ends = context.root.relationship_ends(ids)
     start, end = (_node_json(context, NodeRef(end.item(0))) for end in ends)
     found = {"id": str(value.id), "type": "relationship", "label": type_names(ids, context)[0]}
-    properties = _plain(context, properties_from(context, value))
+    properties = json_value(context, properties_from(context, value))
     return {
         **found,
         "start": start,
@@ -119,7 +119,7 @@ def _relationship_json(context: Context, value: Any) -> dict[str, Any]:
     }
 
 
-def _plain(context: Context, value: Any) -> Any:
+def json_value(context: Context, value: Any) -> Any:
     """What JSON can hold of a value."""
     if value is None or isinstance(value, (bool, int, str)):
         return value
@@ -138,17 +138,17 @@ def _plain(context: Context, value: Any) -> Any:
         order = names if flat else ("latitude", "longitude", "height")
         return {"crs": crs, **{name: held[name] for name in order}}
     if isinstance(value, PathRef):
-        return [_plain(context, item) for item in _list(value)]
+        return [json_value(context, item) for item in _list(value)]
     if isinstance(value, dict):
-        return {key: _plain(context, item) for key, item in value.items()}
+        return {key: json_value(context, item) for key, item in value.items()}
     if type(value) in (list, tuple):
-        return [_plain(context, item) for item in value]
+        return [json_value(context, item) for item in value]
     if isinstance(value, bytes):
         return list(value)
     return text_of(value)
 
 
-def _json(value: Any) -> str:
+def json_text(value: Any) -> str:
     text = json.dumps(value, ensure_ascii=False, separators=(",", ":"))
     check_chars(len(text))
     return text
@@ -158,7 +158,7 @@ def _json(value: Any) -> str:
     "apoc.convert.toJson(value :: ANY) :: STRING", "The value as JSON.", nulls=True, context=True
 )
 def to_json(context: Context, value: Any) -> str:
-    return _json(_plain(context, value))
+    return json_text(json_value(context, value))
 
 
 @CONVERSIONS.function(
@@ -169,7 +169,7 @@ def to_json(context: Context, value: Any) -> str:
 def to_sorted_json(context: Context, value: Any, ignore_case: bool) -> str:
     held = properties_from(context, value)
     order = sorted(held, key=lambda key: (key.lower() if ignore_case else key, key))
-    return _json({key: _plain(context, held[key]) for key in order})
+    return json_text({key: json_value(context, held[key]) for key in order})
 
 
 _STEP: Final = re.compile(r"\.?([^.\[\]]+)|\[(\d+|'[^']*'|\"[^\"]*\"|\*)\]")

@@ -6,6 +6,7 @@ from collections.abc import Iterator
 from typing import Any
 
 from rayft.graph.cypher.apoc.algorithms import ALGORITHMS
+from rayft.graph.cypher.apoc.export import EXPORT
 from rayft.graph.cypher.apoc.grouping import GROUPING
 from rayft.graph.cypher.apoc.merging import MERGING
 from rayft.graph.cypher.apoc.periodic import PERIODIC
@@ -46,6 +47,7 @@ def show(call: Call, part: str | None) -> Iterator[Any]:
 APOC_SPACES = (
     *NAMESPACES,
     ALGORITHMS,
+    EXPORT,
     GROUPING,
     MERGING,
     PERIODIC,

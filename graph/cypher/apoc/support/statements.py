@@ -12,11 +12,12 @@ from typing import Any
 
 from rayft.graph.cypher.literals import quoted_name
 from rayft.graph.cypher.operators.base import ONE_ROW, Execution
+from rayft.graph.cypher.runtime.evaluation import Context
 from rayft.graph.cypher.runtime.references import boxed
 from rayft.graph.cypher.syntax import Mode
 from rayft.graph.errors import CypherArgumentError, LimitError
 
-__all__ = ["run_statement", "with_variables"]
+__all__ = ["prepare_statement", "rows_of", "run_statement", "with_variables"]
 
 FORBIDDEN = "Neo.ClientError.Security.Forbidden"
 # A statement that runs itself must come to an end, before the stack does.
@@ -32,18 +33,23 @@ def with_variables(text: str, names: Mapping[str, Any]) -> str:
 def run_statement(
     execution: Execution, text: str, parameters: Mapping[str, Any] | None, *, writes: bool
 ) -> Iterator[dict[str, Any]]:
-    """The rows of a statement, as maps of values of the engine.
+    """The rows of a statement whose parameters are variables, too."""
+    given = dict(parameters or {})
+    prepared = prepare_statement(execution.context, with_variables(text, given), writes=writes)
+    yield from rows_of(execution, prepared, given)
+
+
+def prepare_statement(context: Context, text: str, *, writes: bool) -> Any:
+    """A statement that may run within the one of ``context``, prepared by the engine.
 
     Raises:
-        GraphError: it is wrong, it changes the graph where only reading is allowed, or it calls
-            what the user may not call.
+        GraphError: it is wrong, or it changes the graph where only reading is allowed.
     """
-    context, given = execution.context, dict(parameters or {})
     if context.nesting >= _NESTING_MAX:
         raise LimitError(f"Statements run within each other more than {_NESTING_MAX} levels deep.")
     if context.prepare is None:
         raise CypherArgumentError("A statement cannot run within this one.")
-    prepared = context.prepare(with_variables(text, given))
+    prepared = context.prepare(text)
     plain = prepared.local and prepared.mode is Mode.RUN and not prepared.in_transactions
     if prepared.kind == "schema" or not plain:
         raise CypherArgumentError(
@@ -56,6 +62,18 @@ def run_statement(
             " change the graph.",
             code=FORBIDDEN,
         )
+    return prepared
+
+
+def rows_of(
+    execution: Execution, prepared: Any, given: Mapping[str, Any]
+) -> Iterator[dict[str, Any]]:
+    """The rows of a prepared statement, as maps of values of the engine.
+
+    Raises:
+        GraphError: it fails, or it calls what the user may not call.
+    """
+    context = execution.context
     inner = replace(
         context,
         parameters={**given, **prepared.literals},

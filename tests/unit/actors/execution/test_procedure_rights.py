@@ -45,6 +45,8 @@ READING = [
     "CALL apoc.when(true, $s)",
     "CALL apoc.when(false, '', $s)",
     "CALL apoc.case([true, $s])",
+    "CALL apoc.export.json.query($s, null, {stream: true})",
+    "CALL apoc.export.csv.query($s, null, {stream: true})",
     "RETURN apoc.cypher.runFirstColumnMany($s, {})",
     "RETURN apoc.cypher.runFirstColumnSingle($s, {})",
     "SHOW PROCEDURES YIELD name LIMIT 1 RETURN apoc.cypher.runFirstColumnMany($s, {})",
@@ -71,7 +73,15 @@ DIRECTLY = ""
 WAYS = [DIRECTLY, *READING, *WRITING]
 LOGINS = {role: login for login, role in enumerate(ROLES, 10)}
 # These run strings, so they keep their bodies. Each of them is among the ways above.
-RUNNERS = ("apoc.cypher.", "apoc.when", "apoc.case", "apoc.do.", "do.", *PERIODIC.procedures)
+RUNNERS = (
+    "apoc.cypher.",
+    "apoc.when",
+    "apoc.case",
+    "apoc.do.",
+    "do.",
+    "apoc.export.",
+    *PERIODIC.procedures,
+)
 # These cannot be replaced: the parser turns the first into SET, and the engine makes the second.
 FIXED = ("db.create.set", "mg.")
 PROCEDURES = {

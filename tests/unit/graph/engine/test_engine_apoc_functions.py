@@ -24,9 +24,10 @@ def test_functions() -> None:
     assert not wrong, "\n".join(wrong)
 
 
-def test_procedures() -> None:
+@pytest.mark.parametrize("table", ["apoc_procedures.tsv", "apoc_export.tsv"])
+def test_procedures(table: str) -> None:
     graph, wrong = Graph(), []
-    for statement, wanted in lines("apoc_procedures.tsv"):
+    for statement, wanted in lines(table):
         answer = answer_to(graph, statement)
         if answer != wanted:
             wrong.append(f"{statement}: {answer}, not {wanted}")
