@@ -35,8 +35,10 @@ from rayft.graph.cypher.syntax import (
     Parameter,
     Projection,
     ShowCommand,
+    Variable,
 )
 from rayft.graph.cypher.syntax.server_tables import CHOSEN_BY, parameter_of
+from rayft.graph.cypher.syntax.trees import substitute
 
 if TYPE_CHECKING:
     from rayft.graph.cypher.parser.parser import Parser
@@ -136,7 +138,9 @@ def read_show(parser: Parser, mode: Mode) -> ShowCommand:
         yields = parser.yield_items()
         if parser.kinds[parser.at] in ("ORDER", "SKIP", "LIMIT"):
             order = parser.ordering(Projection((), True, False, (), None, None))
-        where = parser.expression() if parser.accept("WHERE") else None
+            keys = [replace(k, expression=_aliased(k.expression, yields)) for k in order.order_by]
+            order = replace(order, order_by=tuple(keys))
+        where = _aliased(parser.expression(), yields) if parser.accept("WHERE") else None
         returns = parser.projection() if parser.accept("RETURN") else None
     elif parser.accept("WHERE"):
         where = parser.expression()
@@ -157,13 +161,20 @@ def read_show_clause(parser: Parser, position: int) -> CallProcedure:
     if not parser.accept("YIELD") or parser.kinds[parser.at] == "*":
         _refuse_unnamed(parser, what, parser.kinds[parser.at] == "*")
     yields = parser.yield_items()
-    where = parser.expression() if parser.accept("WHERE") else None
+    where = _aliased(parser.expression(), yields) if parser.accept("WHERE") else None
     command = ShowCommand(what, Mode.RUN, yields, False, None, where, None, types, names)
     call = shown_rows(command, yields or (), position)
     if what not in CHOSEN_BY:
         return call
     rows = Parameter(parameter_of(what), position=position)
     return replace(call, name=f"@given {what}", arguments=(rows, *(call.arguments or ())))
+
+
+def _aliased(expression: Expression, yields: tuple[tuple[str, str], ...] | None) -> Expression:
+    """The WHERE and ORDER BY of YIELD may call a column by its own name, unless an alias has it."""
+    taken = {alias for _, alias in yields or ()}
+    hidden = [(column, alias) for column, alias in yields or () if column not in taken]
+    return substitute(expression, {Variable(column): Variable(alias) for column, alias in hidden})
 
 
 def _refuse_unnamed(parser: Parser, what: str, all_columns: bool) -> NoReturn:

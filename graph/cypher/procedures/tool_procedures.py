@@ -7,6 +7,7 @@ not collect queries, and says so.
 from __future__ import annotations
 
 import json
+import re
 from collections import Counter
 from collections.abc import Collection, Iterable, Mapping
 from typing import Any
@@ -66,6 +67,19 @@ def _alone(root: Root, arguments: Row) -> list[Row]:
     )
 
 
+def _query_jmx(root: Root, arguments: Row) -> list[Row]:
+    """There is no Java virtual machine, so a valid pattern matches no bean."""
+    if not _JMX_PATTERN.fullmatch(arguments[0] or ""):
+        raise CypherArgumentError(
+            f"{arguments[0]!r} is no pattern of JMX names. It has a domain and keys, as in"
+            " 'java.lang:type=Memory' or '*:*'.",
+            code="Neo.ClientError.Procedure.ProcedureCallFailed",
+        )
+    return []
+
+
+_JMX_PATTERN = re.compile(r"(?:[^:\n]*:(?:\*(?:,.+)?|[^=,:]+=.*))?")
+_UPGRADED = "The servers raise the format of their data by themselves: see SHOW SERVERS."
 _SECTIONS = ("GRAPH COUNTS", "TOKENS", "QUERIES")
 
 
@@ -261,6 +275,34 @@ _ALL = (
         _list_config,
         defaults=("",),
         description="Settings of Neo4j that hold here, with a text in their names.",
+    ),
+    Procedure(
+        "dbms.listCapabilities",
+        (),
+        (*_text("name", "description"), ("value", "any")),
+        lambda root, arguments: [],
+        description="Capabilities that plug-ins have registered: none, as in Neo4j.",
+    ),
+    Procedure(
+        "dbms.queryJmx",
+        _text("query"),
+        (*_text("name", "description"), ("attributes", "map")),
+        _query_jmx,
+        description="Beans of a Java virtual machine: there are none. Metrics are at /metrics.",
+    ),
+    Procedure(
+        "dbms.upgradeStatus",
+        (),
+        _text("status", "description", "resolution"),
+        lambda root, arguments: [("CURRENT", _UPGRADED, "Nothing needs to be done.")],
+        description="Whether dbms.upgrade() must be called after an upgrade: never.",
+    ),
+    Procedure(
+        "dbms.upgrade",
+        (),
+        _text("status", "upgradeResult"),
+        lambda root, arguments: [("CURRENT", "Success")],
+        description=f"Does nothing. {_UPGRADED}",
     ),
     *(
         Procedure(

@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from engine_support import Graph
+from engine_support import Graph, answer_to
 
 
 def test_cognee() -> None:
@@ -69,3 +69,31 @@ def test_spring_ai() -> None:
     )
     assert graph.run(delete, ids=["a"], transactionSize=10) == [(1,)]
     assert graph.run(search, **given, ks=[1, 2]) == [("y",)]
+
+
+def test_what_the_jdbc_driver_relies_on() -> None:
+    """It filters SHOW by the names of columns that it has renamed, and asks for capabilities."""
+    graph = Graph()
+    assert graph.run("CALL dbms.listCapabilities() YIELD name RETURN count(*)") == [(0,)]
+    for what, name in (("PROCEDURES", "apoc.meta.schema"), ("FUNCTIONS", "abs")):
+        asked = f"SHOW {what} YIELD name AS N ORDER BY N WHERE name = $name RETURN DISTINCT N"
+        assert graph.run(asked, name=name) == [(name,)]
+    for asked, rows in (
+        ("YIELD name AS n WHERE name = 'db.ping' WITH n RETURN n", [("db.ping",)]),
+        ("YIELD name AS n ORDER BY name LIMIT 1 RETURN n STARTS WITH 'algo.'", [(True,)]),
+        ("YIELD name AS n WHERE any(name IN [1] WHERE name = 1) AND n = 'db.ping'", [("db.ping",)]),
+        ("YIELD name AS mode, mode AS name WHERE mode = 'db.ping' RETURN name", [("READ",)]),
+    ):
+        assert graph.run(f"SHOW PROCEDURES {asked}") == rows
+    after = answer_to(graph, "SHOW PROCEDURES YIELD name AS n WHERE name = 'db.ping' RETURN name")
+    assert after == "! Neo.ClientError.Statement.SyntaxError"
+
+
+def test_what_monitoring_tools_ask() -> None:
+    graph = Graph()
+    for pattern in ("*:*", "neo4j.metrics:*", "java.lang:type=Memory,*"):
+        assert graph.run("CALL dbms.queryJmx($pattern)", pattern=pattern) == []
+    refused = answer_to(graph, "CALL dbms.queryJmx('nonsense')")
+    assert refused == "! Neo.ClientError.Procedure.ProcedureCallFailed"
+    assert graph.column("CALL dbms.upgradeStatus()") == ["CURRENT"]
+    assert graph.run("CALL dbms.upgrade()") == [("CURRENT", "Success")]
