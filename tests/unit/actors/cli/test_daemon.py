@@ -96,3 +96,16 @@ def test_a_wait_for_signals_ends(system: str) -> None:
     program = [sys.executable, "-c", WAIT]
     done = subprocess.run(program, env=variables, capture_output=True, text=True, timeout=60)
     assert done.stdout.split() == ["None", "True"], done.stderr
+
+
+def test_a_daemon_goes_on_when_its_log_cannot_be_written(
+    tmp_path: Path, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    """As on a full disk. The command fails once, and then ends well."""
+    files = DaemonFiles(tmp_path / "record", tmp_path / "missing" / "log")
+    fails_once = 'test -e "$0" || { touch "$0"; exit 1; }'
+    monkeypatch.setattr(daemon, "PROGRAM", ["sh", "-c", fails_once])
+    monkeypatch.setattr(daemon, "_next_signal", lambda *_: None)
+    keeper = daemon._Daemon([str(tmp_path / "has failed")], files)
+    assert keeper.run(keeper.begin()) == 0
+    assert (tmp_path / "has failed").exists()
