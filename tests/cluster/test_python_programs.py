@@ -117,7 +117,7 @@ else:
     raise AssertionError("nothing was raised")
 """,
     "with_modules_of_its_own": """
-import os, ray, rayft
+import ray, rayft, os
 ray.init()
 
 def uses_them(db):
