@@ -25,7 +25,7 @@ format
          log entries say when they were proposed, and how far the log is archived;
          rows by columns (``bolt/columns.py``); leases for reads; witnesses; a change log;
          serializable transactions; a default language
-4        users' functions that require a right;
+4        users' functions that require a right; addresses and nested metadata in the change log;
          typed requests between gateways and servers (``rpc/codec.py``)
 =======  ===========================================================================================
 
@@ -50,6 +50,7 @@ from rayft.graph.errors import GraphError
 
 __all__ = [
     "CHANGE_LOG",
+    "CHANGE_METADATA",
     "COLUMNS",
     "COMMITTED_RECORDS",
     "DEFAULT_LANGUAGE",
@@ -100,6 +101,8 @@ SERIALIZABLE_TRANSACTIONS = 3
 DEFAULT_LANGUAGE = 3
 # From here on a user's function may require a right.
 RESTRICTED_FUNCTIONS = 4
+# From here on a change has its connection's addresses, and maps and lists in its metadata.
+CHANGE_METADATA = 4
 
 # From here on a server reads typed requests, and a gateway hears which members are silent.
 TYPED_MESSAGES = 4

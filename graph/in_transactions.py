@@ -304,9 +304,10 @@ class BatchedStatement:
         if self._inner is not None:
             self._inner.done(result, name)
             return
+        held: Iterator[tuple[int, Any]] = result.chunks()  # the columns of a step are vectors
         chunks = [
             Chunk(dict(zip(result.fields, vectors, strict=True)), length)
-            for length, vectors in result.chunks()
+            for length, vectors in held
         ]
         batches = self._pieces[self._at].piece.batches
         if batches is None:  # clauses that write before a periodic call

@@ -111,6 +111,8 @@ class Begin(StateRequest, kw_only=True, tag=1):
     serializable: bool = False  # see ``execution/recording.py``
     idempotency_key: bytes = b""  # at most one transaction with this key is ever committed
     metadata: bytes = b""  # the client's own, for the change log: a PackStream map
+    client_address: str = ""  # both ends of the client's connection, for the change log
+    gateway_address: str = ""
     only_if_small: bool = False  # the server answers DECLINED if the statement may take long
 
     @property

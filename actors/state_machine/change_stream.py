@@ -24,11 +24,12 @@ from rayft.actors.rpc.requests import Begin
 from rayft.actors.state_machine.replica import Replica
 from rayft.bolt.errors import BoltError
 from rayft.bolt.records import decode_parameters
-from rayft.graph.cypher.procedures.change_procedures import identifier, metadata_list
+from rayft.graph.cypher.procedures.change_procedures import identifier
 from rayft.graph.cypher.temporal.values import date_time_of
 from rayft.graph.errors import CorruptionError, GraphError
 from rayft.graph.storage.changes.change_capture import captured
 from rayft.graph.storage.changes.change_log import OFF, LogSettings
+from rayft.graph.storage.changes.change_metadata import ChangeMetadata
 from rayft.graph.storage.store import Root
 from rayft.graph.storage.write_set import WriteSet
 from rayft.graph.storage.write_set_codec import decode, encode
@@ -71,8 +72,18 @@ class ChangeStream:
         began = now - timedelta(seconds=max(0.0, self._clock() - began_at))
         user = self._service.guard.name(request.login)
         mode = before.changes.mode
-        metadata = metadata_list(user, self._server_id, mode, began, now, _said(request))
-        write_set.capture = captured(before, write_set, metadata)
+        metadata = ChangeMetadata(
+            user,
+            self._server_id,
+            mode,
+            began,
+            now,
+            _client_metadata(request),
+            request.client_address,
+            request.gateway_address,
+        )
+        format_4 = self._replica.format >= formats.CHANGE_METADATA
+        write_set.capture = captured(before, write_set, metadata.values(format_4=format_4))
 
     def enter(self, write_set: WriteSet, encoded: bytes) -> None:
         """The head has taken a write set."""
@@ -151,7 +162,7 @@ class ChangeStream:
         return found
 
 
-def _said(request: Begin) -> dict[str, Any]:
+def _client_metadata(request: Begin) -> dict[str, Any]:
     """What the client says of its transaction. A write does not fail because of it."""
     try:
         return decode_parameters(request.metadata, HANDLE_DIALECT) if request.metadata else {}

@@ -37,6 +37,7 @@ class Client:
     address: str = ""  # host:port; empty for a Unix socket
     routed: bool = False  # its driver has a routing table, and so can turn to another gateway
     metadata: bytes = b""  # of its newest transaction, as a PackStream map
+    gateway_address: str = ""  # host:port at which it has reached the gateway
 
     def set_metadata(self, metadata: dict[str, Any] | None) -> None:
         """Keep a transaction's metadata for SHOW TRANSACTIONS, unless it is too large."""

@@ -76,8 +76,9 @@ class BoltProtocol(asyncio.Protocol):
         # uvloop's transports do not derive from asyncio.Transport.
         self._transport = transport = cast(asyncio.Transport, transport)
         transport.set_write_buffer_limits(high=limits.WRITE_BUFFER_BYTES_MAX)
-        client, peer = self.session.client, transport.get_extra_info("peername")
-        client.address = join_host_port(*peer[:2]) if isinstance(peer, tuple) else ""
+        client = self.session.client
+        client.address = _address(transport.get_extra_info("peername"))
+        client.gateway_address = _address(transport.get_extra_info("sockname"))
         self._router.clients[client.number] = client
         if self._services.audit is not None:
             self._trail = Trail(self._services.audit, client.address)
@@ -218,3 +219,8 @@ class BoltProtocol(asyncio.Protocol):
         """End the connection at once."""
         if self._transport is not None:
             self._transport.abort()
+
+
+def _address(name: Any) -> str:
+    """host:port of one end of a socket; empty for a Unix socket."""
+    return join_host_port(*name[:2]) if isinstance(name, tuple) else ""

@@ -45,12 +45,12 @@ class BoltFailure(Exception):
 
 
 class BoltClient(asyncio.Transport):
-    """See the module. ``peer``: the address of whoever asks by HTTP."""
+    """The transport of a session for one client of HTTP, whose connection has the ``ends``."""
 
-    def __init__(self, session: asyncio.Protocol, peer: Any) -> None:
+    def __init__(self, session: asyncio.Protocol, ends: Mapping[str, Any]) -> None:
         super().__init__()
         self._session = session
-        self._peer = peer
+        self._ends = ends
         self._greeted = False
         self._deframer = Deframer(RESULTS.message_bytes_max)
         self._answers: deque[bytes] = deque()
@@ -155,7 +155,7 @@ class BoltClient(asyncio.Transport):
         return self._closing
 
     def get_extra_info(self, name: str, default: Any = None) -> Any:
-        return self._peer if name == "peername" else default
+        return self._ends.get(name, default)
 
     def set_write_buffer_limits(self, high: int | None = None, low: int | None = None) -> None:
         """There is one limit, that of sockets."""

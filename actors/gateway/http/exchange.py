@@ -67,9 +67,9 @@ class Exchange(asyncio.Protocol):
     # ----------------------------------------------------------------- what handlers use
 
     @property
-    def peer(self) -> Any:
-        """The address of the client's socket."""
-        return self._transport.get_extra_info("peername")
+    def ends(self) -> dict[str, Any]:
+        """The addresses of both ends of the connection, by asyncio's names for them."""
+        return {name: self._transport.get_extra_info(name) for name in ("peername", "sockname")}
 
     def header(self, name: str) -> str:
         """Empty if there is none; several are joined."""

@@ -117,7 +117,7 @@ class QueryApi:
 
     async def _log_on(self, exchange: Exchange) -> BoltClient:
         """Raises ``Refused``."""
-        client = BoltClient(self._new_session(exchange.visitor), exchange.peer)
+        client = BoltClient(self._new_session(exchange.visitor), exchange.ends)
         agent = exchange.header("User-Agent")[:_AGENT_CHARS_MAX]
         try:
             await client.log_on(_token(exchange.header("Authorization")), f"HTTP {agent}".strip())

@@ -259,6 +259,9 @@ class Session:
         self._notifications = chosen(extra, self._default_notifications)
         self.client.set_metadata(extra.get("tx_metadata"))
         begin = options.begin_request(extra, queries, autocommit=autocommit)
+        if not begin.read_only:
+            begin.client_address = self.client.address
+            begin.gateway_address = self.client.gateway_address
         timeout_ms = begin.timeout_ms
         self._own_timeout = timeout_ms > 0 and queries.seconds(timeout_ms) < queries.seconds(0)
         self._transaction = Transaction(self._delivery, self.client, begin, self._notify)

@@ -34,7 +34,13 @@ _PROGRESS: Final = (
 )
 _BATCH_ROWS: Final = 20_000
 _JSON_FORMATS: Final = ("JSON_LINES", "ARRAY_JSON", "JSON", "JSON_ID_AS_KEYS")
-_QUOTES: Final = {True: "always", False: "none", **{q: q for q in ("always", "ifNeeded", "none")}}
+_QUOTES: Final[Mapping[Any, str]] = {
+    True: "always",
+    False: "none",
+    "always": "always",
+    "ifNeeded": "ifNeeded",
+    "none": "none",
+}
 
 
 def _run(

@@ -4,18 +4,18 @@ from __future__ import annotations
 
 import struct
 from base64 import urlsafe_b64decode, urlsafe_b64encode
-from collections.abc import Iterator, Mapping
+from collections.abc import Iterator
 from typing import Any, Final
-
-from neo4j.time import DateTime
 
 from rayft.graph.cypher.procedures.change_selectors import check_selectors, is_selected
 from rayft.graph.cypher.procedures.procedures import Call, Procedure, Procedures
 from rayft.graph.cypher.runtime.references import objects
+from rayft.graph.cypher.temporal.values import UTC
 from rayft.graph.errors import GraphError
 from rayft.graph.rights import Right
 from rayft.graph.storage.changes.change_events import LoggedTransaction
 from rayft.graph.storage.changes.change_log import FULL, OFF
+from rayft.graph.storage.changes.change_metadata import ChangeMetadata
 from rayft.graph.storage.store import Root
 from rayft.graph.values import UUID
 from rayft.graph.values.vector import Chunk
@@ -24,7 +24,6 @@ __all__ = [
     "CHANGE_PROCEDURES",
     "INVALID",
     "identifier",
-    "metadata_list",
 ]
 
 DISABLED: Final = "Neo.DatabaseError.ChangeDataCapture.Disabled"
@@ -89,34 +88,21 @@ def _earliest(root: Root, arguments: Row) -> list[Row]:
     return [(identifier(root, root.changes.first - 1),)]
 
 
-def metadata_list(
-    user: str, server: int, mode: str, began: DateTime, now: DateTime, said: Mapping[str, Any]
-) -> list[Any]:
-    """What ``captured`` keeps of a transaction, for ``_metadata`` to read.
-
-    ``said``: the client's own metadata. Maps and lists in it are kept as text.
-    """
-    flat: list[Any] = []
-    for name, value in said.items():
-        flat += (name, str(value) if isinstance(value, (dict, list)) else value)
-    return [user, server, mode, began, now, flat]
-
-
-def _metadata(root: Root, found: list[Any]) -> dict[str, Any]:
-    user, server, mode, began, committed, said = found
-    pairs = iter(said)
+def _metadata(root: Root, values: list[Any]) -> dict[str, Any]:
+    found = ChangeMetadata.of(values)
     return {
-        "executingUser": user,
-        "authenticatedUser": user,
-        "captureMode": mode,
+        "executingUser": found.user,
+        "authenticatedUser": found.user,
+        "captureMode": found.mode,
         "connectionType": "bolt",
-        "connectionClient": None,
-        "connectionServer": None,
-        "serverId": str(server),
+        "connectionClient": found.client_address or None,
+        "connectionServer": found.gateway_address or None,
+        "serverId": str(found.server),
         "databaseId": root.database,
-        "txStartTime": began,
-        "txCommitTime": committed,
-        "txMetadata": dict(zip(pairs, pairs, strict=True)),
+        "databaseName": "neo4j",
+        "txStartTime": found.started.replace(tzinfo=UTC),
+        "txCommitTime": found.committed.replace(tzinfo=UTC),
+        "txMetadata": found.client_metadata,
     }
 
 

@@ -22,10 +22,11 @@ _OPERATIONS: Final = ("c", "u", "d")
 
 
 def _has_labels(event: Mapping[str, Any], wanted: Any) -> bool:
-    """Before or after the change; an update may say only which labels differ."""
-    states = [state for state in event.get("state", {}).values() if state is not None]
-    labels = {label for state in states for label in state.get("labels", ())}
-    return set(wanted) <= labels | set(event["labels"])
+    """All before the change, or all after it. Its states may have only the labels that differ."""
+    states = event.get("state", {})
+    lost, gained = (set((states.get(when) or {}).get("labels", ())) for when in ("before", "after"))
+    before = set(event["labels"])
+    return set(wanted) <= before or set(wanted) <= (before - lost) | gained
 
 
 def _has_key(event: Mapping[str, Any], wanted: Mapping[str, Any]) -> bool:

@@ -167,7 +167,8 @@ class _NodeLabels:
         self.sets = list(numbers)
 
     def of(self, ids: IntArray) -> IntArray:
-        return self._table[self._rows[ids >> CHUNK_BITS], ids & CHUNK_MASK].astype(np.int64)
+        numbers: IntArray = self._table[self._rows[ids >> CHUNK_BITS], ids & CHUNK_MASK]
+        return numbers.astype(np.int64)
 
 
 def _count_relationships(

@@ -105,7 +105,7 @@ class LoggedTransaction:
                 "elementId": shown.element_id,
                 "eventType": "n",
                 "operation": _operation(first, last),
-                "labels": list(shown.labels),
+                "labels": list((first or shown).labels),  # those before an update, as in Neo4j
                 "keys": self._keys_of(shown),
                 "state": states,
             }

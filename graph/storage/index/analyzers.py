@@ -80,7 +80,7 @@ _NORMALISERS: Final = {**_FOLDINGS, "german": case_folding.lower_german}
 
 def _tokens(text: str) -> list[str]:
     """The words of a text, in the case that they have there."""
-    return (_ASCII_WORDS if text.isascii() else _WORDS).findall(text)  # type: ignore[no-any-return]
+    return (_ASCII_WORDS if text.isascii() else _WORDS).findall(text)
 
 
 def _words(text: str) -> list[str]:

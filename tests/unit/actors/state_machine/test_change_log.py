@@ -3,6 +3,7 @@ follows another one."""
 
 from __future__ import annotations
 
+from datetime import timedelta
 from typing import Any
 
 import pytest
@@ -129,7 +130,7 @@ def test_selectors() -> None:
     for selectors, count in SELECTORS:
         assert len(changes(machines, begin, selectors=selectors)) == count, selectors
     *_, metadata, event = changes(machines, begin)[-1]
-    assert metadata["txMetadata"] == {"app": "shop", "n": "[1]", "day": Date(1970, 1, 1)}
+    assert metadata["txMetadata"] == {"app": "shop", "n": [1], "day": Date(1970, 1, 1)}
     assert event["state"] == {
         "before": {"properties": {"x": 1}, "labels": []},
         "after": {"properties": {"x": 2}, "labels": []},
@@ -141,6 +142,40 @@ def test_selectors() -> None:
     ):
         with pytest.raises(GraphError, match="Invalid selector"):
             changes(machines, begin, selectors=[wrong])
+
+
+@pytest.mark.parametrize("log_format", [3, 4])
+def test_metadata_is_what_neo4js_clients_read(log_format: int) -> None:
+    """While a server of format 3 may run, the log has what that can read."""
+    machines = started()
+    machines.leader.machine.replica.format = log_format
+    ((begin,),) = rows(machines, "CALL db.cdc.current()")
+    own = {"tags": ["map", 1, [None]], "by": {"app": "shop", "more": {}}}
+    addresses = {"client_address": "10.0.0.9:5000", "gateway_address": "10.0.0.1:7687"}
+    write = machines.write("CREATE ()", metadata=Packer().pack(own), **addresses)
+    assert machines.done(write) == [Status.DONE]
+    ((*_, metadata, _),) = changes(machines, begin, server_id=2)
+    assert metadata["databaseName"] == "neo4j"
+    assert (
+        metadata["txStartTime"].utcoffset() == metadata["txCommitTime"].utcoffset() == timedelta(0)
+    )
+    found = [metadata[name] for name in ("txMetadata", "connectionClient", "connectionServer")]
+    if log_format == 4:
+        assert found == [own, *addresses.values()]
+    else:
+        assert found == [{name: str(value) for name, value in own.items()}, None, None]
+
+
+@pytest.mark.parametrize("mode", ["'DIFF'", "'FULL'"])
+def test_an_update_has_the_labels_from_before(mode: str) -> None:
+    machines = started(mode)
+    run(machines, "CREATE (:Kept:Old)")
+    ((begin,),) = rows(machines, "CALL db.cdc.current()")
+    run(machines, "MATCH (n) REMOVE n:Old SET n:New")
+    ((*_, event),) = changes(machines, begin)
+    assert event["labels"] == ["Kept", "Old"]
+    for labels, count in ((["Kept", "Old"], 1), (["Kept", "New"], 1), (["Old", "New"], 0)):
+        assert len(changes(machines, begin, selectors=[{"select": "n", "labels": labels}])) == count
 
 
 def test_identifiers_that_are_not_valid() -> None:

@@ -1,0 +1,74 @@
+"""What the change log keeps of a transaction besides its changes: who wrote, when, and from where.
+
+The log holds it as a list of property values. Format 3 has six of them, with the maps and lists of
+the client's metadata as text. Format 4 adds the addresses, and keeps maps and lists as they are.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Iterator, Mapping
+from dataclasses import dataclass
+from typing import Any, Final
+
+from neo4j.time import DateTime
+
+__all__ = ["ChangeMetadata"]
+
+# A property cannot hold a map, so a value is written as one of these marks and what follows it.
+_MAP: Final = "map"  # then the number of entries, and each key with its value
+_LIST: Final = "list"  # then the number of elements, and the elements
+_PLAIN: Final = "value"  # then the value
+
+
+@dataclass(frozen=True, slots=True)
+class ChangeMetadata:
+    """The times are in UTC, without a zone. An address that is not known is empty."""
+
+    user: str
+    server: int
+    mode: str
+    started: DateTime
+    committed: DateTime
+    client_metadata: Mapping[str, Any]
+    client_address: str = ""
+    gateway_address: str = ""
+
+    def values(self, *, format_4: bool) -> list[Any]:
+        """The list for the log. Without ``format_4``, servers of format 3 can read it."""
+        common = [self.user, self.server, self.mode, self.started, self.committed]
+        if format_4:
+            flat = list(_flattened(dict(self.client_metadata)))
+            return [*common, flat, self.client_address, self.gateway_address]
+        pairs: list[Any] = []
+        for name, value in self.client_metadata.items():
+            pairs += (name, str(value) if isinstance(value, (dict, list)) else value)
+        return [*common, pairs]
+
+    @staticmethod
+    def of(values: list[Any]) -> ChangeMetadata:
+        """Read a list of either format."""
+        user, server, mode, started, committed, flat, *addresses = values
+        items = iter(flat)
+        own = _nested(items) if addresses else dict(zip(items, items, strict=True))
+        return ChangeMetadata(user, server, mode, started, committed, own, *addresses[:2])
+
+
+def _flattened(value: Any) -> Iterator[Any]:
+    if isinstance(value, dict):
+        yield from (_MAP, len(value))
+        for key, item in value.items():
+            yield key
+            yield from _flattened(item)
+    elif isinstance(value, list):
+        yield from (_LIST, len(value))
+        for item in value:
+            yield from _flattened(item)
+    else:
+        yield from (_PLAIN, value)
+
+
+def _nested(items: Iterator[Any]) -> Any:
+    mark, value = next(items), next(items)
+    if mark == _MAP:
+        return {next(items): _nested(items) for _ in range(value)}
+    return [_nested(items) for _ in range(value)] if mark == _LIST else value
