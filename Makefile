@@ -39,7 +39,7 @@ libraries:
 	! command -v mvn || mvn -q -B -f tests/cluster/libraries/pom.xml \
 		dependency:copy-dependencies -DoutputDirectory=$(LIBRARIES)/java
 
-# Random queries, each planned and run in seven ways that must agree.
+# Random queries, each planned and run in nine ways that must agree.
 differential:
 	$(PYTHON) -m tests.differential --seeds 1000
 

@@ -29,6 +29,7 @@ from rayft.graph.cypher.analysis.analysis import Access, Analysed, analyse
 from rayft.graph.cypher.analysis.base import ProcedureSignature
 from rayft.graph.cypher.apoc.periodic import SUMMARIES, Unfolded, has_periodic_call, unfold
 from rayft.graph.cypher.apoc.procedures import APOC_PROCEDURES
+from rayft.graph.cypher.codegen import ADAPTIVE, Policy
 from rayft.graph.cypher.functions.definition import Functions
 from rayft.graph.cypher.functions.registry import arities
 from rayft.graph.cypher.memgraph.procedures import MEMGRAPH_PROCEDURES
@@ -83,6 +84,9 @@ _OF_MEMGRAPH = ("mg.", "periodic.", "schema.", *MEMGRAPH_PROCEDURES)
 
 class Engine:
     """Prepares statements. Thread-safe."""
+
+    # Which statements run as generated functions; to be set before the first one.
+    code_generation: Policy = ADAPTIVE
 
     def __init__(
         self,

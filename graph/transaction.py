@@ -3,12 +3,17 @@
 A transaction changes its root as its writes run and gathers their write sets. It takes nothing
 back: after a statement has failed, the transaction is ``failed`` and its root must be dropped by
 the caller, unless ``untouched`` says that the statement changed nothing.
+
+A small statement that runs often is run by a generated function (``cypher/codegen``), which writes
+to an ``Overlay``. In an explicit transaction these changes stay *pending* beside the root until
+somebody needs a root that has them, so most small transactions never change or copy a chunk.
 """
 
 from __future__ import annotations
 
 import weakref
 from collections.abc import Callable, Iterator, Mapping
+from functools import partial
 from typing import TYPE_CHECKING, Any
 
 from rayft.graph.cypher.analysis.remarks import notifications_of
@@ -31,6 +36,7 @@ from rayft.graph.in_transactions import BatchedStatement
 from rayft.graph.notifications import NO_DIMENSIONS, no_effect
 from rayft.graph.result import Batch, Result, VectorBatch
 from rayft.graph.storage.schema import VECTOR
+from rayft.graph.storage.single.overlay import Overlay
 from rayft.graph.storage.store import IdAllocator, Root
 from rayft.graph.storage.write_set import Counters, WriteSet
 from rayft.graph.values.vector import Chunk, Kind
@@ -46,6 +52,8 @@ SCHEMA_AFTER_WRITE = "Neo.ClientError.Transaction.ForbiddenDueToTransactionType"
 _DEFAULT_LIMITS = QueryLimits()
 # Open cursors after which finished ones are looked for and forgotten.
 _CURSORS_CHECKED = 64
+# More pending changes are applied to the root: some reads of an overlay look at all of them.
+_PENDING_STEPS_MAX = 256
 
 
 class Transaction:
@@ -55,15 +63,18 @@ class Transaction:
         "_allocator",
         "_clock",
         "_cursors",
+        "_declined",
         "_engine",
         "_explicit",
         "_limits",
         "_now",
+        "_overlay",
+        "_pending",
+        "base",
         "counters",
         "failed",
         "random",
         "read_only",
-        "root",
         "untouched",
         "write_set",
     )
@@ -96,7 +107,12 @@ class Transaction:
         """
         self._engine = engine
         self._explicit = explicit
-        self.root = root
+        # The root without the pending changes: enough for the schema and for estimates.
+        self.base = root
+        self._pending: WriteSet | None = None
+        self._overlay: Overlay | None = None
+        # The statement for which ``run_small`` has just tried the generated function in vain.
+        self._declined: Prepared | None = None
         self.read_only = read_only
         self.write_set = WriteSet()
         self.counters = Counters()
@@ -110,6 +126,29 @@ class Transaction:
         self.random = random
         self._cursors: list[weakref.ref[_Cursor]] = []
 
+    @property
+    def root(self) -> Root:
+        """The graph as the transaction sees it. Pending changes are applied now."""
+        pending, self._pending, self._overlay = self._pending, None, None
+        if pending is not None:
+            self._leave_cursors()
+            self.base.apply(pending, partial=True)
+        return self.base
+
+    @root.setter
+    def root(self, root: Root) -> None:
+        self.base, self._pending, self._overlay = root, None, None
+
+    def run_small(
+        self, prepared: Prepared, parameters: Mapping[str, Any] | None = None
+    ) -> Result | None:
+        """Run a statement by its generated function, within milliseconds; its rows are ``held``.
+
+        Returns None, with nothing done, if the statement is not known to be small, turns out large,
+        or fails. ``run`` then runs it, or reports the error.
+        """
+        return self._generated(prepared, parameters or {}, may_wait=False)
+
     def run(
         self,
         prepared: Prepared,
@@ -122,6 +161,11 @@ class Transaction:
             GraphError: the statement failed and so did the transaction. A read may fail later,
                 while its result is pulled; that changes nothing of the transaction.
         """
+        if part[1] == 1 and self._declined is not prepared:
+            small = self._generated(prepared, parameters or {}, may_wait=True)
+            if small is not None:
+                return small
+        self._declined = None
         if self.failed:
             raise GraphError(
                 "A statement of this transaction has failed; roll it back.",
@@ -185,6 +229,87 @@ class Transaction:
         execution.context.prepare = self._engine.prepare
         return execution
 
+    # ----------------------------------------------------------------- generated functions
+
+    def _generated(
+        self, prepared: Prepared, parameters: Mapping[str, Any], *, may_wait: bool
+    ) -> Result | None:
+        writes = prepared.kind == "write"
+        if self.failed or not prepared.may_batch or prepared.shape.pieces or self.base.dangling:
+            return None
+        if writes and (self.read_only or self.write_set.has_schema):
+            return None
+        if prepared.literals:
+            parameters = {**parameters, **prepared.literals}
+        if not prepared.shape.analysed.parameters <= parameters.keys():
+            return None
+        try:
+            generated = prepared.shape.executable(self.base).generated
+        except GraphError:
+            return None
+        if generated is None:
+            return None
+        policy = self._engine.code_generation
+        program = generated.program(policy)
+        if program is not None and program.may_wait and not may_wait:
+            return None
+        self._declined = prepared
+        if program is None:
+            return None
+        graph = self._writable() if writes else self._overlay or self.root
+        new_context = partial(self._context, parameters)
+        columns = generated.run(policy, graph, parameters, self._limits, new_context)
+        if columns is None:
+            if writes:
+                self._overlay = None  # it may hold a part of this statement
+            return None
+        counters = self._keep_changes() if writes else None
+        if writes and counters is None:
+            return None
+        self._declined = None
+        held = [(len(columns[0]), columns)] if columns and columns[0] else []
+        result = Result(prepared.fields, iter(held), prepared.query_type, counters, held=held)
+        if prepared.shape.remarks:
+            # A name that the base does not know may be among the pending changes.
+            remarked = notifications_of(prepared, self.base)
+            result.notifications = remarked and notifications_of(prepared, self.root)
+        return result
+
+    def _writable(self) -> Overlay:
+        """The overlay with all pending changes, or a new one over a root that has them."""
+        assert self._allocator is not None, "a transaction that writes needs an allocator"
+        if self._overlay is None or (
+            self._pending and len(self._pending.steps) > _PENDING_STEPS_MAX
+        ):
+            root = self.root
+            self._overlay = Overlay(root, self._allocator)
+        return self._overlay
+
+    def _keep_changes(self) -> Counters | None:
+        """Take over what a statement wrote to the overlay; None if the root refuses it."""
+        assert self._overlay is not None
+        write_set, counters = self._overlay.take_changes()
+        if not self._explicit:
+            self._overlay = None
+        if write_set.empty:
+            return counters
+        if self._explicit:
+            self._pending = self._pending or WriteSet()
+            self._pending.extend(write_set)
+        else:
+            self._leave_cursors()
+            try:
+                self.base.apply(write_set)
+            except GraphError:
+                return None
+        self.write_set.extend(write_set)
+        self.counters.add(counters)
+        return counters
+
+    def _context(self, parameters: Mapping[str, Any]) -> Context:
+        now = self._now if self._clock is None else self._clock()
+        return Context(self.base, parameters, now, self.random, begun=self._now)
+
     # ----------------------------------------------------------------- reads
 
     def _read(
@@ -214,8 +339,8 @@ class Transaction:
 
     def _leave_cursors(self) -> None:
         """Go on with a fork if somebody may still read this root."""
-        if any(_open(ref) for ref in self._cursors):
-            self.root = self.root.fork()
+        if self._cursors and any(_open(ref) for ref in self._cursors):
+            self.base = self.base.fork()
         self._cursors.clear()
 
     # ----------------------------------------------------------------- writes

@@ -23,6 +23,22 @@ settings.load_profile("no deadline")
 ONE_DATABASE = "tests/cluster/one_database/"
 
 
+def pytest_addoption(parser):
+    parser.addoption(
+        "--generated",
+        action="store_true",
+        help="in this process, run every statement by a generated function where there can be one",
+    )
+
+
+def pytest_configure(config):
+    if config.getoption("generated"):
+        from rayft.graph.cypher.codegen import ALWAYS
+        from rayft.graph.engine import Engine
+
+        Engine.code_generation = ALWAYS
+
+
 @pytest.hookimpl(optionalhook=True)
 def pytest_xdist_make_scheduler(config, log):
     from xdist.scheduler import LoadFileScheduling

@@ -19,6 +19,7 @@ from typing import Any
 
 from rayft.graph.cypher.analysis.analysis import Analysed
 from rayft.graph.cypher.analysis.remarks import multiplies
+from rayft.graph.cypher.codegen import Generated
 from rayft.graph.cypher.compiler import compile_plan
 from rayft.graph.cypher.functions.definition import Functions
 from rayft.graph.cypher.operators.base import ONE_ROW, Operator
@@ -56,6 +57,8 @@ class Executable:
     one_step: bool
     # Whether it combines all rows of parts that have nothing in common (``remarks.py``).
     multiplies: bool = False
+    # The same plan as a Python function, for small runs; None for a piece of a statement.
+    generated: Generated | None = None
 
 
 class Shape:
@@ -127,6 +130,7 @@ class Shape:
             batchable(plan, returns=bool(planned.fields)),
             one_step(plan),
             multiplies(plan),
+            Generated(plan, planned.fields, self.procedures, self.functions),
         )
 
 

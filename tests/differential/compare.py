@@ -2,9 +2,9 @@
 
 A ``Way`` is a form of the engine: with or without the rewrites of plans, with or without indexes,
 with chunks of one row or of 2,048, with the statistics of the graph or with invented ones, which
-make the planner choose other orders and joins. A query that writes is run in every way on a fork
-of the same graph; the graphs must be alike afterwards, and the write set applied to another fork
-must give what direct execution gave, to the bit.
+make the planner choose other orders and joins, by operators or by a generated function. A query
+that writes is run in every way on a fork of the same graph; the graphs must be alike afterwards,
+and the write set applied to another fork must give what direct execution gave, to the bit.
 """
 
 from __future__ import annotations
@@ -20,6 +20,7 @@ from unittest.mock import patch
 from neo4j.time import DateTime
 
 from rayft.graph.cypher import prepared
+from rayft.graph.cypher.codegen import ALWAYS, NEVER
 from rayft.graph.cypher.planner.context import Statistics
 from rayft.graph.cypher.planner.statistics import statistics_of
 from rayft.graph.engine import Engine, QueryLimits, Transaction
@@ -56,6 +57,7 @@ class Way:
     indexes: bool = False
     chunk_rows: int = 2048
     invented: int | None = None  # the seed of invented statistics
+    generated: bool = False
 
 
 _PLAIN = Way("no rewrites", rules=False)
@@ -67,6 +69,8 @@ _WAYS = (
     Way("indexes, three rows at a time", indexes=True, chunk_rows=3),
     Way("invented statistics", invented=1),
     Way("invented statistics, indexes, no rewrites", rules=False, indexes=True, invented=2),
+    Way("generated", generated=True),
+    Way("generated, invented statistics, indexes", indexes=True, invented=3, generated=True),
 )
 
 
@@ -98,7 +102,9 @@ def _engine_of(way: Way, seed: int) -> Iterator[Engine]:
             stack.enter_context(
                 patch.object(prepared, "statistics_of", lambda root: _invented(root, chance))
             )
-        yield Engine()
+        engine = Engine()
+        engine.code_generation = ALWAYS if way.generated else NEVER
+        yield engine
 
 
 def _run(

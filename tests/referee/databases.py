@@ -22,6 +22,7 @@ from neo4j.exceptions import DriverError, Neo4jError, ResultFailedError
 from neo4j.time import DateTime
 
 from rayft.bolt.status import gql_failure
+from rayft.graph.cypher.codegen import ADAPTIVE, Policy
 from rayft.graph.engine import Engine, QueryLimits, Transaction
 from rayft.graph.errors import GraphError
 from rayft.graph.storage.store import IdAllocator, Root
@@ -60,8 +61,9 @@ class Database(Protocol):
 class Embedded:
     """Rayft's engine in this process."""
 
-    def __init__(self) -> None:
+    def __init__(self, code_generation: Policy = ADAPTIVE) -> None:
         self._engine = Engine()
+        self._engine.code_generation = code_generation
         self._root = Root.empty()
         self._allocator = IdAllocator(0, 0)
 

@@ -5,6 +5,9 @@ from __future__ import annotations
 import json
 from pathlib import Path
 
+import pytest
+
+from rayft.graph.cypher.codegen import ALWAYS, NEVER, Policy
 from tests.referee.databases import Answer, Embedded
 from tests.referee.queries import ORDERED
 from tests.referee.verdict import difference
@@ -13,8 +16,9 @@ from tests.referee.verdict import difference
 _SAME = ("", "last digits", "more notifications of unknown names")
 
 
-def test_answers_are_those_of_neo4j() -> None:
-    database, found = Embedded(), []
+@pytest.mark.parametrize("policy", [NEVER, ALWAYS], ids=["operators", "generated"])
+def test_answers_are_those_of_neo4j(policy: Policy) -> None:
+    database, found = Embedded(policy), []
     lines = Path(__file__).with_name("recorded.jsonl").read_text("utf-8").splitlines()
     assert len(lines) > 1_000
     for line in lines:

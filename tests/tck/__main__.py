@@ -2,7 +2,7 @@
 
 ::
 
-    python -m tests.tck [--bolt ADDRESS] [FOLDER ...] [PATTERN ...]
+    python -m tests.tck [--bolt ADDRESS | --generated] [FOLDER ...] [PATTERN ...]
 
 Each FOLDER holds ``.feature`` files, at any depth (default: the environment's RAYFT_TCK, else
 ``../shared/tck``). The graphs that they name are in ``graphs/`` of the folder or of the next one
@@ -11,7 +11,9 @@ their path or name.
 
 Without ``--bolt`` the engine runs in this process. With it, the database behind that address
 (``host:port``) does, which is *emptied* for it. ``--bolt embedded`` starts three servers for the
-time of the run, in which it can also register the procedures that some scenarios need.
+time of the run, in which it can also register the procedures that some scenarios need. In this
+process the operators run every statement, or with ``--generated`` a generated function does, where
+there can be one.
 
 Prints every failure, counts by category, what was skipped and why, and last ``N passed, M failed``.
 The exit status is 1 if any failed.
@@ -28,6 +30,7 @@ from pathlib import Path
 from tempfile import TemporaryDirectory
 from typing import Any
 
+from rayft.graph.cypher.codegen import ALWAYS, NEVER
 from tests.tck.databases import Database, EngineDatabase, Skipped
 from tests.tck.features import Scenario, read_corrections, read_feature
 from tests.tck.runner import Failed, run_scenario
@@ -54,6 +57,8 @@ class _Counts:
 def main(arguments: list[str]) -> int:
     """Returns the exit status."""
     address = ""
+    policy = ALWAYS if "--generated" in arguments else NEVER
+    arguments = [word for word in arguments if word != "--generated"]
     arguments = [
         word for a in arguments for word in (a.split("=", 1) if a[:7] == "--bolt=" else [a])
     ]
@@ -69,7 +74,7 @@ def main(arguments: list[str]) -> int:
     if not folders:
         folders = [Path(os.environ.get("RAYFT_TCK", _DEFAULT))]
     if not address:
-        return _run(folders, patterns, EngineDatabase())
+        return _run(folders, patterns, EngineDatabase(policy))
     with _cluster(address) as database:
         return _run(folders, patterns, database)
 

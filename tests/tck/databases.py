@@ -15,6 +15,7 @@ from typing import Any, Protocol
 
 from neo4j.time import DateTime
 
+from rayft.graph.cypher.codegen import Policy
 from rayft.graph.cypher.procedures.procedures import Procedure
 from rayft.graph.engine import Engine, Transaction
 from rayft.graph.errors import CypherError, GraphError
@@ -103,20 +104,22 @@ class EngineDatabase:
     blind: re.Pattern[str] | None = None
 
     _NOW = DateTime(2024, 5, 17, 12, 30, 0, 0)
-    _SHARED = Engine()
 
-    def __init__(self) -> None:
+    def __init__(self, code_generation: Policy) -> None:
+        self._plain_engine = Engine()
+        self._plain_engine.code_generation = code_generation
         self.reset()
 
     def reset(self) -> None:
         self._root = Root.empty()
         self._allocator = IdAllocator(0, 0)
-        self._engine = self._SHARED
+        self._engine = self._plain_engine
         self._procedures: dict[str, Procedure] = {}
 
     def register(self, procedure: Procedure) -> None:
         self._procedures[procedure.name] = procedure
         self._engine = Engine(self._procedures)
+        self._engine.code_generation = self._plain_engine.code_generation
 
     def run(self, text: str, parameters: Mapping[str, Any] | None = None) -> Table:
         before = self._root.fork()

@@ -33,6 +33,7 @@ LONG_FUNCTIONS: dict[str, str] = {}  # "path:function"
 BANNED_EVERYWHERE = {"cloudpickle", "dill", "marshal", "pickle", "shelve"}
 BANNED_CALLS = {"eval", "exec", "yaml.load", "yaml.unsafe_load"}
 CODE_FROM_DATA: dict[str, str] = {
+    "graph/cypher/codegen/source.py:exec": "the generator's own text; users' values are constants",
     "actors/execution/user_code.py:cloudpickle": "users' functions, which an operator has to allow",
     "actors/pickled_names.py:pickle": "users' functions, under the names of any release",
     "actors/rpc/bridge.py:pickle": "introductions; anything but plain values and them is refused",

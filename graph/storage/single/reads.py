@@ -15,11 +15,12 @@ from typing import Any
 
 from rayft.graph.storage.adjacency import Adjacency, Incident
 from rayft.graph.storage.index.reads import IndexReads
-from rayft.graph.storage.schema import RANGE
+from rayft.graph.storage.schema import RANGE, IndexInfo
 
-__all__ = ["OPPOSITE", "Expander", "SingleReads"]
+__all__ = ["OPPOSITE", "Connector", "Expander", "SingleReads"]
 
 Expander = Callable[[int], Incident]
+Connector = Callable[[int, int], tuple[list[int], int]]
 OPPOSITE = {"out": "in", "in": "out", "both": "both"}
 
 # Up to this many relationships of a node are looked through without a look at the other end.
@@ -70,18 +71,32 @@ class SingleReads(IndexReads):
             return lambda node: incident(node, table)
         return partial(self._incident, sides, direction, types)
 
+    def connector(self, direction: str, types: tuple[str, ...] | None) -> Connector:
+        """A function from two nodes to the relationships from the first to the second.
+
+        It looks at the relationships of the node that has fewer, and also returns their number.
+        """
+        return partial(self._between, self._sides(direction, types), direction, types)
+
     def seeker(
         self, entity: str, label: str, keys: tuple[str, ...]
     ) -> Callable[[tuple[Any, ...]], list[int]]:
         """A function from values of ``keys`` to the ids that an index has for them, ascending."""
+        return partial(self.index_lookup_one, self.range_index(entity, label, keys))
+
+    def range_index(self, entity: str, label: str, keys: tuple[str, ...]) -> IndexInfo:
+        """The index that a plan for this root's schema names."""
         info = self.find_index(label, keys, RANGE, entity)
         assert info is not None, f"the plan is older than the schema: no index on :{label}"
-        return partial(self.index_lookup_one, info)
+        return info
 
     # single entities
 
     def has_node(self, node: int) -> bool:
         return node in self.alive
+
+    def has_relationship(self, relationship: int) -> bool:
+        return relationship in self.table
 
     def relationship_entry(self, relationship: int) -> tuple[str, int, int] | None:
         """Type, source and target of a relationship; None if it does not exist."""
@@ -94,25 +109,6 @@ class SingleReads(IndexReads):
         if any(repeats_loops for _, repeats_loops in sides):
             return len(self._incident(sides, direction, types, node)[0])
         return sum([side.degree(node, self.table) for side, _ in sides])
-
-    def between(
-        self, source: int, target: int, direction: str, types: tuple[str, ...] | None
-    ) -> tuple[list[int], int]:
-        """The relationships from one node to another, and how many were looked at to find them.
-
-        They are looked for at the end that has fewer.
-        """
-        sides = self._sides(direction, types)
-        count = sum([side.entry_count(source) for side, _ in sides])
-        if count > _FEW_RELATIONSHIPS:
-            others = self._sides(OPPOSITE[direction], types)
-            if sum([side.entry_count(target) for side, _ in others]) < count:
-                source, target, direction, sides = target, source, OPPOSITE[direction], others
-        relationships, neighbours = self._incident(sides, direction, types, source)
-        if target not in neighbours:
-            return [], len(neighbours)
-        pairs = zip(relationships, neighbours, strict=True)
-        return [relationship for relationship, end in pairs if end == target], len(neighbours)
 
     def each_node(self, label: str | None) -> Iterator[int]:
         """All nodes, or those with a label, ascending; they are read as they are asked for."""
@@ -157,3 +153,22 @@ class SingleReads(IndexReads):
             relationships += found
             neighbours += ends
         return relationships, neighbours
+
+    def _between(
+        self,
+        sides: Sequence[tuple[Adjacency, bool]],
+        direction: str,
+        types: tuple[str, ...] | None,
+        source: int,
+        target: int,
+    ) -> tuple[list[int], int]:
+        count = sum([side.entry_count(source) for side, _ in sides])
+        if count > _FEW_RELATIONSHIPS:
+            others = self._sides(OPPOSITE[direction], types)
+            if sum([side.entry_count(target) for side, _ in others]) < count:
+                source, target, direction, sides = target, source, OPPOSITE[direction], others
+        relationships, neighbours = self._incident(sides, direction, types, source)
+        if target not in neighbours:
+            return [], len(neighbours)
+        pairs = zip(relationships, neighbours, strict=True)
+        return [relationship for relationship, end in pairs if end == target], len(neighbours)

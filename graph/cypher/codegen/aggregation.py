@@ -1,0 +1,106 @@
+"""The producer of aggregation.
+
+A group is a Python list: the values of its keys, then for each aggregate a counter or the list of
+its values. ``Aggregate.of_values`` makes the result of such a list.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Iterator
+from contextlib import AbstractContextManager, contextmanager
+from dataclasses import replace
+from typing import Any
+
+from rayft.graph.cypher import plan as p
+from rayft.graph.cypher.codegen.embedded import embedded
+from rayft.graph.cypher.codegen.expressions import evaluate
+from rayft.graph.cypher.codegen.generator import Enclosing, Generator, Row, Value
+from rayft.graph.cypher.codegen.rows import grouping_key
+from rayft.graph.cypher.codegen.run import Run
+from rayft.graph.cypher.codegen.source import tuple_of
+from rayft.graph.cypher.functions.aggregates import (
+    Aggregate,
+    CollectAggregate,
+    CountAggregate,
+    make_aggregate,
+)
+from rayft.graph.cypher.runtime.semantics import group_key
+
+__all__ = ["PRODUCERS"]
+
+_NESTED = frozenset((list, tuple, dict))
+
+
+def _aggregation(
+    g: Generator, plan: p.Aggregation, enclosing: Enclosing
+) -> AbstractContextManager[Row]:
+    if any(len(item.arguments) > 1 for item in plan.aggregates):
+        return embedded(g, plan, enclosing)
+    return (_grouped if plan.keys else _total)(g, plan, enclosing)
+
+
+@contextmanager
+def _total(g: Generator, plan: p.Aggregation, enclosing: Enclosing) -> Iterator[Row]:
+    states = [g.assign(_empty(item)) for item in plan.aggregates]
+    with g.rows(plan.input, enclosing.to_the_end) as row:
+        _add(g, plan, row, states)
+    yield _results(g, plan, states)
+
+
+@contextmanager
+def _grouped(g: Generator, plan: p.Aggregation, enclosing: Enclosing) -> Iterator[Row]:
+    groups = g.assign("{}")
+    with g.rows(plan.input, enclosing.to_the_end) as row:
+        keys = {name: evaluate(g, key, row) for name, key in plan.keys}
+        key = grouping_key(g, list(keys.values()))
+        group = g.assign(f"{groups}.get({key})")
+        fresh = [value.code for value in keys.values()] + list(map(_empty, plan.aggregates))
+        g.line(f"if {group} is None: {group} = {groups}[{key}] = [{', '.join(fresh)}]")
+        _add(g, plan, row, [f"{group}[{place}]" for place in range(len(keys), len(fresh))])
+    found = {name: replace(value, code=g.local()) for name, value in keys.items()}
+    states = [g.local() for _ in plan.aggregates]
+    targets = tuple_of([*(value.code for value in found.values()), *states])
+    with g.loop(targets, f"{groups}.values()", enclosing.stops):
+        yield {**found, **_results(g, plan, states)}
+
+
+def _counts(item: p.AggregateItem) -> bool:
+    return isinstance(make_aggregate(item.function, item.distinct), CountAggregate)
+
+
+def _empty(item: p.AggregateItem) -> str:
+    return "0" if _counts(item) else "[]"
+
+
+def _add(g: Generator, plan: p.Aggregation, row: Row, states: list[str]) -> None:
+    for item, state in zip(plan.aggregates, states, strict=True):
+        values = [evaluate(g, argument, row) for argument in item.arguments]
+        with g.where_present(*values):
+            if _counts(item):
+                g.line(f"{state} += 1")
+            else:
+                g.line(f"{state}.append({g.boxed(replace(values[0], nullable=False))})")
+
+
+def _results(g: Generator, plan: p.Aggregation, states: list[str]) -> Row:
+    results: Row = {}
+    for item, state in zip(plan.aggregates, states, strict=True):
+        aggregate = make_aggregate(item.function, item.distinct)
+        if isinstance(aggregate, (CountAggregate, CollectAggregate)):
+            results[item.name] = Value(state, nullable=False)
+        else:
+            results[item.name] = Value(
+                g.assign(g.call(_of_values, "run", g.constant(aggregate), state))
+            )
+    return results
+
+
+def _of_values(run: Run, aggregate: Aggregate, values: list[Any]) -> Any:
+    # To compare a list or map takes as long as it is large, and many rows may share one.
+    if not _NESTED.isdisjoint(map(type, values)):
+        group_key(values, run.work)
+    run.spend(2 + (len(values) >> 2))
+    return aggregate.of_values(values)
+
+
+PRODUCERS = {p.Aggregation: _aggregation}

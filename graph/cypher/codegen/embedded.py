@@ -1,0 +1,77 @@
+"""Plan nodes without a producer of their own: their operator runs within the generated function.
+
+The rows of the node's input are collected and handed to the operator as its argument, and the
+generated code goes on with the rows that come back. So such a node costs only its own part.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Iterator
+from contextlib import contextmanager
+from dataclasses import replace
+from typing import Any
+
+from rayft.graph.cypher import plan as p
+from rayft.graph.cypher.codegen.chunks import chunk_of
+from rayft.graph.cypher.codegen.generator import ENTITIES, Enclosing, Generator, Row, Value
+from rayft.graph.cypher.codegen.run import Run
+from rayft.graph.cypher.codegen.source import NotGeneratedError, tuple_of
+from rayft.graph.cypher.compiler import compile_with_columns, walk
+from rayft.graph.cypher.operators.base import Execution, Operator
+from rayft.graph.cypher.rules.steps import writes
+from rayft.graph.cypher.runtime.references import boxed
+from rayft.graph.values.vector import CHUNK_ROWS, Kind
+
+__all__ = ["embedded"]
+
+# To start an operator takes as long as this many steps.
+_OPERATOR_STEPS = 20
+# Procedures that applications call in small statements. A run that falls back calls them twice, so
+# they must have no effects, and none that reads the whole graph is among them.
+_SEARCHES = ("db.index.", "@search ")
+_SMALL_PROCEDURES = (*_SEARCHES, "apoc.util.validate", "apoc.path.")
+
+
+@contextmanager
+def embedded(g: Generator, plan: Any, enclosing: Enclosing) -> Iterator[Row]:
+    """The producer of any node that reads the rows of one ``input``."""
+    if not hasattr(plan, "input"):
+        raise NotGeneratedError(f"{type(plan).__name__} has no input")
+    alone = replace(plan, input=p.Argument())
+    calls = [node.name for node in walk(alone) if isinstance(node, p.ProcedureCall)]
+    if writes(alone) or not all(name.startswith(_SMALL_PROCEDURES) for name in calls):
+        raise NotGeneratedError(f"{type(plan).__name__} cannot be run twice")
+    # A search waits while its index is filled.
+    g.may_wait = g.may_wait or any(name.startswith(_SEARCHES) for name in calls)
+    held = g.assign("[]")
+    with g.rows(plan.input, enclosing.to_the_end) as row:
+        g.line(f"{held}.append({tuple_of(value.code for value in row.values())})")
+    kinds = {name: value.kind if value.kind in ENTITIES else None for name, value in row.items()}
+    operator, columns = compile_with_columns(alone, g.procedures, g.functions, kinds)
+    found = {name: Value(g.local()) for name in columns}
+    constants = map(g.constant, (operator, kinds, tuple(columns), bool(enclosing.stops)))
+    items = g.call(_operator_rows, "run", held, *constants)
+    with g.loop(tuple_of(value.code for value in found.values()), items, enclosing.stops):
+        yield {
+            name: g.entity(found[name], kind) if kind in ENTITIES else found[name]
+            for name, kind in columns.items()
+        }
+
+
+def _operator_rows(
+    run: Run,
+    rows: list[tuple[Any, ...]],
+    operator: Operator,
+    kinds: dict[str, Kind | None],
+    names: tuple[str, ...],
+    may_stop: bool,
+) -> Iterator[tuple[Any, ...]]:
+    run.spend(_OPERATOR_STEPS)
+    execution = Execution(
+        run.context, run.budget, chunk_of(kinds, rows), CHUNK_ROWS, soon=int(may_stop)
+    )
+    for chunk in operator.stream(execution):
+        if not may_stop:
+            run.expect(range(chunk.length))
+        columns = [boxed(chunk.columns[name]) for name in names]
+        yield from zip(*columns, strict=True) if columns else [()] * chunk.length

@@ -1,0 +1,510 @@
+"""Code for expressions: one assignment for each operation, and ``if`` for what is conditional.
+
+What an operation means is not decided here: the code calls the functions for single values that
+the operators call too. Where these would refuse a value, the run falls back, and the operators
+report the error. An expression without code of its own is evaluated by its vectorized form, for a
+chunk of one row.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Callable, Iterator, Sequence
+from contextlib import contextmanager
+from functools import partial
+from typing import Any
+
+from rayft.graph.cypher import syntax
+from rayft.graph.cypher.codegen.chunks import chunk_of
+from rayft.graph.cypher.codegen.generator import ENTITIES, Generator, Row, Value
+from rayft.graph.cypher.codegen.run import FallbackError, Run
+from rayft.graph.cypher.codegen.source import tuple_of
+from rayft.graph.cypher.expressions import collections
+from rayft.graph.cypher.expressions.comparison import SCALAR_COMPARISONS, STRING_TESTS
+from rayft.graph.cypher.expressions.element_ids import numbers_asked
+from rayft.graph.cypher.expressions.expressions import (
+    compile_expression,
+    is_element_id,
+    junction_operands,
+)
+from rayft.graph.cypher.expressions.lambdas import quantify
+from rayft.graph.cypher.expressions.regex import matches_regex
+from rayft.graph.cypher.functions.registry import find_function
+from rayft.graph.cypher.runtime.evaluation import CASE_COLUMN, LARGE_VALUE, Compiled, Scope
+from rayft.graph.cypher.runtime.references import boxed
+from rayft.graph.cypher.runtime.semantics import as_list, equals
+from rayft.graph.cypher.runtime.value_arithmetic import INT_MAX, INT_MIN, SCALAR_OPERATORS, negate
+from rayft.graph.cypher.runtime.value_types import conforms
+from rayft.graph.cypher.syntax.trees import variables_in, walk
+from rayft.graph.values.vector import Kind
+
+__all__ = ["condition", "evaluate", "evaluate_boxed", "is_volatile"]
+
+_NULL = Value("None")
+_GROWING = frozenset((str, list))
+# A single call on a longer string or list takes longer than a small statement may.
+_PARAMETER_LENGTH_MAX = 65_536
+# An expression that is evaluated in its vectorized form takes as long as this many steps.
+_VECTORIZED_STEPS = 30
+
+
+def evaluate(g: Generator, expression: syntax.Expression, row: Row) -> Value:
+    """Write the code that computes an expression for the row at hand."""
+    method = _METHODS.get(type(expression), _vectorized)
+    if g.repeats and not isinstance(expression, _LEAVES) and _is_constant(expression):
+        return _once(g, lambda: method(g, expression, row))
+    return method(g, expression, row)
+
+
+def evaluate_boxed(g: Generator, expression: syntax.Expression, row: Row) -> str:
+    """As ``evaluate``; returns the code of the value as an OBJECT."""
+    return g.boxed(evaluate(g, expression, row))
+
+
+def condition(g: Generator, predicate: syntax.Expression, row: Row) -> str:
+    """As ``evaluate``; returns code that is true in Python if a WHERE keeps the row."""
+    value = evaluate(g, predicate, row)
+    return value.code if value.kind is Kind.BOOL else g.call(_holds, g.boxed(value))
+
+
+def _holds(value: Any) -> bool:
+    if value is not None and type(value) is not bool and type(value) is not list:
+        raise FallbackError
+    return bool(value)
+
+
+def is_volatile(expression: syntax.Expression) -> bool:
+    """Whether two evaluations for the same row may differ."""
+    calls = (part for part in walk(expression) if isinstance(part, syntax.FunctionCall))
+    functions = (find_function(call.name.lower()) for call in calls)
+    return any(f is not None and (f.volatile or f.reads_graph) for f in functions)
+
+
+def _is_constant(expression: syntax.Expression) -> bool:
+    by_row = (syntax.Variable, syntax.CaseSubject)
+    return not any(isinstance(e, by_row) for e in walk(expression)) and not is_volatile(expression)
+
+
+def _once(g: Generator, compute: Callable[[], Value]) -> Value:
+    """A value that is the same for all rows; the first row that needs it computes it."""
+    with g.once() as name:
+        value = compute()
+        g.line(f"{name} = {value.code}")
+    return Value(name, value.kind, value.nullable)
+
+
+def _held(g: Generator, code: str) -> Value:
+    """The value of code that may make a long string or list, whose memory is counted."""
+    name = g.assign(code)
+    long = f"type({name}) in {g.constant(_GROWING)} and len({name}) > {LARGE_VALUE}"
+    g.line(f"if {long}: run.hold({name})")
+    return Value(name)
+
+
+def _vectorized(g: Generator, expression: syntax.Expression, row: Row) -> Value:
+    names = [name for name in (*sorted(variables_in(expression)), CASE_COLUMN) if name in row]
+    kinds = {name: row[name].kind if row[name].kind in ENTITIES else None for name in names}
+    compiled = compile_expression(expression, Scope(kinds))
+    g.charge(_VECTORIZED_STEPS)
+    values = tuple_of(row[name].code for name in names)
+    code = g.call(_of_one_row, "run", g.constant(compiled), g.constant(kinds), values)
+    return Value(g.assign(code))
+
+
+def _of_one_row(
+    run: Run, compiled: Compiled, kinds: dict[str, Kind | None], values: tuple[Any, ...]
+) -> Any:
+    return boxed(compiled.evaluate(chunk_of(kinds, [values]), run.context))[0]
+
+
+# leaves and access
+
+
+def _literal(g: Generator, expression: syntax.Literal, row: Row) -> Value:
+    if expression.value is None:
+        return _NULL
+    kind = Kind.BOOL if type(expression.value) is bool else Kind.OBJECT
+    return Value(g.constant(expression.value), kind, nullable=False)
+
+
+def _parameter(g: Generator, expression: syntax.Parameter, row: Row) -> Value:
+    return Value(g.hoisted(g.call(_checked, f"parameters[{g.constant(expression.name)}]")))
+
+
+def _checked(value: Any) -> Any:
+    cls = type(value)
+    if cls is int and not INT_MIN <= value <= INT_MAX:
+        raise FallbackError
+    if cls in _GROWING and len(value) > _PARAMETER_LENGTH_MAX:
+        raise FallbackError
+    return value
+
+
+def _property(g: Generator, expression: syntax.Property, row: Row) -> Value:
+    return _property_of(g, evaluate(g, expression.subject, row), expression.key)
+
+
+def _property_of(g: Generator, subject: Value, key: str) -> Value:
+    if subject.kind in ENTITIES:
+        read = g.accessor(
+            "node_reader" if subject.kind is Kind.NODE else "relationship_reader", key
+        )
+        return Value(g.assign(g.unless_null(f"{read}({subject.code})", subject)))
+    value, name = subject.code, g.constant(key)
+    other = f"run.property_of({value}, {name})"
+    return Value(g.assign(f"{value}.get({name}) if type({value}) is dict else {other}"))
+
+
+def _index(g: Generator, expression: syntax.Index, row: Row) -> Value:
+    subject, index = (evaluate_boxed(g, e, row) for e in (expression.subject, expression.index))
+    return Value(g.assign(g.call(collections.element_of, subject, index, "run.context")))
+
+
+def _slice(g: Generator, expression: syntax.Slice, row: Row) -> Value:
+    parts = [
+        g.constant(collections.OPEN_END) if part is None else evaluate_boxed(g, part, row)
+        for part in (expression.subject, expression.start, expression.stop)
+    ]
+    return _held(g, g.call(collections.slice_of, *parts))
+
+
+def _has_labels(g: Generator, expression: syntax.HasLabels, row: Row) -> Value:
+    names = tuple(syntax.LabelName(label) for label in expression.labels)
+    return _labelled(g, expression, syntax.LabelJunction("&", names), row)
+
+
+def _matches_labels(g: Generator, expression: syntax.MatchesLabels, row: Row) -> Value:
+    return _labelled(g, expression, expression.test, row)
+
+
+def _labelled(
+    g: Generator,
+    expression: syntax.HasLabels | syntax.MatchesLabels,
+    term: syntax.LabelTerm,
+    row: Row,
+) -> Value:
+    subject = (
+        row[expression.subject.name] if isinstance(expression.subject, syntax.Variable) else None
+    )
+    if subject is None or not _only_names(term):
+        return _vectorized(g, expression, row)
+    if subject.kind is Kind.RELATIONSHIP:
+        type_name = g.assign(g.unless_null(f"graph.relationship_entry({subject.code})[0]", subject))
+        test = _label_test(term, lambda label: f"{type_name} == {g.constant(label)}")
+        return Value(g.assign(g.unless_null(test, subject)), Kind.BOOL, subject.nullable)
+    node = g.entity(subject, Kind.NODE)
+    test = _label_test(term, lambda label: f"{g.accessor('label_test', label)}({node.code})")
+    return Value(g.assign(g.unless_null(test, node)), Kind.BOOL, node.nullable)
+
+
+def _only_names(term: syntax.LabelTerm) -> bool:
+    if isinstance(term, syntax.LabelJunction):
+        return all(map(_only_names, term.terms))
+    if isinstance(term, syntax.NotLabel):
+        return _only_names(term.operand)
+    return isinstance(term, syntax.LabelName)
+
+
+def _label_test(term: syntax.LabelTerm, has: Callable[[str], str]) -> str:
+    if isinstance(term, syntax.LabelJunction):
+        joint = " and " if term.operator == "&" else " or "
+        return f"({joint.join([_label_test(each, has) for each in term.terms])})"
+    if isinstance(term, syntax.NotLabel):
+        return f"(not {_label_test(term.operand, has)})"
+    assert isinstance(term, syntax.LabelName)
+    return has(term.name)
+
+
+# lists and maps
+
+
+def _list(g: Generator, expression: syntax.ListLiteral, row: Row) -> Value:
+    items = [evaluate_boxed(g, item, row) for item in expression.items]
+    return Value(g.assign(f"[{', '.join(items)}]"), nullable=False)
+
+
+def _map(g: Generator, expression: syntax.MapLiteral, row: Row) -> Value:
+    items = [f"{g.constant(key)}: {evaluate_boxed(g, e, row)}" for key, e in expression.items]
+    return Value(g.assign(f"{{{', '.join(items)}}}"), nullable=False)
+
+
+def _projection(g: Generator, expression: syntax.MapProjection, row: Row) -> Value:
+    subject = evaluate(g, expression.subject, row)
+    items: list[str] = []
+    for key, item in expression.items:
+        if item is not None:
+            items.append(f"{g.constant(key)}: {evaluate_boxed(g, item, row)}")
+        elif key != "*":
+            items.append(f"{g.constant(key)}: {_property_of(g, subject, key).code}")
+        elif subject.kind is Kind.NODE:
+            items.append(f"**graph.node_properties({subject.code})")
+        else:
+            items.append(f"**{g.call(collections.properties_of, g.boxed(subject), 'run.context')}")
+    code = g.unless_null(f"{{{', '.join(items)}}}", subject)
+    return Value(g.assign(code), nullable=subject.nullable)
+
+
+@contextmanager
+def _elements(g: Generator, source: Value, variable: str, row: Row) -> Iterator[Row]:
+    """A loop over the elements of a value that is not null."""
+    items, element = g.assign(g.call(as_list, g.boxed(source))), g.local()
+    with g.loop(element, items, sized=items):
+        yield {**row, variable: Value(element)}
+
+
+def _comprehension(g: Generator, expression: syntax.ListComprehension, row: Row) -> Value:
+    source, result = evaluate(g, expression.source, row), g.assign("None")
+    with g.where_present(source):
+        g.line(f"{result} = []")
+        with _elements(g, source, expression.variable, row) as inner:
+            predicate = expression.predicate
+            with g.where(*([] if predicate is None else [_truth(g, predicate, inner).code])):
+                item = expression.projection or syntax.Variable(expression.variable)
+                g.line(f"{result}.append({evaluate_boxed(g, item, inner)})")
+    return Value(result, nullable=source.nullable)
+
+
+def _quantifier(g: Generator, expression: syntax.Quantifier, row: Row) -> Value:
+    source, result = evaluate(g, expression.source, row), g.assign("None")
+    with g.where_present(source):
+        truths = g.assign("[]")
+        with _elements(g, source, expression.variable, row) as inner:
+            g.line(f"{truths}.append({_truth(g, expression.predicate, inner).code})")
+        counts = [f"{truths}.count({truth})" for truth in (True, False, None)]
+        g.line(f"{result} = {g.call(quantify, g.constant(expression.quantifier.lower()), *counts)}")
+    return Value(result, Kind.BOOL)
+
+
+def _reduce(g: Generator, expression: syntax.Reduce, row: Row) -> Value:
+    source = evaluate(g, expression.source, row)
+    total = g.assign(g.unless_null(evaluate_boxed(g, expression.initial, row), source))
+    with g.where_present(source), _elements(g, source, expression.variable, row) as inner:
+        inner[expression.accumulator] = Value(total)
+        g.line(f"{total} = {evaluate_boxed(g, expression.body, inner)}")
+    return Value(total)
+
+
+# logic
+
+
+def _truth(g: Generator, expression: syntax.Expression, row: Row) -> Value:
+    """The value of an expression that must be a boolean or null."""
+    value = evaluate(g, expression, row)
+    if value.kind is Kind.BOOL:
+        return value
+    return Value(g.assign(g.call(_boolean, g.boxed(value))), Kind.BOOL)
+
+
+def _boolean(value: Any) -> Any:
+    if value is not None and type(value) is not bool:
+        raise FallbackError
+    return value
+
+
+def _junction(g: Generator, operands: Iterator[Callable[[], Value]], conjunction: bool) -> Value:
+    """AND or OR: an operand is computed only if those before it have not decided."""
+    result = g.assign(next(operands)().code)
+    for operand in operands:
+        with g.block(f"if {result} is not {not conjunction}"):
+            value = operand().code
+            g.line(f"if {value} is not {conjunction}: {result} = {value}")
+    return Value(result, Kind.BOOL)
+
+
+def _unary(g: Generator, expression: syntax.Unary, row: Row) -> Value:
+    if expression.operator == "NOT":
+        value = _truth(g, expression.operand, row)
+        return Value(g.assign(g.unless_null(f"not {value.code}", value)), Kind.BOOL, value.nullable)
+    if expression.operator == "-":
+        return Value(g.assign(g.call(negate, evaluate_boxed(g, expression.operand, row))))
+    return _vectorized(g, expression, row)
+
+
+def _is_null(g: Generator, expression: syntax.IsNull, row: Row) -> Value:
+    value = evaluate(g, expression.operand, row).code
+    test = "is not" if expression.negated else "is"
+    return Value(g.assign(f"{value} {test} None"), Kind.BOOL, nullable=False)
+
+
+def _is_typed(g: Generator, expression: syntax.IsTyped, row: Row) -> Value:
+    has = g.call(conforms, evaluate_boxed(g, expression.operand, row), g.constant(expression.type))
+    return Value(g.assign(f"not {has}" if expression.negated else has), Kind.BOOL, nullable=False)
+
+
+def _case(g: Generator, expression: syntax.Case, row: Row) -> Value:
+    subject = None if expression.subject is None else evaluate(g, expression.subject, row)
+    if expression.tests and subject is not None:
+        row, subject = {**row, CASE_COLUMN: subject}, None
+    result, undecided = g.assign("None"), g.assign("True")
+    for when, then in expression.branches:
+        with g.block(f"if {undecided}"):
+            if subject is None:
+                taken = _truth(g, when, row).code
+            else:
+                taken = g.call(equals, g.boxed(subject), evaluate_boxed(g, when, row))
+            with g.block(f"if {taken}"):
+                g.line(f"{result} = {evaluate_boxed(g, then, row)}")
+                g.line(f"{undecided} = False")
+    if expression.otherwise is not None:
+        with g.block(f"if {undecided}"):
+            g.line(f"{result} = {evaluate_boxed(g, expression.otherwise, row)}")
+    return Value(result)
+
+
+def _coalesce(g: Generator, arguments: Sequence[syntax.Expression], row: Row) -> Value:
+    result = g.assign(evaluate_boxed(g, arguments[0], row))
+    for argument in arguments[1:]:
+        with g.block(f"if {result} is None"):
+            g.line(f"{result} = {evaluate_boxed(g, argument, row)}")
+    return Value(result)
+
+
+# operators
+
+
+def _binary(g: Generator, expression: syntax.Binary, row: Row) -> Value:
+    operator = expression.operator
+    if operator in ("AND", "OR"):
+        parts = junction_operands(expression, operator)
+        return _junction(g, (partial(_truth, g, part, row) for part in parts), operator == "AND")
+    if operator == "XOR":
+        a, b = _truth(g, expression.left, row), _truth(g, expression.right, row)
+        return Value(g.assign(g.unless_null(f"{a.code} != {b.code}", a, b)), Kind.BOOL)
+    if operator in ("=", "<>", "IN"):
+        return _equality(g, expression, row)
+    left, right = evaluate(g, expression.left, row), evaluate(g, expression.right, row)
+    if operator in SCALAR_COMPARISONS:
+        return _compared(g, operator, left, right)
+    first, second = g.boxed(left), g.boxed(right)
+    if operator == "=~":
+        check = "run.context.deadline_check"
+        return Value(g.assign(g.call(matches_regex, first, second, check)), Kind.BOOL)
+    if operator in STRING_TESTS:
+        test = g.call(STRING_TESTS[operator], first, second)
+        both = f"type({first}) is str and type({second}) is str"
+        return Value(g.assign(f"{test} if {both} else None"), Kind.BOOL)
+    return _calculated(g, operator, first, second)
+
+
+def _calculated(g: Generator, operator: str, left: str, right: str) -> Value:
+    code = g.call(SCALAR_OPERATORS[operator], left, right)
+    return _held(g, code) if operator in ("+", "||") else Value(g.assign(code))
+
+
+def _arithmetic(g: Generator, expression: syntax.Arithmetic, row: Row) -> Value:
+    total = evaluate(g, expression.operands[0], row)
+    for operator, operand in zip(expression.operators, expression.operands[1:], strict=True):
+        total = _calculated(g, operator, g.boxed(total), evaluate_boxed(g, operand, row))
+    return total
+
+
+def _compared(g: Generator, operator: str, left: Value, right: Value) -> Value:
+    if operator in ("=", "<>") and left.kind is right.kind and left.kind in ENTITIES:
+        same = f"{left.code} {'==' if operator == '=' else '!='} {right.code}"
+        return Value(g.assign(g.unless_null(same, left, right)), Kind.BOOL)
+    code = g.call(SCALAR_COMPARISONS[operator], g.boxed(left), g.boxed(right))
+    return Value(g.assign(code), Kind.BOOL)
+
+
+def _chain(g: Generator, expression: syntax.Comparison, row: Row) -> Value:
+    values = [evaluate(g, expression.operands[0], row)]
+
+    def compared(operator: str, operand: syntax.Expression) -> Value:
+        values.append(evaluate(g, operand, row))
+        return _compared(g, operator, values[-2], values[-1])
+
+    pairs = zip(expression.operators, expression.operands[1:], strict=True)
+    return _junction(g, (partial(compared, *pair) for pair in pairs), conjunction=True)
+
+
+def _equality(g: Generator, expression: syntax.Binary, row: Row) -> Value:
+    """``=``, ``<>`` and ``IN``. Element ids are compared as numbers, as in ``compile_equated``."""
+    sides = (expression.left, expression.right)
+    first, second = (_entity_of_element_id(side, row) for side in sides)
+    if first is not None and second is None:
+        left, right = Value(first.code), _numbers(g, expression.right, first.kind, row)
+    elif first is None and is_element_id(expression.left):
+        return _vectorized(g, expression, row)
+    elif first is None and second is not None:
+        left, right = _numbers(g, expression.left, second.kind, row), Value(second.code)
+    else:
+        left, right = (evaluate(g, side, row) for side in sides)
+    if expression.operator != "IN":
+        return _compared(g, expression.operator, left, right)
+    items = g.boxed(right)
+    if not g.repeats or not _is_constant(expression.right):
+        return Value(g.assign(g.call(_is_member, "run", g.boxed(left), items)), Kind.BOOL)
+    members = _once(g, lambda: Value(g.assign(g.call(_members, "run", items))))
+    code = g.unless_null(f"{members.code}.contains({g.boxed(left)})", members)
+    return Value(g.assign(code), Kind.BOOL)
+
+
+def _entity_of_element_id(expression: syntax.Expression, row: Row) -> Value | None:
+    if not is_element_id(expression) or not isinstance(expression.arguments[0], syntax.Variable):
+        return None
+    subject = row[expression.arguments[0].name]
+    return subject if subject.kind in ENTITIES else None
+
+
+def _numbers(g: Generator, expression: syntax.Expression, kind: Kind, row: Row) -> Value:
+    def compute() -> Value:
+        asked = evaluate_boxed(g, expression, row)
+        return _held(g, g.call(numbers_asked, asked, g.constant(kind), "graph.database"))
+
+    return _once(g, compute) if _is_constant(expression) else compute()
+
+
+def _is_member(run: Run, value: Any, items: Any) -> bool | None:
+    if type(items) is list:
+        run.spend(len(items) >> 2)
+    return collections.is_member(value, items)
+
+
+def _members(run: Run, items: Any) -> collections.Members | None:
+    if items is None:
+        return None
+    run.spend(len(as_list(items)) >> 4)
+    return collections.Members(as_list(items))
+
+
+def _call(g: Generator, expression: syntax.FunctionCall, row: Row) -> Value:
+    name = expression.name.lower()
+    if name == "coalesce":
+        return _coalesce(g, expression.arguments, row)
+    if name == "exists":
+        return _is_null(g, syntax.IsNull(expression.arguments[0], negated=True), row)
+    function = find_function(name)
+    assert function is not None, "the operators of the plan have been compiled"
+    values = [evaluate(g, argument, row) for argument in expression.arguments]
+    present = [Value(value.code, value.kind, function.nulls and value.nullable) for value in values]
+    context = ["run.context"] if function.needs_context else []
+    code = g.call(function.implementation, *context, *map(g.boxed, present))
+    return _held(g, code if function.nulls else g.unless_null(code, *values))
+
+
+_LEAVES = (syntax.Literal, syntax.Parameter, syntax.Variable, syntax.CaseSubject)
+
+_METHODS: dict[type, Callable[[Generator, Any, Row], Value]] = {
+    syntax.Literal: _literal,
+    syntax.Parameter: _parameter,
+    syntax.Variable: lambda g, variable, row: row[variable.name],
+    syntax.CaseSubject: lambda g, subject, row: row[CASE_COLUMN],
+    syntax.Property: _property,
+    syntax.Index: _index,
+    syntax.Slice: _slice,
+    syntax.HasLabels: _has_labels,
+    syntax.MatchesLabels: _matches_labels,
+    syntax.ListLiteral: _list,
+    syntax.MapLiteral: _map,
+    syntax.MapProjection: _projection,
+    syntax.ListComprehension: _comprehension,
+    syntax.Quantifier: _quantifier,
+    syntax.Reduce: _reduce,
+    syntax.Unary: _unary,
+    syntax.IsNull: _is_null,
+    syntax.IsTyped: _is_typed,
+    syntax.Case: _case,
+    syntax.Binary: _binary,
+    syntax.Arithmetic: _arithmetic,
+    syntax.Comparison: _chain,
+    syntax.FunctionCall: _call,
+}

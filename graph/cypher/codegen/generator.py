@@ -1,0 +1,204 @@
+"""What generating any part of a plan needs: rows as local variables, loops, and buffers.
+
+Each kind of plan node has a *producer*: a context manager that opens the loops and conditions of
+its node, gives the row that is at hand inside them, and closes them again. Whoever consumes the
+rows writes its own code in between (Neumann 2011, "Efficiently compiling efficient query plans for
+modern hardware"). A producer gives its row exactly once, so no code is written twice: a node whose
+rows come from several places collects them in a ``Buffer`` first.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Callable, Iterator, Mapping
+from contextlib import AbstractContextManager, contextmanager
+from dataclasses import dataclass, replace
+from typing import Any
+
+from rayft.graph.cypher.codegen.run import FIRST_STEPS, FallbackError, fall_back
+from rayft.graph.cypher.codegen.source import Source, tuple_of
+from rayft.graph.cypher.functions.definition import Functions
+from rayft.graph.cypher.plan import Plan
+from rayft.graph.cypher.procedures.procedures import Procedures
+from rayft.graph.cypher.runtime.references import NodeRef, RelationshipRef
+from rayft.graph.values.vector import Kind
+
+__all__ = ["ENTITIES", "Buffer", "Enclosing", "Generator", "Producer", "Row", "Value"]
+
+ENTITIES = (Kind.NODE, Kind.RELATIONSHIP)
+_REFERENCES = {Kind.NODE: "NodeRef", Kind.RELATIONSHIP: "RelationshipRef"}
+# A shorter loop is begun without a look at the steps that are left.
+_SHORT_LOOP = 32
+
+
+@dataclass(frozen=True, slots=True)
+class Value:
+    """The name of a local variable or constant, and what is known of what it holds.
+
+    A NODE or RELATIONSHIP is a bare id, a BOOL is True or False, and an OBJECT is any value, with
+    references for entities. Each may be None if ``nullable``.
+    """
+
+    code: str
+    kind: Kind = Kind.OBJECT
+    nullable: bool = True
+
+
+Row = dict[str, Value]
+
+
+@dataclass(frozen=True, slots=True)
+class Enclosing:
+    """What a part of a plan must know of the parts around it.
+
+    ``argument`` is the outer row. ``stops`` are conditions under which nobody wants further rows:
+    Python cannot leave several loops at once, so each loop tests them at the end of its body.
+    """
+
+    argument: Row
+    stops: tuple[str, ...] = ()
+
+    @property
+    def to_the_end(self) -> Enclosing:
+        """The same for an input of which all rows are needed."""
+        return Enclosing(self.argument)
+
+    def until(self, stop: str) -> Enclosing:
+        return Enclosing(self.argument, (*self.stops, stop))
+
+
+Producer = Callable[["Generator", Any, Enclosing], AbstractContextManager[Row]]
+
+
+class Generator(Source):
+    """Writes the function for one plan."""
+
+    def __init__(
+        self, producer_of: Callable[[Plan], Producer], procedures: Procedures, functions: Functions
+    ) -> None:
+        super().__init__()
+        self._producer_of = producer_of
+        self.procedures = procedures
+        self.functions = functions
+        self.may_wait = False  # see ``Program``
+        self.results_wait = False  # whether the rows at hand are held until all writes are done
+        self._steps = self.initial(str(FIRST_STEPS))
+
+    def rows(self, plan: Plan, enclosing: Enclosing) -> AbstractContextManager[Row]:
+        """Code that is written within runs once for each row of the plan."""
+        return self._producer_of(plan)(self, plan, enclosing)
+
+    def collected(self, plan: Plan, enclosing: Enclosing) -> Buffer:
+        """Write the code that collects all rows of a plan."""
+        buffer = Buffer(self, enclosing)
+        with self.rows(plan, enclosing.to_the_end) as row:
+            buffer.append(row)
+        return buffer
+
+    # loops
+
+    @contextmanager
+    def loop(
+        self, targets: str, items: str, stops: tuple[str, ...] = (), sized: str | None = None
+    ) -> Iterator[None]:
+        """A loop whose turns are counted. ``sized`` is a sequence that is as long as ``items``."""
+        if sized is not None and not stops:
+            self.line(f"if len({sized}) > {_SHORT_LOOP}: run.expect({sized})")
+        with self.plain_loop(targets, items, stops):
+            self.charge(1)
+            yield
+
+    @contextmanager
+    def plain_loop(self, targets: str, items: str, stops: tuple[str, ...] = ()) -> Iterator[None]:
+        """A loop over what has been counted already."""
+        with self.block(f"for {targets} in {items}"):
+            yield
+            if stops:
+                self.line(f"if {' or '.join(stops)}: break")
+
+    def charge(self, steps: int | str) -> None:
+        """Write code that counts steps."""
+        left = self._steps
+        self.line(f"if ({left} := {left} - ({steps})) < 0: {left} = run.refill({left})")
+
+    def fall_back_if(self, condition: str) -> None:
+        self.line(f"if {condition}: {self.call(fall_back)}")
+
+    @contextmanager
+    def where(self, *conditions: str) -> Iterator[None]:
+        """Code that is written within runs if all conditions hold; there may be none."""
+        if not conditions:
+            yield
+            return
+        with self.block(f"if {' and '.join(conditions)}"):
+            yield
+
+    def where_present(self, *values: Value) -> AbstractContextManager[None]:
+        """Code that is written within runs if none of the values is null."""
+        return self.where(*[f"{value.code} is not None" for value in values if value.nullable])
+
+    # values
+
+    def accessor(self, method: str, *arguments: Any) -> str:
+        """The name of what a method of ``SingleReads`` gives for constant arguments."""
+        return self.hoisted(f"graph.{method}({', '.join(map(self.constant, arguments))})")
+
+    def unless_null(self, code: str, *values: Value) -> str:
+        """The code of a value that is null if one of ``values`` is."""
+        nulls = [f"{value.code} is None" for value in values if value.nullable]
+        return f"(None if {' or '.join(nulls)} else {code})" if nulls else code
+
+    def boxed(self, value: Value) -> str:
+        """The code of a value as an OBJECT."""
+        if value.kind not in ENTITIES:
+            return value.code
+        return self.unless_null(f"{_REFERENCES[value.kind]}({value.code})", value)
+
+    def entity(self, value: Value, kind: Kind) -> Value:
+        """A value that must be a node or a relationship (or null), as a bare id."""
+        if value.kind is kind:
+            return value
+        code = self.call(_bare_id, self.boxed(value), _REFERENCES[kind])
+        return Value(self.assign(code), kind)
+
+
+def _bare_id(value: Any, expected: type[NodeRef | RelationshipRef]) -> int | None:
+    if value is None:
+        return None
+    if type(value) is not expected:
+        raise FallbackError
+    found: int = value.id
+    return found
+
+
+class Buffer:
+    """A list of rows, each a tuple. Columns of the outer row stay in their variables."""
+
+    def __init__(self, generator: Generator, enclosing: Enclosing) -> None:
+        self._generator = generator
+        self._outer = {value.code for value in enclosing.argument.values()}
+        self.name = generator.assign("[]")
+        self._row: Row = {}
+        self._held: list[str] = []
+
+    def append(self, row: Row) -> None:
+        """Write code that appends the row. A buffer is filled at one place in the code."""
+        self._row = row
+        codes = dict.fromkeys(value.code for value in row.values())
+        self._held = [code for code in codes if code not in self._outer]
+        self._generator.line(f"{self.name}.append({tuple_of(self._held)})")
+
+    def place_of(self, name: str) -> int | None:
+        """Where a column stands in each tuple; None if it belongs to the outer row."""
+        code = self._row[name].code
+        return self._held.index(code) if code in self._held else None
+
+    @contextmanager
+    def rows(self, stops: tuple[str, ...] = (), items: str | None = None) -> Iterator[Row]:
+        """A loop over the rows, or over ``items``, which are some of them."""
+        generator = self._generator
+        names: Mapping[str, str] = {code: generator.local() for code in self._held}
+        with generator.loop(tuple_of(names.values()), items or self.name, stops):
+            yield {
+                name: replace(value, code=names.get(value.code, value.code))
+                for name, value in self._row.items()
+            }

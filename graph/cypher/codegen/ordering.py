@@ -1,0 +1,131 @@
+"""The producer of ORDER BY, with or without LIMIT.
+
+Rows are collected and sorted by Python's stable sort, one key after another. A plan computes its
+RETURN items before it sorts, though a LIMIT then drops most of them. Items that only read
+properties cannot fail, so they are *deferred*: computed for the rows that are left.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Iterable, Iterator
+from contextlib import contextmanager
+from dataclasses import dataclass
+from operator import itemgetter
+from typing import Any
+
+from rayft.graph.cypher import plan as p
+from rayft.graph.cypher.codegen.expressions import evaluate
+from rayft.graph.cypher.codegen.generator import ENTITIES, Buffer, Enclosing, Generator, Row
+from rayft.graph.cypher.codegen.rows import row_count
+from rayft.graph.cypher.runtime.references import Work
+from rayft.graph.cypher.runtime.semantics import order_key
+from rayft.graph.cypher.syntax import Expression, MapProjection, Property, Variable
+from rayft.graph.cypher.syntax.trees import variables_in
+
+__all__ = ["PRODUCERS"]
+
+_INTEGERS, _FLOATS, _STRINGS = {int}, {float}, {str}
+
+
+@dataclass(frozen=True, slots=True)
+class _Deferred:
+    """An expression that has not been computed, and the columns that it reads."""
+
+    expression: Expression
+    row: Row
+
+
+@contextmanager
+def _ordered(g: Generator, plan: p.Sort | p.Top, enclosing: Enclosing) -> Iterator[Row]:
+    window = ""
+    if isinstance(plan, p.Top):
+        skip = "0" if plan.skip is None else row_count(g, plan.skip)
+        window = f"[{skip}:{skip} + {row_count(g, plan.limit)}]"
+    projections: list[p.Extend | p.Project | p.Prune] = []
+    source = plan.input
+    while window and isinstance(source, (p.Extend, p.Project, p.Prune)):
+        projections.insert(0, source)
+        source = source.input
+    buffer = Buffer(g, enclosing)
+    with g.rows(source, enclosing.to_the_end) as row:
+        row, deferred = _projected(g, projections, row)
+        _compute(g, [name for name, _ in plan.items], row, deferred)
+        # No name of a column begins with two at signs.
+        read = {f"@@{v.code}": v for item in deferred.values() for v in item.row.values()}
+        buffer.append({**row, **read})
+    places = [(buffer.place_of(name), descending) for name, descending in plan.items]
+    keys = tuple([key for key in reversed(places) if key[0] is not None])
+    g.line(g.call(_sort, buffer.name, g.constant(keys), "run.work"))
+    with buffer.rows(enclosing.stops, buffer.name + window) as held:
+        found = {name: held[name] for name in row}
+        for name, item in deferred.items():
+            columns = {variable: held[f"@@{value.code}"] for variable, value in item.row.items()}
+            found[name] = evaluate(g, item.expression, columns)
+        yield found
+
+
+def _projected(
+    g: Generator, projections: list[p.Extend | p.Project | p.Prune], row: Row
+) -> tuple[Row, dict[str, _Deferred]]:
+    """The columns after the projections: those that are computed, and those that are deferred."""
+    row = dict(row)
+    deferred: dict[str, _Deferred] = {}
+    for step in projections:
+        if isinstance(step, p.Prune):
+            row = {name: value for name, value in row.items() if name in step.names}
+            deferred = {name: item for name, item in deferred.items() if name in step.names}
+            continue
+        now: Row = {}
+        later: dict[str, _Deferred] = {}
+        for name, item in step.items:
+            if isinstance(item, Variable) and item.name in deferred:
+                later[name] = deferred[item.name]
+                continue
+            names = sorted(variables_in(item))
+            _compute(g, names, row, deferred)
+            if not isinstance(item, Variable) and _cannot_fail(item, row):
+                later[name] = _Deferred(item, {variable: row[variable] for variable in names})
+            else:
+                now[name] = evaluate(g, item, row)
+        if isinstance(step, p.Extend):
+            now = {**{name: value for name, value in row.items() if name not in later}, **now}
+            later = {**{name: item for name, item in deferred.items() if name not in now}, **later}
+        row, deferred = now, later
+    return row, deferred
+
+
+def _compute(g: Generator, names: Iterable[str], row: Row, deferred: dict[str, _Deferred]) -> None:
+    """Move those of ``names`` that are deferred into the row."""
+    for name in names:
+        if name in deferred:
+            item = deferred.pop(name)
+            row[name] = evaluate(g, item.expression, item.row)
+
+
+def _cannot_fail(expression: Expression, row: Row) -> bool:
+    if not isinstance(expression, (Property, MapProjection)):
+        return isinstance(expression, Variable)
+    subject = expression.subject
+    if not isinstance(subject, Variable) or row[subject.name].kind not in ENTITIES:
+        return False
+    items = expression.items if isinstance(expression, MapProjection) else ()
+    return all(item is None or _cannot_fail(item, row) for _, item in items)
+
+
+def _sort(rows: list[tuple[Any, ...]], keys: tuple[tuple[int, bool], ...], work: Work) -> None:
+    """Sort in place by ``keys``: (place, descending), the least important first."""
+    if len(rows) < 2:
+        return
+    for place, descending in keys:
+        column = itemgetter(place)
+        types = set(map(type, map(column, rows)))
+        # Within one of these types Python's order is Cypher's, unless there is a NaN.
+        if types in (_INTEGERS, _STRINGS) or (
+            types == _FLOATS and all(value == value for value in map(column, rows))
+        ):
+            rows.sort(key=column, reverse=descending)
+        else:
+            rows.sort(key=lambda row: order_key(column(row), work), reverse=descending)
+
+
+PRODUCERS = {p.Sort: _ordered, p.Top: _ordered}

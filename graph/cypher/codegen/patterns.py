@@ -1,0 +1,352 @@
+"""Producers that follow relationships: single ones, chains, and variable lengths.
+
+Rows come in the order in which the operators give them for one input row: relationships as the
+storage orders them, and paths of variable length by their length.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Iterator, Sequence
+from contextlib import AbstractContextManager, ExitStack, contextmanager
+from typing import Any
+
+from rayft.graph.cypher import plan as p
+from rayft.graph.cypher.codegen.embedded import embedded
+from rayft.graph.cypher.codegen.expressions import condition
+from rayft.graph.cypher.codegen.generator import Enclosing, Generator, Row, Value
+from rayft.graph.cypher.codegen.run import Run
+from rayft.graph.cypher.codegen.shortest import shortest_path
+from rayft.graph.cypher.codegen.source import tuple_of
+from rayft.graph.cypher.operators.expand import DIRECTIONS
+from rayft.graph.cypher.operators.rows import path_through
+from rayft.graph.cypher.runtime.references import PathRef, RelationshipRef
+from rayft.graph.cypher.syntax import PathMode
+from rayft.graph.cypher.syntax.trees import variables_in
+from rayft.graph.storage.single.reads import OPPOSITE
+from rayft.graph.values.vector import Kind
+
+__all__ = ["PRODUCERS"]
+
+# To fetch the relationships of a node takes as long as this many steps.
+_EXPAND_STEPS = 2
+
+
+def _node(code: str) -> Value:
+    return Value(code, Kind.NODE, nullable=False)
+
+
+def _relationship(code: str) -> Value:
+    return Value(code, Kind.RELATIONSHIP, nullable=False)
+
+
+def _way(plan: Any) -> tuple[str, tuple[str, ...] | None]:
+    """The direction and the types of a step, as the storage takes them."""
+    return DIRECTIONS[plan.direction], plan.types or None
+
+
+def _bound(row: Row, *columns: tuple[str | None, Value]) -> Row:
+    """The row with those of the columns that have a name."""
+    return {**row, **{name: value for name, value in columns if name is not None}}
+
+
+@contextmanager
+def _step(
+    g: Generator, plan: Any, node: str, stops: tuple[str, ...] = ()
+) -> Iterator[tuple[str, str]]:
+    """A loop over the relationships of a node; gives the names of relationship and neighbour."""
+    relationships, neighbours, relationship, neighbour = (g.local() for _ in range(4))
+    if g.repeats:
+        g.charge(_EXPAND_STEPS)
+    g.line(f"{relationships}, {neighbours} = {g.accessor('expander', *_way(plan))}({node})")
+    pairs = f"zip({relationships}, {neighbours})"
+    with g.loop(f"{relationship}, {neighbour}", pairs, stops, sized=neighbours):
+        yield relationship, neighbour
+
+
+def _unused(g: Generator, relationship: str, names: Sequence[str], row: Row) -> list[str]:
+    """Conditions that a relationship is in none of the columns ``names``."""
+    return [
+        f"{relationship} != {row[name].code}"
+        if row[name].kind is Kind.RELATIONSHIP
+        else g.call(_not_among, relationship, row[name].code)
+        for name in names
+    ]
+
+
+def _not_among(relationship: int, used: Any) -> bool:
+    if type(used) is RelationshipRef:
+        return used.id != relationship
+    return used is None or all(reference.id != relationship for reference in used)
+
+
+# one relationship
+
+
+def _expand(g: Generator, plan: p.Expand, enclosing: Enclosing) -> AbstractContextManager[Row]:
+    return (_expand_into if plan.into else _expand_all)(g, plan, enclosing)
+
+
+@contextmanager
+def _expand_all(g: Generator, plan: p.Expand, enclosing: Enclosing) -> Iterator[Row]:
+    """``plan.names`` only narrows what a filter above tests, so it is not needed here."""
+    with g.rows(plan.input, enclosing) as row:
+        source = g.entity(row[plan.source], Kind.NODE)
+        with (
+            g.where_present(source),
+            _step(g, plan, source.code, enclosing.stops) as (relationship, neighbour),
+            g.where(*_unused(g, relationship, plan.distinct_from, row)),
+        ):
+            yield _bound(
+                row,
+                (plan.relationship, _relationship(relationship)),
+                (plan.target, _node(neighbour)),
+            )
+
+
+@contextmanager
+def _expand_into(g: Generator, plan: p.Expand, enclosing: Enclosing) -> Iterator[Row]:
+    assert plan.target is not None
+    with g.rows(plan.input, enclosing) as row:
+        source, target = (g.entity(row[name], Kind.NODE) for name in (plan.source, plan.target))
+        with g.where_present(source, target):
+            found, looked_at, relationship = g.local(), g.local(), g.local()
+            between = g.accessor("connector", *_way(plan))
+            g.line(f"{found}, {looked_at} = {between}({source.code}, {target.code})")
+            g.charge(f"({looked_at} >> 4) + {_EXPAND_STEPS}")
+            with (
+                g.loop(relationship, found, enclosing.stops),
+                g.where(*_unused(g, relationship, plan.distinct_from, row)),
+            ):
+                yield _bound(row, (plan.relationship, _relationship(relationship)))
+
+
+@contextmanager
+def _degree(g: Generator, plan: p.Degree, enclosing: Enclosing) -> Iterator[Row]:
+    with g.rows(plan.input, enclosing) as row:
+        source = g.entity(row[plan.source], Kind.NODE)
+        way = ", ".join(map(g.constant, _way(plan)))
+        g.charge(_EXPAND_STEPS)
+        count = g.assign(
+            f"{g.unless_null(f'graph.node_degree({source.code}, {way})', source)} or 0"
+        )
+        with g.where(*([] if plan.every else [count])):
+            yield {**row, plan.name: Value(count, nullable=False)}
+
+
+def _bound_relationship(
+    g: Generator, plan: p.BoundRelationship, enclosing: Enclosing
+) -> AbstractContextManager[Row]:
+    return (embedded if plan.many else _ends_of_relationship)(g, plan, enclosing)
+
+
+@contextmanager
+def _ends_of_relationship(
+    g: Generator, plan: p.BoundRelationship, enclosing: Enclosing
+) -> Iterator[Row]:
+    with g.rows(plan.input, enclosing) as row:
+        relationship = g.entity(row[plan.variable], Kind.RELATIONSHIP)
+        pairs = g.call(_ends, "graph", relationship.code, *map(g.constant, _way(plan)))
+        source, target = g.local(), g.local()
+        ends = ((plan.source, plan.source_bound, source), (plan.target, plan.target_bound, target))
+        same = [f"{end} == {g.entity(row[n], Kind.NODE).code}" for n, bound, end in ends if bound]
+        same += [f"{source} == {target}"] if plan.source == plan.target else []
+        with g.loop(f"{source}, {target}", pairs, enclosing.stops), g.where(*same):
+            yield {**row, **{name: _node(end) for name, bound, end in ends if not bound}}
+
+
+def _ends(
+    graph: Any, relationship: int | None, direction: str, types: tuple[str, ...] | None
+) -> list[tuple[int, int]]:
+    """The ends of a relationship, left and right, in each way in which a pattern matches it."""
+    if relationship is None or not graph.has_relationship(relationship):
+        return []
+    type_name, source, target = graph.relationship_entry(relationship)
+    if types is not None and type_name not in types:
+        return []
+    if direction == "both" and source != target:
+        return [(source, target), (target, source)]
+    return [(target, source) if direction == "in" else (source, target)]
+
+
+# several relationships
+
+
+@contextmanager
+def _expand_ends(g: Generator, plan: p.ExpandEnds, enclosing: Enclosing) -> Iterator[Row]:
+    with g.rows(plan.input, enclosing) as row:
+        source = g.entity(row[plan.source], Kind.NODE)
+        with g.where_present(source):
+            seen, node = g.assign("set()"), source.code
+            walked: list[str] = []
+            with ExitStack() as hops:
+                for hop in plan.hops:
+                    relationship, node = hops.enter_context(_step(g, hop, node))
+                    hops.enter_context(
+                        g.where(*[f"{relationship} != {walked[i]}" for i in hop.others])
+                    )
+                    walked.append(relationship)
+                g.line(f"{seen}.add({node})")
+            end = g.local()
+            with g.loop(end, f"sorted({seen})", enclosing.stops):
+                yield {**row, plan.target: _node(end)}
+
+
+def _variable_expand(
+    g: Generator, plan: p.VariableExpand, enclosing: Enclosing
+) -> AbstractContextManager[Row]:
+    reads_way = plan.test is not None and {p.WALKED, p.WEIGHT} & variables_in(plan.test)
+    if reads_way or plan.mode is PathMode.ACYCLIC:
+        return embedded(g, plan, enclosing)
+    return _of_variable_length(g, plan, enclosing)
+
+
+@contextmanager
+def _of_variable_length(
+    g: Generator, plan: p.VariableExpand, enclosing: Enclosing
+) -> Iterator[Row]:
+    search = _reached if plan.reach and plan.minimum <= 1 and plan.ends_like_walks else _trails
+    with g.rows(plan.input, enclosing) as row:
+        source = g.entity(row[plan.source], Kind.NODE)
+        exists = [f"graph.has_node({source.code})"] if plan.minimum == 0 else []
+        target = g.entity(row[plan.target], Kind.NODE) if plan.into else None
+        with (
+            g.where_present(source),
+            g.where(*exists),
+            search(g, plan, row, source.code, enclosing.stops) as (node, added),
+            g.where(*([] if target is None else [f"{node} == {target.code}"])),
+        ):
+            yield {**row, plan.target: _node(node), **added}
+
+
+@contextmanager
+def _allowed_steps(
+    g: Generator, plan: p.VariableExpand, row: Row, node: str
+) -> Iterator[tuple[str, str]]:
+    """As ``_step``, over the relationships that the rest of the pattern and the test allow."""
+    with (
+        _step(g, plan, node) as (relationship, neighbour),
+        g.where(*_unused(g, relationship, plan.distinct_from, row)),
+    ):
+        left, right = (neighbour, node) if plan.reverse else (node, neighbour)
+        step = {
+            **row,
+            p.EDGE: _relationship(relationship),
+            p.FROM: _node(left),
+            p.STEP: _node(right),
+        }
+        with g.where(*([] if plan.test is None else [condition(g, plan.test, step)])):
+            yield relationship, neighbour
+
+
+def _may_go_on(g: Generator, maximum: int | None, hops: str, stops: tuple[str, ...]) -> list[str]:
+    short = [] if maximum is None else [f"{hops} < {g.constant(maximum)}"]
+    return short + [f"not ({stop})" for stop in stops]
+
+
+@contextmanager
+def _trails(
+    g: Generator, plan: p.VariableExpand, row: Row, source: str, stops: tuple[str, ...]
+) -> Iterator[tuple[str, Row]]:
+    """All trails, breadth first: the queue grows while the loop goes through it."""
+    queue, node, trail = g.assign(f"[({source}, ())]"), g.local(), g.local()
+    with g.loop(f"{node}, {trail}", queue, stops):
+        with g.where(f"len({trail}) >= {g.constant(plan.minimum)}"):
+            added = _bound({}, (plan.length, Value(g.assign(f"len({trail})"), nullable=False)))
+            if plan.relationship is not None:
+                references = g.call(_references, f"{trail}[::-1]" if plan.reverse else trail)
+                added[plan.relationship] = Value(g.assign(references), nullable=False)
+            yield node, added
+        with (
+            g.where(*_may_go_on(g, plan.maximum, f"len({trail})", stops)),
+            _allowed_steps(g, plan, row, node) as (relationship, neighbour),
+            g.where(*([] if plan.mode is PathMode.WALK else [f"{relationship} not in {trail}"])),
+        ):
+            g.line(f"{queue}.append(({neighbour}, (*{trail}, {relationship})))")
+
+
+def _references(relationships: Sequence[int]) -> list[RelationshipRef]:
+    return list(map(RelationshipRef, relationships))
+
+
+@contextmanager
+def _reached(
+    g: Generator, plan: p.VariableExpand, row: Row, source: str, stops: tuple[str, ...]
+) -> Iterator[tuple[str, Row]]:
+    """Each node that can be reached once, level by level, and by id within a level."""
+    level, hops, node = g.assign(f"[{source}]"), g.assign("0"), g.local()
+    seen = g.assign(f"{{{source}}}" if plan.minimum == 0 else "set()")
+    with g.block(f"while {level}"):
+        with g.where(*([hops] if plan.minimum else [])), g.loop(node, level, stops):
+            yield node, _bound({}, (plan.length, Value(hops, nullable=False)))
+        fresh, here = g.assign("set()"), g.local()
+        with (
+            g.where(*_may_go_on(g, plan.maximum, hops, stops)),
+            g.plain_loop(here, level),
+            _allowed_steps(g, plan, row, here) as (_, neighbour),
+        ):
+            g.line(f"{fresh}.add({neighbour})")
+        g.line(f"{level} = sorted({fresh} - {seen})")
+        g.line(f"{seen}.update({level})")
+        g.line(f"{hops} += 1")
+
+
+# paths
+
+
+@contextmanager
+def _build_path(g: Generator, plan: p.BuildPath, enclosing: Enclosing) -> Iterator[Row]:
+    with g.rows(plan.input, enclosing) as row:
+        nodes = [g.entity(row[name], Kind.NODE).code for name in plan.nodes]
+        steps = [g.boxed(row[name]) for name in plan.relationships]
+        path = g.assign(g.call(_path, "run", f"[{', '.join(nodes)}]", f"[{', '.join(steps)}]"))
+        once = f"({path} is None or len(set({path}.nodes)) == len({path}.nodes))"
+        with g.where(*([once] if plan.acyclic else [])):
+            yield {**row, plan.variable: Value(path)}
+
+
+def _path(run: Run, nodes: list[int | None], steps: list[Any]) -> PathRef | None:
+    listed = [reference.id for step in steps if type(step) is list for reference in step]
+    run.spend(2 + len(listed))
+    ends = {each: run.graph.relationship_entry(each)[1:] for each in listed}
+    return path_through(nodes, steps, ends)
+
+
+def _shortest(
+    g: Generator, plan: p.ShortestPath, enclosing: Enclosing
+) -> AbstractContextManager[Row]:
+    plain = plan.test is None and plan.weight is None and not plan.distinct_from
+    one = not plan.every and plan.count is None and all(plan.bound)
+    return (_one_shortest if plain and one else embedded)(g, plan, enclosing)
+
+
+@contextmanager
+def _one_shortest(g: Generator, plan: p.ShortestPath, enclosing: Enclosing) -> Iterator[Row]:
+    direction, types = _way(plan)
+    expanders = tuple_of(
+        g.accessor("expander", way, types) for way in (direction, OPPOSITE[direction])
+    )
+    with g.rows(plan.input, enclosing) as row:
+        ends = [g.entity(row[name], Kind.NODE) for name in (plan.source, plan.target)]
+        with g.where_present(*ends):
+            maximum = g.constant(plan.maximum)
+            path = g.assign(
+                g.call(shortest_path, "run", expanders, ends[0].code, ends[1].code, maximum)
+            )
+            long_enough = f"len({path}.relationships) >= {g.constant(plan.minimum)}"
+            with g.where(f"{path} is not None", long_enough):
+                found = _bound(row, (plan.path, Value(path, nullable=False)))
+                if plan.relationship is not None:
+                    references = g.assign(g.call(_references, f"{path}.relationships"))
+                    found[plan.relationship] = Value(references, nullable=False)
+                yield found
+
+
+PRODUCERS = {
+    p.Expand: _expand,
+    p.Degree: _degree,
+    p.BoundRelationship: _bound_relationship,
+    p.ExpandEnds: _expand_ends,
+    p.VariableExpand: _variable_expand,
+    p.BuildPath: _build_path,
+    p.ShortestPath: _shortest,
+}

@@ -1,0 +1,155 @@
+"""When a plan gets a generated function, and when that function is used.
+
+A function is generated once the plan has run often enough to pay for that, and only if the planner
+expects few rows. Estimates can be wrong, and parameters differ, so each run may take a limited
+number of steps; a larger one falls back to the operators. A balance of steps saved and steps wasted
+keeps a statement whose runs are mostly large from trying again and again.
+
+All of this goes by counted work. The two ways give the same answers, so it decides only the cost.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Callable, Mapping
+from dataclasses import dataclass
+from typing import Any
+
+from rayft.graph.cypher import plan as p
+from rayft.graph.cypher.codegen.program import Program, generate
+from rayft.graph.cypher.codegen.run import FallbackError, Run
+from rayft.graph.cypher.codegen.source import NotGeneratedError
+from rayft.graph.cypher.compiler import walk
+from rayft.graph.cypher.functions.definition import Functions
+from rayft.graph.cypher.procedures.procedures import Procedures
+from rayft.graph.cypher.runtime.budget import QueryLimits
+from rayft.graph.cypher.runtime.evaluation import Context
+from rayft.graph.errors import GraphError
+from rayft.graph.storage.single.overlay import NeedsRootError
+
+__all__ = ["ADAPTIVE", "ALWAYS", "NEVER", "Generated", "Policy"]
+
+# The fixed cost of an operator in steps: of one that reads, and of one that writes.
+_READ_OPERATOR_STEPS = 40
+_WRITE_OPERATOR_STEPS = 200
+_WRITES = (p.Create, p.Merge, p.Update, p.Delete)
+_FREE = (p.Argument, p.Prune, p.RowOrder)
+# The balance stays within this many runs at the limit, so that old runs are forgotten.
+_BALANCE_RUNS = 8
+# What a run that is not tried adds to the balance, as a part of the limit. So at most this part of
+# the limit is wasted for each run of a statement that is always large.
+_RECOVERY = 1 / 64
+
+
+@dataclass(frozen=True, slots=True)
+class Policy:
+    """How an engine chooses between generated functions and operators."""
+
+    # Runs of a plan before its function is generated; None: never. Generating takes as long as
+    # some ten runs of the operators.
+    runs_before: int | None
+    # Steps that a run may take, as a multiple of those at which the operators become faster.
+    overrun: int
+    # Whether estimates and earlier runs are heeded.
+    adaptive: bool
+
+
+ADAPTIVE = Policy(runs_before=10, overrun=4, adaptive=True)
+# The two ways by themselves, for tests and measurements.
+ALWAYS = Policy(runs_before=0, overrun=100, adaptive=False)
+NEVER = Policy(runs_before=None, overrun=0, adaptive=False)
+
+
+class Generated:
+    """The generated function of one plan, and how its runs have gone.
+
+    Threads share it without a lock: a lost update of a counter only shifts the choice a little.
+    """
+
+    __slots__ = ("_balance", "_break_even", "_plan", "_program", "_runs", "_tried", "fallbacks")
+
+    def __init__(
+        self, plan: p.Plan, columns: tuple[str, ...], procedures: Procedures, functions: Functions
+    ) -> None:
+        self._plan = (plan, columns, procedures, functions)
+        self._program: Program | None = None
+        self._tried = False
+        self._runs = 0
+        self._break_even = 0
+        self._balance = 0.0
+        self.fallbacks = 0
+
+    def program(self, policy: Policy) -> Program | None:
+        """Count a run; the function to try it with, or None if it is left to the operators."""
+        if policy.runs_before is None:
+            return None
+        if not self._tried:
+            self._runs += 1
+            if self._runs <= policy.runs_before:
+                return None
+            self._tried = True
+            self._generate(policy)
+        if policy.adaptive and self._balance < 0:
+            self._balance += _RECOVERY * policy.overrun * self._break_even
+            return None
+        return self._program
+
+    def _generate(self, policy: Policy) -> None:
+        plan = self._plan[0]
+        self._break_even = sum(map(_fixed_steps, walk(plan)))
+        if policy.adaptive and _most_rows(plan) > policy.overrun * self._break_even:
+            return
+        try:
+            self._program = generate(*self._plan)
+        except (NotGeneratedError, RecursionError):
+            return
+
+    def run(
+        self,
+        policy: Policy,
+        graph: Any,
+        parameters: Mapping[str, Any],
+        limits: QueryLimits,
+        new_context: Callable[[], Context],
+    ) -> list[list[Any]] | None:
+        """The columns of the result; None if the operators must run the statement instead.
+
+        Call it only after ``program`` has given a function. ``graph`` is a root or an ``Overlay``.
+        After None, the overlay of a statement that writes must be dropped.
+        """
+        assert self._program is not None
+        steps_max = policy.overrun * self._break_even
+        run = Run(graph, limits, steps_max, new_context)
+        try:
+            run.check_limits()
+            columns = self._program.function(run, graph, parameters)
+        except (FallbackError, NeedsRootError, GraphError, OverflowError):
+            self.fallbacks += 1
+            self._balance = max(self._balance - run.steps, -_BALANCE_RUNS * steps_max)
+            return None
+        saved = self._break_even - run.steps
+        self._balance = min(self._balance + saved, _BALANCE_RUNS * steps_max)
+        return columns
+
+
+def _fixed_steps(plan: p.Plan) -> int:
+    if isinstance(plan, _WRITES):
+        return _WRITE_OPERATOR_STEPS
+    return 0 if isinstance(plan, _FREE) else _READ_OPERATOR_STEPS
+
+
+def _most_rows(plan: p.Plan) -> float:
+    """The largest estimate of rows, among the nodes that are sure to run to their end."""
+    most = 0.0
+    stack = [(plan, False)]
+    while stack:
+        node, may_stop = stack.pop()
+        if not may_stop:
+            most = max(most, node.rows)
+        if isinstance(node, p.Limit) and node.limit is not None:
+            may_stop = True
+        elif isinstance(node, (p.Sort, p.Top, p.Aggregation, *_WRITES)):
+            may_stop = False
+        tests = isinstance(node, p.SemiApply) or getattr(node, "mode", "") == "exists"
+        for place, child in enumerate(p.children(node)):
+            stack.append((child, may_stop or (tests and place > 0)))
+    return most

@@ -1,0 +1,145 @@
+"""From a plan to its function: the table of producers, and the code that returns the rows."""
+
+from __future__ import annotations
+
+from collections.abc import Callable, Iterator
+from dataclasses import dataclass, fields, is_dataclass
+from typing import Any
+
+from rayft.graph.cypher import plan as p
+from rayft.graph.cypher.codegen import (
+    aggregation,
+    ordering,
+    patterns,
+    rows,
+    scans,
+    subqueries,
+    writes,
+)
+from rayft.graph.cypher.codegen.embedded import embedded
+from rayft.graph.cypher.codegen.generator import Enclosing, Generator, Producer
+from rayft.graph.cypher.codegen.source import NotGeneratedError
+from rayft.graph.cypher.functions.definition import Functions
+from rayft.graph.cypher.procedures.procedures import Procedures
+from rayft.graph.cypher.syntax import FunctionCall
+
+__all__ = ["Program", "generate"]
+
+_PRODUCERS: dict[Any, Any] = {
+    **scans.PRODUCERS,
+    **patterns.PRODUCERS,
+    **rows.PRODUCERS,
+    **aggregation.PRODUCERS,
+    **ordering.PRODUCERS,
+    **subqueries.PRODUCERS,
+    **writes.PRODUCERS,
+}
+
+# The fields of each plan node that its producer heeds, or may ignore. A node that has any other
+# field set is run by its operator, so a new field cannot make the two ways differ.
+_KNOWN_FIELDS: dict[type, str] = {
+    p.Aggregation: "keys aggregates",
+    p.AllNodesScan: "variable equal",
+    p.Apply: "inner row imports names unit optional writes each_row guards plain",
+    p.Argument: "",
+    p.AsEntity: "variable node",
+    p.BoundRelationship: (
+        "variable source target source_bound target_bound types direction many minimum maximum"
+    ),
+    p.BuildPath: "variable nodes relationships acyclic",
+    p.Cartesian: "right",
+    p.Create: "nodes relationships",
+    p.Degree: "source name types direction every",
+    p.Delete: "expressions detach",
+    p.Distinct: "names",
+    p.Expand: "source relationship target types direction into distinct_from names",
+    p.ExpandEnds: "source target hops",
+    p.Extend: "items",
+    p.Filter: "predicate",
+    p.HashJoin: "right left_keys right_keys",
+    p.IdSeek: "variable value many entity",
+    p.IndexIn: "variable label key values entity",
+    p.IndexRange: (
+        "variable label keys equal low low_inclusive high high_inclusive entity "
+        "prefix low_ties high_ties descending missing ordered"
+    ),
+    p.IndexSeek: "variable label keys values unique entity",
+    p.Limit: "limit skip exhaust",
+    p.Merge: ("match row nodes relationships path on_create on_match bound fast undirected"),
+    p.NodeLabelScan: "variable label equal",
+    p.Optional: "inner row nulls",
+    p.Project: "items",
+    p.Prune: "names",
+    p.Recall: "names",
+    p.RollUp: "inner row name mode value",
+    p.RowOrder: "",
+    p.SemiApply: "inner row negated",
+    p.ShortestPath: (
+        "source target relationship path types direction minimum maximum bound "
+        "every test weight total distinct_from count"
+    ),
+    p.Sort: "items",
+    p.Top: "items limit skip",
+    p.Union: "parts names",
+    p.Unwind: "source variable needed",
+    p.Update: "items",
+    p.VariableExpand: (
+        "source relationship target types direction minimum maximum into "
+        "reverse test distinct_from reach mode length pooled"
+    ),
+}
+
+
+@dataclass(frozen=True, slots=True)
+class Program:
+    """A generated function. It takes a ``Run``, its graph and the parameters, and gives columns."""
+
+    function: Callable[..., list[list[Any]]]
+    text: str
+    # Whether it calls a procedure that may wait, so that counting steps does not bound its time.
+    may_wait: bool
+
+
+def generate(
+    plan: p.Plan, columns: tuple[str, ...], procedures: Procedures, functions: Functions
+) -> Program:
+    """The function that gives the ``columns`` of a plan's rows.
+
+    Raises:
+        NotGeneratedError: the plan can only be run by its operators.
+    """
+    for name in _called(plan):
+        # A run that falls back would call these twice, and they may do anything.
+        if name in functions or name.startswith("apoc.cypher."):
+            raise NotGeneratedError(f"the statement calls {name}()")
+    g = Generator(_producer_of, procedures, functions)
+    lists = [g.assign("[]") for _ in columns]
+    with g.rows(plan, Enclosing({})) as row:
+        for name, values in zip(columns, lists, strict=True):
+            g.line(f"{values}.append({g.boxed(row[name])})")
+    g.line(f"return [{', '.join([f'run.exported({values})' for values in lists])}]")
+    return Program(g.function(), g.text, g.may_wait)
+
+
+def _called(plan: p.Plan) -> Iterator[str]:
+    """The names of all functions that are called anywhere in a plan."""
+    stack: list[Any] = [plan]
+    while stack:
+        part = stack.pop()
+        if isinstance(part, FunctionCall):
+            yield part.name
+        if isinstance(part, tuple):
+            stack += part
+        elif is_dataclass(part):
+            stack += [getattr(part, field.name) for field in fields(part)]
+
+
+def _producer_of(plan: p.Plan) -> Producer:
+    if type(plan) not in _PRODUCERS:
+        return embedded
+    known = ["rows", "input", *_KNOWN_FIELDS[type(plan)].split()]
+    others = [field for field in fields(plan) if field.name not in known]
+    if any(getattr(plan, field.name) != field.default for field in others):
+        return embedded
+    producer: Producer = _PRODUCERS[type(plan)]
+    return producer

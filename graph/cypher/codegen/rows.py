@@ -1,0 +1,147 @@
+"""Producers of rows from rows: filters, projections, UNWIND, DISTINCT, SKIP and LIMIT."""
+
+from __future__ import annotations
+
+from collections.abc import Iterator
+from contextlib import contextmanager
+from typing import Any
+
+from rayft.graph.cypher import plan as p
+from rayft.graph.cypher.codegen.expressions import condition, evaluate, evaluate_boxed
+from rayft.graph.cypher.codegen.generator import ENTITIES, Enclosing, Generator, Row, Value
+from rayft.graph.cypher.codegen.run import FallbackError
+from rayft.graph.cypher.codegen.source import tuple_of
+from rayft.graph.cypher.operators.rows import unwound
+from rayft.graph.cypher.runtime.semantics import group_key
+from rayft.graph.cypher.syntax import Expression, FunctionCall
+from rayft.graph.values.vector import Kind
+
+__all__ = ["PRODUCERS", "grouping_key", "row_count"]
+
+
+@contextmanager
+def _argument(g: Generator, plan: p.Argument, enclosing: Enclosing) -> Iterator[Row]:
+    yield enclosing.argument
+
+
+@contextmanager
+def _filter(g: Generator, plan: p.Filter, enclosing: Enclosing) -> Iterator[Row]:
+    with g.rows(plan.input, enclosing) as row, g.where(condition(g, plan.predicate, row)):
+        yield row
+
+
+@contextmanager
+def _projection(g: Generator, plan: p.Extend | p.Project, enclosing: Enclosing) -> Iterator[Row]:
+    with g.rows(plan.input, enclosing) as row:
+        items = {name: evaluate(g, item, row) for name, item in plan.items}
+        yield {**row, **items} if isinstance(plan, p.Extend) else items
+
+
+@contextmanager
+def _prune(g: Generator, plan: p.Prune, enclosing: Enclosing) -> Iterator[Row]:
+    with g.rows(plan.input, enclosing) as row:
+        yield {name: value for name, value in row.items() if name in plan.names}
+
+
+@contextmanager
+def _recall(g: Generator, plan: p.Recall, enclosing: Enclosing) -> Iterator[Row]:
+    with g.rows(plan.input, enclosing) as row:
+        yield {**row, **{name: enclosing.argument[name] for name in plan.names}}
+
+
+@contextmanager
+def _as_entity(g: Generator, plan: p.AsEntity, enclosing: Enclosing) -> Iterator[Row]:
+    kind = Kind.NODE if plan.node else Kind.RELATIONSHIP
+    with g.rows(plan.input, enclosing) as row:
+        yield {**row, plan.variable: g.entity(row[plan.variable], kind)}
+
+
+@contextmanager
+def _unwind(g: Generator, plan: p.Unwind, enclosing: Enclosing) -> Iterator[Row]:
+    with g.rows(plan.input, enclosing) as row:
+        source = plan.source
+        if isinstance(source, FunctionCall) and source.name == "range":
+            bounds = [evaluate_boxed(g, bound, row) for bound in source.arguments]
+            items = g.assign(g.call(_numbers, *bounds))
+        else:
+            items = g.assign(g.call(unwound, evaluate_boxed(g, source, row)))
+        kept = {name: row[name] for name in row if plan.needed is None or name in plan.needed}
+        element = g.local()
+        with g.loop(element, items, enclosing.stops, sized=items):
+            yield {**kept, plan.variable: Value(element)}
+
+
+def _numbers(first: Any, last: Any, step: Any = 1) -> range:
+    """``range()`` without a list, which might be long."""
+    if not step or not all(type(n) is int and abs(n) < 1 << 61 for n in (first, last, step)):
+        raise FallbackError
+    return range(first, last + (1 if step > 0 else -1), step)
+
+
+def grouping_key(g: Generator, values: list[Value]) -> str:
+    """The name of a hashable key that is equal for rows whose ``values`` are equivalent."""
+    keys = [
+        value.code
+        if value.kind in (*ENTITIES, Kind.BOOL)
+        else g.call(group_key, value.code, g.hoisted("run.work"))
+        for value in values
+    ]
+    return g.assign(keys[0] if len(keys) == 1 else tuple_of(keys))
+
+
+@contextmanager
+def _distinct(g: Generator, plan: p.Distinct, enclosing: Enclosing) -> Iterator[Row]:
+    seen = g.assign("set()")
+    with g.rows(plan.input, enclosing) as row:
+        key = grouping_key(g, [row[name] for name in plan.names])
+        with g.where(f"{key} not in {seen}"):
+            g.line(f"{seen}.add({key})")
+            yield {name: row[name] for name in plan.names}
+
+
+def row_count(g: Generator, expression: Expression) -> str:
+    """A new variable with the value of a SKIP or LIMIT."""
+    return g.assign(g.call(_count, evaluate_boxed(g, expression, {})))
+
+
+def _count(value: Any) -> int:
+    if type(value) is not int or value < 0:
+        raise FallbackError
+    return value
+
+
+@contextmanager
+def _limit(g: Generator, plan: p.Limit, enclosing: Enclosing) -> Iterator[Row]:
+    skip = None if plan.skip is None else row_count(g, plan.skip)
+    left = None if plan.limit is None else row_count(g, plan.limit)
+    wanted = [] if left is None else [left]
+    inner = enclosing if left is None else enclosing.until(f"not {left}")
+    # Whatever writes has run to its end before it gives its first row.
+    with g.where(*([] if plan.exhaust else wanted)), g.rows(plan.input, inner) as row:
+        skipped = [] if skip is None else [f"({skip} := {skip} - 1) < 0"]
+        with g.where(*skipped, *(wanted if plan.exhaust else [])):
+            if left is not None:
+                g.line(f"{left} -= 1")
+            yield row
+
+
+@contextmanager
+def _in_order(g: Generator, plan: p.RowOrder, enclosing: Enclosing) -> Iterator[Row]:
+    """Nested loops give rows in the order of the outer rows anyway."""
+    with g.rows(plan.input, enclosing) as row:
+        yield row
+
+
+PRODUCERS = {
+    p.Argument: _argument,
+    p.Filter: _filter,
+    p.Extend: _projection,
+    p.Project: _projection,
+    p.Prune: _prune,
+    p.Recall: _recall,
+    p.AsEntity: _as_entity,
+    p.Unwind: _unwind,
+    p.Distinct: _distinct,
+    p.Limit: _limit,
+    p.RowOrder: _in_order,
+}

@@ -1,0 +1,202 @@
+"""One run of a generated function: how much work it may do, and how its rows leave.
+
+Work is counted in *steps*. One step is one turn of a loop, and other work is charged in proportion.
+The function counts down a local variable, and asks ``refill`` for more when that is used up. This
+is where the deadline is checked, and where a run that has turned out large is given up.
+
+A run changes nothing that others see, so it can be given up at any moment by raising
+``FallbackError``. The operators then run the statement from its beginning.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Callable, Sized
+from typing import Any, cast
+
+from neo4j.time import DateTime
+
+from rayft.graph.cypher.expressions.basic import property_of
+from rayft.graph.cypher.runtime.budget import Budget, QueryLimits
+from rayft.graph.cypher.runtime.evaluation import Context, large_bytes
+from rayft.graph.cypher.runtime.references import NodeRef, PathRef, RelationshipRef, Work
+from rayft.graph.cypher.temporal.wide_dates import WideDate, refuse_wide
+from rayft.graph.values import Path
+
+__all__ = ["FIRST_STEPS", "FallbackError", "Run", "fall_back"]
+
+# Steps between two looks at the deadline. They double, since a single step may take long.
+FIRST_STEPS = 16
+_STEPS_AT_ONCE_MAX = 128
+# The memory that one step stands for.
+_STEP_BYTES = 512
+# What a piece of work counts that an operator or a function does between two looks at its budget.
+_CHECK_STEPS = 8
+# Steps take microseconds, unless stored values are huge. Then the clock ends the run.
+_SECONDS_MAX = 0.05
+# Reading a whole node or relationship takes as long as this many steps.
+_ENTITY_STEPS = 4
+# Values of these types leave the engine as they are.
+_SCALARS = frozenset((type(None), bool, int, float, str, bytes))
+
+
+class FallbackError(Exception):
+    """The run is given up: it is too large, or has met a value that the operators will refuse."""
+
+
+def fall_back() -> Any:
+    raise FallbackError
+
+
+class _CountingBudget(Budget):
+    """The budget of what a run calls: each piece of work counts, and so does memory."""
+
+    __slots__ = ("_run",)
+
+    def __init__(self, limits: QueryLimits, run: Run) -> None:
+        super().__init__(limits)
+        self._run = run
+
+    def check(self) -> None:
+        self._run.take_time(_CHECK_STEPS)
+
+    def _count(self, size_bytes: int) -> None:
+        self._run.spend(max(size_bytes, 0) // _STEP_BYTES)
+        super()._count(size_bytes)
+
+
+class Run:
+    """The state of one run, besides the local variables of the function."""
+
+    __slots__ = (
+        "_begun",
+        "_context",
+        "_granted",
+        "_limits",
+        "_new_context",
+        "_steps_max",
+        "_time_budget",
+        "graph",
+        "steps",
+        "work",
+    )
+
+    def __init__(
+        self, graph: Any, limits: QueryLimits, steps_max: int, new_context: Callable[[], Context]
+    ) -> None:
+        """
+        Args:
+            graph: a root, or an ``Overlay``.
+            new_context: called at most once, when a function or an operator needs a context.
+        """
+        self.graph = graph
+        self._limits = limits
+        self._time_budget = Budget(limits)
+        self._steps_max = min(steps_max, limits.memory_bytes_max // _STEP_BYTES)
+        self._new_context = new_context
+        self._context: Context | None = None
+        self._begun: float | None = None
+        self._granted = FIRST_STEPS
+        self.steps = FIRST_STEPS  # used or granted so far
+        # Shared by all walks through nested values, so that large values end the run.
+        self.work = Work(fall_back)
+
+    # limits
+
+    def check_limits(self) -> None:
+        """Raises ``LimitError`` if the time is up or the statement was terminated."""
+        self._time_budget.check()
+
+    def refill(self, left: int) -> int:
+        """More steps for the function, which has ``left`` (below zero) of the last ones."""
+        self._granted = min(2 * self._granted, _STEPS_AT_ONCE_MAX)
+        self.take_time(self._granted - left)
+        return self._granted
+
+    def take_time(self, steps: int) -> None:
+        """Count steps, and look at the clock."""
+        self.spend(steps)
+        self._time_budget.check()
+        clock = self._limits.clock
+        if clock is not None:
+            if self._begun is None:
+                self._begun = clock()
+            elif clock() - self._begun > _SECONDS_MAX:
+                raise FallbackError
+
+    def spend(self, steps: int) -> None:
+        """Count work that was done outside the function's loops."""
+        self.steps += steps
+        if self.steps > self._steps_max:
+            raise FallbackError
+
+    def expect(self, items: Sized) -> None:
+        """Give up now if a loop over all ``items`` would make the run too large."""
+        if self.steps + len(items) > self._steps_max:
+            raise FallbackError
+
+    def hold(self, value: Any) -> None:
+        """Count a long string or list that an expression has made."""
+        self.budget.charge(large_bytes(value))
+        self.budget.check()
+
+    # what functions and operators need
+
+    @property
+    def context(self) -> Context:
+        """A context in which what is called counts towards the steps of this run."""
+        context = self._context
+        if context is None:
+            context = self._context = self._new_context()
+            budget = _CountingBudget(self._limits, self)
+            context.root, context.budget, context.deadline_check = self.graph, budget, budget.check
+            context.check_deleted = False  # an overlay itself refuses to read what it has deleted
+        return context
+
+    @property
+    def budget(self) -> Budget:
+        return cast(Budget, self.context.budget)
+
+    def property_of(self, value: Any, key: str) -> Any:
+        """``value.key``; a context is made only for values that are not nodes."""
+        if type(value) is NodeRef:
+            return self.graph.node_reader(key)(value.id)
+        return None if value is None else property_of(value, key, self.context)
+
+    # the result
+
+    def exported(self, values: list[Any]) -> list[Any]:
+        """A column as the client gets it: ``materialise_column`` for few values."""
+        if _SCALARS.issuperset(map(type, values)):
+            return values
+        return [self._exported(value) for value in values]
+
+    def _exported(self, value: Any) -> Any:
+        cls = type(value)
+        if cls is NodeRef:
+            self.spend(_ENTITY_STEPS)
+            return self.graph.node(value.id)
+        if cls is dict or cls is list or cls is tuple:
+            return self._nested(value)
+        if cls is RelationshipRef:
+            self.spend(_ENTITY_STEPS)
+            return self.graph.relationship(value.id)
+        if cls is PathRef:
+            self.spend(_ENTITY_STEPS * (len(value.nodes) + len(value.relationships)))
+            nodes = tuple(map(self.graph.node, value.nodes))
+            return Path(nodes, tuple(map(self.graph.relationship, value.relationships)))
+        if cls is WideDate or cls is DateTime:
+            refuse_wide(value, "returned")
+        return value
+
+    def _nested(self, value: Any) -> Any:
+        work = self.work
+        work.enter(len(value))
+        is_map = type(value) is dict
+        if not _SCALARS.issuperset(map(type, value.values() if is_map else value)):
+            export = self._exported
+            if is_map:
+                value = {k: v if type(v) in _SCALARS else export(v) for k, v in value.items()}
+            else:
+                value = [export(item) for item in value]
+        work.level -= 1
+        return value

@@ -1,0 +1,118 @@
+"""Producers of first nodes and relationships: index lookups, ids, and scans of few nodes."""
+
+from __future__ import annotations
+
+from collections.abc import Iterator
+from contextlib import contextmanager
+from typing import Any
+
+from rayft.graph.cypher import plan as p
+from rayft.graph.cypher.codegen.expressions import evaluate_boxed
+from rayft.graph.cypher.codegen.generator import Enclosing, Generator, Row, Value
+from rayft.graph.cypher.codegen.run import Run
+from rayft.graph.cypher.codegen.source import tuple_of
+from rayft.graph.cypher.operators.scans import denoted_id
+from rayft.graph.cypher.runtime.semantics import as_list
+from rayft.graph.storage.schema import NODE
+from rayft.graph.values.element_ids import node_number, relationship_number
+from rayft.graph.values.vector import Kind
+
+__all__ = ["PRODUCERS"]
+
+# A lookup in an index takes as long as this many steps.
+_SEEK_STEPS = 3
+
+
+@contextmanager
+def _each(
+    g: Generator, plan: Any, row: Row, ids: str, enclosing: Enclosing, *, sized: bool
+) -> Iterator[Row]:
+    """The row with each of ``ids`` as the plan's variable."""
+    kind = Kind.NODE if getattr(plan, "entity", NODE) == NODE else Kind.RELATIONSHIP
+    found, items = Value(g.local(), kind, nullable=False), g.assign(ids)
+    with g.loop(found.code, items, enclosing.stops, items if sized else None):
+        yield {**row, plan.variable: found}
+
+
+@contextmanager
+def _node_scan(
+    g: Generator, plan: p.AllNodesScan | p.NodeLabelScan, enclosing: Enclosing
+) -> Iterator[Row]:
+    label = g.constant(plan.label if isinstance(plan, p.NodeLabelScan) else None)
+    with g.rows(plan.input, enclosing) as row:
+        ids = f"graph.each_node({label})"
+        with _each(g, plan, row, ids, enclosing, sized=False) as found:
+            yield found
+
+
+@contextmanager
+def _index_seek(g: Generator, plan: p.IndexSeek, enclosing: Enclosing) -> Iterator[Row]:
+    seek = g.accessor("seeker", plan.entity, plan.label, plan.keys)
+    with g.rows(plan.input, enclosing) as row:
+        values = tuple_of([evaluate_boxed(g, value, row) for value in plan.values])
+        if g.repeats:
+            g.charge(_SEEK_STEPS)
+        ids = g.assign(f"{seek}({values})")
+        if not plan.unique:
+            g.line(f"run.spend(len({ids}) >> 1)")
+        with _each(g, plan, row, ids, enclosing, sized=not plan.unique) as found:
+            yield found
+
+
+@contextmanager
+def _index_in(g: Generator, plan: p.IndexIn, enclosing: Enclosing) -> Iterator[Row]:
+    seek = g.accessor("seeker", plan.entity, plan.label, (plan.key,))
+    with g.rows(plan.input, enclosing) as row:
+        ids = g.call(_sought, "run", seek, evaluate_boxed(g, plan.values, row))
+        with _each(g, plan, row, ids, enclosing, sized=True) as found:
+            yield found
+
+
+def _sought(run: Run, seek: Any, values: Any) -> list[int]:
+    found: set[int] = set()
+    run.expect(range(_SEEK_STEPS * len(as_list(values))))
+    for value in as_list(values):
+        ids = seek((value,))
+        run.spend(_SEEK_STEPS + len(ids) // 2)
+        found.update(ids)
+    return sorted(found)
+
+
+@contextmanager
+def _index_range(g: Generator, plan: p.IndexRange, enclosing: Enclosing) -> Iterator[Row]:
+    index = g.accessor("range_index", plan.entity, plan.label, plan.keys)
+    with g.rows(plan.input, enclosing) as row:
+        values = tuple_of([evaluate_boxed(g, value, row) for value in plan.given])
+        g.charge(2 * _SEEK_STEPS)
+        ids = f"graph.index_walk({index}, {g.constant(plan.shape)}, {values})"
+        with _each(g, plan, row, ids, enclosing, sized=False) as found:
+            yield found
+
+
+@contextmanager
+def _id_seek(g: Generator, plan: p.IdSeek, enclosing: Enclosing) -> Iterator[Row]:
+    with g.rows(plan.input, enclosing) as row:
+        value = evaluate_boxed(g, plan.value, row)
+        values = g.call(as_list, value) if plan.many else f"[{value}]"
+        ids = g.call(_existing, "run", values, str(plan.entity == NODE))
+        with _each(g, plan, row, ids, enclosing, sized=True) as found:
+            yield found
+
+
+def _existing(run: Run, values: list[Any], of_nodes: bool) -> list[int]:
+    run.expect(values)
+    graph = run.graph
+    read = node_number if of_nodes else relationship_number
+    exists = graph.has_node if of_nodes else graph.has_relationship
+    ids = {denoted_id(value, lambda text: read(text, graph.database)) for value in values}
+    return sorted([each for each in ids if each is not None and exists(each)])
+
+
+PRODUCERS = {
+    p.AllNodesScan: _node_scan,
+    p.NodeLabelScan: _node_scan,
+    p.IndexSeek: _index_seek,
+    p.IndexIn: _index_in,
+    p.IndexRange: _index_range,
+    p.IdSeek: _id_seek,
+}

@@ -1,0 +1,137 @@
+"""The text of one generated function, and the constants that it refers to.
+
+No text of a user is ever part of the source. Names of variables are made here, and everything else
+that a statement brings (labels, keys, strings, numbers) is a *constant*: an entry of the function's
+globals under a name that is made here too. ``line`` refuses quotation marks, so a mistake in the
+generator cannot open a string literal.
+"""
+
+from __future__ import annotations
+
+import re
+from collections.abc import Callable, Iterable, Iterator
+from contextlib import contextmanager
+from typing import Any
+
+from rayft.graph.cypher.runtime.references import NodeRef, RelationshipRef
+
+__all__ = ["NotGeneratedError", "Source", "tuple_of"]
+
+# CPython refuses more than 20 nested loops and 100 levels of indentation.
+_LOOPS_MAX = 18
+_INDENTS_MAX = 90
+# Compiling holds the interpreter lock, for some tens of milliseconds at this size.
+_LINES_MAX = 3_000
+_SAFE_LINE = re.compile(r"[\w ()\[\]{}.,:=<>!+*-]*", re.ASCII)
+_NOT_COMPUTED = object()
+_GLOBALS: dict[str, Any] = {
+    "__builtins__": {item.__name__: item for item in (dict, len, set, sorted, str, type, zip)},
+    "NodeRef": NodeRef,
+    "RelationshipRef": RelationshipRef,
+}
+
+
+class NotGeneratedError(Exception):
+    """No function can be generated for this plan; its operators run it."""
+
+
+def tuple_of(codes: Iterable[str]) -> str:
+    """The code of a tuple, or of the targets that one is unpacked into."""
+    return f"({''.join([f'{code}, ' for code in codes])})"
+
+
+class Source:
+    """The function ``statement(run, graph, parameters)`` while it is written."""
+
+    def __init__(self) -> None:
+        self._globals = dict(_GLOBALS)
+        self._constants: dict[Any, str] = {}
+        self._hoisted: dict[str, str] = {}
+        self._prologue: list[str] = []
+        self._body: list[str] = []
+        self._indents = 1
+        self._names = 0
+        self._loops = 0
+        self.repeats = False  # whether the next line may run several times
+
+    def local(self) -> str:
+        """The name of a new local variable."""
+        self._names += 1
+        return f"v{self._names}"
+
+    def constant(self, value: Any) -> str:
+        """The name under which the function finds a value."""
+        key = value if type(value) is str else id(value)
+        name = self._constants.get(key)
+        if name is None:
+            name = self._constants[key] = f"c{len(self._constants)}"
+            self._globals[name] = value
+        return name
+
+    def line(self, code: str) -> None:
+        self._body.append(self._indented(code, self._indents))
+
+    def assign(self, code: str) -> str:
+        """Write ``name = code`` for a new local variable, and return its name."""
+        name = self.local()
+        self.line(f"{name} = {code}")
+        return name
+
+    def call(self, function: Callable[..., Any], *arguments: str) -> str:
+        """The code of a call."""
+        return f"{self.constant(function)}({', '.join(arguments)})"
+
+    def initial(self, code: str) -> str:
+        """A new local variable that gets the value of ``code`` when the function begins."""
+        name = self.local()
+        self._prologue.append(self._indented(f"{name} = {code}", 1))
+        return name
+
+    def hoisted(self, code: str) -> str:
+        """As ``initial``, for a value that never changes: equal code shares one variable."""
+        if code not in self._hoisted:
+            self._hoisted[code] = self.initial(code)
+        return self._hoisted[code]
+
+    @contextmanager
+    def block(self, header: str) -> Iterator[None]:
+        """Lines that are written within stand below ``header:``."""
+        loop = header.startswith(("for ", "while "))
+        self.line(f"{header}:")
+        self._indents += 1
+        self._loops += loop
+        if self._indents > _INDENTS_MAX or self._loops > _LOOPS_MAX:
+            raise NotGeneratedError("the statement is nested too deeply")
+        first, repeats = len(self._body), self.repeats
+        self.repeats = repeats or loop
+        yield
+        self.repeats = repeats
+        if len(self._body) == first:
+            self.line("pass")
+        self._indents -= 1
+        self._loops -= loop
+
+    @contextmanager
+    def once(self) -> Iterator[str]:
+        """Lines that are written within run until they have assigned the variable that is given."""
+        unknown = self.constant(_NOT_COMPUTED)
+        name = self.initial(unknown)
+        with self.block(f"if {name} is {unknown}"):
+            self.repeats = False
+            yield name
+
+    @property
+    def text(self) -> str:
+        return "\n".join(["def statement(run, graph, parameters):", *self._prologue, *self._body])
+
+    def function(self) -> Callable[..., Any]:
+        """The compiled function."""
+        made: dict[str, Callable[..., Any]] = {}
+        exec(compile(self.text, "<generated statement>", "exec"), self._globals, made)  # noqa: S102
+        return made["statement"]
+
+    def _indented(self, code: str, indents: int) -> str:
+        assert _SAFE_LINE.fullmatch(code), "generated code consists of the generator's own words"
+        if len(self._body) + len(self._prologue) > _LINES_MAX:
+            raise NotGeneratedError("the statement is too long")
+        return "    " * indents + code

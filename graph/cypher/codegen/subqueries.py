@@ -1,0 +1,190 @@
+"""Producers with an inner plan or a second input: OPTIONAL MATCH, subqueries, UNION.
+
+An inner plan becomes code inside the loops of the outer one, where the outer row is at hand.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Iterable, Iterator
+from contextlib import AbstractContextManager, contextmanager
+from typing import Any
+
+from rayft.graph.cypher import plan as p
+from rayft.graph.cypher.codegen.embedded import embedded
+from rayft.graph.cypher.codegen.expressions import evaluate_boxed
+from rayft.graph.cypher.codegen.generator import Buffer, Enclosing, Generator, Row, Value
+from rayft.graph.cypher.codegen.source import NotGeneratedError, tuple_of
+from rayft.graph.cypher.expressions.expressions import is_element_id
+from rayft.graph.cypher.rules.steps import writes
+from rayft.graph.cypher.runtime.references import Work
+from rayft.graph.cypher.runtime.semantics import equals, group_key
+from rayft.graph.cypher.syntax import Expression
+from rayft.graph.values.vector import Kind
+
+__all__ = ["PRODUCERS"]
+
+
+@contextmanager
+def _or_nulls(
+    g: Generator, inner: p.Plan, argument: Row, names: Iterable[str], stops: tuple[str, ...]
+) -> Iterator[Row]:
+    """The columns ``names`` of the rows of an inner plan; one row of nulls if it has none."""
+    held = g.assign("[]")
+    with g.rows(inner, Enclosing(argument)) as row:
+        added = {name: row[name] for name in names}
+        g.line(f"{held}.append({tuple_of(value.code for value in added.values())})")
+    found = {name: Value(g.local(), value.kind) for name, value in added.items()}
+    nulls = g.constant(((None,) * len(found),))
+    with g.loop(tuple_of(value.code for value in found.values()), f"{held} or {nulls}", stops):
+        yield found
+
+
+@contextmanager
+def _optional(g: Generator, plan: p.Optional, enclosing: Enclosing) -> Iterator[Row]:
+    names = [name for name, _ in plan.nulls]
+    with (
+        g.rows(plan.input, enclosing) as row,
+        _or_nulls(g, plan.inner, row, names, enclosing.stops) as found,
+    ):
+        yield {**row, **found}
+
+
+def _exists(g: Generator, inner: p.Plan, argument: Row) -> str:
+    found = g.assign("False")
+    with g.rows(inner, Enclosing(argument, (found,))):
+        g.line(f"{found} = True")
+    return found
+
+
+@contextmanager
+def _semi_apply(g: Generator, plan: p.SemiApply, enclosing: Enclosing) -> Iterator[Row]:
+    with g.rows(plan.input, enclosing) as row:
+        found = _exists(g, plan.inner, row)
+        with g.where(f"not {found}" if plan.negated else found):
+            yield row
+
+
+@contextmanager
+def _roll_up(g: Generator, plan: p.RollUp, enclosing: Enclosing) -> Iterator[Row]:
+    with g.rows(plan.input, enclosing) as row:
+        if plan.mode == "exists":
+            value = Value(_exists(g, plan.inner, row), Kind.BOOL, nullable=False)
+        else:
+            value = Value(g.assign("0" if plan.mode == "count" else "[]"), nullable=False)
+            with g.rows(plan.inner, Enclosing(row)) as inner:
+                if plan.mode == "count":
+                    g.line(f"{value.code} += 1")
+                else:
+                    assert plan.value is not None
+                    g.line(f"{value.code}.append({g.boxed(inner[plan.value])})")
+        yield {**row, plan.name: value}
+
+
+def _apply(g: Generator, plan: p.Apply, enclosing: Enclosing) -> AbstractContextManager[Row]:
+    return (_writing_apply if plan.writes else _reading_apply)(g, plan, enclosing)
+
+
+@contextmanager
+def _reading_apply(g: Generator, plan: p.Apply, enclosing: Enclosing) -> Iterator[Row]:
+    with g.rows(plan.input, enclosing) as row, _applied(g, plan, row, enclosing.stops) as found:
+        yield found
+
+
+@contextmanager
+def _writing_apply(g: Generator, plan: p.Apply, enclosing: Enclosing) -> Iterator[Row]:
+    """The clauses before see nothing of what the inner plan does, and those after see all."""
+    before = g.collected(plan.input, enclosing)
+    after = Buffer(g, enclosing)
+    within, g.results_wait = g.results_wait, True
+    with before.rows() as row, _applied(g, plan, row, ()) as found:
+        after.append(found)
+    g.results_wait = within
+    with after.rows(enclosing.stops) as row:
+        yield row
+
+
+@contextmanager
+def _applied(g: Generator, plan: p.Apply, row: Row, stops: tuple[str, ...]) -> Iterator[Row]:
+    """The outer row with each row that the inner plan gives for it."""
+    argument = {name: row[name] for name in plan.imports}
+    names = [name for name, _ in plan.names]
+    if plan.unit:
+        with g.rows(plan.inner, Enclosing(argument)):
+            pass
+        yield row
+    elif plan.optional:
+        with _or_nulls(g, plan.inner, argument, names, stops) as found:
+            yield {**row, **found}
+    else:
+        with g.rows(plan.inner, Enclosing(argument, stops)) as found:
+            yield {**row, **{name: found[name] for name in names}}
+
+
+@contextmanager
+def _cartesian(g: Generator, plan: p.Cartesian, enclosing: Enclosing) -> Iterator[Row]:
+    """The right side runs when the first row comes, which is after all writes below."""
+    known = g.assign("False")
+    with g.rows(plan.input, enclosing) as row:
+        with g.where(f"not {known}"):
+            right = g.collected(plan.right, Enclosing({}))
+            g.line(f"{known} = True")
+        with right.rows(enclosing.stops) as found:
+            yield {**row, **found}
+
+
+def _hash_join(g: Generator, plan: p.HashJoin, enclosing: Enclosing) -> AbstractContextManager[Row]:
+    by_element_id = any(map(is_element_id, (*plan.left_keys, *plan.right_keys)))
+    return (embedded if by_element_id else _join_by_values)(g, plan, enclosing)
+
+
+@contextmanager
+def _join_by_values(g: Generator, plan: p.HashJoin, enclosing: Enclosing) -> Iterator[Row]:
+    table = g.assign("None")
+    with g.rows(plan.input, enclosing) as row:
+        with g.where(f"{table} is None"):
+            g.line(f"{table} = {{}}")
+            right = Buffer(g, Enclosing({}))
+            with g.rows(plan.right, Enclosing({})) as held:
+                right.append(held)
+                key = _join_key(g, plan.right_keys, held)
+                g.line(f"{table}.setdefault({key}, []).append({right.name}[-1])")
+            g.line(f"{table}.pop(None, None)")
+        matches = f"{table}.get({_join_key(g, plan.left_keys, row)}, ())"
+        with right.rows(enclosing.stops, matches) as found:
+            yield {**row, **found}
+
+
+def _join_key(g: Generator, keys: tuple[Expression, ...], row: Row) -> str:
+    values = ", ".join([evaluate_boxed(g, key, row) for key in keys])
+    return g.call(_key_of_equals, f"[{values}]", "run.work")
+
+
+def _key_of_equals(values: list[Any], work: Work) -> Any:
+    """A key that is equal where ``=`` is true; None for what does not even equal itself."""
+    return group_key(values, work) if equals(values, values, work) else None
+
+
+@contextmanager
+def _union(g: Generator, plan: p.Union, enclosing: Enclosing) -> Iterator[Row]:
+    if writes(plan) and not g.results_wait:
+        raise NotGeneratedError(
+            "each part returns its nodes as they are before the next one writes"
+        )
+    held = g.assign("[]")
+    for part in plan.parts:
+        with g.rows(part, enclosing.to_the_end) as row:
+            g.line(f"{held}.append({tuple_of(g.boxed(row[name]) for name in plan.names)})")
+    found = {name: Value(g.local()) for name in plan.names}
+    with g.loop(tuple_of(value.code for value in found.values()), held, enclosing.stops):
+        yield found
+
+
+PRODUCERS = {
+    p.Optional: _optional,
+    p.SemiApply: _semi_apply,
+    p.RollUp: _roll_up,
+    p.Apply: _apply,
+    p.Cartesian: _cartesian,
+    p.HashJoin: _hash_join,
+    p.Union: _union,
+}

@@ -1,0 +1,252 @@
+"""Producers of CREATE, MERGE, SET, REMOVE and DELETE.
+
+Each clause collects its input first, writes row after row, and only then gives its rows. So no
+clause sees a part of another one's effects. The writes go to an ``Overlay``, which is dropped if
+the run falls back.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Iterator, Mapping, Sequence
+from contextlib import contextmanager
+from itertools import groupby
+from typing import Any
+
+from rayft.graph.cypher import plan as p
+from rayft.graph.cypher.codegen.expressions import evaluate, evaluate_boxed, is_volatile
+from rayft.graph.cypher.codegen.generator import ENTITIES, Buffer, Enclosing, Generator, Row, Value
+from rayft.graph.cypher.codegen.run import FallbackError, Run
+from rayft.graph.cypher.codegen.source import NotGeneratedError, tuple_of
+from rayft.graph.cypher.expressions.labels import given_names
+from rayft.graph.cypher.operators.create import one_type
+from rayft.graph.cypher.operators.writer import map_of
+from rayft.graph.cypher.runtime.references import NodeRef, PathRef, RelationshipRef
+from rayft.graph.cypher.syntax import Expression
+from rayft.graph.values.vector import Kind
+
+__all__ = ["PRODUCERS", "WRITE_STEPS"]
+
+# One change of one entity takes as long as this many steps, with what it costs to apply it.
+WRITE_STEPS = 12
+_SINGLE_PROPERTY = ("property", "dynamic_property")
+
+
+# CREATE and MERGE
+
+
+@contextmanager
+def _create(g: Generator, plan: p.Create, enclosing: Enclosing) -> Iterator[Row]:
+    before = g.collected(plan.input, enclosing)
+    after = Buffer(g, enclosing)
+    with before.rows() as row:
+        after.append({**row, **_created(g, plan, row, _new_properties(g, plan, row))})
+    with after.rows(enclosing.stops) as row:
+        yield row
+
+
+def _new_properties(g: Generator, plan: p.Create | p.Merge, row: Row) -> dict[str, str]:
+    """The name of the map of properties for each variable that is created."""
+    found: dict[str, str] = {}
+    entities: tuple[p.CreateNode | p.CreateRelationship, ...] = (*plan.nodes, *plan.relationships)
+    for new in entities:
+        if new.properties is None:
+            found[new.variable] = "{}"
+        else:
+            value = evaluate_boxed(g, new.properties, row)
+            found[new.variable] = g.assign(g.call(_properties, "run", value))
+    return found
+
+
+def _properties(run: Run, value: Any) -> Mapping[str, Any]:
+    found = map_of(value, run.graph)
+    if found is None:
+        raise FallbackError
+    run.spend(len(found))
+    return found
+
+
+def _created(g: Generator, plan: p.Create | p.Merge, row: Row, maps: dict[str, str]) -> Row:
+    """Write the code that creates the nodes and relationships for one row."""
+    g.charge(WRITE_STEPS * len(maps))
+    new: Row = {}
+    for node in plan.nodes:
+        labels = _names(g, node.labels, node.names, row)
+        code = f"graph.create_node({labels}, {maps[node.variable]})"
+        new[node.variable] = Value(g.assign(code), Kind.NODE, nullable=False)
+    for item in plan.relationships:
+        ends = [g.entity({**row, **new}[name], Kind.NODE) for name in (item.source, item.target)]
+        _require(g, ends)
+        type_name = g.constant(item.type)
+        if item.name is not None:
+            type_name = g.call(one_type, _names(g, (), (item.name,), row))
+        arguments = [type_name, ends[0].code, ends[1].code, maps[item.variable]]
+        code = f"graph.create_relationship({', '.join(arguments)}, {isinstance(plan, p.Merge)})"
+        new[item.variable] = Value(g.assign(code), Kind.RELATIONSHIP, nullable=False)
+    return new
+
+
+def _require(g: Generator, values: Sequence[Value]) -> None:
+    for value in values:
+        if value.nullable:
+            g.fall_back_if(f"{value.code} is None")
+
+
+def _names(g: Generator, fixed: tuple[str, ...], given: Sequence[Expression], row: Row) -> str:
+    """The code of a tuple of labels: the ``fixed`` ones, and those that values give."""
+    more = [g.call(given_names, evaluate_boxed(g, name, row)) for name in given]
+    return " + ".join([g.constant(fixed), *more])
+
+
+@contextmanager
+def _merge(g: Generator, plan: p.Merge, enclosing: Enclosing) -> Iterator[Row]:
+    entities: tuple[p.CreateNode | p.CreateRelationship, ...] = (*plan.nodes, *plan.relationships)
+    if plan.named or any(new.properties and is_volatile(new.properties) for new in entities):
+        raise NotGeneratedError("the pattern is known only when the statement runs")
+    names = [new.variable for new in entities] + ([plan.path[0]] if plan.path else [])
+    before = g.collected(plan.input, enclosing)
+    after = Buffer(g, enclosing)
+    with before.rows() as row:
+        _require(g, [row[name] for name in plan.bound])
+        maps = _new_properties(g, plan, row)
+        for properties in maps.values():
+            g.line(g.call(_refuse_unequal, properties))
+        found = g.assign("[]")
+        with g.rows(plan.match, Enclosing(row)) as match:
+            g.line(f"{found}.append({tuple_of(match[name].code for name in names)})")
+        matched = g.assign(f"len({found})")
+        with g.where(f"not {matched}"):
+            new = _created(g, plan, row, maps)
+            if plan.path is not None:
+                ids = [
+                    [g.entity({**row, **new}[n], kind).code for n in part]
+                    for part, kind in zip(plan.path[1:], ENTITIES, strict=True)
+                ]
+                new[plan.path[0]] = Value(g.assign(g.call(PathRef, *map(tuple_of, ids))))
+            _update_row(g, plan.on_create, {**row, **new})
+            g.line(f"{found}.append({tuple_of(new[name].code for name in names)})")
+        merged = {name: Value(g.local(), new[name].kind, nullable=False) for name in names}
+        assert all(match[name].kind is value.kind for name, value in merged.items())
+        with g.plain_loop(tuple_of(value.code for value in merged.values()), found):
+            with g.where(matched):
+                _update_row(g, plan.on_match, {**row, **merged})
+            after.append({**row, **merged})
+    with after.rows(enclosing.stops) as row:
+        yield row
+
+
+def _refuse_unequal(properties: Mapping[str, Any]) -> None:
+    for value in properties.values():
+        if value is None or (type(value) is float and value != value):
+            raise FallbackError
+
+
+# SET and REMOVE
+
+
+@contextmanager
+def _update(g: Generator, plan: p.Update, enclosing: Enclosing) -> Iterator[Row]:
+    rows = g.collected(plan.input, enclosing)
+    with rows.rows() as row:
+        _update_row(g, plan.items, row)
+    with rows.rows(enclosing.stops) as row:
+        yield row
+
+
+def _update_row(g: Generator, items: tuple[p.UpdateItem, ...], row: Row) -> None:
+    """Properties of one entity that are set one after the other are computed first, then set."""
+    groups = groupby(items, lambda i: i.subject if i.action in _SINGLE_PROPERTY else object())
+    for group in (list(members) for _, members in groups):
+        subject = evaluate(g, group[0].subject, row)
+        with g.where_present(subject):
+            g.charge(WRITE_STEPS * len(group))
+            if group[0].action in ("add_labels", "remove_labels"):
+                _change_labels(g, group[0], g.entity(subject, Kind.NODE), row)
+                continue
+            maps = [_new_values(g, item, row) for item in group]
+            of_node, owner = _owner(g, subject)
+            if group[0].action == "replace":
+                maps = [g.call(_replacing, "graph", of_node, owner, maps[0])]
+            for values in maps:
+                g.line(f"graph.set_values({of_node}, {owner}, {values})")
+
+
+def _change_labels(g: Generator, item: p.UpdateItem, node: Value, row: Row) -> None:
+    label = g.local()
+    with g.loop(label, _names(g, item.labels, item.names, row)):
+        g.line(f"graph.set_label({node.code}, {label}, {item.action == 'add_labels'})")
+
+
+def _new_values(g: Generator, item: p.UpdateItem, row: Row) -> str:
+    """The code of a map with the properties that an item sets."""
+    assert item.value is not None
+    value = evaluate_boxed(g, item.value, row)
+    if item.action == "property":
+        return f"{{{g.constant(item.key)}: {value}}}"
+    if item.action == "dynamic_property":
+        return f"{{{g.call(_key, evaluate_boxed(g, item.names[0], row))}: {value}}}"
+    values = g.assign(g.call(_properties, "run", value))
+    g.charge(f"{WRITE_STEPS} * len({values})")
+    return values
+
+
+def _key(name: Any) -> str:
+    if type(name) is not str:
+        raise FallbackError
+    return name
+
+
+def _owner(g: Generator, subject: Value) -> tuple[str, str]:
+    """The code that tells whether the subject is a node, and the code of its id."""
+    if subject.kind in ENTITIES:
+        return str(subject.kind is Kind.NODE), subject.code
+    g.fall_back_if(f"type({subject.code}) not in (NodeRef, RelationshipRef)")
+    return f"type({subject.code}) is NodeRef", f"{subject.code}.id"
+
+
+def _replacing(graph: Any, of_node: bool, owner: int, values: Mapping[str, Any]) -> dict[str, Any]:
+    """The values of ``SET n = map``, with null for each property that the map does not have."""
+    present = graph.node_properties(owner) if of_node else graph.relationship_properties(owner)
+    return {**{key: None for key in present if key not in values}, **values}
+
+
+# DELETE
+
+
+@contextmanager
+def _delete(g: Generator, plan: p.Delete, enclosing: Enclosing) -> Iterator[Row]:
+    rows = g.collected(plan.input, enclosing)
+    values = g.assign("[]")
+    with rows.rows() as row:
+        for expression in plan.expressions:
+            g.line(f"{values}.append({evaluate_boxed(g, expression, row)})")
+    g.line(g.call(_delete_all, "run", values, str(plan.detach)))
+    with rows.rows(enclosing.stops) as row:
+        yield row
+
+
+def _delete_all(run: Run, values: list[Any], detach: bool) -> None:
+    graph = run.graph
+    nodes: set[int] = set()
+    relationships: set[int] = set()
+    for value in values:
+        if type(value) is PathRef:
+            nodes.update(value.nodes)
+            relationships.update(value.relationships)
+        elif type(value) is NodeRef or type(value) is RelationshipRef:
+            (nodes if type(value) is NodeRef else relationships).add(value.id)
+        elif value is not None:
+            raise FallbackError
+    live = sorted(filter(graph.has_node, nodes))
+    run.spend(WRITE_STEPS * (len(live) + len(relationships)))
+    for node in live if detach else ():
+        attached = graph.expander("both", None)(node)[0]
+        run.expect(range(WRITE_STEPS * len(attached)))
+        run.spend(WRITE_STEPS * len(attached))
+        relationships.update(attached)
+    for relationship in sorted(filter(graph.has_relationship, relationships)):
+        graph.delete_relationship(relationship)
+    for node in live:
+        graph.delete_node(node)
+
+
+PRODUCERS = {p.Create: _create, p.Merge: _merge, p.Update: _update, p.Delete: _delete}
