@@ -113,7 +113,7 @@ class SimulatedGateway:
         if not self.alive:
             raise GatewayLost
         protocol = None if self._idle else BoltProtocol(next(self._numbers), self._services)
-        client = BoltClient(protocol, None) if protocol else self._idle.pop()
+        client = BoltClient(protocol, {}) if protocol else self._idle.pop()
         self._in_use.append(client)
         try:
             if protocol:
