@@ -168,6 +168,8 @@ def _name(node: p.Plan) -> str:
     if isinstance(node, _INDEXED):
         unique = "Unique" if isinstance(node, p.IndexSeek) and node.unique else ""
         return f"{node.entity.capitalize()}{unique}{type(node).__name__}"
+    if isinstance(node, p.AccessUnion):
+        return f"{node.entity.capitalize()}Union"
     if isinstance(node, p.IdSeek):
         return f"{node.entity.capitalize()}ByIdSeek"
     if isinstance(node, p.CountStore) and node.what in ("relationship", "end"):
@@ -229,7 +231,7 @@ def _details(node: p.Plan) -> str:
         plans = value[:1] if isinstance(value, tuple) else (value,)
         if any(isinstance(plan, p.Plan) for plan in plans) or value in (None, (), False):
             continue
-        if item.name in ("rows", "needed", "nodes"):
+        if item.name in ("rows", "needed", "nodes", "row"):
             continue
         parts.append(f"{item.name}: {_value(value)}")
     return ", ".join(parts)

@@ -386,8 +386,14 @@ class Reads(State):
         numbers = self._type_numbers(types)
         loops = direction == "both" and any(self.loops[number] for number in numbers)
         if loops:
-            rows = self.expand(ids, direction, types)[0]
-            return np.bincount(rows, minlength=len(ids))
+            # A loop is on both sides, so it is looked for on the one with fewer relationships.
+            out, into = self.degree(ids, "out", types), self.degree(ids, "in", types)
+            both = out + into
+            for way, fewer in (("out", out <= into), ("in", out > into)):
+                nodes = ids[fewer]
+                rows, _, neighbours = self.expand(nodes, way, types)
+                both[fewer] -= np.bincount(rows[neighbours == nodes[rows]], minlength=len(nodes))
+            return both
         alive = self.table.mask
         sides: list[Adjacency] = []
         for number in numbers:

@@ -10,7 +10,7 @@ and the write set applied to another fork must give what direct execution gave, 
 from __future__ import annotations
 
 from collections import Counter
-from collections.abc import Iterator
+from collections.abc import Callable, Iterator
 from contextlib import ExitStack, contextmanager
 from dataclasses import dataclass, replace
 from random import Random
@@ -21,8 +21,10 @@ from neo4j.time import DateTime
 
 from rayft.graph.cypher import prepared
 from rayft.graph.cypher.codegen import ALWAYS, NEVER
-from rayft.graph.cypher.planner.context import Statistics
+from rayft.graph.cypher.planner import context, patterns, planner, unions, writes
+from rayft.graph.cypher.planner.context import Statistics, conjuncts
 from rayft.graph.cypher.planner.statistics import statistics_of
+from rayft.graph.cypher.rules import stages
 from rayft.graph.engine import Engine, QueryLimits, Transaction
 from rayft.graph.errors import GraphError
 from rayft.graph.storage.digest import digest
@@ -30,6 +32,7 @@ from rayft.graph.storage.store import IdAllocator, Root
 from rayft.graph.storage.write_set_codec import decode, encode
 from rayft.graph.values import Node, Path, Relationship
 from tests.differential.queries import Maker
+from tests.differential.shapes import shaped
 
 __all__ = ["Difference", "check_seed", "random_graph"]
 
@@ -39,9 +42,12 @@ _INDEXES = (
     "CREATE INDEX FOR (n:A) ON (n.k)",
     "CREATE INDEX FOR (n:B) ON (n.i, n.k)",
     "CREATE INDEX FOR (n:C) ON (n.k)",
+    "CREATE INDEX FOR (n:C) ON (n.k, n.s)",
+    "CREATE CONSTRAINT FOR (n:C) REQUIRE n.i IS UNIQUE",
     "CREATE TEXT INDEX FOR (n:A) ON (n.s)",
     "CREATE INDEX FOR (n:B) ON (n.s)",
     "CREATE INDEX FOR ()-[r:R]-() ON (r.w)",
+    "CREATE INDEX FOR ()-[r:S]-() ON (r.w)",
 )
 _QUERIES_OF_A_GRAPH = 8
 
@@ -58,19 +64,36 @@ class Way:
     chunk_rows: int = 2048
     invented: int | None = None  # the seed of invented statistics
     generated: bool = False
+    literal: bool = False  # the planner takes clauses and predicates as they are written
+    staged: bool = False  # even short plans are cut into stages
 
 
-_PLAIN = Way("no rewrites", rules=False)
+_PLAIN = Way("no rewrites", rules=False, literal=True)
 _WAYS = (
     _PLAIN,
     Way("as it is"),
     Way("indexes", indexes=True),
-    Way("one row at a time", chunk_rows=1),
+    Way("one row at a time, in stages", chunk_rows=1, staged=True),
     Way("indexes, three rows at a time", indexes=True, chunk_rows=3),
     Way("invented statistics", invented=1),
     Way("invented statistics, indexes, no rewrites", rules=False, indexes=True, invented=2),
     Way("generated", generated=True),
     Way("generated, invented statistics, indexes", indexes=True, invented=3, generated=True),
+)
+
+# The planner's own rewrites, each with what stands in for it in a literal way.
+_LITERAL: tuple[tuple[object, str, Callable[..., object]], ...] = (
+    (planner, "filtered_early", lambda clauses: clauses),
+    (patterns, "factors", conjuncts),
+    (patterns, "move_into_steps", lambda *_: None),
+    (patterns, "length_bound", lambda *_: None),
+    (patterns, "through_pattern", lambda *_: None),
+    (unions, "with_disjunctions", lambda variable, best, *_: best),
+    (patterns.PatternSolver, "_lookup_first", lambda self: None),
+    (patterns.PatternSolver, "_apart", lambda self, start: set()),
+    (context, "_counted", lambda node: node),
+    (context.PlannerContext, "_computed", context.PlannerContext._roll_up),
+    (writes, "_fast_way", lambda *_: ""),
 )
 
 
@@ -97,6 +120,10 @@ def _engine_of(way: Way, seed: int) -> Iterator[Engine]:
     with ExitStack() as stack:
         if not way.rules:
             stack.enter_context(patch.object(prepared, "rewrite_plan", lambda plan, names: plan))
+        for owner, name, plain in _LITERAL if way.literal else ():
+            stack.enter_context(patch.object(owner, name, plain))
+        if way.staged:
+            stack.enter_context(patch.multiple(stages, _UNCUT_DEPTH_MAX=0, _STAGE_STEPS=3))
         if way.invented is not None:
             chance = seed * 1_000 + way.invented
             stack.enter_context(
@@ -161,7 +188,7 @@ def check_seed(seed: int) -> int:
         x = random.randint(0, 6)
         writes = number % 4 == 3
         maker = Maker(random)
-        text = maker.write() if writes else maker.read()
+        text = maker.write() if writes else maker.read() if number % 2 else shaped(random)
         answers = []
         for way in _WAYS:
             with _engine_of(way, seed) as engine:

@@ -195,6 +195,8 @@ class Maker:
             f"WITH * WHERE {node} IS NOT NULL "
             f"CREATE ({node})-[:{self._pick(_TYPES)} {{w: {number}}}]->(:New {{k: {node}.i}})",
             f"MERGE (:Kind {{k: coalesce({node}.k, 9)}})",
+            f"MERGE (made{self._name('')}:Kind {{k: coalesce({node}.i, 9)}}) "
+            f"ON CREATE SET made{self._names}.c = coalesce({node}.i, 9)",
             "FOREACH (x IN [1, 2] | CREATE (:New {k: x}) MERGE (:Kind {k: x}))",
             f"WITH * CALL ({node}) {{ CREATE (:New {{k: {node}.i}}) }}",
             f"WITH * CALL ({node}) {{ MERGE (kind:Kind {{k: coalesce({node}.k, 9)}}) "

@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+from dataclasses import replace
 from typing import Any
 
 from rayft.graph.cypher import plan as p
@@ -107,6 +108,8 @@ def _variable_expand(
 ) -> tuple[Operator, Columns]:
     source, columns = compiler.compile(plan.input, outer)
     steps = _steps(compiler, plan, columns)
+    if plan.longest is not None:
+        steps = replace(steps, longest=(compiler.expression(plan.longest[0], {}), plan.longest[1]))
     operator: Operator
     if plan.reach:
         operator = ReachOperator(

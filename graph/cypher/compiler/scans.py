@@ -12,6 +12,7 @@ from rayft.graph.cypher.operators import (
     rows,
     scans,
 )
+from rayft.graph.cypher.operators.access_union import AccessUnionOperator
 from rayft.graph.cypher.operators.base import Operator
 from rayft.graph.cypher.operators.index_scans import Members
 from rayft.graph.storage.schema import POINT, RANGE
@@ -30,11 +31,14 @@ def _nodes_scan(compiler: Compiler, plan: Any, outer: Columns) -> tuple[Operator
     return operator, {**columns, plan.variable: Kind.NODE}
 
 
-def _node_union(compiler: Compiler, plan: p.NodeUnion, outer: Columns) -> tuple[Operator, Columns]:
+def _access_union(
+    compiler: Compiler, plan: p.AccessUnion, outer: Columns
+) -> tuple[Operator, Columns]:
     source, columns = compiler.compile(plan.input, outer)
-    parts = tuple(compiler.compile(part, columns)[0] for part in plan.parts)
-    operator = labels.NodeUnionOperator(source, plan.variable, plan.labels, parts)
-    return operator, {**columns, plan.variable: Kind.NODE}
+    parts = tuple(compiler.inner(part, columns, plan.row)[0] for part in plan.parts)
+    operator = AccessUnionOperator(source, plan.variable, parts, plan.row)
+    kind = Kind.NODE if plan.entity == "node" else Kind.RELATIONSHIP
+    return operator, {**columns, plan.variable: kind}
 
 
 def _dynamic_label(
@@ -129,7 +133,7 @@ def _count_store(
 METHODS: Methods = {
     p.AllNodesScan: _nodes_scan,
     p.NodeLabelScan: _nodes_scan,
-    p.NodeUnion: _node_union,
+    p.AccessUnion: _access_union,
     p.DynamicLabelScan: _dynamic_label,
     p.IndexSeek: _index_seek,
     p.IndexIn: _index_in,

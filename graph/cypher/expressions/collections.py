@@ -287,7 +287,7 @@ class MembershipNode(BinaryNode):
                 context.cache[(self, "members")] = members
             return self._constant(left, members[0], length)
         lists = boxed(self.right.evaluate(chunk, context), length)
-        return bool_vector(_are_members(boxed(left, length), lists, context))
+        return bool_vector(self._are_members(boxed(left, length), lists, context))
 
     def _where_needed(self, chunk: Chunk, lists: list[Any], context: Context) -> Vector:
         """What is looked for in null or in an empty list is not computed, so it cannot fail."""
@@ -295,10 +295,30 @@ class MembershipNode(BinaryNode):
         rows = [row for row, items in enumerate(lists) if items not in (None, [], ())]
         if rows:
             left = self.left.operand(chunk.take(np.array(rows), len(rows)), context)
-            members = _are_members(boxed(left, len(rows)), [lists[row] for row in rows], context)
+            members = self._are_members(
+                boxed(left, len(rows)), [lists[row] for row in rows], context
+            )
             for row, member in zip(rows, members, strict=True):
                 found[row] = member
         return bool_vector(found)
+
+    def _are_members(
+        self, values: list[Any], lists: list[Any], context: Context
+    ) -> list[bool | None]:
+        """``value IN items`` for each row. A list that stands in row after row is hashed once."""
+        found: list[bool | None] = []
+        before, members = context.cache.get((self, "latest"), (None, None))
+        for piece in in_pieces(zip(values, lists, strict=True), context):
+            for value, items in piece:
+                if items is None or items is not before:
+                    before, members = items, None
+                    found.append(is_member(value, items))
+                    continue
+                if members is None:
+                    members = Members(semantics.as_list(items))
+                found.append(members.contains(value))
+        context.cache[(self, "latest")] = before, members
+        return found
 
     def _constant(self, left: Vector, members: Members | None, length: int) -> Vector:
         if members is None:
@@ -326,23 +346,6 @@ def _members(items: Any) -> tuple[Members | None]:
     if items is None:
         return (None,)
     return (Members(semantics.as_list(items)),)
-
-
-def _are_members(values: list[Any], lists: list[Any], context: Context) -> list[bool | None]:
-    """``value IN items`` for each row. A list that stands in row after row is hashed once."""
-    found: list[bool | None] = []
-    before: Any = None
-    members: Members | None = None
-    for piece in in_pieces(zip(values, lists, strict=True), context):
-        for value, items in piece:
-            if items is None or items is not before:
-                before, members = items, None
-                found.append(is_member(value, items))
-                continue
-            if members is None:
-                members = Members(semantics.as_list(items))
-            found.append(members.contains(value))
-    return found
 
 
 def is_member(value: Any, items: Any) -> bool | None:

@@ -4,13 +4,14 @@ from __future__ import annotations
 
 from collections import defaultdict
 from collections.abc import Iterator
+from dataclasses import dataclass
 from typing import Any
 
 import numpy as np
 
 from rayft.graph.cypher.operators.base import Execution, Operator, concat_chunks, pick, slices
 from rayft.graph.cypher.operators.scans import cross
-from rayft.graph.cypher.runtime.budget import chunk_bytes
+from rayft.graph.cypher.operators.writer import consume
 from rayft.graph.cypher.runtime.evaluation import Compiled
 from rayft.graph.cypher.runtime.references import boxed
 from rayft.graph.cypher.runtime.semantics import equals, group_key
@@ -22,13 +23,34 @@ __all__ = ["CartesianOperator", "HashJoinOperator", "UnionOperator"]
 _ENTRY_BYTES = 120
 
 
-def _held(right: Operator, execution: Execution) -> Chunk | None:
-    """All rows of an input that depends on no row, as one chunk."""
-    chunks: list[Chunk] = []
-    for chunk in right.stream(execution.alone()):
-        execution.budget.charge(chunk_bytes(chunk))
-        chunks.append(chunk)
-    return concat_chunks(chunks) if chunks else None
+@dataclass(slots=True)
+class _Held:
+    """All rows of the right side of a join, and what they take in memory."""
+
+    rows: Chunk | None
+    size_bytes: int
+    writes: int  # the steps that the statement had applied when they were read
+    table: dict[Any, list[int]] | None = None
+
+
+def _hold(right: Operator, execution: Execution) -> _Held:
+    """The rows of an input that depends on no row. The caller releases ``size_bytes``.
+
+    An inner plan runs again for each chunk of outer rows. It reads them only once, unless the
+    statement writes in between.
+    """
+    budget, cache = execution.budget, execution.context.cache
+    writes = 0 if execution.writer is None else execution.writer.applied
+    held: _Held | None = cache.get((right, "held"))
+    if held is not None and held.writes == writes:
+        budget.charge(held.size_bytes)
+        return held
+    before = budget.used_bytes
+    chunks = consume(right, execution.alone())
+    held = _Held(concat_chunks(chunks) if chunks else None, budget.used_bytes - before, writes)
+    if execution.partition is not None:
+        cache[right, "held"] = held
+    return held
 
 
 class CartesianOperator(Operator):
@@ -41,19 +63,15 @@ class CartesianOperator(Operator):
         self.right = right
 
     def run(self, execution: Execution) -> Iterator[Chunk]:
-        held: Chunk | None = None
-        charged: int | None = None
+        held: _Held | None = None
         for chunk in self.input.stream(execution):
-            if charged is None:
-                before = execution.budget.used_bytes
-                held = _held(self.right, execution)
-                charged = execution.budget.used_bytes - before
-            if held is None:
-                return
-            for found in cross(chunk, held, execution.chunk_rows):
+            held = held or _hold(self.right, execution)
+            if held.rows is None:
+                break
+            for found in cross(chunk, held.rows, execution.chunk_rows):
                 execution.budget.check()
                 yield found
-        execution.budget.release(charged or 0)
+        execution.budget.release(0 if held is None else held.size_bytes)
 
 
 class HashJoinOperator(Operator):
@@ -74,24 +92,20 @@ class HashJoinOperator(Operator):
         self.right_keys = right_keys
 
     def run(self, execution: Execution) -> Iterator[Chunk]:
-        held: Chunk | None = None
-        table: dict[Any, list[int]] | None = None
-        charged = 0
+        held: _Held | None = None
         for chunk in self.input.stream(execution):
             execution.budget.check()
-            if table is None:
-                before = execution.budget.used_bytes
-                held = _held(self.right, execution)
-                if held is None:
-                    return
-                table = self._table(held, execution)
-                charged = execution.budget.used_bytes - before
-            assert held is not None
-            yield from self._matches(chunk, held, table, execution)
-        execution.budget.release(charged)
+            held = held or _hold(self.right, execution)
+            if held.rows is None:
+                break
+            if held.table is None:
+                execution.budget.charge(held.rows.length * _ENTRY_BYTES)
+                held.size_bytes += held.rows.length * _ENTRY_BYTES
+                held.table = self._table(held.rows, execution)
+            yield from self._matches(chunk, held.rows, held.table, execution)
+        execution.budget.release(0 if held is None else held.size_bytes)
 
     def _table(self, held: Chunk, execution: Execution) -> dict[Any, list[int]]:
-        execution.budget.charge(held.length * _ENTRY_BYTES)
         table: dict[Any, list[int]] = defaultdict(list)
         for row, key in enumerate(_keys(self.right_keys, held, execution)):
             if key is not None:

@@ -1,6 +1,6 @@
-"""Nodes by alternatives of labels, and by labels that are values.
+"""Nodes by labels that are values.
 
-Both are made of the ordinary scans and index lookups, run on each chunk of the input: one for every
+They are found by the ordinary scans and index lookups, run on each chunk of the input: one for each
 label. A node that has several of the labels is given by the first of them only, which is seen from
 its labels, so that nothing found needs to be remembered.
 """
@@ -23,7 +23,7 @@ from rayft.graph.cypher.runtime.references import boxed
 from rayft.graph.storage.schema import NODE
 from rayft.graph.values.vector import BoolArray, Chunk, IntArray, Kind, Vector
 
-__all__ = ["DynamicLabelOperator", "NodeUnionOperator"]
+__all__ = ["DynamicLabelOperator"]
 
 
 # So few rows are crossed with all nodes of a label, and the filter above tells them apart.
@@ -46,31 +46,6 @@ def _kept(chunk: Chunk, mask: BoolArray) -> Iterator[Chunk]:
     elif mask.any():
         rows = np.flatnonzero(mask)
         yield chunk.take(rows, len(rows))
-
-
-class NodeUnionOperator(Operator):
-    """What any of the parts finds, each node once; part ``i`` finds nodes with label ``i``."""
-
-    __slots__ = ("input", "labels", "parts", "variable")
-
-    def __init__(
-        self, input: Operator, variable: str, labels: tuple[str, ...], parts: tuple[Operator, ...]
-    ) -> None:
-        self.input = input
-        self.variable = variable
-        self.labels = labels
-        self.parts = parts
-
-    def run(self, execution: Execution) -> Iterator[Chunk]:
-        root = execution.context.root
-        for chunk in self.input.stream(execution):
-            inner = replace(execution, argument=chunk)
-            for number, part in enumerate(self.parts):
-                before = self.labels[:number]
-                for found in part.stream(inner):
-                    execution.budget.check()
-                    ids = found.columns[self.variable].data
-                    yield from _kept(found, ~_any_label(root, ids, before))
 
 
 class DynamicLabelOperator(Operator):

@@ -70,7 +70,16 @@ class SharedWrites:
 class Writer:
     """Writes of one statement, or (``shared``) of many that run together."""
 
-    __slots__ = ("_last", "_open", "allocator", "counters", "root", "shared", "write_set")
+    __slots__ = (
+        "_last",
+        "_open",
+        "allocator",
+        "applied",
+        "counters",
+        "root",
+        "shared",
+        "write_set",
+    )
 
     def __init__(
         self,
@@ -91,6 +100,7 @@ class Writer:
         self.allocator = allocator
         self.write_set = WriteSet()
         self.counters = Counters()
+        self.applied = 0  # steps so far
         self.shared: SharedWrites | None = None
 
     def apply(self, step: WriteSet) -> None:
@@ -108,6 +118,7 @@ class Writer:
                 code=ENTITY_NOT_FOUND,
             ) from error
         self.write_set.extend(step)
+        self.applied += 1
         if self._last is not None:
             self._last.lift()
 

@@ -57,6 +57,7 @@ from rayft.graph.cypher.plan.rows import (
     WritingCall,
 )
 from rayft.graph.cypher.plan.scans import (
+    AccessUnion,
     AllNodesScan,
     CountStore,
     DynamicLabelScan,
@@ -67,7 +68,6 @@ from rayft.graph.cypher.plan.scans import (
     IndexSearch,
     IndexSeek,
     NodeLabelScan,
-    NodeUnion,
     RelationshipScan,
 )
 from rayft.graph.cypher.plan.searches import (
@@ -100,6 +100,7 @@ __all__ = [
     "STEP_COLUMNS",
     "WALKED",
     "WEIGHT",
+    "AccessUnion",
     "AggregateItem",
     "Aggregation",
     "AllNodesScan",
@@ -133,7 +134,6 @@ __all__ = [
     "Limit",
     "Merge",
     "NodeLabelScan",
-    "NodeUnion",
     "Optional",
     "Plan",
     "PreviousStage",

@@ -92,7 +92,8 @@ class VariableExpand(Plan):
     round. ``test``: what each step must satisfy (see ``searches``). ``reach``: only the set of
     nodes reached matters (a DISTINCT above), so one trail to each is enough. ``pooled``: nor does
     it matter from which input row a node is reached. ``length``: a column for the number of
-    relationships, of which only the least for a row and a node matters.
+    relationships, of which only the least for a row and a node matters. ``longest``: a value
+    that a filter above wants the length to be less than (if true: or equal to).
     """
 
     input: Plan
@@ -111,6 +112,7 @@ class VariableExpand(Plan):
     mode: PathMode | None = None
     length: str | None = None
     pooled: bool = False
+    longest: tuple[Expression, bool] | None = None
 
     @property
     def ends_like_walks(self) -> bool:

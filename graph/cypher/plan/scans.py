@@ -32,16 +32,17 @@ class NodeLabelScan(Plan):
 
 
 @dataclass(frozen=True, slots=True)
-class NodeUnion(Plan):
-    """Nodes that any of ``parts`` finds, each once.
+class AccessUnion(Plan):
+    """What any of ``parts`` finds, once for each input row.
 
-    The parts have the rows of ``input`` as their argument; the i-th finds nodes with ``labels[i]``.
+    The parts have the rows of ``input`` as their argument, numbered in the column ``row``.
     """
 
     input: Plan
     variable: str
-    labels: tuple[str, ...]
     parts: tuple[Plan, ...]
+    row: str
+    entity: str = "node"
 
 
 @dataclass(frozen=True, slots=True)

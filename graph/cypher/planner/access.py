@@ -10,24 +10,32 @@ from __future__ import annotations
 from collections.abc import Iterator
 
 from rayft.graph.cypher.plan import (
+    HIDDEN,
     AllNodesScan,
     IdSeek,
     NodeLabelScan,
+    Plan,
 )
 from rayft.graph.cypher.planner.context import Statistics, free_variables, has_pattern
 from rayft.graph.cypher.planner.indexes import IN_ROWS, AccessPath, index_paths
 from rayft.graph.cypher.planner.labels import label_share
 from rayft.graph.cypher.planner.pattern_graph import Edge
+from rayft.graph.cypher.planner.predicates import members_of
 from rayft.graph.cypher.syntax import (
     Binary,
     Expression,
     FunctionCall,
     HasLabels,
     IsNull,
+    IsTyped,
+    ListComprehension,
+    ListLiteral,
     Literal,
     MatchesLabels,
     Parameter,
+    TypeName,
     Unary,
+    ValueType,
     Variable,
 )
 from rayft.graph.values.vector import Kind
@@ -121,6 +129,8 @@ def _by_id(
         if predicate.operator == "=":
             sides.append((predicate.right, predicate.left))
         for call, value in sides:
+            if call == Variable(variable) and free_variables(value) <= bound:
+                yield _by_identity(variable, value, kind, many=predicate.operator == "IN")
             if not (isinstance(call, FunctionCall) and call.arguments == (Variable(variable),)):
                 continue
             if call.name not in ("id", "elementid") or not free_variables(value) <= bound:
@@ -138,6 +148,20 @@ def _by_id(
                 ),
                 kind,
             )
+
+
+def _by_identity(variable: str, value: Expression, kind: Kind, *, many: bool) -> AccessPath:
+    """The way for ``variable = value`` or ``variable IN value``: by the ids of these entities."""
+    entity = "node" if kind is Kind.NODE else "relationship"
+    member = Variable(f"{HIDDEN}member")
+    fits = IsTyped(operand=member, type=ValueType((TypeName(entity.upper()),)), negated=False)
+    source = members_of(value) if many else ListLiteral((value,))
+    ids = ListComprehension(member.name, source, fits, FunctionCall("id", (member,)))
+
+    def make(plan: Plan, rows: float) -> Plan:
+        return IdSeek(plan, variable, ids, True, entity, rows=rows)
+
+    return AccessPath(variable, IN_ROWS if many else 1.0, True, (), make, kind)
 
 
 def selectivity(predicate: Expression, statistics: Statistics) -> float:

@@ -13,7 +13,7 @@ from dataclasses import dataclass, field, replace
 from typing import Any, cast
 
 from rayft.graph.cypher.functions.registry import find_function
-from rayft.graph.cypher.plan import HIDDEN, Argument, Extend, Filter, Plan, RollUp, Unwind
+from rayft.graph.cypher.plan import HIDDEN, Apply, Argument, Extend, Filter, Plan, RollUp, Unwind
 from rayft.graph.cypher.syntax import (
     Binary,
     Case,
@@ -30,8 +30,10 @@ from rayft.graph.cypher.syntax import (
     ListLiteral,
     Literal,
     NodePattern,
+    Parameter,
     PathPattern,
     PatternComprehension,
+    PatternCount,
     PatternPredicate,
     Property,
     Quantifier,
@@ -143,6 +145,8 @@ class PlannerContext:
     plan_subquery: Callable[[PlannerContext, Query, Scope], tuple[Plan, tuple[str, ...]]]
     # What clauses before have said of variables: for estimates, as a name may be used again.
     labels: dict[str, set[str]] = field(default_factory=dict)
+    # Whether a pattern is being planned as a way to one of its nodes (``semi_joins.py``).
+    in_semi_join: bool = False
     _counter: int = field(default=0)
 
     def fresh(self, prefix: str) -> str:
@@ -165,8 +169,9 @@ class PlannerContext:
         state = [plan]
 
         def visit(node: Any) -> Any:
+            node = _counted(node)
             if isinstance(node, PATTERNS):
-                state[0], column = self._roll_up(state[0], node, scope)
+                state[0], column = self._computed(state[0], node, scope)
                 return column
             if isinstance(node, ListComprehension) and has_pattern(node):
                 return self._lift_comprehension(state, node, scope)
@@ -200,6 +205,15 @@ class PlannerContext:
             plan, expression = self.lift(plan, item, scope)
             lifted.append(expression)
         return plan, lifted
+
+    def _computed(self, plan: Plan, node: Any, scope: Scope) -> tuple[Plan, Expression]:
+        """The plan with a column for a pattern; one that needs no variable is computed once."""
+        if not scope or not scope.keys().isdisjoint(free_variables(node)) or _takes_all(node):
+            return self._roll_up(plan, node, scope)
+        inner, column = self._roll_up(Argument(), node, {})
+        assert isinstance(column, Variable)
+        names = ((column.name, int(Kind.OBJECT)),)
+        return Apply(plan, inner, self.fresh("row"), (), names, rows=plan.rows), column
 
     def _roll_up(self, plan: Plan, node: Any, scope: Scope) -> tuple[Plan, Expression]:
         row, name = self.fresh("row"), self.fresh("v")
@@ -244,6 +258,27 @@ class PlannerContext:
         state[0] = RollUp(state[0], inner, row, name, "collect", column, rows=state[0].rows)
         missing = IsNull(Variable(held), negated=False)
         return Case(None, ((missing, Literal(None)),), Variable(name))
+
+
+def _counted(node: Any) -> Any:
+    """``size([pattern | x])`` as ``COUNT { pattern }``, which needs no list; others as they are."""
+    if isinstance(node, FunctionCall) and node.name == "size" and len(node.arguments) == 1:
+        listed = node.arguments[0]
+        plain = (Variable, Literal, Parameter)
+        if isinstance(listed, PatternComprehension) and isinstance(listed.projection, plain):
+            return PatternCount((listed.pattern,), listed.predicate)
+    return node
+
+
+def _takes_all(node: Any) -> bool:
+    """Whether a subquery has a ``*``, by which it may use variables without naming them."""
+    stack = [node]
+    while stack:
+        current = stack.pop()
+        if getattr(current, "star", False) or getattr(current, "everything", False):
+            return True
+        stack.extend(_parts(current))
+    return False
 
 
 def _without_patterns(node: Reduce, name: str, pair: Variable) -> Reduce:

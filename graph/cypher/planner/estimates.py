@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from collections.abc import Collection, Mapping
+from collections.abc import Collection, Iterable, Mapping
 
 from rayft.graph.cypher.planner.access import selectivity
 from rayft.graph.cypher.planner.context import Statistics
@@ -18,6 +18,8 @@ Reached = Mapping[str, tuple[str | None, tuple[str, ...], str]]
 
 _HOPS_MAX = 8
 _ROWS_MAX = 1e12
+# Fewer relationships than this say nothing about those that a statement may add.
+_SAMPLED_MIN = 100
 
 
 class Estimates:
@@ -51,7 +53,18 @@ class Estimates:
         if not edge.many:
             return degree
         hops = edge.maximum if edge.maximum is not None else edge.minimum + 4
-        return float(min(max(degree, 1.1) ** min(hops, _HOPS_MAX), _ROWS_MAX))
+        # Paths go on from those nodes only that have such relationships.
+        later = max(self.statistics.degree(None, *self.way(edge, source)[1:]), 1.1)
+        first = max(degree, 1.1) if hops else 1.0
+        return float(min(first * later ** max(min(hops, _HOPS_MAX) - 1, 0), _ROWS_MAX))
+
+    def leads_to_one(self, edge: Edge, source: str) -> bool:
+        """Whether the sample shows that nodes like ``source`` have at most one such edge."""
+        count = self.statistics.relationships_of(edge.types)
+        # Otherwise most of them belong to a few hubs, which the sample has missed.
+        explained = self.fan_out(edge, source) * self.nodes(source) >= count / 2
+        single = self.statistics.degree(None, *self.way(edge, source)[1:]) <= 1
+        return single and explained and count >= _SAMPLED_MIN and not edge.many
 
     def narrows_back(self, edge: Edge) -> bool:
         """Whether paths branch less from the right end, as they do towards the root of a tree."""
@@ -79,6 +92,15 @@ class Estimates:
             if distinct:
                 return 1.0 / distinct
         return selectivity(predicate, self.statistics)
+
+    def join_share(self, keys: Iterable[Expression], rows: float) -> float:
+        """The share of pairs that pass equalities between two sides, one of ``rows`` rows."""
+        share = 1.0
+        for key in keys:
+            assert isinstance(key, Binary)
+            distinct = max(self._distinct(key.left), self._distinct(key.right))
+            share /= distinct or max(rows**0.5, 1.0)
+        return share
 
     def _distinct(self, value: Expression) -> float:
         """How many values an indexed property has; 0 if that is not known."""

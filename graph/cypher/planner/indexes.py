@@ -3,7 +3,7 @@
 What an index can answer, among the predicates on one variable whose other side is known beforehand:
 
 * equality of all its properties; or of the first few, and then a range of the next;
-* a list that the value of a single property is in;
+* a list that the value of a property is in, wherever an equality would do;
 * ``STARTS WITH``, and of a text index ``ENDS WITH``, ``CONTAINS`` and equality;
 * of a point index distances, boxes and equality.
 
@@ -15,10 +15,23 @@ filters. Relationships found by an index get their ends from ``BoundRelationship
 from __future__ import annotations
 
 from collections.abc import Callable, Iterator
-from dataclasses import dataclass
+from dataclasses import dataclass, replace
+from itertools import takewhile
 
-from rayft.graph.cypher.plan import IndexArea, IndexIn, IndexRange, IndexSearch, IndexSeek, Plan
-from rayft.graph.cypher.planner.context import IndexUse, Statistics, free_variables
+from rayft.graph.cypher.plan import (
+    HIDDEN,
+    Apply,
+    Argument,
+    IndexArea,
+    IndexIn,
+    IndexRange,
+    IndexSearch,
+    IndexSeek,
+    Plan,
+    Unwind,
+)
+from rayft.graph.cypher.planner.context import IndexUse, Statistics, free_variables, is_random
+from rayft.graph.cypher.planner.predicates import members_of
 from rayft.graph.cypher.syntax import (
     Binary,
     Comparison,
@@ -33,6 +46,7 @@ __all__ = ["IN_ROWS", "AccessPath", "equalities", "index_paths", "property_of"]
 
 IN_ROWS = 5.0  # members expected of a list whose length is not known
 _FLIPPED = {"<": ">", "<=": ">=", ">": "<", ">=": "<="}
+_WIDER = 1.01  # so that the narrower of two indexes that find the same is taken
 _AREA_SHARE = 0.05  # of all points, expected in an area
 _SEARCHES = {"STARTS_WITH": 0.05, "ENDS_WITH": 0.05, "CONTAINS": 0.1}  # share that is expected
 
@@ -53,6 +67,12 @@ class AccessPath:
 
     def on(self, plan: Plan) -> Plan:
         return self.make(plan, max(plan.rows, 1.0) * self.rows)
+
+    def needs(self, bound: set[str]) -> bool:
+        """Whether what it finds may differ between rows with the variables ``bound``."""
+        leaf = self.on(Argument())
+        named = not bound.isdisjoint(free_variables(leaf))
+        return named or isinstance(leaf, Apply) or is_random(leaf)
 
 
 @dataclass(frozen=True)
@@ -78,6 +98,13 @@ class _Wanted:
     predicates: list[Expression]
     bound: set[str]
     tests: tuple[Expression, ...]
+    indexes: tuple[IndexUse, ...]  # all on the label
+
+    def rows_of(self, length: int) -> float:
+        """Entries for one value of the first keys; an index on just these knows that best."""
+        first = self.index.keys[:length]
+        exact = [each for each in self.indexes if (each.keys, each.kind) == (first, "range")]
+        return exact[0].rows_of() * _WIDER if exact else self.index.rows_of(length)
 
     def path(
         self, rows: float, make: Callable[[Plan, float], Plan], *consumed: Expression
@@ -116,8 +143,9 @@ def index_paths(
         tests: predicates that ask for the label and nothing else.
     """
     equal = dict(equalities(variable, predicates, bound))
-    for index in statistics.indexes(entity, label):
-        wanted = _Wanted(variable, entity, label, index, predicates, bound, tests)
+    indexes = statistics.indexes(entity, label)
+    for index in indexes:
+        wanted = _Wanted(variable, entity, label, index, predicates, bound, tests, indexes)
         yield from _searches(wanted, equal)
         yield from _areas(wanted)
         if index.kind != "range":
@@ -128,6 +156,8 @@ def index_paths(
         yield from _ranges(wanted, equal)
         if len(index.keys) == 1:
             yield from _lists(wanted)
+        else:
+            yield from _for_each_member(wanted, equal)
 
 
 Equalities = dict[str, tuple[Expression, Expression]]
@@ -180,6 +210,30 @@ def _lists(wanted: _Wanted) -> Iterator[AccessPath]:
             )
 
         yield wanted.path(IN_ROWS * max(wanted.index.rows_of(), 1.0), make, predicate)
+
+
+def _for_each_member(wanted: _Wanted, equal: Equalities) -> Iterator[AccessPath]:
+    """In an index of several properties, ``key IN list`` is an equality for each member."""
+    lists: dict[str, Binary] = {}
+    for predicate in wanted.predicates:
+        if isinstance(predicate, Binary) and predicate.operator == "IN":
+            key = wanted.key_of(predicate.left)
+            if key is not None and wanted.known(predicate.right):
+                lists.setdefault(key, predicate)
+    first = takewhile(lambda key: key in equal or key in lists, wanted.index.keys)
+    members = {key: f"{HIDDEN}{wanted.variable}.{key}" for key in first if key not in equal}
+    if not members:
+        return
+    equal = {**equal, **{key: (Variable(name), lists[key]) for key, name in members.items()}}
+    whole = all(key in equal for key in wanted.index.keys)
+    for each in [_seek(wanted, equal)] if whole else _ranges(wanted, equal):
+
+        def make(plan: Plan, rows: float, each: AccessPath = each) -> Plan:
+            for key, name in members.items():
+                plan = Unwind(plan, members_of(lists[key].right), name, rows=plan.rows * IN_ROWS)
+            return each.make(plan, rows)
+
+        yield replace(each, rows=each.rows * IN_ROWS ** len(members), make=make)
 
 
 def _searches(wanted: _Wanted, equal: Equalities) -> Iterator[AccessPath]:
@@ -272,9 +326,11 @@ def _ranges(wanted: _Wanted, equal: Equalities) -> Iterator[AccessPath]:
     bounds = [b for b in bounds if b.key == keys[length]]
     low = next((b for b in bounds if b.operator in (">", ">=")), None)
     high = next((b for b in bounds if b.operator in ("<", "<=")), None)
-    if low is None and high is None and not length:
+    prefix = _prefix(wanted, keys[length]) if low is high and len(keys) > 1 else None
+    if low is high and prefix is None and not length:
         return
     share = 1.0 if low is high else 0.1 if low is not None and high is not None else 0.3
+    share = share if prefix is None else _SEARCHES["STARTS_WITH"]
     first = keys[:length]
     values = tuple(equal[key][0] for key in first)
 
@@ -290,11 +346,19 @@ def _ranges(wanted: _Wanted, equal: Equalities) -> Iterator[AccessPath]:
             None if high is None else high.value,
             high is not None and high.operator == "<=",
             wanted.entity,
+            prefix=prefix,
             rows=rows,
         )
 
-    rows = max(wanted.index.rows_of(length) * share, 1.0)
+    rows = max(wanted.rows_of(length) * share, 1.0)
     yield wanted.path(rows, make, *[equal[key][1] for key in first])
+
+
+def _prefix(wanted: _Wanted, key: str) -> Expression | None:
+    """What the property must start with."""
+    tests = [p for p in wanted.predicates if isinstance(p, Binary) and p.operator == "STARTS_WITH"]
+    values = [test.right for test in tests if wanted.key_of(test.left) == key]
+    return next(filter(wanted.known, values), None)
 
 
 def _bounds(wanted: _Wanted, predicate: Expression) -> Iterator[_Bound]:

@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from collections.abc import Iterator
+from collections.abc import Iterable, Iterator
 from dataclasses import dataclass, field
 from functools import reduce
 from typing import Any
@@ -81,6 +81,11 @@ class Edge:
     names: DynamicLabels | None = None  # types that are a value, the same for all rows
     mode: PathMode | None = None
     clause: int = 0  # only relationships of one MATCH must differ
+
+    @property
+    def parts(self) -> tuple[str, str, str]:
+        """The variables of its nodes and its own."""
+        return self.left, self.variable, self.right
 
     @property
     def many(self) -> bool:
@@ -250,12 +255,12 @@ def narrows(predicate: Expression, edges: list[Edge]) -> bool:
 def join_key(
     test: Expression, bound: set[str], alone: set[str]
 ) -> tuple[Expression, Expression] | None:
-    """(left, right) if a predicate is an equality between what is bound and ``alone``."""
+    """(left, right) if a predicate is an equality between what is bound and some of ``alone``."""
     if not (isinstance(test, Binary) and test.operator == "=") or has_pattern(test):
         return None
     for left, right in ((test.left, test.right), (test.right, test.left)):
         left_free, right_free = free_variables(left), free_variables(right)
-        if left_free and left_free <= bound and right_free == alone:
+        if left_free and left_free <= bound and right_free and right_free <= alone:
             return left, right
     return None
 
@@ -278,3 +283,40 @@ class PatternGraph:
     lists: list[tuple[str, str | None, str | None]] = field(default_factory=list)
     acyclic: set[str] = field(default_factory=set)  # paths
     predicates: list[Predicate] = field(default_factory=list)
+
+    def about(self, name: str) -> list[Expression]:
+        """The predicates that mention a variable."""
+        return [each.expression for each in self.predicates if name in each.variables]
+
+    def component(self, names: Iterable[str]) -> set[str]:
+        """The nodes and edges that are connected with one of ``names``, and these themselves."""
+        found, edges = set(names), self.edges
+        while touching := [e for e in edges if not found.isdisjoint(e.parts)]:
+            edges = [e for e in edges if found.isdisjoint(e.parts)]
+            found.update(*(edge.parts for edge in touching))
+        return found
+
+    def join_keys(self, bound: set[str], names: set[str]) -> list[Predicate]:
+        """The equalities between what is bound and ``names``."""
+        return [p for p in self.predicates if join_key(p.expression, bound, names) is not None]
+
+    def split_off(self, names: set[str]) -> PatternGraph:
+        """Remove the edges among ``names`` and the predicates on these alone, as a graph.
+
+        Predicates with patterns stay: they are expensive, and fewer rows may be left for them.
+        """
+        own = [p for p in self.predicates if p.variables <= names and not has_pattern(p.expression)]
+        part = PatternGraph(
+            nodes=[name for name in self.nodes if name in names],
+            labels=self.labels,
+            edges=[edge for edge in self.edges if edge.variable in names],
+            predicates=own,
+        )
+        self.edges = [edge for edge in self.edges if edge.variable not in names]
+        self.discard(p.expression for p in own)
+        return part
+
+    def discard(self, answered: Iterable[Expression]) -> None:
+        """Remove these very predicates."""
+        gone = set(map(id, answered))
+        self.predicates = [p for p in self.predicates if id(p.expression) not in gone]

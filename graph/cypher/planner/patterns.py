@@ -5,17 +5,21 @@ properties among them). It is then solved step by step: apply every predicate wh
 bound; else follow an edge whose two ends are bound; else the next edge from a bound node in the
 order that ``order.py`` has found; else begin the next component with its cheapest leaf.
 
+A node that an index finds at once is looked up before any edge leads to it: the edge between two
+bound nodes is walked from the end with fewer relationships, so a hub costs nothing.
+
 A component that does not depend on the rows so far is planned by itself and joined: by a hash
 join if an equality links it to what is bound, by a product if not.
 """
 
 from __future__ import annotations
 
-from collections.abc import Iterable
+from collections.abc import Collection, Iterable
 from dataclasses import replace
 
 from rayft.graph.cypher.plan import (
     EDGE,
+    AccessUnion,
     AllNodesScan,
     Argument,
     AsEntity,
@@ -25,14 +29,16 @@ from rayft.graph.cypher.plan import (
     Expand,
     Filter,
     HashJoin,
+    IdSeek,
+    IndexSeek,
     NodeLabelScan,
-    NodeUnion,
     Plan,
     RelationshipScan,
     StepNodes,
+    Unwind,
     VariableExpand,
 )
-from rayft.graph.cypher.planner.access import AccessPath, relationship_access, selectivity
+from rayft.graph.cypher.planner.access import AccessPath
 from rayft.graph.cypher.planner.context import (
     PLAIN,
     PlannerContext,
@@ -42,6 +48,7 @@ from rayft.graph.cypher.planner.context import (
     is_random,
 )
 from rayft.graph.cypher.planner.estimates import SIDES, Estimates
+from rayft.graph.cypher.planner.indexes import IN_ROWS
 from rayft.graph.cypher.planner.labels import label_conjuncts
 from rayft.graph.cypher.planner.order import best_order
 from rayft.graph.cypher.planner.paths import (
@@ -62,10 +69,11 @@ from rayft.graph.cypher.planner.pattern_graph import (
     narrows,
     step_test,
 )
-from rayft.graph.cypher.planner.predicates import factors
+from rayft.graph.cypher.planner.predicates import factors, members_of
+from rayft.graph.cypher.planner.semi_joins import through_pattern
 from rayft.graph.cypher.planner.shortest import filtered_search, with_tests_inside
-from rayft.graph.cypher.planner.step_predicates import move_into_steps
-from rayft.graph.cypher.planner.unions import best_start
+from rayft.graph.cypher.planner.step_predicates import length_bound, move_into_steps
+from rayft.graph.cypher.planner.unions import best_relationship_start, best_start, either_end
 from rayft.graph.cypher.syntax import (
     Binary,
     Direction,
@@ -101,7 +109,18 @@ _SEARCH_ENTRIES = 10_000
 _STARTS_MAX = 4
 _ALIKE = 10.0
 
-_SCANS = (AllNodesScan, NodeLabelScan, NodeUnion)
+# A lookup that is expected to find at most so many is like one by a unique key.
+_SINGLE_ROWS = 1.5
+# Another way than the plain one is taken if it is expected to cost less by this factor.
+_CLEARLY = 2.0
+# A scan can stop at a LIMIT or give an order, so a semi-join must save much more.
+_SEMI_JOIN_GAIN = 4.0
+# What a row in the table of a hash join costs, if one that an index finds costs 1.
+_HASHED = 3.0
+# Rows expected in the argument of an inner plan.
+_OUTER_ROWS = 10.0
+
+_SCANS = (AllNodesScan, NodeLabelScan, AccessUnion)
 # What one of all relationships of a type costs, if one that is found from a node costs 1.
 _SCANNED = 0.5
 # Costs of edges with nothing left to find: one that is bound, and those between two bound nodes.
@@ -128,6 +147,8 @@ class PatternSolver:
         self.reached: dict[str, tuple[str | None, tuple[str, ...], str]] = {}
         self.order: list[Edge] = []  # to follow next
         self.clauses = 0
+        # What ``through_pattern`` gave for a predicate and a node.
+        self.semi_joins: dict[tuple[int, str], tuple[AccessPath, float] | None] = {}
 
     # ----------------------------------------------------------------- building the graph
 
@@ -281,11 +302,12 @@ class PatternSolver:
         self._coerce_bound()
         while True:
             self._apply_predicates()
-            edge = self._next_edge()
+            start = self._lookup_first()
+            edge = self._next_edge() if start is None else None
             if edge is not None:
                 self._follow(edge)
                 continue
-            start = self._next_start()
+            start = start or self._next_start()
             if start is None:
                 break
             self._begin(start)
@@ -529,6 +551,7 @@ class PatternSolver:
                 edge.test,
                 distinct,
                 mode=edge.mode,
+                longest=length_bound(self.graph, edge),
                 rows=rows,
             )
         else:
@@ -548,30 +571,88 @@ class PatternSolver:
 
     # ----------------------------------------------------------------- starts
 
-    def _next_start(self) -> AccessPath | None:
-        unbound = [name for name in self.graph.nodes if name not in self.bound]
-        if not unbound:
+    def _lookup_first(self) -> AccessPath | None:
+        """A lookup that should come before the edges that lead towards it from what is bound."""
+        edges = [e for e in self._free_edges() if e.left in self.bound or e.right in self.bound]
+        if not edges or any(self._edge_cost(edge) in (_BOUND, _BETWEEN) for edge in edges):
             return None
-        paths = [self._access(name) for name in unbound]
-        expressions = [p.expression for p in self.graph.predicates]
+        ahead = self.graph.component(name for edge in edges for name in edge.parts)
+        lookups = [path for path in self._starts(ahead) if path.seek]
+        if not lookups:
+            return None
+        best = min(lookups, key=lambda path: path.rows)
+        ways = [(edge, edge.left if edge.left in self.bound else edge.right) for edge in edges]
+        if any(self.estimates.leads_to_one(*way) for way in ways):
+            return None
+        # Averages do not tell whether a bound node is a hub, and one lookup costs next to nothing.
+        if best.rows <= _SINGLE_ROWS:
+            return best
+        return best if _CLEARLY * self._cost_from(best) < self._cost_of(self.bound) else None
+
+    def _next_start(self) -> AccessPath | None:
+        paths = sorted(self._starts(self.names), key=self._rows_of)
+        few = [
+            p for p in paths[:_STARTS_MAX] if self._rows_of(p) <= _ALIKE * self._rows_of(paths[0])
+        ]
+        return min(few, key=self._cost_from) if len(few) > 1 else next(iter(few), None)
+
+    def _rows_of(self, start: AccessPath) -> float:
+        """The rows that a start makes for each row so far, by a hash join if it has keys."""
+        keys = self.graph.join_keys(self.bound, {start.variable})
+        if not keys or start.needs(self.bound):
+            return start.rows
+        share = self.estimates.join_share((key.expression for key in keys), start.rows)
+        return start.rows * min(share + 1 / self._outer_rows(), 1.0)
+
+    def _outer_rows(self) -> float:
+        return _OUTER_ROWS if isinstance(self.plan, Argument) else max(self.plan.rows, 1.0)
+
+    def _starts(self, names: Collection[str]) -> list[AccessPath]:
+        """The best way to each of the unbound nodes, and relationships, among ``names``."""
+        nodes = [name for name in self.graph.nodes if name in names and name not in self.bound]
+        paths = [self._or_through_pattern(self._access(name)) for name in nodes]
         for edge in self.graph.edges:
-            path = relationship_access(edge, expressions, self.bound, self.context.statistics)
-            paths += [] if path is None else [path]
-        paths.sort(key=lambda path: path.rows)
-        few = [path for path in paths[:_STARTS_MAX] if path.rows <= _ALIKE * paths[0].rows]
-        return few[0] if len(few) == 1 else min(few, key=self._cost_from)
+            if edge.variable in names and edge.variable not in self.bound:
+                predicates, statistics = self.graph.about(edge.variable), self.context.statistics
+                own = best_relationship_start(edge, predicates, self.bound, statistics)
+                ways = (own, either_end(edge, self.graph, self.bound, statistics))
+                paths += [way for way in ways if way is not None]
+        return paths
+
+    def _or_through_pattern(self, best: AccessPath) -> AccessPath:
+        """A way to the same node through a pattern that it must be in, if that is far better."""
+        name = best.variable
+        for predicate in self.graph.predicates:
+            if predicate.variables - self.bound != {name} or best.rows < _SEMI_JOIN_GAIN:
+                continue
+            key = id(predicate.expression), name
+            if key not in self.semi_joins:
+                scope = {each: self.scope[each] for each in sorted(predicate.variables - {name})}
+                labels = self.graph.labels.get(name, set())
+                way = through_pattern(self.context, name, labels, predicate.expression, scope)
+                self.semi_joins[key] = way
+            found = self.semi_joins[key]
+            if found is not None and found[1] * _SEMI_JOIN_GAIN < best.rows:
+                best = found[0]
+        return best
 
     def _cost_from(self, start: AccessPath) -> float:
-        """The cost of the pattern if it begins there."""
-        edges = self._free_edges()
+        """The cost of the pattern, for each row so far, if it goes on there."""
         found = {start.variable}
-        if start.kind is Kind.RELATIONSHIP:
-            edge = next(edge for edge in edges if edge.variable == start.variable)
-            found |= {edge.left, edge.right}
-        bound = frozenset(self.bound | found)
-        predicates = self.graph.predicates
-        cost, _ = best_order(edges, bound, predicates, self.estimates, self.reached)
-        return start.rows + self._kept(start) * cost
+        cost = self._rows_of(start)
+        kept = self._kept(start) * cost / start.rows if start.rows else 0.0
+        for edge in self._free_edges():
+            if edge.variable == start.variable:
+                found |= {edge.left, edge.right}
+            elif start.variable in edge.parts and {edge.left, edge.right} - self.bound == found:
+                cost += kept * min(self.estimates.fan_out(edge, end) for end in edge.parts[::2])
+                kept *= self.estimates.closing(edge)
+        return cost + kept * self._cost_of(self.bound | found)
+
+    def _cost_of(self, bound: set[str]) -> float:
+        """The cost, for one row, of following all edges that can be reached from ``bound``."""
+        edges, predicates = self._free_edges(), self.graph.predicates
+        return best_order(edges, frozenset(bound), predicates, self.estimates, self.reached)[0]
 
     def _kept(self, start: AccessPath) -> float:
         """Rows that remain of a start after the predicates that it does not answer itself."""
@@ -582,34 +663,31 @@ class PatternSolver:
                 kept *= self.estimates.share(predicate.expression, {})
         return kept
 
-    def _access(self, name: str) -> AccessPath:
+    def _access(self, name: str, bound: set[str] | None = None) -> AccessPath:
+        """The best way to a node, by the values of ``bound``; as a rule, of all that is bound."""
         return best_start(
             name,
             self.graph.labels.get(name, set()),
-            [p.expression for p in self.graph.predicates],
-            self.bound,
+            self.graph.about(name),
+            self.bound if bound is None else bound,
             self.context.statistics,
         )
 
     def _begin(self, start: AccessPath) -> None:
-        scan = self._relationship_scan(start)
-        alone = isinstance(self.plan, Argument) and not self.correlated
-        if scan is not None and alone:
-            self._scan_relationships(scan, start.rows)
-        elif alone or start.seek:
-            self.plan = start.on(self.plan)
-            self._consume(start)
-            self._bind(start.variable, start.kind)
+        self.order = []  # it was made for other bound nodes
+        if isinstance(self.plan, Argument) and not self.correlated:
+            scan = self._relationship_scan(start)
+            if scan is not None:
+                self._scan_relationships(scan, start.rows)
+                return
         else:
-            self._join(start)
-
-    def _consume(self, start: AccessPath) -> None:
-        if start.consumed:
-            self.graph.predicates = [
-                p
-                for p in self.graph.predicates
-                if not any(p.expression is used for used in start.consumed)
-            ]
+            apart = self._apart(start)
+            if apart:
+                self._join(apart)
+                return
+        self.plan = start.on(self.plan)
+        self.graph.discard(start.consumed)
+        self._bind(start.variable, start.kind)
 
     def _relationship_scan(self, start: AccessPath) -> Edge | None:
         """An edge from whose relationships it is better to begin than from a node."""
@@ -655,32 +733,103 @@ class PatternSolver:
         self._bind(edge.left, Kind.NODE)
         self._bind(edge.right, Kind.NODE)
 
-    def _join(self, start: AccessPath) -> None:
-        """Plan the leaf and what filters it alone, then join it to the rows so far."""
-        right: Plan = start.on(Argument())
-        self._consume(start)
+    # ----------------------------------------------------------------- joins
+
+    def _apart(self, start: AccessPath) -> set[str]:
+        """The variables to find once and to join; none if ``start`` should run for each row."""
         alone = {start.variable}
-        waiting: list[Predicate] = []
-        keys: list[tuple[Expression, Expression]] = []
-        for predicate in self.graph.predicates:
-            if predicate.variables <= alone and not has_pattern(predicate.expression):
-                rows = right.rows * selectivity(predicate.expression, self.context.statistics)
-                right = Filter(right, predicate.expression, rows=rows)
-                continue
-            key = join_key(predicate.expression, self.bound, alone)
-            if key is None:
-                waiting.append(predicate)
-            else:
-                keys.append(key)
-        self.graph.predicates = waiting
-        if keys:
-            rows = self.plan.rows * max(right.rows / 10, 1.0)
-            left_keys = tuple(left for left, _ in keys)
-            right_keys = tuple(key for _, key in keys)
+        if start.needs(self.bound):
+            return alone if self._cheaper_joined(start) else set()
+        whole = self.graph.component(alone)
+        own_keys = start.kind is Kind.NODE and self.graph.join_keys(self.bound, alone)
+        if not own_keys and self._joins_whole(whole):
+            return whole
+        if not start.seek:
+            return alone
+        if start.kind is not Kind.NODE or start.rows <= _SINGLE_ROWS:
+            return set()
+        if own_keys:
+            return alone if self._varies(own_keys) else set()
+        # A product tests the other predicates of the node once, and not for each row.
+        return alone if self.plan.rows > 1 and self._kept(start) < start.rows else set()
+
+    def _cheaper_joined(self, lookup: AccessPath) -> bool:
+        """Whether a lookup for each row finds so much more than a hash join would give."""
+        if lookup.kind is not Kind.NODE or lookup.rows <= _SINGLE_ROWS:
+            return False
+        keys = self.graph.join_keys(self.bound, {lookup.variable})
+        if not keys:
+            return False
+        once = self._access(lookup.variable, set())
+        rows, kept = self._outer_rows(), self._kept(once)
+        nodes = self.estimates.nodes(lookup.variable)
+        others = [k.expression for k in keys if not any(k.expression is c for c in lookup.consumed)]
+        share = self.estimates.join_share(others, nodes)
+        share *= lookup.rows / nodes if len(others) < len(keys) else 1.0
+        return _CLEARLY * (once.rows + kept * (_HASHED + rows * share)) < rows * lookup.rows
+
+    def _joins_whole(self, names: set[str]) -> bool:
+        """Whether a component is linked to the rows by equalities that no index looks up."""
+        edges = [edge for edge in self.graph.edges if edge.variable in names]
+        if not names.isdisjoint(self.bound) or any(e.many or e.searched for e in edges):
+            return False
+        keys = self.graph.join_keys(self.bound, names)
+        return self._varies(keys) and not any(way.needs(self.bound) for way in self._starts(names))
+
+    def _varies(self, keys: list[Predicate]) -> bool:
+        """Whether the rows so far may have several values for the keys of a join."""
+        varying = self.bound - _constants(self.plan)
+        return any(key.variables & varying for key in keys)
+
+    def _join(self, names: set[str]) -> None:
+        """Plan nodes and edges with the predicates on these alone, and join them to the rows."""
+        part = PatternSolver(self.context, Argument(), {}, correlated=False)
+        part.graph, part.names = self.graph.split_off(names), self.names
+        part.estimates = self.estimates
+        right, found = part.solve()
+        if self._outer_rows() > 1 and not self.graph.join_keys(self.bound, names):
+            self._unwind_membership(names)
+        equalities = [key.expression for key in self.graph.join_keys(self.bound, names)]
+        self.graph.discard(equalities)
+        if equalities:
+            keys = [key for test in equalities if (key := join_key(test, self.bound, names))]
+            share = self.estimates.join_share(equalities, right.rows)
+            rows = self.plan.rows * max(right.rows * share, 1.0)
+            left_keys, right_keys = zip(*keys, strict=True)
             self.plan = HashJoin(self.plan, right, left_keys, right_keys, rows=rows)
         else:
             self.plan = Cartesian(self.plan, right, rows=self.plan.rows * right.rows)
-        self._bind(start.variable, Kind.NODE)
+        for edge in part.solved:
+            self._differ(edge)
+        self.solved += part.solved
+        self.reached.update(part.reached)
+        for name in names:
+            self._bind(name, found[name] or Kind.OBJECT)
+
+    def _unwind_membership(self, names: set[str]) -> None:
+        """Make a key of ``n.id IN row.ids``: each member of the list gets a row of its own."""
+        for predicate in self.graph.predicates:
+            test = predicate.expression
+            if not isinstance(test, Binary) or test.operator != "IN":
+                continue
+            if join_key(replace(test, operator="="), self.bound, names) == (test.right, test.left):
+                member, rows = self.context.fresh("x"), self.plan.rows * IN_ROWS
+                self.plan = Unwind(self.plan, members_of(test.right), member, rows=rows)
+                self.bound.add(member)
+                predicate.expression = Binary("=", Variable(member), test.left)
+                return
+
+
+def _constants(plan: Plan) -> set[str]:
+    """Variables that the last steps of a plan have bound to one entity for all rows."""
+    found: set[str] = set()
+    while isinstance(plan, (Filter, IndexSeek, IdSeek)):
+        if isinstance(plan, IndexSeek) and plan.unique and not free_variables(plan.values):
+            found.add(plan.variable)
+        if isinstance(plan, IdSeek) and not plan.many and not free_variables(plan.value):
+            found.add(plan.variable)
+        plan = plan.input
+    return found
 
 
 def plan_pattern(

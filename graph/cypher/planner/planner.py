@@ -25,8 +25,8 @@ from rayft.graph.cypher.planner.context import (
 )
 from rayft.graph.cypher.planner.matches import apart_from_rows, together
 from rayft.graph.cypher.planner.patterns import plan_matches, plan_pattern
-from rayft.graph.cypher.planner.predicates import filtered_early
 from rayft.graph.cypher.planner.projection import plan_projection
+from rayft.graph.cypher.planner.pushdown import filtered_early
 from rayft.graph.cypher.planner.subqueries import plan_call, plan_foreach, plan_once
 from rayft.graph.cypher.planner.writes import (
     plan_create,

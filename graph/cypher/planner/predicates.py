@@ -1,108 +1,68 @@
 """Predicates in the form in which an index can answer them.
 
-Two equivalences of three-valued logic, applied before a MATCH is planned:
-
-* ``MATCH ... WITH n WHERE n.id = 1`` filters what MATCH may as well filter, if WITH does no more
-  than hand variables on. Only comparisons of properties with constants are moved: they cannot
-  fail, so nobody can tell at which step they were made. An OPTIONAL MATCH in between is no
-  obstacle, unless it finds what is compared.
-* ``(a AND b) OR (a AND c)`` is ``a AND (b OR c)``, and ``n.id = 1 OR n.id = 2`` is
-  ``n.id IN [1, 2]``.
+These hold in three-valued logic: ``(a AND b) OR (a AND c)`` implies ``a``; ``n.id = 1 OR n.id = 2``
+is ``n.id IN [1, 2]``; and ``any(x IN $ids WHERE n.id = x)`` is ``n.id IN $ids``.
 """
 
 from __future__ import annotations
 
-from dataclasses import replace
-from typing import Any
-
-from rayft.graph.cypher.planner.context import conjuncts, free_variables
+from rayft.graph.cypher.planner.context import PATTERNS, conjuncts, free_variables, is_random
 from rayft.graph.cypher.syntax import (
     Binary,
-    Clause,
     Expression,
+    FunctionCall,
+    HasLabels,
     IsNull,
     ListLiteral,
     Literal,
-    Match,
     Parameter,
     Property,
+    Quantifier,
     Unary,
     Variable,
-    With,
 )
+from rayft.graph.cypher.syntax.trees import is_aggregate, walk
 
-__all__ = ["factors", "filtered_early"]
+__all__ = ["cannot_fail", "disjuncts", "factors", "members_of"]
 
-_COMPARISONS = frozenset(("=", "<>", "<", "<=", ">", ">=", "STARTS_WITH", "ENDS_WITH", "CONTAINS"))
+_COMPARISONS = frozenset(
+    ("=", "<>", "<", "<=", ">", ">=", "IN", "STARTS_WITH", "ENDS_WITH", "CONTAINS")
+)
 _CONNECTIVES = frozenset(("AND", "OR", "XOR"))
-_CONSTANTS = (Literal, Parameter)
 
 
-def filtered_early(clauses: tuple[Clause, ...]) -> tuple[Clause, ...]:
-    """The clauses with predicates of a plain WITH moved into the MATCH before it."""
-    result = list(clauses)
-    for place, following in enumerate(clauses):
-        if not isinstance(following, With) or following.where is None or not _hands_on(following):
-            continue
-        start = place - 1
-        while start >= 0 and _is_match(result[start], optional=True):
-            start -= 1
-        if start < 0 or not _is_match(result[start], optional=False):
-            continue
-        match: Any = result[start]
-        known = free_variables(match.patterns)
-        moved: list[Expression] = []
-        kept: list[Expression] = []
-        for test in conjuncts(following.where):
-            early = _plain(test) and (start == place - 1 or free_variables(test) <= known)
-            (moved if early else kept).append(test)
-        if moved:
-            result[start] = replace(match, where=_all([*conjuncts(match.where), *moved]))
-            result[place] = replace(following, where=_all(kept))
-    return tuple(result)
-
-
-def _is_match(clause: Clause, optional: bool) -> bool:
-    return isinstance(clause, Match) and clause.optional is optional
-
-
-def _hands_on(clause: With) -> bool:
-    """Whether WITH gives the rows and variables that it gets, if perhaps fewer variables."""
-    projection = clause.projection
-    if projection.distinct or projection.order_by or projection.skip or projection.limit:
-        return False
-    return all(item.expression == Variable(item.name) for item in projection.items)
-
-
-def _plain(test: Expression) -> bool:
+def cannot_fail(test: Expression) -> bool:
+    """Whether a predicate only compares labels and properties, so that no row makes it fail."""
+    if isinstance(test, HasLabels):
+        return isinstance(test.subject, Variable)
     if isinstance(test, IsNull):
         return _property(test.operand)
     if isinstance(test, Unary) and test.operator == "NOT":
-        return _plain(test.operand)
+        return cannot_fail(test.operand)
     if not isinstance(test, Binary):
         return False
     if test.operator in _CONNECTIVES:
-        return _plain(test.left) and _plain(test.right)
-    if test.operator == "IN":
-        listed = test.right.items if isinstance(test.right, ListLiteral) else (test.right,)
-        return _property(test.left) and all(isinstance(each, _CONSTANTS) for each in listed)
+        return cannot_fail(test.left) and cannot_fail(test.right)
     sides = (test.left, test.right)
-    return (
-        test.operator in _COMPARISONS
-        and any(_property(side) for side in sides)
-        and all(_property(side) or isinstance(side, _CONSTANTS) for side in sides)
-    )
+    return test.operator in _COMPARISONS and all(map(_is_operand, sides))
+
+
+def _is_operand(value: Expression) -> bool:
+    """Whether a value is a variable, its property, or the same for all rows."""
+    if isinstance(value, Variable) or _property(value):
+        return True
+    parts = list(walk(value))
+    varies = any(isinstance(part, (Variable, *PATTERNS)) or is_aggregate(part) for part in parts)
+    return not varies and not is_random(value)
+
+
+def members_of(value: Expression) -> Expression:
+    """The different values for which ``x IN value`` holds; what is no list counts as one."""
+    return FunctionCall("coll.distinct", (Binary("+", ListLiteral(()), value),))
 
 
 def _property(expression: Expression) -> bool:
     return isinstance(expression, Property) and isinstance(expression.subject, Variable)
-
-
-def _all(tests: list[Expression]) -> Expression | None:
-    found: Expression | None = None
-    for test in tests:
-        found = test if found is None else Binary("AND", found, test)
-    return found
 
 
 def factors(predicate: Expression | None) -> list[Expression]:
@@ -112,18 +72,32 @@ def factors(predicate: Expression | None) -> list[Expression]:
 
 def _factored(predicate: Expression) -> list[Expression]:
     """Conjuncts that together say what one predicate says: common factors, then what is left."""
+    if isinstance(predicate, Quantifier) and predicate.quantifier == "any":
+        return [_membership(predicate)]
     if not isinstance(predicate, Binary) or predicate.operator != "OR":
         return [predicate]
-    parts = [conjuncts(part) for part in _disjuncts(predicate)]
+    parts = [conjuncts(part) for part in disjuncts(predicate)]
     common = [test for test in parts[0] if all(test in part for part in parts[1:])]
     left = [[test for test in part if test not in common] for part in parts]
-    if not all(len(part) == 1 for part in left):
-        return [predicate]
-    members = _members([part[0] for part in left])
-    return [predicate] if members is None else [*common, members]
+    members = _members([part[0] for part in left]) if {*map(len, left)} == {1} else None
+    if members is not None:
+        return [*common, members]
+    # The OR implies its common factors, so it may stay as it is beside them.
+    return [*(test for test in common if cannot_fail(test)), predicate]
 
 
-def _disjuncts(predicate: Expression) -> list[Expression]:
+def _membership(each: Quantifier) -> Expression:
+    """``property IN list`` for ``any(x IN list WHERE property = x)``; else the predicate itself."""
+    test, member = each.predicate, Variable(each.variable)
+    if isinstance(test, Binary) and test.operator == "=" and member in (test.left, test.right):
+        subject = test.right if test.left == member else test.left
+        if _property(subject) and each.variable not in free_variables(subject):
+            return Binary("IN", subject, each.source)
+    return each
+
+
+def disjuncts(predicate: Expression) -> list[Expression]:
+    """The operands of a tree of ORs."""
     found: list[Expression] = []
     stack = [predicate]
     while stack:

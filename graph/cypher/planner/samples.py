@@ -17,6 +17,7 @@ __all__ = ["Sample"]
 _NODES_MAX = 1_024
 _RELATIONSHIPS_MAX = 16_384
 _SIDES = {"out": ("out",), "in": ("in",), "both": ("out", "in")}
+_OPPOSITE = {"out": "in", "in": "out", "both": "both"}
 
 
 class Sample:
@@ -44,9 +45,11 @@ class Sample:
         if found is None:
             degrees = self._degrees_of(self._of(label), types, direction)
             if label is None:
-                degrees = degrees[degrees > 0]
-            found = _average(float(degrees.sum()), len(degrees))
-            found = self._degrees[key] = max(found, 1.0) if label is None else found
+                found = max(_average(float(degrees.sum()), int(np.count_nonzero(degrees))), 1.0)
+                found = max(found, self._degree_of_ends(types, direction))
+            else:
+                found = _average(float(degrees.sum()), len(degrees))
+            self._degrees[key] = found
         return found
 
     def share(self, label: str | None, types: tuple[str, ...], direction: str, end: str) -> float:
@@ -57,12 +60,29 @@ class Sample:
             nodes = self._of(label)
             if not len(nodes):
                 return 1.0
-            totals = np.cumsum(self._degrees_of(nodes, types, direction))
-            few = nodes[: int(np.searchsorted(totals, _RELATIONSHIPS_MAX)) + 1]
-            ends = self._root.expand(few, direction, types or None)[2][:_RELATIONSHIPS_MAX]
+            ends = self._ends(nodes, types, direction)
             labelled = int(np.count_nonzero(self._root.has_label(ends, end)))
             found = self._shares[key] = _average(labelled, len(ends))
         return found
+
+    def _degree_of_ends(self, types: tuple[str, ...], direction: str) -> float:
+        """The average of the nodes that have any, found from the other end of the relationships.
+
+        A sample of nodes misses a few hubs, but their neighbours lead to them. A node is met that
+        way as often as its degree says, and the harmonic mean makes up for that.
+        """
+        ends = self._ends(self._of(None), types, _OPPOSITE[direction])[:_NODES_MAX]
+        nodes, counts = np.unique(ends, return_counts=True)
+        degrees = np.maximum(self._degrees_of(nodes, types, direction), 1)
+        return len(ends) / float((counts / degrees).sum()) if len(ends) else 1.0
+
+    def _ends(self, nodes: IntArray, types: tuple[str, ...], direction: str) -> IntArray:
+        """The neighbours of the first few ``nodes``."""
+        if not len(nodes):
+            return nodes
+        totals = np.cumsum(self._degrees_of(nodes, types, direction))
+        few = nodes[: int(np.searchsorted(totals, _RELATIONSHIPS_MAX)) + 1]
+        return self._root.expand(few, direction, types or None)[2][:_RELATIONSHIPS_MAX]
 
     def _degrees_of(self, nodes: IntArray, types: tuple[str, ...], direction: str) -> IntArray:
         if not len(nodes):

@@ -1,7 +1,8 @@
 """A predicate on all relationships or nodes of a path is tested at each step of the path.
 
 With ``WHERE all(r IN relationships(p) WHERE r.open)`` no trail is followed beyond a relationship
-that fails. And the predicate no longer needs the path, so ``rules/reach.py`` may apply.
+that fails. And the predicate no longer needs the path, so ``rules/reach.py`` may apply. In the same
+way ``WHERE length(p) <= $depth`` ends the trails, since a pattern's bounds cannot be parameters.
 """
 
 from __future__ import annotations
@@ -17,9 +18,19 @@ from rayft.graph.cypher.planner.context import (
     rename_variables,
 )
 from rayft.graph.cypher.planner.pattern_graph import Edge, PatternGraph, Predicate
-from rayft.graph.cypher.syntax import FunctionCall, ListLiteral, Quantifier, Unary, Variable
+from rayft.graph.cypher.syntax import (
+    Binary,
+    Expression,
+    FunctionCall,
+    ListLiteral,
+    Literal,
+    Parameter,
+    Quantifier,
+    Unary,
+    Variable,
+)
 
-__all__ = ["move_into_steps"]
+__all__ = ["length_bound", "move_into_steps"]
 
 
 def move_into_steps(
@@ -55,6 +66,20 @@ def move_into_steps(
             alone = Quantifier(each.quantifier, each.variable, one, each.predicate)
             left.append(Predicate(alone, needs | {name}))
     graph.predicates = left
+
+
+def length_bound(graph: PatternGraph, edge: Edge) -> tuple[Expression, bool] | None:
+    """A parameter that the length of ``edge`` must stay below, and whether it may be equal."""
+    lengths = [FunctionCall("size", (Variable(edge.variable),))]
+    paths = [name for name, _, edges in graph.paths if edge.variable in edges]
+    lengths += [FunctionCall("length", (Variable(name),)) for name in paths]
+    for predicate in graph.predicates:
+        test = predicate.expression
+        if not isinstance(test, Binary) or test.operator not in ("<", "<=", "="):
+            continue
+        if test.left in lengths and isinstance(test.right, (Literal, Parameter)):
+            return test.right, test.operator != "<"
+    return None
 
 
 def _elements(

@@ -1,33 +1,47 @@
-"""Ways to a node that none of its single labels gives: alternatives, and labels that are values.
+"""Ways that no single label or index gives: alternatives, and labels that are values.
 
 ``n:A|B`` is the union of the best way to an ``A`` and the best way to a ``B``: with an index on
-either, two lookups. ``n:$(names)`` is looked up when the names are known. Both compete with all
-other ways by the rows that are expected.
+either, two lookups. So is ``[r:A|B]`` with an index on either type, and an OR of predicates
+(``disjunctions.py``). ``n:$(names)`` is looked up when the names are known. All these compete with
+the other ways by the rows that are expected.
 """
 
 from __future__ import annotations
 
 from collections.abc import Iterator
+from dataclasses import replace
 
 from rayft.graph.cypher.plan import (
     Argument,
+    Distinct,
     DynamicLabelScan,
+    Expand,
     IndexArea,
     IndexIn,
     IndexRange,
     IndexSearch,
     IndexSeek,
     NodeLabelScan,
-    NodeUnion,
     Plan,
 )
-from rayft.graph.cypher.planner.access import AccessPath, best_access
+from rayft.graph.cypher.planner.access import AccessPath, best_access, relationship_access
 from rayft.graph.cypher.planner.context import Statistics, free_variables, has_pattern
+from rayft.graph.cypher.planner.disjunctions import union_of, with_disjunctions
+from rayft.graph.cypher.planner.estimates import Estimates
 from rayft.graph.cypher.planner.indexes import equalities
 from rayft.graph.cypher.planner.labels import label_alternatives
-from rayft.graph.cypher.syntax import Binary, DynamicLabels, Expression, MatchesLabels, Variable
+from rayft.graph.cypher.planner.pattern_graph import Edge, PatternGraph, flipped
+from rayft.graph.cypher.syntax import (
+    Binary,
+    DynamicLabels,
+    Expression,
+    HasLabels,
+    MatchesLabels,
+    Variable,
+)
+from rayft.graph.values.vector import Kind
 
-__all__ = ["best_start"]
+__all__ = ["best_relationship_start", "best_start", "either_end"]
 
 # Plans for more alternatives than this are no better than a scan of all nodes with a filter.
 _ALTERNATIVES_MAX = 16
@@ -49,7 +63,59 @@ def best_start(
         elif not isinstance(predicate, Binary) or predicate.operator != "OR":
             continue
         paths.extend(_union(variable, predicate, predicates, bound, statistics))
-    return min(paths, key=lambda path: path.rows)
+    best = min(paths, key=lambda path: path.rows)
+
+    def branch(tests: list[Expression]) -> AccessPath:
+        named = [t for t in tests if isinstance(t, HasLabels) and t.subject == Variable(variable)]
+        known = labels.union(*(test.labels for test in named))
+        return best_start(variable, known, tests, bound, statistics)
+
+    return with_disjunctions(variable, best, predicates, bound, branch) or best
+
+
+def best_relationship_start(
+    edge: Edge, predicates: list[Expression], bound: set[str], statistics: Statistics
+) -> AccessPath | None:
+    """The best way to the relationships of a pattern by ids or through indexes, if there is one."""
+    best = relationship_access(edge, predicates, bound, statistics)
+    if best is None and 1 < len(edge.types) <= _ALTERNATIVES_MAX:
+        single = [replace(edge, types=(name,)) for name in dict.fromkeys(edge.types)]
+        ways = [relationship_access(each, predicates, bound, statistics) for each in single]
+        parts = [way for way in ways if way is not None]
+        best = union_of(parts) if len(parts) == len(ways) else None
+
+    def branch(tests: list[Expression]) -> AccessPath | None:
+        return best_relationship_start(edge, tests, bound, statistics)
+
+    return with_disjunctions(edge.variable, best, predicates, bound, branch)
+
+
+def either_end(
+    edge: Edge, graph: PatternGraph, bound: set[str], statistics: Statistics
+) -> AccessPath | None:
+    """The way to a relationship for an OR about both of its ends: ``a.id = 1 OR b.id = 1``."""
+    ends = {edge.left: edge.direction, edge.right: flipped(edge.direction)}
+    tests = [each.expression for each in graph.predicates if ends.keys() <= each.variables]
+    if edge.many or edge.searched or len(ends) < 2 or not bound.isdisjoint(ends) or not tests:
+        return None
+
+    def from_end(end: str, given: list[Expression]) -> AccessPath:
+        start = best_start(end, graph.labels.get(end, set()), given, bound, statistics)
+        degree = Estimates(statistics, graph.labels).fan_out(edge, end)
+
+        def make(plan: Plan, rows: float) -> Plan:
+            step = Expand(
+                start.on(plan), end, edge.variable, None, edge.types, ends[end], rows=rows
+            )
+            return Distinct(step, (edge.variable,), rows=rows)
+
+        rows = start.rows * degree
+        return AccessPath(edge.variable, rows, start.seek, (), make, Kind.RELATIONSHIP)
+
+    def branch(given: list[Expression]) -> AccessPath:
+        return min((from_end(end, given) for end in ends), key=lambda way: (not way.seek, way.rows))
+
+    return with_disjunctions(edge.variable, None, tests, bound, branch)
 
 
 def _union(
@@ -63,32 +129,17 @@ def _union(
     if found is None or not 2 <= len(found[0]) <= _ALTERNATIVES_MAX:
         return
     sets, exact = found
-    labels: list[str] = []
     parts: list[AccessPath] = []
     for alternative in sets:
-        ways = [(best_access(variable, {a}, predicates, bound, statistics), a) for a in alternative]
-        best, label = min(ways, key=lambda way: way[0].rows)
-        if not isinstance(best.on(Argument()), _BY_LABEL):
+        ways = [best_access(variable, {a}, predicates, bound, statistics) for a in alternative]
+        parts.append(min(ways, key=lambda way: way.rows))
+        if not isinstance(parts[-1].on(Argument()), _BY_LABEL):
             return
-        parts.append(best)
-        labels.append(label)
-    consumed = [
-        each
-        for each in predicates
-        if all(any(each is used for used in part.consumed) for part in parts)
-    ]
+    union = union_of(parts)
     if exact and all(len(alternative) == 1 for alternative in sets):
-        consumed.append(predicate)
-
-    leaves = tuple(part.on(Argument()) for part in parts)
-
-    def make(plan: Plan, rows: float) -> Plan:
-        return NodeUnion(plan, variable, tuple(labels), leaves, rows=rows)
-
-    rows_expected = sum(part.rows for part in parts)
+        union = replace(union, consumed=(*union.consumed, predicate))
     # One part may look up a value of the rows so far while another scans: then it needs them.
-    seek = all(part.seek for part in parts) or bool(free_variables(leaves) & bound)
-    yield AccessPath(variable, rows_expected, seek, tuple(consumed), make)
+    yield replace(union, seek=union.seek or union.needs(bound))
 
 
 def _dynamic(

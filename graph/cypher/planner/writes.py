@@ -10,6 +10,7 @@ from rayft.graph.cypher.planner.context import (
     PlannerContext,
     Scope,
     free_variables,
+    rewrite,
 )
 from rayft.graph.cypher.syntax import (
     Create,
@@ -22,6 +23,7 @@ from rayft.graph.cypher.syntax import (
     Merge,
     NodePattern,
     PathPattern,
+    Property,
     RelationshipPattern,
     Remove,
     RemoveDynamicProperty,
@@ -212,7 +214,7 @@ def plan_merge(
     on_create = tuple(_update_item(item) for item in clause.on_create)
     on_match = tuple(_update_item(item) for item in clause.on_match)
     names = {node.variable for node in pattern.nodes}
-    fast = _fast_way(pattern, created, scope_in, on_create + on_match)
+    fast = _fast_way(created, scope_in, on_create, on_match)
     if fast and not _named_apart(created, on_create + on_match, scope_in):
         fast = ""
     paths = list(created.paths)
@@ -270,7 +272,10 @@ def _named(context: PlannerContext, pattern: PathPattern) -> PathPattern:
 
 
 def _fast_way(
-    pattern: PathPattern, created: _Created, scope: Scope, items: tuple[p.UpdateItem, ...]
+    created: _Created,
+    scope: Scope,
+    on_create: tuple[p.UpdateItem, ...],
+    on_match: tuple[p.UpdateItem, ...],
 ) -> str:
     """``node``, ``relationship`` or ``""``: see ``plan.Merge``.
 
@@ -291,10 +296,14 @@ def _fast_way(
         return ""
     keys = set() if properties is None else {key for key, _ in properties.items}
     entities = {name for name, kind in scope.items() if kind is not PLAIN}
+    items = on_create + on_match
+    if not on_match:
+        # Only what is new changes, so the properties of what the rows hold stay as they are.
+        entities &= _not_only_properties((properties, items))
     for item in items:
         if not _harmless(item, target.variable, keys, labels, entities):
             return ""
-    if items and properties is not None and _reads_graph(properties, scope):
+    if items and free_variables(properties) & entities:
         return ""
     return way
 
@@ -313,8 +322,14 @@ def _named_apart(created: _Created, items: tuple[p.UpdateItem, ...], scope: Scop
     return all(scope.get(name) is PLAIN for name in free_variables(tuple(names)))
 
 
-def _reads_graph(properties: Expression, scope: Scope) -> bool:
-    return any(scope.get(name) is not PLAIN for name in free_variables(properties))
+def _not_only_properties(tree: object) -> frozenset[str]:
+    """The variables of which a tree reads more than single properties."""
+
+    def visit(node: object) -> Literal | None:
+        read = isinstance(node, Property) and isinstance(node.subject, Variable)
+        return Literal(None) if read else None
+
+    return free_variables(rewrite(tree, visit))
 
 
 def _harmless(

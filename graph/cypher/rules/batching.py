@@ -40,7 +40,7 @@ _READS = (
     p.Argument,
     p.IndexSeek,
     p.IndexIn,
-    p.NodeUnion,
+    p.AccessUnion,
     p.IdSeek,
     p.Degree,
     p.Expand,

@@ -74,10 +74,10 @@ class _Pruner:
         values = [getattr(plan, key, None) for key in asked]
         return self.below(plan, (needed - made) | _free(values))
 
-    def node_union(self, plan: p.NodeUnion, needed: Names) -> p.Plan:
-        pruned = [self.inner(part, needed | {plan.variable}) for part in plan.parts]
-        asked = frozenset().union(*(names for _, names in pruned))
-        return self.below(replace(plan, parts=tuple(part for part, _ in pruned)), asked)
+    def access_union(self, plan: p.AccessUnion, needed: Names) -> p.Plan:
+        pruned = [self.inner(part, frozenset((plan.variable,))) for part in plan.parts]
+        below = (needed - {plan.variable}).union(*(names for _, names in pruned))
+        return self.below(replace(plan, parts=tuple(part for part, _ in pruned)), below)
 
     def expand(self, plan: p.Expand, needed: Names) -> p.Plan:
         relationship = plan.relationship if plan.relationship in needed else None
@@ -304,7 +304,7 @@ def _updated(items: tuple[p.UpdateItem, ...]) -> Names:
 _VISITS: dict[type, Callable[[_Pruner, Any, Names], p.Plan]] = {
     p.AllNodesScan: _Pruner.scan,
     p.NodeLabelScan: _Pruner.scan,
-    p.NodeUnion: _Pruner.node_union,
+    p.AccessUnion: _Pruner.access_union,
     p.DynamicLabelScan: _Pruner.scan,
     p.IndexSeek: _Pruner.scan,
     p.IndexIn: _Pruner.scan,

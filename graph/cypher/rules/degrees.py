@@ -29,9 +29,13 @@ def degrees(plan: p.Plan) -> p.Plan:
         if not plan.negated or found is plan:
             return found
         return p.Filter(found, Binary("=", Variable(_DEGREE), Literal(0)), rows=plan.rows)
-    if isinstance(plan, p.Aggregation):
-        step = plan.input if isinstance(plan.input, p.Expand) else _from_nodes(plan)
-        return plan if step is None else _aggregated(plan, step)
+    if isinstance(plan, p.Aggregation) and isinstance(plan.input, p.Optional):
+        step = plan.input.inner
+        if isinstance(step, p.Expand) and isinstance(step.input, p.Argument):
+            return _aggregated(plan, replace(step, input=plan.input.input), optional=True)
+    elif isinstance(plan, p.Aggregation):
+        expand = plan.input if isinstance(plan.input, p.Expand) else _from_nodes(plan)
+        return plan if expand is None else _aggregated(plan, expand)
     return plan
 
 
@@ -74,13 +78,15 @@ def _is_whole(nodes: p.Plan) -> bool:
     return isinstance(nodes, p.AllNodesScan)
 
 
-def _aggregated(plan: p.Aggregation, step: p.Expand) -> p.Plan:
+def _aggregated(plan: p.Aggregation, step: p.Expand, *, optional: bool = False) -> p.Plan:
+    """``optional``: a node without relationships has a row, which ``count(*)`` would count."""
     found = frozenset(name for name in (step.relationship, step.target) if name is not None)
     if not _only_counts(step) or free_variables(tuple(key for _, key in plan.keys)) & found:
         return plan
     items = []
     for item in plan.aggregates:
-        if item.function == "count" and not item.distinct and _counts_rows(item, found):
+        counts = item.function == "count" and not item.distinct and _counts_rows(item, found)
+        if counts and (item.arguments or not optional):
             item = replace(item, function="sum", arguments=(Variable(_DEGREE),))
         elif free_variables(item.arguments) & found or not (
             item.distinct or item.function in IGNORE_DUPLICATES
@@ -88,7 +94,7 @@ def _aggregated(plan: p.Aggregation, step: p.Expand) -> p.Plan:
             return plan
         items.append(item)
     degree = p.Degree(
-        step.input, step.source, _DEGREE, step.types, step.direction, rows=step.input.rows
+        step.input, step.source, _DEGREE, step.types, step.direction, optional, rows=step.input.rows
     )
     return replace(plan, input=degree, aggregates=tuple(items))
 

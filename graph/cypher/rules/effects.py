@@ -42,6 +42,7 @@ _GONE: Mark = ("gone", None)  # something is deleted, which whoever reads the gr
 WRITES = (p.Create, p.Update, p.Merge, p.Delete, p.WritingCall)
 # Nodes that read no more than the expressions in them say.
 _BY_EXPRESSION = (
+    p.AccessUnion,
     p.Aggregation,
     p.Argument,
     p.AsEntity,

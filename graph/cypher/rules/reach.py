@@ -33,7 +33,7 @@ _ROW_WISE = (
     p.Unwind,
     p.AllNodesScan,
     p.NodeLabelScan,
-    p.NodeUnion,
+    p.AccessUnion,
     p.IndexSeek,
     p.IndexIn,
     p.IndexRange,

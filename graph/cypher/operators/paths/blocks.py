@@ -95,6 +95,9 @@ class TrailsOperator(Operator):
     def following(self, execution: Execution, chunk: Chunk, block: Block) -> Iterable[Block]:
         """The trails of a block with one more repetition; of those given last, more come first."""
 
+    def repetitions_max(self, execution: Execution) -> int | None:
+        return self.maximum
+
     def fresh(
         self, root: Any, before: Matrix, relationships: IntArray, ends: tuple[IntArray, IntArray]
     ) -> BoolArray:
@@ -121,7 +124,8 @@ class TrailsOperator(Operator):
     def _trails(
         self, execution: Execution, chunk: Chunk, rows: IntArray, nodes: IntArray
     ) -> Iterator[Chunk]:
-        budget, maximum = execution.budget, execution.shorter(self.maximum)
+        allowed = self.repetitions_max(execution)
+        budget, maximum = execution.budget, execution.shorter(allowed)
         nothing = np.zeros((len(rows), 0), dtype=np.int64)
         stack = [Block(rows, nodes, nothing, (nothing,) * len(self.lists))]
         budget.charge(stack[0].nbytes)
@@ -135,7 +139,7 @@ class TrailsOperator(Operator):
             if not len(block.rows):
                 continue
             if maximum is not None and depth >= maximum:
-                execution.cut_off(self.maximum, depth, chunk, block.rows)
+                execution.cut_off(allowed, depth, chunk, block.rows)
                 continue
             for longer in self.following(execution, chunk, block):
                 budget.charge(longer.nbytes)

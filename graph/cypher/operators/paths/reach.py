@@ -109,7 +109,7 @@ class ReachOperator(Operator):
             targets, valid = entity_ids(chunk.columns[self.target], Kind.NODE)
             usable = usable if valid is None else usable & valid
         rows = np.flatnonzero(usable)
-        stepper = Stepper(execution, self.steps, chunk, reverse=self.reverse)
+        stepper = Stepper(execution, self.steps.bounded(execution), chunk, reverse=self.reverse)
         if self.pooled and len(rows) > 1 and execution.argument.length == 1:
             origins = Origins.at(rows[:1], sources[rows[:1]])
             yield from self._everywhere(stepper, origins, distinct(sources[rows]))
@@ -127,7 +127,7 @@ class ReachOperator(Operator):
         self, stepper: Stepper, origins: Origins, pool: IntArray | None = None
     ) -> Iterator[Reached]:
         """All that the origins reach. ``pool``: the nodes at which the only search begins."""
-        steps, frontiers = self.steps, Frontiers(stepper, origins)
+        steps, frontiers = stepper.steps, Frontiers(stepper, origins)
         if pool is not None:
             frontiers.pairs = frontiers.nodes = pool
             frontiers.searches = np.zeros(len(pool), dtype=np.int64)

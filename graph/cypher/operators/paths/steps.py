@@ -8,7 +8,7 @@ one at the right end of the relationship, whichever way the step is taken.
 from __future__ import annotations
 
 from collections.abc import Iterator
-from dataclasses import dataclass
+from dataclasses import dataclass, replace
 from typing import Any
 
 import numpy as np
@@ -58,6 +58,16 @@ class Steps:
     test: StepValue | None
     distinct_from: tuple[str, ...] = ()
     weight: StepValue | None = None
+    longest: tuple[Compiled, bool] | None = None  # see ``plan.VariableExpand``
+
+    def bounded(self, execution: Execution) -> Steps:
+        """The steps with ``longest`` as their maximum, if its value in this run is lower."""
+        if self.longest is None or not self.longest[0].fixed(execution.context):
+            return self
+        value = self.longest[0].value(execution.context)
+        if type(value) is not int or (self.maximum is not None and self.maximum < value):
+            return self
+        return replace(self, maximum=max(value if self.longest[1] else value - 1, 0))
 
     @property
     def alike(self) -> bool:

@@ -47,6 +47,9 @@ class VariableExpandOperator(TrailsOperator):
         )
         self.steps = steps
 
+    def repetitions_max(self, execution: Execution) -> int | None:
+        return self.steps.bounded(execution).maximum
+
     def following(self, execution: Execution, chunk: Chunk, block: Block) -> Iterator[Block]:
         steps, blocks = self.steps, []
         direction = DIRECTIONS[steps.direction]

@@ -1,0 +1,129 @@
+"""An OR whose branches can each be looked up is the union of these lookups.
+
+``n.id = $a OR n.code = $b`` takes two lookups. A branch that does not mention the variable, as in
+the optional filter ``$id IS NULL OR n.id = $id``, *guards* the way that would be taken without the
+OR: that way runs only where the branch is true. The OR itself stays as a filter.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Callable, Sequence
+from dataclasses import replace
+
+from rayft.graph.cypher.plan import HIDDEN, AccessUnion, Argument, Filter, Plan
+from rayft.graph.cypher.planner.context import conjuncts, free_variables, has_pattern, is_random
+from rayft.graph.cypher.planner.indexes import AccessPath, property_of
+from rayft.graph.cypher.planner.predicates import disjuncts
+from rayft.graph.cypher.syntax import Binary, Expression
+from rayft.graph.values.vector import Kind
+
+__all__ = ["union_of", "with_disjunctions"]
+
+# More lookups than this take longer to plan and to start than most scans take.
+_BRANCHES_MAX = 256
+# The share of runs in which a guard is expected to be true.
+_GUARD_SHARE = 0.75
+# Beside a guard, lookups must be this selective: a plain scan can do more, such as give an order.
+_GUARDED_SHARE_MAX = 0.1
+# Branches may overlap, so even many wide ones are expected to find less than a scan.
+_UNION_SHARE_MAX = 0.9
+
+# The best way to the variable, given these predicates.
+Access = Callable[[list[Expression]], AccessPath | None]
+
+
+def union_of(parts: Sequence[AccessPath]) -> AccessPath:
+    """The way to what any of ``parts`` finds. It answers the predicates that all of them answer."""
+    first = parts[0]
+    entity = "node" if first.kind is Kind.NODE else "relationship"
+
+    def make(plan: Plan, rows: float) -> Plan:
+        leaves = tuple(part.on(Argument()) for part in parts)
+        # Unions may be nested, and each needs a column of its own.
+        row = f"{HIDDEN}row{first.variable}{max(map(_nesting, leaves))}"
+        return AccessUnion(plan, first.variable, leaves, row, entity, rows=rows)
+
+    consumed = tuple(
+        each
+        for each in first.consumed
+        if all(any(each is used for used in part.consumed) for part in parts)
+    )
+    rows, seek = sum(part.rows for part in parts), all(part.seek for part in parts)
+    return AccessPath(first.variable, rows, seek, consumed, make, first.kind)
+
+
+def _nesting(leaf: Plan) -> int:
+    return 1 + max(map(_nesting, leaf.parts)) if isinstance(leaf, AccessUnion) else 0
+
+
+def with_disjunctions(
+    variable: str,
+    best: AccessPath | None,
+    predicates: list[Expression],
+    bound: set[str],
+    access: Access,
+) -> AccessPath | None:
+    """``best``, or a union for an OR among ``predicates`` if that is expected to find less."""
+    others = [each for each in predicates if len(disjuncts(each)) == 1]
+    guarded: list[tuple[list[AccessPath], list[Expression]]] = []
+    for predicate in predicates:
+        branches = disjuncts(predicate)
+        if not 2 <= len(branches) <= _BRANCHES_MAX or _pages_by_key(variable, branches):
+            continue
+        guards = [each for each in branches if _is_guard(each, bound)]
+        asked = [each for each in branches if not any(each is guard for guard in guards)]
+        ways = [access([*conjuncts(branch), *others]) for branch in asked]
+        lookups = [way for way in ways if way is not None and way.seek]
+        if not lookups or len(lookups) < len(asked):
+            continue
+        if guards:
+            guarded.append((lookups, guards))
+            continue
+        union = union_of(lookups)
+        if best is not None and not best.seek:
+            union = replace(union, rows=min(union.rows, best.rows * _UNION_SHARE_MAX))
+        best = union if best is None or union.rows < best.rows else best
+    # The most selective lookups come last, so that their guards are tested first.
+    for lookups, guards in sorted(guarded, key=lambda each: -union_of(each[0]).rows):
+        if best is not None:
+            best = _with_guards(best, lookups, guards, bound)
+    return best
+
+
+def _is_guard(branch: Expression, bound: set[str]) -> bool:
+    return free_variables(branch) <= bound and not has_pattern(branch) and not is_random(branch)
+
+
+def _with_guards(
+    usual: AccessPath, lookups: list[AccessPath], guards: list[Expression], bound: set[str]
+) -> AccessPath:
+    """The lookups, and the ``usual`` way where a guard is true; or that alone, if it is as good."""
+    if sum(lookup.rows for lookup in lookups) > usual.rows * _GUARDED_SHARE_MAX or len(guards) > 1:
+        return usual
+
+    def make(plan: Plan, rows: float) -> Plan:
+        return usual.make(Filter(plan, guards[0], rows=_GUARD_SHARE), rows)
+
+    union = union_of([*lookups, replace(usual, rows=usual.rows * _GUARD_SHARE, make=make)])
+    # A scan for each row would take the place of a hash join.
+    return usual if not usual.seek and union.needs(bound) else union
+
+
+def _pages_by_key(variable: str, branches: list[Expression]) -> bool:
+    """Whether an OR is like ``n.a > $a OR (n.a = $a AND n.b > $b)``: one range of an index."""
+    tests = [conjuncts(branch) for branch in branches]
+    if all(len(each) == 1 for each in tests):
+        return False
+    for operators in ((">", ">="), ("<", "<=")):
+        bounded = [_compared(variable, each, operators) for each in tests]
+        equal = [_compared(variable, each, ("=",)) for each in tests]
+        everywhere = set.intersection(*map(set.union, bounded, equal))
+        if any(everywhere & keys for keys in bounded):
+            return True
+    return False
+
+
+def _compared(variable: str, tests: Sequence[Expression], operators: tuple[str, ...]) -> set[str]:
+    """The keys of the variable's properties that stand before one of the operators."""
+    left = [test.left for test in tests if isinstance(test, Binary) and test.operator in operators]
+    return {key for each in left if (key := property_of(variable, each)) is not None}

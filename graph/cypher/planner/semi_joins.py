@@ -1,0 +1,79 @@
+"""A node that must be part of a pattern can be found from the other end of that pattern.
+
+``MATCH (p:Post) WHERE EXISTS { (p)<-[:WROTE]-(:User {id: $id}) }`` is how GraphQL libraries filter
+by a relationship. Tested for each post, it costs as much as all posts. The pattern alone, with
+``p`` not bound, begins at the user and finds the few posts that can pass. The predicate stays.
+"""
+
+from __future__ import annotations
+
+from dataclasses import replace
+
+from rayft.graph.cypher.plan import Apply, Argument, Distinct, Filter, Plan, children
+from rayft.graph.cypher.planner.context import PlannerContext, Scope, all_of, conjuncts, is_random
+from rayft.graph.cypher.planner.indexes import AccessPath
+from rayft.graph.cypher.syntax import (
+    Expression,
+    HasLabels,
+    PathPattern,
+    PatternComprehension,
+    PatternPredicate,
+    Quantifier,
+    Variable,
+)
+from rayft.graph.values.vector import Kind
+
+__all__ = ["through_pattern"]
+
+
+def through_pattern(
+    context: PlannerContext, variable: str, labels: set[str], predicate: Expression, scope: Scope
+) -> tuple[AccessPath, float] | None:
+    """The way to a node through the pattern that a predicate requires, and the rows that it makes.
+
+    ``scope``: the other variables of the predicate, which are bound.
+    """
+    required = _required(predicate)
+    if required is None or context.in_semi_join or is_random(predicate):
+        return None
+    patterns, where = required
+    if any(path.selector is not None or path.shortest is not None for path in patterns):
+        return None
+    if all(node.variable != variable for path in patterns for node in path.nodes):
+        return None
+    tests = [HasLabels(Variable(variable), (label,)) for label in sorted(labels)]
+    # The pattern is planned again for the predicate. If those inside it were, too, planning would
+    # take twice as long with each level of nesting.
+    context.in_semi_join = True
+    inner, _ = context.plan_pattern(
+        context, Argument(), patterns, all_of([*tests, *conjuncts(where)]), scope
+    )
+    context.in_semi_join = False
+    found = Distinct(inner, (variable,), rows=inner.rows)
+    names = ((variable, int(Kind.NODE)),)
+    applied = Apply(Argument(), found, context.fresh("row"), tuple(scope), names)
+
+    def make(plan: Plan, rows: float) -> Plan:
+        return replace(applied, input=plan, rows=rows)
+
+    return AccessPath(variable, inner.rows, True, (), make), _all_rows(inner)
+
+
+def _required(predicate: Expression) -> tuple[tuple[PathPattern, ...], Expression | None] | None:
+    """The patterns, with their condition, that have a match wherever the predicate is true."""
+    if isinstance(predicate, PatternPredicate):
+        return predicate.patterns, predicate.where
+    if isinstance(predicate, Quantifier) and predicate.quantifier in ("any", "single"):
+        listed = predicate.source
+        if isinstance(listed, PatternComprehension):
+            return (listed.pattern,), listed.predicate
+    return None
+
+
+def _all_rows(plan: Plan) -> float:
+    total, stack = 0.0, [plan]
+    while stack:
+        node = stack.pop()
+        total += 0.0 if isinstance(node, Filter) else node.rows
+        stack.extend(children(node))
+    return total
