@@ -141,6 +141,8 @@ BAD_REQUESTS = [
         404,
         "Database.DatabaseNotFound",
     ),
+    ({"body": {"statement": "RETURN 1", "txType": "x"}}, 400, "Request.Invalid"),
+    ({"body": {"statement": "RETURN 1", "notificationsFilter": {"x": 1}}}, 400, "Request.Invalid"),
     ({"body": {}}, 400, "Request.Invalid"),
     ({"body": b"{"}, 400, "Request.Invalid"),
     ({"body": b"[" * 90_000}, 400, "Request.Invalid"),
@@ -192,6 +194,30 @@ def test_explicit_transactions(gateway: GatewayProcess) -> None:
     assert status == 503
     for each in opened:
         inside(each, method="DELETE")
+
+
+def test_an_implicit_transaction_may_begin_with_batches(gateway: GatewayProcess) -> None:
+    batches = "UNWIND [1, 2] AS x CALL (x) { CREATE (:Batch) } IN TRANSACTIONS OF 1 ROW RETURN x"
+    assert send(gateway, {"statement": batches}, f"{QUERY}/tx")[0] == 500
+    for statement in (batches, "UNWIND [1, 2] AS x CREATE (:Batch) RETURN x"):
+        _, begun = send(gateway, {"statement": statement, "txType": "IMPLICIT"}, f"{QUERY}/tx")
+        assert begun["data"]["values"] == [[1], [2]]
+        assert send(gateway, None, f"{QUERY}/tx/{begun['transaction']['id']}", "DELETE")[0] == 200
+        assert run(gateway, "MATCH (b:Batch) RETURN count(b)")["data"]["values"] == [[2]]
+
+
+@pytest.mark.parametrize(
+    ("wanted", "told"),
+    [
+        ({}, True),
+        ({"minimumSeverityLevel": "WARNING"}, True),
+        ({"minimumSeverityLevel": "OFF"}, False),
+        ({"disabledCategories": ["UNRECOGNIZED"]}, False),
+    ],
+)
+def test_notifications_are_filtered(gateway: GatewayProcess, wanted: Any, told: bool) -> None:
+    document = run(gateway, "MATCH (n:Nowhere) RETURN n", notificationsFilter=wanted)
+    assert bool(document.get("notifications")) is told
 
 
 def test_users(tmp_path_factory: pytest.TempPathFactory) -> None:

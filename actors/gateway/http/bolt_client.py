@@ -81,6 +81,11 @@ class BoltClient(asyncio.Transport):
     async def rollback(self) -> None:
         await self._ask(RequestTag.ROLLBACK)
 
+    async def reset(self) -> None:
+        """Go on after a query has failed, without the transaction that it was in."""
+        await self._next()  # its PULL was ignored
+        await self._ask(RequestTag.RESET)
+
     async def run(self, query: str, parameters: bytes, extra: Mapping[str, Any]) -> list[str]:
         """Begin a query; the names of its columns. ``rows`` has the rest."""
         run = encode_request(RequestTag.RUN, _pack(query), parameters, _pack(dict(extra)))

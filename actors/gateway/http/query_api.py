@@ -102,6 +102,7 @@ class QueryApi:
         try:
             if transaction_id is None:
                 await client.begin(answer.query.transaction)
+                answer.begins = True
             if end is None:
                 await answer.go_on(opened)
             else:
@@ -135,6 +136,7 @@ class _Answer:
     def __init__(self, exchange: Exchange, query: QueryBody) -> None:
         self.exchange = exchange
         self.query = query
+        self.begins = False  # the request begins an explicit transaction
         self._form = _form(exchange)
 
     async def autocommit(self, client: BoltClient) -> None:
@@ -168,7 +170,12 @@ class _Answer:
         """Write the rows, if there is a query; what is known at the end."""
         if not self.query.statement:
             return {}
-        fields = await client.run(self.query.statement, self.query.parameters, extra)
+        try:
+            fields = await client.run(self.query.statement, self.query.parameters, extra)
+        except BoltFailure as failure:
+            if not (self.begins and self.query.implicit and failure.code == _NEEDS_AUTOCOMMIT):
+                raise
+            return await self._result_in_batches(client)
         batches = client.rows()
         # If the query fails before its first rows, the status can still say so.
         first: list[list[Any]] = await anext(batches, [])
@@ -177,6 +184,14 @@ class _Answer:
         async for rows in batches:
             await self.exchange.write(self._form.rows(rows))
         return summary_of(client.summary, counters=self.query.counters)
+
+    async def _result_in_batches(self, client: BoltClient) -> dict[str, Any]:
+        """Run a first statement that commits its own transactions, and begin the client's anew."""
+        self.begins = False
+        await client.reset()
+        summary = await self._result(client, self.query.transaction)
+        await client.begin(self.query.transaction)
+        return summary
 
     async def _end(self, summary: dict[str, Any]) -> None:
         if not self.exchange.started:
@@ -229,6 +244,8 @@ def _token(authorization: str) -> dict[str, str]:
     return {"scheme": "basic", "principal": name, "credentials": password}
 
 
+# The refusal of CALL { ... } IN TRANSACTIONS in an explicit transaction.
+_NEEDS_AUTOCOMMIT = "Neo.DatabaseError.Transaction.TransactionStartFailed"
 _CHALLENGE = {"WWW-Authenticate": 'Basic realm="Rayft"'}
 
 # By the beginning of a code; the first that fits counts.

@@ -25,7 +25,10 @@ _KEYS: dict[str, type] = {
     "impersonatedUser": str,
     "maxExecutionTime": int,
     "txMetadata": dict,
+    "txType": str,
+    "notificationsFilter": dict,
 }
+_FILTER_KEYS = {"minimumSeverityLevel": str, "disabledCategories": list}
 _KINDS = {
     str: "a string",
     dict: "an object",
@@ -43,6 +46,7 @@ class QueryBody:
     parameters: bytes = b"\xa0"
     counters: bool = False
     transaction: dict[str, Any] = field(default_factory=dict)
+    implicit: bool = False  # a first statement may have CALL { ... } IN TRANSACTIONS
 
 
 def read_body(body: bytes, *, typed: bool, database: str) -> QueryBody:
@@ -51,6 +55,10 @@ def read_body(body: bytes, *, typed: bool, database: str) -> QueryBody:
     mode = found.get("accessMode", "WRITE").upper()
     if mode not in ("READ", "WRITE"):
         _refuse('accessMode must be "READ" or "WRITE".')
+    kind = found.get("txType", "EXPLICIT").upper()
+    if kind not in ("EXPLICIT", "IMPLICIT"):
+        _refuse('txType must be "EXPLICIT" or "IMPLICIT".')
+    wanted = _checked(found.get("notificationsFilter", {}), _FILTER_KEYS)
     read = value_of if typed else _same
     try:
         parameters = {name: read(value) for name, value in found.get("parameters", {}).items()}
@@ -69,12 +77,15 @@ def read_body(body: bytes, *, typed: bool, database: str) -> QueryBody:
         "imp_user": found.get("impersonatedUser"),
         "tx_timeout": found.get("maxExecutionTime", 0) * 1000,
         "tx_metadata": metadata,
+        "notifications_minimum_severity": wanted.get("minimumSeverityLevel"),
+        "notifications_disabled_classifications": wanted.get("disabledCategories"),
     }
     return QueryBody(
         found.get("statement", ""),
         packed,
         found.get("includeCounters", False),
         {name: value for name, value in extra.items() if value},
+        kind == "IMPLICIT",
     )
 
 
@@ -89,10 +100,15 @@ def _parsed(body: bytes) -> dict[str, Any]:
         _refuse(f"The body is not valid JSON: {error}")
     if type(found) is not dict:
         _refuse('The body must be a JSON object, such as {"statement": "RETURN 1"}.')
+    return _checked(found, _KEYS)
+
+
+def _checked(found: dict[str, Any], keys: dict[str, type]) -> dict[str, Any]:
+    """An object without its nulls. Refuses unknown keys, and values of the wrong type."""
     for name, value in found.items():
-        kind = _KEYS.get(name)
+        kind = keys.get(name)
         if kind is None:
-            _refuse(f"{name!r:.60} means nothing here. Known are: {', '.join(_KEYS)}.")
+            _refuse(f"{name!r:.60} means nothing here. Known are: {', '.join(keys)}.")
         if value is not None and type(value) is not kind:
             _refuse(f"{name} must be {_KINDS[kind]}.")
     return {name: value for name, value in found.items() if value is not None}
