@@ -183,6 +183,7 @@ _HELLO = frame(b"\xb1\x01" + pack({"user_agent": _AGENT, "bolt_agent": {"product
 _NOBODY = {"scheme": "none"}
 _GOODBYE = frame(b"\xb0\x02")
 _RESET = frame(b"\xb0\x0f")
+_COMMIT = frame(b"\xb0\x12")
 _PULL = frame(b"\xb1\x3f" + pack({"n": -1}))
 
 
@@ -190,9 +191,10 @@ class Statement:
     """A query, encoded but for its parameters: ``request(values)`` is RUN and PULL, ready to go.
 
     ``read`` marks it as a read, which any server may answer; ``bookmarks`` are those to wait for.
+    With ``managed``, the request begins with BEGIN, and a COMMIT must follow its answer.
     """
 
-    __slots__ = ("_keys", "_prefix", "_suffix")
+    __slots__ = ("_begin", "_keys", "_prefix", "_suffix")
 
     def __init__(
         self,
@@ -201,13 +203,15 @@ class Statement:
         *,
         read: bool = False,
         bookmarks: Sequence[str] = (),
+        managed: bool = False,
     ) -> None:
         extra: dict[str, Any] = {"mode": "r"} if read else {}
         if bookmarks:
             extra["bookmarks"] = list(bookmarks)
         self._prefix = b"\xb3\x10" + pack(query) + _header(len(names), 0xA0, b"\xd8\xd9\xda")
         self._keys = [pack(name) for name in names]
-        self._suffix = pack(extra)
+        self._begin = frame(b"\xb1\x11" + pack(extra)) if managed else b""
+        self._suffix = pack({} if managed else extra)
 
     def request(self, values: Sequence[Any] = ()) -> bytes:
         """The bytes of one execution; ``values`` in the order of the names."""
@@ -215,7 +219,7 @@ class Statement:
         for key, value in zip(self._keys, values, strict=True):
             parts += (key, pack(value))
         parts.append(self._suffix)
-        return frame(b"".join(parts)) + _PULL
+        return self._begin + frame(b"".join(parts)) + _PULL
 
 
 # ------------------------------------------------------------------------------- connection
@@ -480,7 +484,16 @@ class _Lane:
     def send(self) -> None:
         payload = self._loop.make_request()
         self._sent = perf_counter()
-        self._connection.request(payload, self.answered)
+        if self._loop.managed:
+            self._connection.request(payload, self.commit, answers=3)
+        else:
+            self._connection.request(payload, self.answered)
+
+    def commit(self, reply: Reply) -> None:
+        if reply.failure is None and not reply.lost:
+            self._connection.request(_COMMIT, self.answered, answers=1)
+        else:
+            self.answered(reply)
 
     def answered(self, reply: Reply) -> None:
         now = perf_counter()
@@ -499,11 +512,18 @@ class _Lane:
 
 
 class ClosedLoop:
-    """Keeps every connection busy with ``make_request`` and measures a window of time."""
+    """Keeps every connection busy with ``make_request`` and measures a window of time.
+
+    With ``managed``, each request is that of a managed ``Statement``, and is committed.
+    """
 
     def __init__(
-        self, connections: Sequence[Connection], make_request: Callable[[], bytes]
+        self,
+        connections: Sequence[Connection],
+        make_request: Callable[[], bytes],
+        managed: bool = False,
     ) -> None:
+        self.managed = managed
         self.make_request = make_request
         self.latencies: list[float] = []
         self.failures: Counter[str] = Counter()

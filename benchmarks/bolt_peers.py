@@ -26,9 +26,10 @@ import statistics
 import subprocess
 import sys
 import time
-from collections.abc import Callable, Iterator, Mapping, Sequence
+from collections.abc import Callable, Coroutine, Iterator, Mapping, Sequence
 from contextlib import ExitStack, contextmanager
 from itertools import product
+from typing import Any
 
 from bolt_client import BoltError, Connection, Statement, percentile, run_event_loop
 from load import Measurement, machine_facts, measure
@@ -102,15 +103,30 @@ async def figures(
     """All of ``WORK`` on each database, which is given by its addresses."""
     for addresses in databases.values():
         await fill(addresses[0], USERS)
-        for name in WORK if options.warm_up else ():
-            await measure(addresses, max(options.connections), requests_of(name), options.warm_up)
+    return await take_turns(databases, {name: requests_of(name) for name in WORK}, options)
+
+
+async def take_turns(
+    databases: Mapping[str, Sequence[str]],
+    work: Mapping[str, Callable[[], bytes]],
+    options: argparse.Namespace,
+    *,
+    managed: bool = False,
+) -> dict[str, Figures]:
+    """Warm the databases up, and measure each kind of work on all of them in turn.
+
+    A transaction that fails with a transient error, such as a conflict, is not counted.
+    """
+    for addresses, make in product(databases.values(), work.values()) if options.warm_up else ():
+        await measure(addresses, max(options.connections), make, options.warm_up, managed)
     found: dict[str, Figures] = {database: {} for database in databases}
-    for name, count in product(WORK, options.connections):
+    for name, count in product(work, options.connections):
         rounds: dict[str, list[Measurement]] = {database: [] for database in databases}
         for _, (database, addresses) in product(range(options.rounds), databases.items()):
-            one = await measure(addresses, count, requests_of(name), options.seconds)
-            if one.failures:
-                raise BoltError(f"{database}, {name}: {next(iter(one.failures))}")
+            one = await measure(addresses, count, work[name], options.seconds, managed)
+            for code in one.failures:
+                if not (managed and code.startswith("Neo.TransientError.Transaction.")):
+                    raise BoltError(f"{database}, {name}: {code}")
             rounds[database].append(one)
         for database, measured in rounds.items():
             found[database][name, count] = (
@@ -183,9 +199,9 @@ def table(results: dict[str, Figures], connections: Sequence[int]) -> str:
     return "\n".join(lines)
 
 
-def parse(arguments: Sequence[str] | None = None) -> argparse.Namespace:
-    """The command line; ends the program with status 2 when it is wrong."""
-    parser = argparse.ArgumentParser(description="The same work on Rayft and on other databases.")
+def parser_for_peers(description: str, connections: str) -> argparse.ArgumentParser:
+    """The options of a benchmark beside peers."""
+    parser = argparse.ArgumentParser(description=description)
     parser.add_argument(
         "--peer",
         action="append",
@@ -202,8 +218,13 @@ def parse(arguments: Sequence[str] | None = None) -> argparse.Namespace:
         help="of each kind of work before the first round; those in Java need some 10",
     )
     parser.add_argument("--rounds", type=int, default=7, help="rounds of which the median counts")
-    parser.add_argument("--connections", default="1,64", help="numbers, by commas")
-    options = parser.parse_args(arguments)
+    parser.add_argument("--connections", default=connections, help="numbers, by commas")
+    return parser
+
+
+def parse(parser: argparse.ArgumentParser) -> argparse.Namespace:
+    """The command line; ends the program with status 2 when it is wrong."""
+    options = parser.parse_args()
     try:
         options.connections = [int(count) for count in options.connections.split(",")]
         options.peer = dict(peer.split("=", 1) for peer in options.peer)
@@ -214,21 +235,31 @@ def parse(arguments: Sequence[str] | None = None) -> argparse.Namespace:
     return options
 
 
-def main() -> int:
-    """Run the benchmark; exit status 1 if a database cannot be measured."""
-    options = parse()
+def compare(
+    parser: argparse.ArgumentParser,
+    measure_all: Callable[..., Coroutine[Any, Any, dict[str, Figures]]],
+    show: Callable[[dict[str, Figures], Sequence[int]], str],
+) -> int:
+    """Start Rayft and the peers, measure them, and print a table. Returns the exit status."""
+    options = parse(parser)
     print("\n".join(f"- {fact}" for fact in machine_facts()), flush=True)
     try:
         with ExitStack() as started:
             databases = {"Rayft, three servers": started.enter_context(LocalCluster()).addresses}
             for name, peer in options.peer.items():
                 databases[name] = [started.enter_context(running(peer))]
-            results = run_event_loop(figures(databases, options))
+            results = run_event_loop(measure_all(databases, options))
     except (BoltError, ClusterError, OSError, ValueError) as error:
-        print(f"bolt_peers.py: {error}", file=sys.stderr)
+        print(f"{parser.prog}: {error}", file=sys.stderr)
         return 1
-    print(f"\n{table(results, options.connections)}")
+    print(f"\n{show(results, options.connections)}")
     return 0
+
+
+def main() -> int:
+    """Run the benchmark; exit status 1 if a database cannot be measured."""
+    parser = parser_for_peers("The same work on Rayft and on other databases.", "1,64")
+    return compare(parser, figures, table)
 
 
 if __name__ == "__main__":

@@ -161,12 +161,18 @@ def reader() -> Callable[[], bytes]:
 
 
 async def measure(
-    addresses: Sequence[str], count: int, make_request: Callable[[], bytes], seconds: float
+    addresses: Sequence[str],
+    count: int,
+    make_request: Callable[[], bytes],
+    seconds: float,
+    managed: bool = False,
 ) -> Measurement:
     """One round with ``count`` fresh connections."""
     connections = await connect_all(addresses, count)
     try:
-        return await ClosedLoop(connections, make_request).measure(seconds, min(1.0, seconds / 5))
+        return await ClosedLoop(connections, make_request, managed).measure(
+            seconds, min(1.0, seconds / 5)
+        )
     finally:
         for connection in connections:
             connection.close()

@@ -29,10 +29,11 @@ TINY: dict[str, tuple[list[str], dict[str, Any], int]] = {
     "storage": ([], {"NODES": 3_000, "RELATIONSHIPS": 6_000, "REPEATS_MAX": 2}, 20),
 }
 WITH_SERVERS = {
+    "application",
     *("bolt_peers", "bulk_import", "failover", "handle", "idle", "load", "retrieval"),
     *("snapshot_latency", "streaming", "tables", "witness"),
 }
-PARTS = {"bolt_client", "engine_peers", "engine_workload", "local_cluster"}
+PARTS = {"bolt_client", "engine_peers", "engine_workload", "local_cluster", "shop"}
 
 
 FIGURE = re.compile(r"(?<![\w.,])\d[\d,]*(?:\.\d+)?(?= (?:us|µs|ms|s|MB|M rows/s)\b| \|)")

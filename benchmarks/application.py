@@ -1,0 +1,104 @@
+"""A web shop's statements in managed transactions, on Rayft and on other databases, in one run.
+
+    python benchmarks/application.py --peer 'Neo4j=/opt/neo4j/bin/neo4j console' --warm-up 3
+
+Each statement of ``shop.py`` is a transaction as drivers send it for ``execute_query``: BEGIN, RUN
+and PULL together, then COMMIT. Half of the reads are in read mode. The mix draws from all
+statements, and a fifth of it are writes. Rayft's clients all connect to its first gateway, as they
+do with a bolt:// address. Peers are given and take turns as in ``bolt_peers.py``.
+"""
+
+from __future__ import annotations
+
+import argparse
+import statistics
+import sys
+from collections.abc import Callable, Mapping, Sequence
+from itertools import islice
+from random import Random
+
+import shop
+from bolt_client import Connection, Statement
+from bolt_peers import Figures, compare, parser_for_peers, take_turns
+
+BATCH = 5_000
+MIX = "mix: a fifth are writes"
+WRITE_FRACTION = 0.2
+
+
+async def fill(address: str, size: int) -> None:
+    """Load the same shop into every database."""
+    connection = await Connection.connect(address)
+    try:
+        for query in shop.SCHEMA:
+            await connection.run(Statement(query))
+        for query, rows in shop.data(Random(1), size):
+            statement, left = Statement(f"UNWIND $rows AS x {query}", ("rows",)), iter(rows)
+            while batch := list(islice(left, BATCH)):
+                await connection.run(statement, (batch,))
+    finally:
+        connection.close()
+
+
+def requests_of(name: str, size: int) -> Callable[[], bytes]:
+    """A function that makes BEGIN, RUN and PULL for one statement, or for the mix."""
+    rng = Random()
+    if name == MIX:
+        reads, writes = ([requests_of(n, size) for n in part] for part in (shop.READS, shop.WRITES))
+        return lambda: rng.choice(writes if rng.random() < WRITE_FRACTION else reads)()
+    query, draw = (shop.READS | shop.WRITES)[name]
+    names = list(draw(rng, size))
+    modes = (False, True) if name in shop.READS else (False,)
+    statements = [Statement(query, names, read=read, managed=True) for read in modes]
+    return lambda: rng.choice(statements).request(list(draw(rng, size).values()))
+
+
+async def figures(
+    databases: Mapping[str, Sequence[str]], options: argparse.Namespace
+) -> dict[str, Figures]:
+    """All statements and the mix on each database."""
+    firsts = {database: addresses[:1] for database, addresses in databases.items()}
+    for (address,) in firsts.values():
+        await fill(address, options.size)
+    work = {name: requests_of(name, options.size) for name in (*shop.READS, *shop.WRITES, MIX)}
+    return await take_turns(firsts, work, options, managed=True)
+
+
+def table(results: dict[str, Figures], connections: Sequence[int]) -> str:
+    """Transactions a second in Markdown, with Rayft's ratio behind each peer's figure."""
+    ours, *peers = results
+    titles = [f"{database}, {count} at once" for count in connections for database in results]
+    lines = [f"| transactions a second | {' | '.join(titles)} |", "|---|" + "---:|" * len(titles)]
+
+    def ratio(peer: str, name: str, count: int) -> float:
+        return results[ours][name, count][0] / results[peer][name, count][0]
+
+    for name in (*shop.READS, *shop.WRITES, MIX):
+        cells = [
+            f"{found[name, count][0]:,.0f}"
+            + ("" if database == ours else f" ({ratio(database, name, count):.2f})")
+            for count in connections
+            for database, found in results.items()
+        ]
+        lines.append(f"| {name} | {' | '.join(cells)} |")
+    for title, names in (("reads", shop.READS), ("writes", shop.WRITES)) if peers else ():
+        cells = [
+            ""
+            if database == ours
+            else f"({statistics.geometric_mean(ratio(database, n, count) for n in names):.2f})"
+            for count in connections
+            for database in results
+        ]
+        lines.append(f"| geometric mean of the {title} | {' | '.join(cells)} |")
+    return "\n".join(lines)
+
+
+def main() -> int:
+    """Run the benchmark; exit status 1 if a database cannot be measured."""
+    parser = parser_for_peers("A web shop on Rayft and on other databases.", "1,32")
+    parser.add_argument("--size", type=int, default=50_000, help="the number of customers")
+    return compare(parser, figures, table)
+
+
+if __name__ == "__main__":
+    sys.exit(main())
