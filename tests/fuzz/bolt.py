@@ -231,7 +231,9 @@ class Fuzzer:
                 socket.client_reads()
             sent = len(socket.sent)
             await asyncio.sleep(0)
-            waiting = self.router.waiting() == 0 or not session.busy or len(socket.sent) == sent
+            waiting = (
+                not self.router._waiting or not session.session.busy or len(socket.sent) == sent
+            )
             quiet = quiet + 1 if waiting and len(socket.sent) == sent and not socket.unsent else 0
             if socket.closing or quiet > 12:
                 return False

@@ -22,6 +22,7 @@ from rayft.actors.rpc.requests import (
     RaftInfo,
     Release,
     Request,
+    ShowMyself,
     Statement,
     StorageInfo,
 )
@@ -34,6 +35,7 @@ __all__ = ["PretendingServer"]
 # What it says of itself.
 TOLD: dict[type, Any] = {
     RaftInfo: [True, 7],
+    ShowMyself: [],
     StorageInfo: [[1, "vertex_count", 40], [1, "edge_count", 50], [1, "health", "ails"]],
     Administer: [
         ["id", "role", "health", "lag"],

@@ -86,7 +86,7 @@ def test_large_results_and_parameters(gateway: GatewayProcess) -> None:
         size = 0
         while b"neo4j" not in (frame := client.recv(timeout=60))[-40:]:
             size += len(frame)
-        assert size > 20_000_000
+        assert size + len(frame) > 20_000_000
         parameters = {"text": "x" * 60_000}
         client.send(message(0x10, "RETURN 1", parameters, {}) + PULL)
         receive(client, RECORD_ONE)

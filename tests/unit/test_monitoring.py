@@ -7,6 +7,7 @@ import re
 import shutil
 import subprocess
 from pathlib import Path
+from types import SimpleNamespace
 from typing import Any
 
 import pytest
@@ -28,7 +29,7 @@ def questions(name: str) -> list[str]:
 
 @pytest.mark.parametrize("name", ["grafana.json", "alerts.yaml"])
 def test_each_metric_exists(name: str) -> None:
-    metrics = Metrics(None)  # type: ignore[arg-type]
+    metrics = Metrics(SimpleNamespace(view=None, delivery=None))
     metrics.requests.answered("Run", "Success", 0.1)
     known = {sample.name for one in metrics._registry.collect() for sample in one.samples}
     known |= {one.name for one in metrics._registry.collect()}
