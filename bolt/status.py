@@ -61,6 +61,7 @@ __all__ = [
     "TRANSACTION_TIMED_OUT_BY_CLIENT",
     "UNAUTHORIZED",
     "UNKNOWN_ERROR",
+    "UNSUPPORTED_COMMAND",
     "gql_failure",
     "retryable",
 ]
@@ -91,6 +92,7 @@ TRANSACTION_NOT_FOUND = "Neo.ClientError.Transaction.TransactionNotFound"
 TRANSACTION_TERMINATED = "Neo.ClientError.Transaction.Terminated"
 TRANSACTION_TIMED_OUT = "Neo.ClientError.Transaction.TransactionTimedOut"
 TRANSACTION_TIMED_OUT_BY_CLIENT = TRANSACTION_TIMED_OUT + "ClientConfiguration"
+UNSUPPORTED_COMMAND = "Neo.ClientError.Statement.UnsupportedAdministrationCommand"
 OUTDATED = "Neo.TransientError.Transaction.Outdated"
 COMMIT_OUTCOME_UNKNOWN = "Neo.DatabaseError.Transaction.TransactionCommitFailed"
 

@@ -25,7 +25,7 @@ from typing import TYPE_CHECKING, Any
 
 from rayft.graph.algorithms.procedures import algorithm_procedures
 from rayft.graph.batch import BatchOutcome, run_batch
-from rayft.graph.cypher.analysis.analysis import Access, Analysed, analyse
+from rayft.graph.cypher.analysis.analysis import analyse
 from rayft.graph.cypher.analysis.base import ProcedureSignature
 from rayft.graph.cypher.apoc.periodic import SUMMARIES, Unfolded, has_periodic_call, unfold
 from rayft.graph.cypher.apoc.procedures import APOC_PROCEDURES
@@ -51,6 +51,7 @@ from rayft.graph.cypher.procedures.vector_procedures import SEARCH_PROCEDURES, V
 from rayft.graph.cypher.runtime.budget import QueryLimits
 from rayft.graph.cypher.runtime.evaluation import Context
 from rayft.graph.cypher.syntax import Mode, Query, ShowCommand
+from rayft.graph.cypher.syntax.commands import Command
 from rayft.graph.cypher.temporal.values import Moment
 from rayft.graph.errors import CypherError, CypherSemanticError
 from rayft.graph.in_transactions import BatchedStatement, Step, pieces_of
@@ -201,15 +202,15 @@ class Engine:
 
     def _make(self, text: str, literals: Mapping[str, Any]) -> Prepared:
         statement = parse(text, self._own_names, self.default_version)
+        if isinstance(statement, Command):
+            raise _not_for_engine(statement.name)
         if "`" + HIDDEN in text:
             _refuse_hidden(statement)
         show: str | None = None
-        local = True
         if isinstance(statement, ShowCommand):
             show = statement.what
-            local = show in SHOW_COLUMNS
-            if not local:
-                return self._foreign_show(statement)
+            if show not in SHOW_COLUMNS:
+                raise _not_for_engine(f"SHOW {show.upper()}")
             columns = SHOW_COLUMNS[show]
             statement = show_query(statement, columns, SHOWN_COLUMNS.get(show, ()), text)
         analysed = analyse(
@@ -241,26 +242,20 @@ class Engine:
         shape.pieces = pieces_of(shape)
         return shape, unfolded
 
-    def _foreign_show(self, command: ShowCommand) -> Prepared:
-        """A SHOW command that the caller answers: see ``show``."""
-        analysed = Analysed(command, (), Access.SHOW, frozenset())
-        shape = Shape(analysed, self._procedures)
-        return Prepared(shape, "show", (), command.mode, {}, command.what, False, False)
-
     def show(
         self,
-        prepared: Prepared,
+        command: ShowCommand,
         columns: tuple[str, ...],
         rows: Sequence[tuple[Any, ...]],
-        root: Root,
         *,
         now: Moment,
         random: Random,
+        limits: QueryLimits,
         parameters: Mapping[str, Any] | None = None,
         shown: tuple[str, ...] = (),
         earlier: tuple[str, ...] = (),
     ) -> Result:
-        """The result of a SHOW command whose rows the caller knows (``prepared.local`` is false).
+        """The result of a SHOW command whose rows the caller knows.
 
         YIELD, WHERE and RETURN of the command are applied to ``rows``. ``shown`` are the columns to
         give where YIELD does not say; none means all. Each row begins with the values of
@@ -269,8 +264,7 @@ class Engine:
         Raises:
             CypherError: YIELD names a column that is not among ``columns``.
         """
-        command = prepared.shape.statement
-        assert isinstance(command, ShowCommand), "only for SHOW commands"
+        _refuse_hidden(command)
         name = procedure_name(command)
         if earlier:
             kept = tuple((HIDDEN + column, column) for column in earlier)
@@ -280,11 +274,19 @@ class Engine:
         procedure = Procedure(name, (), outputs, lambda root, arguments: rows)
         analysed = analyse(show_query(command, columns, shown), functions=self._functions)
         shape = Shape(analysed, {name: procedure}, self._own)
-        query = Prepared(
-            shape, "show", analysed.columns, prepared.mode, prepared.literals, command.what
+        query = Prepared(shape, "show", analysed.columns, Mode.RUN, show=command.what)
+        transaction = Transaction(
+            self, Root.empty(), None, now=now, random=random, read_only=True, limits=limits
         )
-        transaction = Transaction(self, root, None, now=now, random=random, read_only=True)
         return transaction.run(query, parameters)
+
+
+def _not_for_engine(name: str) -> CypherError:
+    return CypherSemanticError(
+        f"{name} is answered by a server, not by the engine: send it as a statement of its own,"
+        " with literals or parameters as its arguments.",
+        detail="UnexpectedSyntax",
+    )
 
 
 def _refuse_hidden(node: Any) -> None:

@@ -1,8 +1,8 @@
 """What may be asked to change about users, and what becomes of them: decided by the leader alone.
 
-A gateway makes one of these values from a statement (``user_statements.py``), with the password
-hashed already, and sends it as a PackStream map. ``decide`` says how the users concerned are
-afterwards, or refuses; only that result goes through the log.
+A gateway makes one of these values from a command (``gateway/commands/users.py``), with the
+password hashed already, and sends it as a PackStream map. ``decide`` says how the users concerned
+are afterwards, or refuses; only that result goes through the log.
 
 A cluster that has an administrator always keeps one who can log on: otherwise the door would be
 shut from inside. (Which way is left then says docs/users.md.)

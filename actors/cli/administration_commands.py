@@ -31,21 +31,20 @@ from rayft.actors.cli.rolling_restart import NotHealthy, restart_servers
 from rayft.actors.cli.subcommand import NOT_DONE_STATUS, run_subcommand
 from rayft.actors.config import SERVER_ID_MAX
 from rayft.actors.errors import OLDER
-from rayft.actors.statements.administration import (
-    SERVER_COLUMNS,
+from rayft.actors.statements.administration import SERVER_COLUMNS, parse_server_action
+from rayft.bolt import status as codes
+from rayft.graph.cypher.syntax.commands import (
     AddServer,
     DemoteServer,
     PromoteServer,
     RemoveServer,
     ReplaceServer,
     RestartServer,
+    ServerAction,
     ShowServers,
-    Statement,
-    StatementError,
     TransferTo,
-    parse_statement,
 )
-from rayft.bolt import status as codes
+from rayft.graph.errors import CypherSyntaxError
 
 __all__ = [
     "add_server",
@@ -226,7 +225,7 @@ def _replace(
             _wait_for(ask, server_id, old_id, timeout)
 
 
-def _add_command(name: str, statement: Callable[[int], Statement], help_text: str) -> None:
+def _add_command(name: str, statement: Callable[[int], ServerAction], help_text: str) -> None:
     """Add a subcommand that sends one statement about one server, and prints the answer."""
 
     @_group.command(name, help=help_text)
@@ -325,7 +324,7 @@ transfer_leadership = partial(_run, "transfer-leadership")
 
 # --- Asking ---------------------------------------------------------------------------------------
 
-Ask = Callable[[Statement | str], list[list[Any]]]
+Ask = Callable[[ServerAction | str], list[list[Any]]]
 
 
 @contextmanager
@@ -333,9 +332,9 @@ def _asking(address: str) -> Iterator[Ask]:
     """A function that sends a statement and returns the rows."""
     with connected(address) as driver:
 
-        def ask(statement: Statement | str) -> list[list[Any]]:
+        def ask(statement: ServerAction | str) -> list[list[Any]]:
             with driver.session() as session:
-                text = "SHOW SERVERS" if isinstance(statement, ShowServers) else str(statement)
+                text = str(statement)
                 try:
                     return [record.values() for record in session.run(text)]
                 except Neo4jError as error:
@@ -357,13 +356,13 @@ def _asking(address: str) -> Iterator[Ask]:
 def _is_valid(text: str) -> bool:
     """Whether servers of this version can read a statement."""
     try:
-        parse_statement(text)
-    except StatementError:
+        parse_server_action(text)
+    except CypherSyntaxError:
         return False
     return True
 
 
-def _change(ask: Ask, statement: Statement) -> None:
+def _change(ask: Ask, statement: ServerAction) -> None:
     ((result,),) = ask(statement)
     click.echo(result)
 

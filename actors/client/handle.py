@@ -39,17 +39,17 @@ from rayft.actors.client.errors import QueryError
 from rayft.actors.client.handle_result import Record, Result
 from rayft.actors.client.query_runner import NOT_OPEN, Options, QueryRunner, Session
 from rayft.actors.errors import RayftError
-from rayft.actors.statements.administration import (
+from rayft.actors.storage.backup_file import BackupHead
+from rayft.graph.cypher.syntax.commands import (
     AddServer,
     DemoteServer,
     PromoteServer,
     RemoveServer,
     ReplaceServer,
+    ServerAction,
     ShowServers,
-    Statement,
     TransferTo,
 )
-from rayft.actors.storage.backup_file import BackupHead
 
 if TYPE_CHECKING:
     import ray.data
@@ -468,7 +468,7 @@ class Database:
         """Let another server lead; 0: the one that has come farthest."""
         return self._changed(TransferTo(server_id))
 
-    def _changed(self, statement: Statement) -> str:
+    def _changed(self, statement: ServerAction) -> str:
         assert not isinstance(statement, ShowServers)
         return str(self.query(str(statement)).single()["result"])
 

@@ -29,11 +29,7 @@ from rayft.actors.client.errors import NotReachable, QueryError
 from rayft.actors.client.handle_result import FIRST_ROWS, Result, Rows, Runner
 from rayft.actors.client.parameters import packed
 from rayft.actors.errors import RayftError
-from rayft.actors.statements.administration import is_statement
-from rayft.actors.statements.bare_text import bare
-from rayft.actors.statements.change_statements import is_about_changes
-from rayft.actors.statements.restore_statements import is_restore
-from rayft.actors.statements.user_statements import is_about_users
+from rayft.actors.statements.classification import classify, rules_of
 from rayft.bolt import status as codes
 
 __all__ = ["NOT_OPEN", "WORK", "Options", "QueryRunner", "Session", "Work"]
@@ -199,14 +195,9 @@ class QueryRunner:
         """The options with a name, if the query can have one; whether it may be sent twice."""
         if options.read or options.max_staleness is not None or options.transaction_id is not None:
             return options, True
-        query = bare(text.encode("utf-8", "replace"))
-        if (
-            _NAMELESS.search(text)
-            or is_statement(query)
-            or is_about_users(query)
-            or is_restore(query)
-            or is_about_changes(query)
-        ):
+        command = classify(text)
+        changes = command is not None and not all(rule.read_mode for rule in rules_of(command))
+        if changes or _NAMELESS.search(text):
             return options, False
         return options._replace(transaction_id=self.new_name()), True
 

@@ -17,7 +17,7 @@ from rayft.actors.bookmarks import bookmark_of
 from rayft.actors.gateway.cluster.caller import Caller
 from rayft.actors.gateway.cluster.client import TRUSTED, Client
 from rayft.actors.gateway.cluster.router import Router
-from rayft.actors.gateway.commands.statements import Kind, execute, kind_of
+from rayft.actors.gateway.commands.execution import execute
 from rayft.actors.gateway.session import options
 from rayft.actors.gateway.session.events import Execute
 from rayft.actors.gateway.session.failures import failure_of, leader_switched
@@ -25,6 +25,7 @@ from rayft.actors.gateway.session.transaction import Result, Transaction
 from rayft.actors.rpc.dialects import HANDLE_DIALECT, dialect_number
 from rayft.actors.rpc.replies import Reply, Status
 from rayft.actors.rpc.requests import Cancel, Statement
+from rayft.actors.statements.classification import classify
 from rayft.bolt import status as codes
 from rayft.bolt.messages import Success
 from rayft.bolt.packer import Packer
@@ -76,10 +77,10 @@ class FirstHandleEndpoint:
     ) -> Answer:
         transaction = self._find(tx)[0] if tx else self._transaction(session, True, **settings)
         statement = Statement(query.decode(), parameters, _DIALECT, count, 0 if tx else -1)
-        if kind_of(statement.query) is not Kind.GRAPH:
+        if command := classify(statement.query):
             caller = Caller(self._router, Client(session, TRUSTED))
-            command = Execute(statement, bool(tx), transaction.begin.read_only, None)
-            outcome = await execute(caller, command)
+            step = Execute(command, statement, bool(tx), transaction.begin.read_only, None)
+            outcome = await execute(caller, step)
             if isinstance(outcome, Reply):
                 return self._rows(transaction, Result(outcome))
             statement = outcome

@@ -14,32 +14,21 @@ was removed or suspended since.
 from __future__ import annotations
 
 from collections.abc import Iterable, Mapping
-from enum import Enum, auto
-from typing import TypeAlias
 
 from rayft.actors.auth.users import CLUSTER, NOBODY, User, Users
 from rayft.actors.errors import NotLeader
 from rayft.actors.rpc import requests
 from rayft.actors.rpc.requests import Request
+from rayft.actors.statements.rules import PROCEDURE_RULES, RULES, Need, Whoever
 from rayft.bolt import status as codes
 from rayft.graph.cypher.procedures.load_csv import LOAD_CSV
-from rayft.graph.cypher.syntax import Mode
+from rayft.graph.cypher.syntax import Mode, commands
 from rayft.graph.engine import Prepared
 from rayft.graph.errors import GraphError
 from rayft.graph.rights import Right
 
-__all__ = ["OPERATIONS", "Guard", "Whoever", "rights_for"]
+__all__ = ["OPERATIONS", "Guard", "rights_for"]
 
-
-class Whoever(Enum):
-    """Who may do what is no matter of roles."""
-
-    GATEWAY = auto()  # it asks for itself, and nobody need be logged on
-    USER = auto()  # whoever is logged on, even with a password that must be changed first
-    CLUSTER = auto()  # the cluster's own programs, and no user
-
-
-Need: TypeAlias = Right | Whoever
 
 OPERATIONS: Mapping[type[Request], Need] = {
     requests.Run: Right.READ,  # and what ``rights_for`` says of the query
@@ -50,28 +39,29 @@ OPERATIONS: Mapping[type[Request], Need] = {
     requests.Rollback: Whoever.GATEWAY,
     requests.Release: Whoever.GATEWAY,
     requests.Outcome: Whoever.GATEWAY,
-    requests.RaftInfo: Right.READ,
-    requests.StorageInfo: Right.READ,
     requests.Cancel: Whoever.GATEWAY,
-    requests.Administer: Right.ADMINISTER,
-    requests.Settle: Right.WRITE,  # it may keep a write from ever being done
-    requests.Backup: Right.ADMINISTER,
-    requests.Restore: Right.ADMINISTER,
-    requests.BackupLog: Right.ADMINISTER,
-    requests.ShowTransactions: Right.READ,  # one's own, unless one may administer
-    requests.Terminate: Right.READ,  # the same
-    requests.Register: Whoever.CLUSTER,
-    requests.Restart: Right.ADMINISTER,
     requests.Unknown: Whoever.GATEWAY,  # nothing comes of it
     requests.Identify: Whoever.GATEWAY,
-    requests.ShowUsers: Right.ADMINISTER,
-    requests.ShowMyself: Whoever.USER,
-    requests.ChangeUsers: Right.ADMINISTER,
-    requests.ChangeOwnPassword: Whoever.USER,
-    requests.ChangeLog: Right.ADMINISTER,
-    requests.SetLanguage: Right.ADMINISTER,
     requests.ShowLanguage: Whoever.USER,
     requests.ReadPart: Right.READ,  # as RUN
+    # The requests of commands need what the table of commands says.
+    requests.RaftInfo: RULES[commands.ShowRaftInfo].need,
+    requests.StorageInfo: RULES[commands.ShowStorageInfo].need,
+    requests.Administer: RULES[commands.AddServer].need,
+    requests.Settle: RULES[commands.ShowOutcome].need,
+    requests.Backup: RULES[commands.BackupDatabase].need,
+    requests.Restore: RULES[commands.RestoreDatabase].need,
+    requests.BackupLog: RULES[commands.BackupLog].need,
+    requests.ShowTransactions: RULES[commands.ShowTransactions].need,
+    requests.Terminate: RULES[commands.TerminateTransactions].need,
+    requests.Restart: RULES[commands.RestartServer].need,
+    requests.ShowUsers: RULES[commands.ShowUsers].need,
+    requests.ShowMyself: RULES[commands.ShowCurrentUser].need,
+    requests.ChangeUsers: RULES[commands.CreateUser].need,
+    requests.ChangeOwnPassword: RULES[commands.ChangeOwnPassword].need,
+    requests.ChangeLog: RULES[commands.SetChangeCapture].need,
+    requests.SetLanguage: RULES[commands.SetDefaultLanguage].need,
+    requests.Register: PROCEDURE_RULES["rayft.handle.register"].need,
 }
 
 # What a user without the right is told that it would take.

@@ -22,35 +22,22 @@ from rayft.actors.execution.rights import Guard
 from rayft.actors.execution.sessions import OpenTransaction, Owner, Sessions
 from rayft.actors.rpc.replies import Reply, Status
 from rayft.actors.rpc.requests import Begin, Request, Run
+from rayft.actors.statements.transaction_rows import ENDED, NOT_FOUND, transaction_name
 from rayft.graph.cypher.temporal.values import Moment, date_time_of
 
-__all__ = ["ROW", "RunningTransactions", "Target", "outcome", "transaction_name"]
+__all__ = ["RunningTransactions", "Target", "outcome"]
 
 # A request whose answer never came, because its leader was deposed, is forgotten so long after its
 # deadline.
 FORGET_SECONDS = 60.0
 _QUERY_CHARS_MAX = 10_000
 
-ENDED = "Transaction terminated."
-NOT_FOUND = "Transaction not found."
 TOO_LATE = (
     "The transaction has been executed, and its changes are being replicated. It can no longer "
     "be terminated, and is committed when a majority of the servers has them."
 )
 
-# Columns of ``RunningTransactions.rows``. ``query_id`` is 0 and ``query`` empty where none runs;
-# ``started`` is ISO 8601; ``name`` is what the client calls the transaction.
-ROW = (
-    *("gateway", "connection", "transaction", "query_id", "query"),
-    *("started", "milliseconds", "status", "name", "username"),
-)
-
 Target = PendingRequest | OpenTransaction
-
-
-def transaction_name(gateway: int, identity: int) -> str:
-    """As clients see it. Gateways draw their keys, so their low bits tell them apart."""
-    return f"neo4j-transaction-{gateway & 0xFFFFFF:x}-{identity}"
 
 
 class RunningTransactions:
@@ -116,7 +103,7 @@ class RunningTransactions:
         return self._guard.administers(asker) or name == self._guard.name(request.login) != ""
 
     def rows(self, asker: Request) -> list[list[Any]]:
-        """One for each transaction that ``asker`` may see, with the columns of ``ROW``."""
+        """One for each transaction that ``asker`` may see, as ``transaction_rows.ROW`` says."""
         rows = []
         for item in self._autocommitted():
             if not self._is_shown(asker, item.request):

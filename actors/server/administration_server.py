@@ -52,21 +52,20 @@ from rayft.actors.rpc.requests import Administer
 from rayft.actors.server.administration_table import PeerRecord, refusal_text, server_rows
 from rayft.actors.server.preferred_leader import PreferredLeader
 from rayft.actors.state_machine.events import FIRST_TOKEN, NOBODYS_TOKEN
-from rayft.actors.statements.administration import (
+from rayft.actors.statements.administration import parse_server_action
+from rayft.bolt import status as codes
+from rayft.bolt.packer import Packer
+from rayft.graph.cypher.syntax.commands import (
     AddServer,
     DemoteServer,
     PromoteServer,
     RemoveServer,
     ReplaceServer,
+    ServerAction,
     ShowServers,
-    Statement,
-    StatementError,
     TransferTo,
-    parse_statement,
 )
-from rayft.bolt import status as codes
-from rayft.bolt.packer import Packer
-from rayft.graph.errors import GraphError
+from rayft.graph.errors import CypherSyntaxError, GraphError
 
 __all__ = [
     "AdminRequest",
@@ -157,7 +156,7 @@ class _Pending:
 
     gateway: int
     request: Administer
-    statement: Statement
+    statement: ServerAction
     patience: float  # until when it may wait before it is proposed
     deadline: float
     index: int = 0  # of its entry, once proposed
@@ -257,8 +256,8 @@ class Administrator:
             self._not_leader(event.gateway, request)
             return
         try:
-            statement = parse_statement(request.query)
-        except StatementError as error:
+            statement = parse_server_action(request.query)
+        except CypherSyntaxError as error:
             self._fail(event.gateway, request, str(error), codes.STATEMENT_SYNTAX_ERROR)
             return
         if len(self._pending) >= STATEMENTS_MAX:
@@ -308,7 +307,7 @@ class Administrator:
         pending.proposed = True
         self._core.step(TransferLeadership(self._keep(pending), target))
 
-    def _change(self, statement: Statement) -> MembershipChange | None:
+    def _change(self, statement: ServerAction) -> MembershipChange | None:
         """What to ask the core for; None if the new server's directory is not known yet."""
         match statement:
             case AddServer(server_id, address, learner, witness):
@@ -352,7 +351,7 @@ class Administrator:
             core.log.term_at(committed) == core.term and core.log.configuration.index <= committed
         )
 
-    def _is_so(self, statement: Statement) -> bool:
+    def _is_so(self, statement: ServerAction) -> bool:
         """Whether what an earlier leader may have been asked for is so."""
         membership = self._core.membership
         match statement:
@@ -604,7 +603,7 @@ class Administrator:
         self._reply(gateway, reply)
 
 
-def _result_text(statement: Statement, leader: int) -> str:
+def _result_text(statement: ServerAction, leader: int) -> str:
     match statement:
         case AddServer(server_id, _, True):
             return f"server {server_id} is a learner; SHOW SERVERS shows how far it is"

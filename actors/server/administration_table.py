@@ -14,17 +14,16 @@ from rayft.actors.raft.core import RaftCore
 from rayft.actors.raft.election import UNAPPLIED_MAX
 from rayft.actors.raft.membership import MemberEntry, MemberRole
 from rayft.actors.raft.ready import ProgressState, ProgressStatus, RefusalReason
-from rayft.actors.statements.administration import (
-    OPEN_NOTE,
-    SERVER_COLUMNS,
+from rayft.actors.statements.administration import OPEN_NOTE, SERVER_COLUMNS
+from rayft.bolt import status as codes
+from rayft.graph.cypher.syntax.commands import (
     AddServer,
     DemoteServer,
     PromoteServer,
     RemoveServer,
     ReplaceServer,
-    Statement,
+    ServerAction,
 )
-from rayft.bolt import status as codes
 
 __all__ = ["PeerRecord", "refusal_text", "server_rows"]
 
@@ -172,7 +171,7 @@ _NOTHING = " Nothing was changed."
 
 
 def refusal_text(
-    statement: Statement,
+    statement: ServerAction,
     reason: RefusalReason | None,
     core: RaftCore,
     met: Mapping[int, PeerRecord],
@@ -195,7 +194,7 @@ _PASSING = (
 
 
 def _refusal(
-    statement: Statement,
+    statement: ServerAction,
     reason: RefusalReason | None,
     core: RaftCore,
     met: Mapping[int, PeerRecord],
@@ -238,7 +237,7 @@ def _refusal(
             return _impossible(statement, server_id, core)
 
 
-def _not_running(statement: Statement, met: Mapping[int, PeerRecord]) -> str:
+def _not_running(statement: ServerAction, met: Mapping[int, PeerRecord]) -> str:
     assert isinstance(statement, AddServer | ReplaceServer)
     server_id, address = statement.server_id, statement.address
     known = met.get(server_id)
@@ -264,7 +263,7 @@ def _id_used(server_id: int, core: RaftCore) -> str:
     )
 
 
-def _unknown(statement: Statement, core: RaftCore) -> str:
+def _unknown(statement: ServerAction, core: RaftCore) -> str:
     server_id = statement.old_id if isinstance(statement, ReplaceServer) else 0
     server_id = server_id or getattr(statement, "server_id", 0)
     if core.membership.get(server_id) is not None:  # asked to lead
@@ -274,7 +273,7 @@ def _unknown(statement: Statement, core: RaftCore) -> str:
     return f"Server {server_id} {was} a member of the cluster; its members are {there}."
 
 
-def _behind(statement: Statement, server_id: int) -> str:
+def _behind(statement: ServerAction, server_id: int) -> str:
     if not server_id:
         return "No other voting server is up and has the whole log. SHOW SERVERS shows them."
     what = "vote" if isinstance(statement, PromoteServer) else "lead"
@@ -284,7 +283,7 @@ def _behind(statement: Statement, server_id: int) -> str:
     )
 
 
-def _no_majority(statement: Statement, server_id: int) -> str:
+def _no_majority(statement: ServerAction, server_id: int) -> str:
     return (
         f"Without server {server_id}, too few of the other voting servers are up, and nothing "
         "could be committed. Bring them back or add servers first (SHOW SERVERS shows them)."
@@ -293,7 +292,7 @@ def _no_majority(statement: Statement, server_id: int) -> str:
     )
 
 
-def _witness(statement: Statement, server_id: int, core: RaftCore) -> str:
+def _witness(statement: ServerAction, server_id: int, core: RaftCore) -> str:
     if isinstance(statement, DemoteServer):
         return f"Server {server_id} is a witness, which only votes. Remove it, or replace it."
     if not isinstance(statement, AddServer | ReplaceServer):
@@ -305,7 +304,7 @@ def _witness(statement: Statement, server_id: int, core: RaftCore) -> str:
     )
 
 
-def _impossible(statement: Statement, server_id: int, core: RaftCore) -> str:
+def _impossible(statement: ServerAction, server_id: int, core: RaftCore) -> str:
     member = core.membership.get(server_id)
     role = member.role.name.lower() if member is not None else "not a member"
     return f"Server {server_id} is {role}, so {str(statement)!r} does not apply."

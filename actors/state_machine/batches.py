@@ -25,9 +25,9 @@ from dataclasses import dataclass
 
 from rayft.actors.execution.pending_request import PendingRequest, Stage
 from rayft.actors.execution.query_service import QueryService, describe, terminated
-from rayft.actors.execution.running_transactions import transaction_name
 from rayft.actors.rpc.replies import Reply, Status
 from rayft.actors.state_machine.state_machine import StateMachine
+from rayft.actors.statements.transaction_rows import transaction_name
 from rayft.bolt.status import COMMIT_OUTCOME_UNKNOWN
 from rayft.graph.engine import BatchedStatement, Step, Transaction
 from rayft.graph.errors import GraphError

@@ -104,7 +104,7 @@ class ChangeStream:
     # ----------------------------------------------------------------- requests
 
     def take(self, item: PendingRequest) -> WriteSets:
-        """Do on the head what a request of ``change_statements.py`` asks for.
+        """Do on the head what a ``ChangeLog`` request asks for.
 
         Raises ``GraphError``: nothing was done.
         """

@@ -1,1 +1,1 @@
-"""Statements that are not Cypher queries: servers, users, restore, Memgraph's own."""
+"""Who executes which statement: the table of rules, and the classification of a text."""

@@ -1,4 +1,4 @@
-"""``BACKUP ...`` and ``RESTORE DATABASE ...``: their grammar, and how a gateway asks for them.
+"""``BACKUP ...`` and ``RESTORE DATABASE ...``: their parameters and results.
 
 ::
 
@@ -19,13 +19,14 @@ They are sent as autocommit statements. ``memgraph_ha backup`` and ``restore``, 
 
 from __future__ import annotations
 
-import re
 from collections.abc import Mapping
 from dataclasses import dataclass
 from typing import Any, TypeAlias
 
 from rayft.actors import limits
 from rayft.bolt import status as codes
+from rayft.graph.cypher.parser.parser import parse
+from rayft.graph.cypher.syntax.commands import Command, RestoreDatabase, RestorePart
 from rayft.graph.errors import GraphError
 
 __all__ = [
@@ -34,16 +35,8 @@ __all__ = [
     "EndRestore",
     "PartOfRestore",
     "RestoreStatement",
-    "is_backup",
-    "is_log_backup",
-    "is_restore",
     "parse_restore",
 ]
-
-_BACKUP = re.compile(rb"\s*BACKUP\s+DATABASE\s*+;?\s*+\Z", re.IGNORECASE)
-_LOG = re.compile(rb"\s*BACKUP\s+LOG\s*+;?\s*+\Z", re.IGNORECASE)
-_RESTORE_BEGINS = re.compile(rb"\s*RESTORE\s+DATABASE\b", re.IGNORECASE)
-_RESTORE = re.compile(r"\s*RESTORE\s+DATABASE\s+(BEGIN|PART|END|CANCEL)\s*+;?\s*+\Z", re.IGNORECASE)
 
 
 @dataclass(frozen=True, slots=True)
@@ -72,29 +65,13 @@ class CancelRestore:
 RestoreStatement: TypeAlias = BeginRestore | PartOfRestore | EndRestore | CancelRestore
 
 
-def is_backup(query: bytes) -> bool:
-    return _BACKUP.match(query) is not None
-
-
-def is_log_backup(query: bytes) -> bool:
-    return _LOG.match(query) is not None
-
-
-def is_restore(query: bytes) -> bool:
-    """Whether a query is one of these statements, rightly written or not, and no Cypher."""
-    return _RESTORE_BEGINS.match(query) is not None
-
-
 def parse_restore(text: str, parameters: Mapping[str, Any]) -> RestoreStatement:
-    """Raises ``GraphError``."""
-    match = _RESTORE.match(text)
-    if match is None:
-        raise GraphError(
-            "Write RESTORE DATABASE BEGIN, PART, END or CANCEL. `memgraph_ha restore FILE` does "
-            "all of it.",
-            code=codes.STATEMENT_SYNTAX_ERROR,
-        )
-    verb = match[1].upper()
+    """A step of a restore with the values of its parameters. Raises ``GraphError``."""
+    command = parse(text)
+    action = command.action if isinstance(command, Command) else None
+    if not isinstance(action, RestoreDatabase | RestorePart):
+        raise _wrong("This is not a step of RESTORE DATABASE")
+    verb = action.step if isinstance(action, RestoreDatabase) else "PART"
     if verb == "BEGIN":
         size = _value(parameters, "size", int)
         if size > limits.RESTORE_BYTES_MAX:

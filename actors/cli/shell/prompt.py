@@ -21,7 +21,8 @@ from pygments.lexers.graph import CypherLexer
 from rayft.actors.cli.command_client import Failed, Unknown
 from rayft.actors.cli.shell.completion import Schema, read_schema, suggestions
 from rayft.actors.cli.shell.session import COMMANDS, EndOfShell, ShellSession
-from rayft.graph.cypher.parser.scripts import ScriptReader
+from rayft.graph.cypher.parser.commands.grammar import opening
+from rayft.graph.cypher.parser.scripts import ScriptReader, split_script
 
 __all__ = ["converse"]
 
@@ -122,7 +123,9 @@ class _DiscreetHistory(FileHistory):
     """A history in a file that no password gets into."""
 
     def store_string(self, string: str) -> None:
-        if "password" not in string.lower():
+        starts = (opening(statement.text) for statement in split_script([string]))
+        secret = any(start.secret and start.words[0] != "SHOW" for start in starts)
+        if not secret and "password" not in string.lower():  # as in :param password => '...'
             super().store_string(string)
 
 

@@ -6,14 +6,17 @@ Each text says whether the thing was done, was not done, or is unknown.
 from collections.abc import Mapping
 
 __all__ = [
+    "BEGUN_ALREADY",
     "INTERRUPTED",
     "ISOLATED",
     "LEAVING",
     "NOT_ALONE",
     "NOT_ANSWERED",
+    "NOT_BEGUN",
     "NOT_SERIALIZABLE",
     "NO_ANSWER",
     "NO_CURRENT_READ",
+    "NO_GRAPH",
     "NO_LEADER",
     "NO_PARTS",
     "NO_READER",
@@ -115,3 +118,11 @@ def no_leader_because(silent: Mapping[int, int | None]) -> str:
         return NO_LEADER
     since = [f"{i} (for {s} s)" if s is not None else str(i) for i, s in silent.items()]
     return f"{NO_LEADER} Servers that do not answer: {', '.join(since)}."
+
+
+BEGUN_ALREADY = "BEGIN: there is a transaction open already on this connection. Nothing was done."
+NOT_BEGUN = "{}: there is no transaction open on this connection. Nothing was done."
+NO_GRAPH = (
+    "The database 'system' has no graph: it answers SHOW commands and statements about servers. "
+    "Open the session on 'neo4j' for this query. Nothing was done."
+)

@@ -1,99 +1,40 @@
-"""Names of databases: which ones a client may ask for, and SHOW DATABASES.
+"""Commands about the database: SHOW DATABASES, ALTER DATABASE, and the steps of a restore.
 
-There is one graph, called ``neo4j``, with ``memgraph`` as its other name. Tools for Neo4j also open
-sessions on ``system``, where Neo4j keeps what belongs to no graph, to ask about databases and
-servers. Such a session may do that here, too, and nothing else: a query that was meant for another
-database must not read or change the graph.
-
-::
-
-    SHOW [ALL | DEFAULT | HOME] DATABASE[S] [name, ...] [YIELD ... | WHERE ...]
-
-has a row for each database and server, as in Neo4j: its Bolt address, and whether it writes. The
-engine applies what follows the names, as for SHOW TRANSACTIONS.
+There is one graph, called ``neo4j`` or ``memgraph``. Tools for Neo4j also expect a database
+``system``, which has no graph.
 """
 
 from __future__ import annotations
 
-import re
-from typing import Any
+import secrets
+from collections.abc import Collection
+from functools import partial
+from typing import Any, Final
 
-from rayft.actors.gateway.cluster.caller import Caller
+from rayft.actors.gateway.cluster.caller import Caller, value_of
 from rayft.actors.gateway.cluster.steps import ServerLost
-from rayft.actors.gateway.session.failures import RequestFailed
+from rayft.actors.gateway.cluster.view import ClusterView
+from rayft.actors.gateway.commands.context import Context
+from rayft.actors.gateway.commands.tables import Table
 from rayft.actors.gateway.session.options import DATABASES, SYSTEM
 from rayft.actors.rpc import requests
-from rayft.actors.statements.administration import is_statement
-from rayft.actors.statements.bare_text import bare
-from rayft.actors.statements.selection import Table
-from rayft.actors.statements.user_statements import is_about_users
 from rayft.bolt import status as codes
+from rayft.bolt.packer import Packer
+from rayft.graph.cypher.syntax import commands as c
 from rayft.graph.cypher.syntax.server_tables import MORE_COLUMNS, SHOWN_COLUMNS
 from rayft.graph.errors import GraphError
+from rayft.graph.storage.changes.change_log import MODES
 
-__all__ = [
-    "AskedDatabases",
-    "belongs_to_system",
-    "check_query",
-    "default_language",
-    "gather_databases",
-    "read_databases",
-    "transaction_keyword",
-]
+__all__ = ["FUNCTIONS", "change_log", "database_rows", "default_language"]
 
-
-# The statement without names if YIELD or WHERE follows, and the names that were asked for (none:
-# all).
-AskedDatabases = tuple[str, tuple[str, ...]]
-
-_COLUMNS, _MORE = SHOWN_COLUMNS["databases"], MORE_COLUMNS["databases"]
-_NAME = r"""`[^`]+`|'[^']*'|"[^"]*"|\$\w+|[\w.-]+"""
-_BEGINS = re.compile(rb"\s*SHOW\s+(?:\w+\s+)?DATABASE", re.IGNORECASE)
-_STATEMENT = re.compile(
-    rf"""\s*SHOW\s+(?:(?:ALL|(?P<one>DEFAULT|HOME))\s+)?DATABASES?\b
-         (?P<names>\s*(?!(?:YIELD|WHERE|RETURN)\b)(?:{_NAME})(?:\s*,\s*(?:{_NAME}))*)?""",
-    re.IGNORECASE | re.VERBOSE,
-)
-_OF_SYSTEM = re.compile(
-    rb"\s*(?:SHOW\b|TERMINATE\s|ALTER\s+DATABASE\b|CALL\s+(?:dbms\.|db\.ping\b|mg\.procedures\b))",
-    re.IGNORECASE,
-)
-
-
-def belongs_to_system(query: str) -> bool:
-    """Whether a query asks about servers and databases, and nothing of the graph."""
-    words = bare(query.encode())
-    return _OF_SYSTEM.match(words) is not None or is_statement(words) or is_about_users(words)
-
-
-def read_databases(query: bytes, values: dict[str, Any]) -> AskedDatabases | None:
-    """None if it is not SHOW DATABASES."""
-    if not _BEGINS.match(query):
-        return None
-    text = query.decode("utf-8", "replace")
-    match = _STATEMENT.match(text)
-    if match is None:
-        return None
-    names = []
-    for name in re.findall(_NAME, match["names"] or ""):
-        value = values.get(name[1:], "") if name[0] == "$" else name.strip("`'\"")
-        names.append(str(value).lower())
-    if match["one"]:
-        names = [DATABASES[0]]
-    rest = ""
-    if text[match.end() :].strip(" \t\r\n;"):
-        # Blanks in place of the names: an error's caret still stands where it should.
-        head = "SHOW DATABASE"
-        rest = head + " " * (match.end() - len(head)) + text[match.end() :]
-    return rest, tuple(names)
+_PACKER = Packer()
 
 
 async def default_language(caller: Caller) -> int | None:
     """The version of Cypher of statements that name none; None if no server says it in time."""
+    view = caller.view
     try:
-        version: int = await caller.ask(
-            caller.view.serving_leader or caller.view.home, requests.ShowLanguage()
-        )
+        version: int = await caller.ask(view.serving_leader or view.home, requests.ShowLanguage())
     except (ServerLost, TimeoutError):
         return None
     except GraphError as error:
@@ -103,82 +44,106 @@ async def default_language(caller: Caller) -> int | None:
     return version
 
 
-def gather_databases(
-    caller: Caller, names: tuple[str, ...], rest: str = "", version: int | None = None
-) -> Table:
-    """The databases on each server, or those of them that ``names`` mean.
+def database_rows(view: ClusterView, names: Collection[str], version: int | None = None) -> Table:
+    """All columns for each database and server, or for the databases that ``names`` mean.
 
-    This is what the gateway knows, and nobody is asked: clients want the answer most when there is
-    no leader. ``rest``: the statement with what follows the names, if something does. ``version``:
-    the default language, if it is known.
+    No server is asked, since clients want the answer most when there is no leader.
     """
-    more = re.search(r"\bYIELD\b", rest, re.IGNORECASE) is not None
-    fields = [*_COLUMNS, *_MORE] if more else list(_COLUMNS)
-    language = version and f"CYPHER {version}"
-    known_servers = sorted(
-        {*sorted(caller.view.servers), *caller.view.gateways, *caller.view.silent()}
-    )
-    servers = [
-        server for server in known_servers if not caller.view.is_witness(server)
-    ]  # with a graph
-    readable = sum(map(caller.view.may_read, servers))
+    known = sorted({*view.servers, *view.gateways, *view.silent()})
+    servers = [server for server in known if not view.is_witness(server)]
+    readable = sum(map(view.may_read, servers))
     rows: list[list[Any]] = []
-    for known in (DATABASES, (SYSTEM,)):
-        if names and not set(names) & set(known):
+    for name, *aliases in (DATABASES, (SYSTEM,)):
+        if names and {name, *aliases}.isdisjoint(names):
             continue
-        kind = "system" if known[0] == SYSTEM else "standard"
+        standard = name != SYSTEM
         for server in servers:
-            row = [known[0], kind, list(known[1:]), *_on_server(caller, server)]
-            row += [kind == "standard", kind == "standard", []]
-            if more:
-                counts = [readable, len(servers) - readable]
-                row += [None, str(server), *counts, *[None] * 8, language, {}]
-            rows.append(row)
-    return fields, rows
+            row = [name, "standard" if standard else "system", aliases, *_on_server(view, server)]
+            row += [standard, standard, [], None, str(server), readable, len(servers) - readable]
+            rows.append([*row, *[None] * 8, version and f"CYPHER {version}", {}])
+    return [*SHOWN_COLUMNS["databases"], *MORE_COLUMNS["databases"]], rows
 
 
-def _on_server(caller: Caller, server: int) -> list[Any]:
+def _on_server(view: ClusterView, server: int) -> list[Any]:
     """The columns from ``access`` to ``statusMessage``."""
-    gateway = caller.view.gateways.get(server)
-    alive = server in caller.view.servers
+    gateway, alive = view.gateways.get(server), server in view.servers
     return [
-        *("read-write", None if gateway is None else gateway.address),
-        "primary" if caller.view.may_read(server) else "secondary",
-        server == caller.view.serving_leader,
-        *("online", "online" if alive else "unknown"),
+        "read-write",
+        None if gateway is None else gateway.address,
+        "primary" if view.may_read(server) else "secondary",
+        server == view.serving_leader,
+        "online",
+        "online" if alive else "unknown",
         "" if alive else f"Server {server} is out of reach.",
     ]
 
 
-# What a request names, and BEGIN, COMMIT and ROLLBACK as queries, which Memgraph's clients send.
+async def _show(context: Context, action: c.ShowDatabases) -> Table:
+    names = [str(context.value(name)).lower() for name in action.names]
+    selection = context.step.command.selection
+    with_language = selection is not None and (
+        selection.all_columns or "defaultLanguage" in dict(selection.yields or ())
+    )
+    version = await default_language(context.caller) if with_language else None
+    return database_rows(context.caller.view, names, version)
 
-_KEYWORDS = ("BEGIN", "COMMIT", "ROLLBACK")
 
-
-def transaction_keyword(query: str, *, inside: bool) -> str:
-    """Which of the three words a query is; empty for any other. ``inside``: a transaction is open.
-
-    Raises ``RequestFailed``: it does not fit.
-    """
-    word = bare(query.encode()).decode().strip(" \t\r\n;").upper()
-    if word not in _KEYWORDS:
-        return ""
-    if inside is (word == "BEGIN"):
-        state = "is a transaction open already" if inside else "is no transaction open"
-        raise RequestFailed(
-            "Neo.ClientError.Transaction.TransactionNotFound"
-            if not inside
-            else codes.REQUEST_INVALID,
-            f"{word}: there {state} on this connection. Nothing was done.",
+async def _alter(
+    context: Context, action: c.SetChangeCapture | c.SetDefaultLanguage
+) -> Table | None:
+    caller, name = context.caller, str(context.value(action.database))
+    if name.lower() == SYSTEM:
+        raise GraphError(
+            "The database 'system' has no settings of its own: alter 'neo4j'. Nothing was changed.",
+            code=codes.UNSUPPORTED_COMMAND,
         )
-    return word
-
-
-def check_query(query: str, database: str) -> None:
-    """Raises ``RequestFailed``: it asks for a graph where there is none."""
-    if database.lower() == SYSTEM and not belongs_to_system(query):
-        raise RequestFailed(
-            "Neo.ClientError.Statement.UnsupportedAdministrationCommand",
-            "The database 'system' has no graph: it answers SHOW commands and statements about "
-            "servers. Open the session on 'neo4j' for this query. Nothing was done.",
+    if name.lower() not in DATABASES:
+        if action.if_exists:
+            return [], []
+        raise GraphError(
+            f"There is no database '{name}' here. Nothing was changed.",
+            code=codes.DATABASE_NOT_FOUND,
         )
+    if isinstance(action, c.SetDefaultLanguage):
+        await context.apply(partial(_set_language, caller, action.version))
+        return None
+    mode = str(context.value(action.mode)).upper()
+    if mode not in MODES:
+        raise GraphError(
+            f"txLogEnrichment is one of {', '.join(MODES)}, not '{mode}'. Nothing was changed.",
+            code=codes.STATEMENT_ARGUMENT_ERROR,
+        )
+    await context.apply(partial(change_log, caller, {"mode": mode}))
+    return None
+
+
+async def _set_language(caller: Caller, version: int) -> int:
+    return (await caller.write(requests.SetLanguage(version=version))).index
+
+
+async def change_log(caller: Caller, change: dict[str, Any]) -> int:
+    """Have the leader make a change of ``state_machine/change_stream.py``; gives its index."""
+    packed = _PACKER.pack({**change, "branch": secrets.randbits(32)})
+    return (await caller.write(requests.ChangeLog(change=packed))).index
+
+
+async def _forward(
+    context: Context, action: c.BackupLog | c.RestoreDatabase | c.RestorePart
+) -> Table:
+    """Pass a command on to the leader, with its parameters as they came."""
+    kind = requests.BackupLog if isinstance(action, c.BackupLog) else requests.Restore
+    sent = context.step.statement
+    statement = requests.Statement(context.step.command.name, sent.parameters, sent.dialect)
+    reply = await context.caller.write(kind(statement=statement))
+    fields, rows = value_of(reply) if reply.body else (["result"], [["done"]])
+    return fields, rows
+
+
+FUNCTIONS: Final[dict[type, Any]] = {
+    c.ShowDatabases: _show,
+    c.SetChangeCapture: _alter,
+    c.SetDefaultLanguage: _alter,
+    c.BackupLog: _forward,
+    c.RestoreDatabase: _forward,
+    c.RestorePart: _forward,
+}

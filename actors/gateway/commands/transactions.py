@@ -1,236 +1,201 @@
-"""SHOW TRANSACTIONS and TERMINATE TRANSACTIONS as a gateway answers them, for the whole cluster.
+"""SHOW TRANSACTIONS, TERMINATE TRANSACTIONS and SHOW TRANSACTION OUTCOME, for the whole cluster.
 
-::
-
-    SHOW TRANSACTIONS ['id', ...] [YIELD ... [WHERE ...] [RETURN ...] | WHERE ...]
-    TERMINATE TRANSACTIONS 'id', ... [YIELD ...]       also TRANSACTION; or a parameter, a list
-
-Several stand one after another if each has YIELD. Those behind see what the ones before yielded:
-SHOW TRANSACTIONS YIELD transactionId AS t WHERE ... TERMINATE TRANSACTIONS t YIELD message.
-
-The servers know what runs (``running_transactions.py``), the gateways for whom: all are asked at
-once, and who is silent for a second is left out. What stands behind the ids is for the engine's
-SHOW commands: it gets the same text with the ids blanked out, so that an error's caret still stands
-where it should.
+The servers know what runs (``execution/running_transactions.py``), and the gateways know for whom.
+All are asked at once, and one that is silent for a second is left out.
 """
 
 from __future__ import annotations
 
 import asyncio
-import re
 from collections.abc import Sequence
-from dataclasses import dataclass, field
-from typing import Any
+from itertools import chain
+from typing import Any, Final
 
 from neo4j.time import DateTime, Duration
 
-from rayft.actors import limits
-from rayft.actors.execution.running_transactions import ENDED, NOT_FOUND, ROW, transaction_name
-from rayft.actors.gateway.cluster.caller import Caller
-from rayft.actors.gateway.cluster.client import addresses_of, metadata_of
-from rayft.actors.gateway.cluster.steps import ServerLost
+from rayft.actors.bookmarks import bookmark_of
+from rayft.actors.gateway.commands.clients import BoltClient, all_clients
+from rayft.actors.gateway.commands.context import Context
+from rayft.actors.gateway.commands.databases import default_language
+from rayft.actors.gateway.commands.servers import ask_all
+from rayft.actors.gateway.commands.tables import Table, select
+from rayft.actors.gateway.session.options import bookmark_index, checked_key
 from rayft.actors.rpc import requests
-from rayft.actors.statements.selection import Table
-from rayft.bolt.limits import RESULTS
-from rayft.bolt.packstream import unpack
+from rayft.actors.rpc.replies import Status
+from rayft.actors.statements.transaction_rows import ENDED, NOT_FOUND, ROW, transaction_name
+from rayft.bolt import status as codes
+from rayft.graph.cypher.syntax import Mode, Variable
+from rayft.graph.cypher.syntax import commands as c
 from rayft.graph.cypher.syntax.server_tables import MORE_COLUMNS, SHOWN_COLUMNS
+from rayft.graph.errors import GraphError
 
-__all__ = [
-    "MEASURED",
-    "SHOWN",
-    "TERMINATED",
-    "Asked",
-    "gather_transactions",
-    "read_asked",
-    "terminate_transactions",
-]
+__all__ = ["FUNCTIONS", "transaction_rows"]
 
-SHOWN, MEASURED = list(SHOWN_COLUMNS["transactions"]), list(MORE_COLUMNS["transactions"])
-_NAME, _STARTED = SHOWN.index("transactionId"), SHOWN.index("startTime")
-TERMINATED = ["transactionId", "username", "message"]
-SILENT = "Transaction not found. Server {} did not answer, and may be running it."
-
-_VALUE = r"""'(?:[^'\\]|\\.)*'|"(?:[^"\\]|\\.)*"|\$\w+|[\w-]+"""
-_VALUES = rf"(?:{_VALUE})(?:\s*,\s*(?:{_VALUE}))*"
-_BEGINS = re.compile(rb"\s*(?:SHOW|TERMINATE)\s+TRANSACTION", re.IGNORECASE)
-_STATEMENT = re.compile(
-    rf"""\s*(SHOW|TERMINATE)(\s+)TRANSACTIONS?\b(?!\s+OUTCOME\b)
-         (?:\s*(?!YIELD\b|WHERE\b)({_VALUES}|\[\s*{_VALUES}\s*\]))?""",
-    re.IGNORECASE | re.DOTALL | re.VERBOSE,
-)
-_NEXT = re.compile(
-    r"""'(?:[^'\\]|\\.)*'|"(?:[^"\\]|\\.)*"|`[^`]*`|//[^\n]*|/\*.*?\*/
-        |(?<![\w.$])((?:SHOW|TERMINATE)\s+TRANSACTIONS?)\b""",
-    re.IGNORECASE | re.DOTALL | re.VERBOSE,
-)
+_SHOWN: Final = SHOWN_COLUMNS["transactions"]
+_COLUMNS: Final = [*_SHOWN, *MORE_COLUMNS["transactions"]]
+_TERMINATE_COLUMNS: Final = ["transactionId", "username", "message"]
+_OUTCOME_COLUMNS: Final = ["transaction_id", "outcome", "bookmark"]
+_OUTCOMES: Final = {
+    Status.DONE: "committed",
+    Status.ABSENT: "not committed",  # and it never will be, however late it arrives
+    Status.FORGOTTEN: "unknown",
+}
+# Rows that SHOW TRANSACTIONS may make of those of the step before it.
+_JOINED_ROWS_MAX: Final = 100_000
 
 
-@dataclass(frozen=True, slots=True)
-class Asked:
-    """One of the two statements.
-
-    ``ids`` as written: strings in quotes, parameters, or bare. ``rest``: what the engine is asked
-    to do with the rows, as a SHOW TRANSACTIONS without ids; empty for nothing.
-    """
-
-    terminate: bool
-    ids: tuple[str, ...]
-    rest: str
-
-
-@dataclass(frozen=True, slots=True)
-class _Client:
-    """A connection, and what its client says of the transaction that it began last."""
-
-    address: str
-    metadata: dict[str, Any] = field(default_factory=dict)
+async def _outcome(context: Context, action: c.ShowOutcome) -> Table:
+    """What became of the transaction that a client named with ``rayft.transaction_id``."""
+    if context.step.command.mode is Mode.EXPLAIN:  # asking would decide the outcome
+        return _OUTCOME_COLUMNS, []
+    name = context.value(action.transaction_id)
+    bookmark = None if action.since is None else context.value(action.since)
+    since = 0 if bookmark is None else bookmark_index(bookmark)
+    request = requests.Settle(idempotency_key=checked_key(name), since=since)
+    reply = await context.caller.settle(request)
+    committed_at = bookmark_of(reply.index) if reply.status is Status.DONE else None
+    return _OUTCOME_COLUMNS, [[name, _OUTCOMES[reply.status], committed_at]]
 
 
-def read_asked(query: bytes) -> list[Asked]:
-    """The commands of a statement; none if it is neither of these."""
-    if not _BEGINS.match(query):  # nearly always: the gateway asks this of every query
-        return []
-    text = query.decode("utf-8", "replace")
-    if _STATEMENT.match(text) is None:
-        return []
-    begins = [found.start() for found in _NEXT.finditer(text) if found[1]]
-    ends = [*begins[1:], len(text)]
-    return [_read(text, begin, end) for begin, end in zip([0, *begins[1:]], ends, strict=True)]
+async def _steps(context: Context, action: c.ShowTransactions | c.TerminateTransactions) -> Table:
+    explains = context.step.command.mode is Mode.EXPLAIN
+    if isinstance(action, c.TerminateTransactions) and not explains:
+        await _join(context, action.steps, dry_run=True)  # finds mistakes before anything ends
+    return await _join(context, action.steps, dry_run=explains)
 
 
-def _read(text: str, begin: int, end: int) -> Asked:
-    match = _STATEMENT.match(text, begin, end)
-    assert match is not None, "it begins as one"
-    ids = tuple(re.findall(_VALUE, match[3] or "", re.DOTALL))
-    rest = text[match.end() : end]
-    if rest.strip(" \t\r\n;"):
-        head = f"SHOW{match[2]}TRANSACTIONS"
-        before = re.sub(r"\S", " ", text[:begin])
-        rest = before + head + " " * (match.end() - begin - len(head)) + rest
-    else:
-        rest = ""
-    return Asked(match[1].upper() == "TERMINATE", ids, rest)
+async def _join(context: Context, steps: Sequence[c.TransactionStep], *, dry_run: bool) -> Table:
+    """Each step goes on with the rows of those before it, as a MATCH does."""
+    names: list[str] = []
+    rows: list[list[Any]] = [[]]
+    for step in steps:
+        wanted = [_ids(context, step, dict(zip(names, row, strict=True))) for row in rows]
+        ids = list(dict.fromkeys(chain(*wanted)))
+        columns, found = _TERMINATE_COLUMNS if step.terminates else _COLUMNS, []
+        if step.terminates and not dry_run:
+            found = await _terminate(context, ids)
+        elif not dry_run:
+            _, found = await transaction_rows(context, ids, await default_language(context.caller))
+        if not step.ids and len(rows) * len(found) > _JOINED_ROWS_MAX:
+            raise GraphError(
+                f"{len(rows)} rows with {len(found)} transactions each are too many. Choose with "
+                "WHERE before the next command.",
+                code=codes.STATEMENT_ARGUMENT_ERROR,
+            )
+        place = columns.index("transactionId")
+        joined = [
+            row + values
+            for row, own in zip(rows, wanted, strict=True)
+            for values in found
+            if not step.ids or values[place] in own
+        ]
+        shown = tuple(columns[: len(_SHOWN)])
+        table = columns, joined
+        names, rows = await select(step.selection, table, context.parameters, shown, tuple(names))
+    return names, rows
 
 
-async def gather_transactions(
-    caller: Caller, ids: Sequence[str], text: str, connection: int, version: int
+def _ids(context: Context, step: c.TransactionStep, row: dict[str, Any]) -> list[str | None]:
+    """The ids that a step names for one row of the steps before it. Null names no transaction."""
+    ids: list[Any] = []
+    for given in step.ids:
+        if isinstance(given, Variable):
+            value = row.get(given.name, given.name)
+        else:
+            value = None if given is None else context.value(given)
+        ids += value if isinstance(value, list) else [value]
+    if not all(name is None or isinstance(name, str) for name in ids):
+        raise GraphError(
+            "The id of a transaction must be a string. No transaction was terminated.",
+            code=codes.STATEMENT_TYPE_ERROR,
+        )
+    if step.terminates and not ids:
+        raise GraphError(
+            "Expected the ids of transactions, as SHOW TRANSACTIONS gives them: TERMINATE "
+            "TRANSACTIONS 'neo4j-transaction-1f2e3d-4', ...; or a parameter.",
+            code=codes.STATEMENT_SYNTAX_ERROR,
+        )
+    return ids
+
+
+async def transaction_rows(
+    context: Context, ids: Sequence[str | None], default_version: int | None
 ) -> Table:
-    """What runs in the whole cluster, or those of it that ``ids`` name, the oldest first.
+    """The transactions of the whole cluster, or those that ``ids`` name, the oldest first.
 
-    That includes this statement itself, ``text``, as clients of Neo4j and Memgraph are used to.
-    ``version``: of Cypher. In 5 the time of the start is a string.
+    The command itself is among them, as in Neo4j and Memgraph.
     """
-    servers = sorted(caller.view.servers)
+    caller = context.caller
     answers, clients = await asyncio.gather(
-        asyncio.gather(*(_ask(caller, server, requests.ShowTransactions()) for server in servers)),
-        _clients(caller),
+        ask_all(caller, requests.ShowTransactions), all_clients(caller)
     )
-    found = [_itself(caller, text, connection, clients)]
-    for server, rows in zip(servers, answers, strict=True):
-        for values in rows or ():
-            row = dict(zip(ROW, values, strict=False))  # an earlier version tells less
-            found.append(_shown(row, server, clients))
-    found.sort(key=lambda row: str(row[_STARTED]))
-    for values in found if version != 5 else ():
-        values[_STARTED] = DateTime.from_iso_format(values[_STARTED].replace("Z", "+00:00"))
-    unknown = [None] * len(MEASURED)
-    rows = [row + unknown for row in found if not ids or row[_NAME] in ids]
-    return [*SHOWN, *MEASURED], rows
+    found = [(caller.view.home, _own_row(context))]
+    for server, rows in answers.items():  # an older server sends fewer values
+        found += [(server, dict(zip(ROW, values, strict=False))) for values in rows or ()]
+    found.sort(key=lambda pair: pair[1]["started"])
+    version = int(context.step.command.version or default_version or 5)
+    return _COLUMNS, [
+        _shown(row, server, clients.get((row["gateway"], row["connection"])), version)
+        for server, row in found
+        if not ids or row["transaction"] in ids
+    ]
 
 
-def _itself(
-    caller: Caller, text: str, connection: int, clients: dict[tuple[int, int], _Client]
-) -> list[Any]:
-    identity = caller.router.delivery.new_id()
-    name, now = transaction_name(caller.view.key, identity), DateTime.utc_now().iso_format() + "Z"
-    user = caller.client.login.name
-    values = (caller.view.key, connection, name, identity, text, now, 0, "Running", "", user)
-    return _shown(dict(zip(ROW, values, strict=True)), caller.view.home, clients)
+def _own_row(context: Context) -> dict[str, Any]:
+    caller, query_id = context.caller, context.query_id
+    return {
+        "gateway": caller.view.key,
+        "connection": caller.client.number,
+        "transaction": transaction_name(caller.view.key, query_id),
+        "query_id": query_id,
+        "query": context.step.command.text,
+        "started": DateTime.utc_now().iso_format() + "Z",
+        "milliseconds": 0,
+        "status": "Running",
+        "name": "",
+        "username": caller.client.login.name,
+    }
 
 
-def _shown(row: dict[str, Any], server: int, clients: dict[tuple[int, int], _Client]) -> list[Any]:
-    connection = row["connection"]
-    client = clients.get((row["gateway"], connection))
-    name = {"rayft.transaction_id": row["name"]} if row["name"] else {}
+def _shown(row: dict[str, Any], server: int, client: BoltClient | None, version: int) -> list[Any]:
+    key = {"rayft.transaction_id": row["name"]} if row["name"] else {}
+    started = row["started"]  # a string in Cypher 5
     return [
         "neo4j",
         row["transaction"],
         f"query-{row['query_id']}" if row["query_id"] else "",
-        "" if client is None else f"bolt-{connection}",  # else a Python handle's
+        "" if client is None else f"bolt-{row['connection']}",
         "" if client is None else client.address,
         row.get("username", ""),
         row["query"],
-        row["started"],
+        started if version == 5 else DateTime.from_iso_format(started.replace("Z", "+00:00")),
         row["status"],
         Duration(milliseconds=row["milliseconds"]),
-        name if client is None else client.metadata | name,
+        key if client is None else client.metadata | key,
         server,
+        *[None] * (len(_COLUMNS) - len(_SHOWN)),
     ]
 
 
-async def terminate_transactions(caller: Caller, ids: Sequence[str | None]) -> Table:
-    """End transactions wherever they run; what came of each."""
-    servers = sorted(caller.view.servers)
+async def _terminate(context: Context, ids: Sequence[str | None]) -> list[list[Any]]:
+    """End transactions wherever they run, and say what came of each."""
     names = [name for name in ids if name is not None]
-    answers = await asyncio.gather(
-        *(_ask(caller, s, requests.Terminate(names=names)) for s in servers)
-    )
-    silent = [str(s) for s, outcome in zip(servers, answers, strict=True) if outcome is None]
-    outcomes = [outcome for outcome in answers if outcome is not None]
+    answers = await ask_all(context.caller, requests.Terminate, names=names)
+    silent = ", ".join(str(server) for server, answer in answers.items() if answer is None)
+    unknown = f"{NOT_FOUND} Server {silent} did not answer, and may be running it."
     rows = []
     for name in ids:
-        said = [told[name] for told in outcomes if told.get(name, NOT_FOUND) != NOT_FOUND]
-        # One that was on its way when its leader changed may be known to two.
-        message = next((text for text in said if text != ENDED), said[0] if said else NOT_FOUND)
-        if not said and silent:
-            message = SILENT.format(", ".join(silent))
-        rows.append([name, "" if said else None, message])
-    return list(TERMINATED), rows
-
-
-async def _ask(caller: Caller, server: int, request: requests.Request) -> Any:
-    """None: it does not answer in time. Raises ``GraphError``: the client may not ask."""
-    try:
-        return await caller.ask(server, request)
-    except (ServerLost, TimeoutError):
-        return None
-
-
-async def _clients(caller: Caller) -> dict[tuple[int, int], _Client]:
-    """All Bolt clients, by gateway and number of the connection."""
-
-    async def ask(gateway: Any) -> dict[int, _Client]:
-        if gateway.key == caller.view.key:
-            addresses, metadata = (
-                addresses_of(caller.router.clients),
-                metadata_of(caller.router.clients),
-            )
-        else:
-            addresses, metadata = await asyncio.gather(
-                _of_gateway(gateway, "clients"), _of_gateway(gateway, "metadata")
-            )
-        return {
-            number: _Client(address, unpack(metadata[number], 0, RESULTS)[0])
-            if number in metadata
-            else _Client(address)
-            for number, address in addresses.items()
-        }
-
-    gateways = list(caller.view.gateway_processes.values())
-    answers = await asyncio.gather(*(ask(gateway) for gateway in gateways))
-    return {
-        (gateway.key, number): client
-        for gateway, clients in zip(gateways, answers, strict=True)
-        for number, client in clients.items()
-    }
-
-
-async def _of_gateway(gateway: Any, method: str) -> dict[int, Any]:
-    """Empty: it is gone, silent, or of a version that does not tell this."""
-    try:
-        found: dict[int, Any] = await asyncio.wait_for(
-            getattr(gateway.handle, method).remote(), limits.INFORMATION_SECONDS_MAX
+        messages = [(answer or {}).get(name, NOT_FOUND) for answer in answers.values()]
+        # Two servers may know a transaction that was on its way when its leader changed.
+        known = sorted((text for text in messages if text != NOT_FOUND), key=ENDED.__eq__)
+        rows.append(
+            [name, "", known[0]] if known else [name, None, unknown if silent else NOT_FOUND]
         )
-        return found
-    except Exception:
-        return {}
+    return rows
+
+
+FUNCTIONS: Final[dict[type, Any]] = {
+    c.ShowOutcome: _outcome,
+    c.ShowTransactions: _steps,
+    c.TerminateTransactions: _steps,
+}

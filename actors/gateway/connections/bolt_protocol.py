@@ -19,7 +19,7 @@ from rayft.actors.gateway.cluster.caller import Caller
 from rayft.actors.gateway.cluster.client import Client, Login
 from rayft.actors.gateway.cluster.router import Router
 from rayft.actors.gateway.cluster.steps import Ask, Pause, Step
-from rayft.actors.gateway.commands.statements import execute
+from rayft.actors.gateway.commands.execution import execute
 from rayft.actors.gateway.connections.admission import Visitor
 from rayft.actors.gateway.security.audit import AuditLog, Trail
 from rayft.actors.gateway.security.authentication import Authenticator

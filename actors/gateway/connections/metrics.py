@@ -21,9 +21,10 @@ from rayft.actors.errors import RayftError
 from rayft.actors.gateway.cluster.caller import Caller
 from rayft.actors.gateway.cluster.router import Router
 from rayft.actors.gateway.cluster.steps import ServerLost
-from rayft.actors.gateway.commands.statements import gather_administration
+from rayft.actors.gateway.commands.servers import administer
 from rayft.actors.limits import INFORMATION_SECONDS_MAX
 from rayft.actors.rpc import requests
+from rayft.graph.cypher.syntax.commands import ShowServers
 from rayft.graph.errors import GraphError
 
 __all__ = ["Metrics"]
@@ -127,7 +128,7 @@ class Metrics:
                 storage = await self._caller.ask(home, requests.StorageInfo())
                 raft = await self._caller.ask(home, requests.RaftInfo())
                 if raft[0]:
-                    columns, rows = await gather_administration(self._caller, b"SHOW SERVERS")
+                    columns, rows = await administer(self._caller, ShowServers())
                     return storage, raft, [dict(zip(columns, row, strict=True)) for row in rows]
         except (GraphError, RayftError, ServerLost, TimeoutError):
             pass

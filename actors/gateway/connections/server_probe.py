@@ -14,10 +14,11 @@ from rayft.actors.gateway.cluster import error_texts
 from rayft.actors.gateway.cluster.caller import Caller
 from rayft.actors.gateway.cluster.router import Router
 from rayft.actors.gateway.cluster.steps import ServerLost
-from rayft.actors.gateway.commands.statements import gather_administration
+from rayft.actors.gateway.commands.servers import administer
 from rayft.actors.gateway.session.failures import RequestFailed
 from rayft.actors.rpc.requests import RaftInfo
 from rayft.actors.statements.administration import OPEN_NOTE
+from rayft.graph.cypher.syntax.commands import ShowServers
 from rayft.graph.errors import GraphError
 
 __all__ = ["ServerProbe"]
@@ -61,7 +62,7 @@ class ServerProbe:
         try:
             async with asyncio.timeout(CATCH_UP_SECONDS_MAX):
                 while True:
-                    columns, rows = await gather_administration(self._caller, b"SHOW SERVERS")
+                    columns, rows = await administer(self._caller, ShowServers())
                     servers = [dict(zip(columns, row, strict=True)) for row in rows]
                     if target is None:
                         target = max(row["match_index"] or 0 for row in servers)

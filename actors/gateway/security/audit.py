@@ -4,9 +4,9 @@ One JSON object a line, in ``log/audit.log`` of the server's data directory. A `
 request of one connection after it was answered, and knows which ones belong into the log. What was
 done within an explicit transaction is written when that ends, with what became of it.
 
-No password gets in. The text of a statement is written only if it was read without a mistake, and
-with a mask in place of each string: a password that forgot its quotes makes a statement wrong.
-Parameters stand there by their names. Of a wrong statement its first keywords are written.
+No password gets in. The text of a statement is written only if it has no mistake, since
+a password without its quotes makes a statement wrong. Strings are masked in queries and in commands
+about users, and parameters appear by name. Of a wrong statement, the first keywords are written.
 
 Programs log on many times a second, and repeat what they may not do. Of such events the first is
 written at once, and how many were like it after a minute.
@@ -16,24 +16,23 @@ from __future__ import annotations
 
 import json
 import logging
-import re
 import time
 from collections.abc import Callable, Mapping
 from datetime import UTC, datetime
 from pathlib import Path
 from typing import Any
 
-from rayft.actors.gateway.commands.statements import Kind, kind_of
 from rayft.actors.logs import rotating_file
-from rayft.actors.statements.bare_text import bare, mode_of
-from rayft.actors.statements.change_statements import follow_verb
-from rayft.actors.statements.user_statements import asks_for_hashes
+from rayft.actors.statements.classification import Invalid, QueryWithTables, classify, rules_of
 from rayft.bolt import status as codes
 from rayft.bolt.messages import Begin, Commit, Hello, Logoff, Logon, Reset, Rollback, Run
+from rayft.graph.cypher.parser.commands.grammar import opening
 from rayft.graph.cypher.parser.lexer import tokenize
+from rayft.graph.cypher.syntax import Mode
+from rayft.graph.cypher.syntax.commands import Command, TerminateTransactions, TransactionControl
 from rayft.graph.errors import CypherError
 
-__all__ = ["AuditLog", "Trail", "open_audit_log", "statement_kind", "statement_text"]
+__all__ = ["AuditLog", "Trail", "open_audit_log", "statement_text"]
 
 # Ten old files of 10 MiB: some 400,000 events.
 FILES_KEPT = 10
@@ -44,44 +43,13 @@ REPEATS_MAX = 1_000
 # Of one transaction; those beyond are written at once.
 HELD_MAX = 1_000
 
-_GAP = rb"(?:\s|//[^\r\n]*+|/\*(?:[^*]|\*(?!/))*+\*/)"
-# PROFILE, and CYPHER 25 planner=cost.
-_OPTIONS = rb"(?>(?:GAP|(?:PROFILE|CYPHER|[\d.]++|\w++GAP*+=GAP*+\w++)\b)*)".replace(b"GAP", _GAP)
-_SCHEMA = re.compile(
-    _OPTIONS
-    + rb"(?:CREATE|DROP)GAP++(?:ORGAP++REPLACEGAP++)?"
-    rb"(?:\w++GAP++)?(?:INDEX|CONSTRAINT)(?:ES|S)?\b".replace(b"GAP", _GAP),
-    re.IGNORECASE,
-)
-# Procedures that change the schema; the first two may stand anywhere in a query. Where a string has
-# such a name, there is an event too many, which is better than one too few.
-_CALLED = re.compile(
-    "|".join(
-        r"GAP*+\.GAP*+".join(f"`?{part}`?" for part in name.split("."))
-        for name in (
-            *(r"apoc.schema.assert\b", r"schema.assert\b"),
-            r"db.index.vector.create\w+Index\b",
-        )
-    )
-    .replace("GAP", _GAP.decode())
-    .encode(),
-    re.IGNORECASE,
-)
-_BEFORE = re.compile(_OPTIONS.decode(), re.IGNORECASE)
-_GAPS = re.compile(_GAP.decode() + "+")
-_KEYWORD_TEXT = """
-    ACTIVE ADD ALL ALTER AT BACKUP BEGIN CANCEL CONSTRAINT CONSTRAINTS COORDINATOR CREATE CURRENT
-    DATABASE DEMOTE DENY DROP EDGE END FULLTEXT GRANT INDEX INDEXES INSTANCE LEADERSHIP LOG LOOKUP
-    OR PART PASSWORD POINT PRIVILEGES PROMOTE RANGE REGISTER REMOVE RENAME REPLACE RESTART RESTORE
-    REVOKE ROLE ROLES SERVER SET SHOW TERMINATE TEXT TRANSACTION TRANSACTIONS UNREGISTER USER USERS
-    VECTOR YIELD
-"""
-_KEYWORDS = frozenset(_KEYWORD_TEXT.split())
-# What changes nothing, or happens many times in what is written once.
-_UNNOTED = ("SHOW", "RESTORE DATABASE PART", "")
-_FOLLOWING = {"begin": "BEGIN FOLLOWING", "end": "TAKE OVER"}
+_SCHEMA_WORDS = ("INDEX", "INDEXES", "CONSTRAINT", "CONSTRAINTS")
+# The parser reads calls of these as CREATE VECTOR INDEX.
+_INDEX_PROCEDURES = {
+    f"db.index.vector.create{entity}index".lower(): f"CALL db.index.vector.create{entity}Index"
+    for entity in ("Node", "Relationship")
+}
 _LOG = "BACKUP LOG"
-_REGISTER = b"CALL rayft.handle.register("
 
 
 class AuditLog:
@@ -179,21 +147,16 @@ class Trail:
 
     def ran(self, text: str, code: str, user: str = "") -> None:
         """A statement was answered."""
-        query = text.encode("utf-8", "surrogatepass")
-        kind = kind_of(text)
-        explained = kind is Kind.CLUSTER and mode_of(query) == "EXPLAIN"
-        if kind is Kind.COMPOSED:
-            kind = Kind.GRAPH
-        elif kind is not Kind.GRAPH:
-            query = bare(query).lstrip()
-            text = query.decode("utf-8", "replace")
-        if kind is Kind.TRANSACTION_KEYWORD:
-            word = text.strip(" \t\r\n;").upper()
-            self._inside = word == "BEGIN" and not code
-            if word != "BEGIN":
-                self._end(_outcome(code) if word == "COMMIT" else "rolled back", code)
+        command = classify(text)
+        if command and isinstance(command.action, QueryWithTables):
+            command = None
+        if command and isinstance(command.action, TransactionControl):
+            keyword = command.action.keyword
+            self._inside = keyword == "BEGIN" and not code
+            if keyword != "BEGIN":
+                self._end(_outcome(code) if keyword == "COMMIT" else "rolled back", code)
             return
-        statement = "" if explained else _noted(kind, query)
+        statement = _command_event(command) if command else _schema_event(text)
         refused = code.startswith("Neo.ClientError.Security.")
         if not statement and not refused:
             return
@@ -201,15 +164,15 @@ class Trail:
             if self._archives:  # each few seconds
                 return
             self._archives = True
-        words = statement_kind(text) if kind is not Kind.GRAPH else ""
         event = {
-            "event": statement or words or "query",
+            "event": statement or (command and command.name) or "query",
             "outcome": _outcome(code),
             "code": code,
             "user": user,
         }
         if not code or (refused and statement):
-            event["statement"] = statement_text(text, show_strings=kind is Kind.CLUSTER)
+            harmless = command is not None and not command.secret
+            event["statement"] = statement_text(text, show_strings=harmless)
         if self._inside and not code and len(self._held) < HELD_MAX:
             self._held.append(event)
         elif refused:
@@ -233,39 +196,34 @@ def _outcome(code: str) -> str:
     return "refused" if code.startswith("Neo.ClientError.Security.") else "failed"
 
 
-def _noted(kind: Kind, query: bytes) -> str:
-    """What is written of a statement that changes more than the graph; empty for others."""
-    if kind is Kind.GRAPH:
-        if _SCHEMA.match(query):
-            return statement_kind(query.decode("utf-8", "replace"))
-        lower = query.lower()  # many times as fast as the search
-        if b"assert" not in lower and b"vector" not in lower:
-            return ""
-        called = _CALLED.search(query)
-        name = called[0].decode("utf-8", "replace") if called else ""
-        return name and "CALL " + _GAPS.sub("", name).replace("`", "")
-    if query.startswith(_REGISTER):
-        return "REGISTER FUNCTION"
-    if kind is Kind.ROUTING:
+def _command_event(command: Command) -> str:
+    """The name under which a command is noted; empty if it is not."""
+    if isinstance(command.action, Invalid):
+        return "" if command.name.startswith("SHOW") else command.name
+    if isinstance(command.action, TerminateTransactions) and command.mode is Mode.EXPLAIN:
         return ""
-    if kind is Kind.USERS and asks_for_hashes(query):
-        return "SHOW USERS AS COMMANDS"
-    if kind is Kind.CHANGES and (verb := follow_verb(query.decode("utf-8", "replace"))):
-        return _FOLLOWING.get(verb, "")
-    words = statement_kind(query[: 2 * TEXT_CHARS_MAX].decode("utf-8", "replace"))
-    return "" if words.startswith("SHOW") or words in _UNNOTED else words
+    return next((rule.event or command.name for rule in rules_of(command) if rule.audited), "")
 
 
-def statement_kind(text: str) -> str:
-    """The keywords at the beginning: CREATE USER, GRANT ROLE, DROP INDEX."""
-    found: list[str] = []
-    text = text[:TEXT_CHARS_MAX]
-    before = _BEFORE.match(text)
-    for word in _GAPS.sub(" ", text[before.end() if before else 0 :]).upper().split():
-        if word not in _KEYWORDS:
-            break
-        found.append(word)
-    return " ".join(found)
+def _schema_event(text: str) -> str:
+    """The name under which a query is noted if it changes the schema; else empty."""
+    lower = text.lower()
+    if "index" in lower or "constraint" in lower:
+        start = opening(text)
+        if start.explained:
+            return ""
+        if start.procedure in _INDEX_PROCEDURES:
+            return _INDEX_PROCEDURES[start.procedure]
+        for count, word in enumerate(start.words[:5], 1):
+            if word in _SCHEMA_WORDS and start.words[0] in ("CREATE", "DROP"):
+                return " ".join(start.words[:count])
+    if "assert" not in lower or "schema" not in lower:
+        return ""
+    try:  # the name counts in a string, too, since a procedure may run that
+        joined = "".join(tokenize(text).values)
+    except CypherError:
+        return ""
+    return next((f"CALL {n}" for n in ("apoc.schema.assert", "schema.assert") if n in joined), "")
 
 
 def statement_text(text: str, *, show_strings: bool = False) -> str:

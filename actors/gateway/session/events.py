@@ -9,6 +9,7 @@ from msgspec import Struct
 
 from rayft.actors.gateway.cluster.steps import Step
 from rayft.actors.rpc.requests import Request, Statement
+from rayft.graph.cypher.syntax.commands import Command
 
 __all__ = ["Answered", "Apply", "Drain", "Execute", "HeldChange", "LogOn", "Ready"]
 
@@ -32,6 +33,7 @@ class Execute(Step):
     The result is a ``Reply`` with the whole answer, or the ``Statement`` that a server is to run.
     """
 
+    command: Command
     statement: Statement
     explicit: bool  # the command is part of an explicit transaction
     read_only: bool

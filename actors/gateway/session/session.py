@@ -26,8 +26,6 @@ from rayft.actors.gateway.cluster.client import NOBODY, Client
 from rayft.actors.gateway.cluster.delivery import Delivery
 from rayft.actors.gateway.cluster.routing_table import home_routing_table, routing_table
 from rayft.actors.gateway.cluster.steps import Step, Steps
-from rayft.actors.gateway.commands.databases import check_query, transaction_keyword
-from rayft.actors.gateway.commands.statements import Kind, empty_reply, kind_of
 from rayft.actors.gateway.session import options
 from rayft.actors.gateway.session.events import (
     Answered,
@@ -39,16 +37,19 @@ from rayft.actors.gateway.session.events import (
     Ready,
 )
 from rayft.actors.gateway.session.failures import RequestFailed, failure_of, interrupted
+from rayft.actors.gateway.session.table_reply import table_reply
 from rayft.actors.gateway.session.transaction import Result, Transaction
 from rayft.actors.rpc.dialects import dialect_number
 from rayft.actors.rpc.replies import Reply, Status
 from rayft.actors.rpc.requests import Cancel, Request, Statement
+from rayft.actors.statements.classification import classify, runs_on_system
 from rayft.bolt import messages as bolt
 from rayft.bolt import status as codes
 from rayft.bolt.connection import ServerConnection
 from rayft.bolt.errors import RemoteProtocolError
 from rayft.bolt.notifications import chosen
 from rayft.bolt.states import INTERRUPTIBLE
+from rayft.graph.cypher.syntax.commands import BackupDatabase, Command, TransactionControl
 
 __all__ = ["NEO4J_VERSION", "Session"]
 
@@ -321,18 +322,19 @@ class Session:
 
     def _run(self, request: bolt.Run) -> Steps[None]:
         """Answer RUN, and the PULL behind it if that has arrived."""
-        connection, qid, kind = self.connection, request.qid, kind_of(request.query)
+        connection, qid, command = self.connection, request.qid, classify(request.query)
         pull = connection.peek()
         rows = pull.n if isinstance(pull, bolt.Pull) and pull.qid in (-1, qid) else 0
-        if kind is Kind.TRANSACTION_KEYWORD and qid < 0:
-            result = yield from self._run_keyword(request)
+        if command and isinstance(command.action, TransactionControl) and qid < 0:
+            result = yield from self._run_keyword(request, command.action.keyword)
         else:
             transaction = self._transaction or self._open(request.extra, autocommit=True)
-            check_query(request.query, self._database)
+            if self._database.lower() == options.SYSTEM and not runs_on_system(request.query):
+                raise RequestFailed(codes.UNSUPPORTED_COMMAND, error_texts.NO_GRAPH)
             statement = Statement(
                 request.query, request.parameters, self._dialect, rows, qid, self._notifications
             )
-            result = yield from self._run_statement(transaction, statement, kind, request.extra)
+            result = yield from self._run_statement(transaction, statement, command, request.extra)
         self._write(connection.send_encoded(result.reply.head))
         self._results[qid] = result
         if rows:
@@ -340,19 +342,23 @@ class Session:
             yield from self._stream(qid, rows, result.reply)
 
     def _run_statement(
-        self, transaction: Transaction, statement: Statement, kind: Kind, extra: dict[str, Any]
+        self,
+        transaction: Transaction,
+        statement: Statement,
+        command: Command | None,
+        extra: dict[str, Any],
     ) -> Steps[Result]:
         begin = transaction.begin
         if begin.autocommit and (metadata := extra.get("tx_metadata")) and options.PART in metadata:
             server, part = options.part_request(metadata[options.PART], statement)
-            if kind is not Kind.GRAPH:
+            if command:
                 raise RequestFailed(codes.STATEMENT_ARGUMENT_ERROR, error_texts.NO_PARTS)
             return (yield from transaction.read_part(server, part))
-        if kind is Kind.BACKUP and begin.autocommit:
+        if command and isinstance(command.action, BackupDatabase) and begin.autocommit:
             return (yield from transaction.back_up(statement))
-        if kind is not Kind.GRAPH:
+        if command:
             held = None if begin.autocommit or transaction.used else self._held
-            outcome = yield Execute(statement, not begin.autocommit, begin.read_only, held)
+            outcome = yield Execute(command, statement, not begin.autocommit, begin.read_only, held)
             if isinstance(outcome, Reply):
                 return Result(outcome)
             statement = outcome
@@ -360,14 +366,17 @@ class Session:
             raise RequestFailed(codes.FORBIDDEN_IN_TRANSACTION, error_texts.NOT_ALONE)
         return (yield from transaction.run(statement))
 
-    def _run_keyword(self, request: bolt.Run) -> Steps[Result]:
+    def _run_keyword(self, request: bolt.Run, keyword: str) -> Steps[Result]:
         """Answer BEGIN, COMMIT or ROLLBACK as a statement, which Memgraph's clients send."""
-        keyword = transaction_keyword(request.query, inside=self._transaction is not None)
+        if keyword == "BEGIN" and self._transaction is not None:
+            raise RequestFailed(codes.REQUEST_INVALID, error_texts.BEGUN_ALREADY)
+        if keyword != "BEGIN" and self._transaction is None:
+            raise RequestFailed(codes.TRANSACTION_NOT_FOUND, error_texts.NOT_BEGUN.format(keyword))
         if keyword == "BEGIN":
             self._open(request.extra, autocommit=False)
         else:
             yield from self._end_transaction(commit=keyword == "COMMIT")
-        return Result(empty_reply(self.connection.dialect, request.qid))
+        return Result(table_reply(([], []), self.connection.dialect, request.qid))
 
     def _pull(self, request: bolt.Pull) -> Steps[None]:
         reply = yield from self._fetch(request.qid, request.n)

@@ -41,6 +41,7 @@ __all__ = [
     "syntax_error",
     "tokenize",
     "unescape_string",
+    "with_escapes_read",
 ]
 
 # Longest query text, in characters. A client sends data as parameters, not as text; one MiB is
@@ -178,8 +179,7 @@ def tokenize(text: str) -> Tokens:
             "Pass data as parameters",
             detail="QueryTooLong",
         )
-    if "\\u" in text:
-        text = _ESCAPED_OUTSIDE.sub(lambda m: chr(int(m["code"], 16)) if m["code"] else m[0], text)
+    text = with_escapes_read(text)
     tokens = Tokens(text)
     opened: list[_Opened] = []
     position: int | None = 0
@@ -189,6 +189,13 @@ def tokenize(text: str) -> Tokens:
     for _ in range(2):
         tokens.add("EOF", "", len(text), len(text))
     return tokens
+
+
+def with_escapes_read(text: str) -> str:
+    """The text with characters in place of Unicode escapes outside strings, names and comments."""
+    if "\\u" not in text:
+        return text
+    return _ESCAPED_OUTSIDE.sub(lambda m: chr(int(m["code"], 16)) if m["code"] else m[0], text)
 
 
 @dataclass(slots=True)

@@ -15,7 +15,6 @@ from __future__ import annotations
 from dataclasses import replace
 from typing import TYPE_CHECKING, Final
 
-from rayft.graph.cypher.procedures.load_csv import LOAD_CSV
 from rayft.graph.cypher.syntax import (
     CallProcedure,
     Expression,
@@ -24,6 +23,7 @@ from rayft.graph.cypher.syntax import (
     ProjectionItem,
     Variable,
 )
+from rayft.graph.cypher.syntax.clauses import LOAD_CSV
 from rayft.graph.cypher.syntax.trees import is_aggregate, walk
 
 if TYPE_CHECKING:

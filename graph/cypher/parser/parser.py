@@ -16,7 +16,7 @@ The parser is one object in four layers, because patterns, expressions and claus
 one another: ``Cursor`` (``base.py``), ``PatternParser``, ``ExpressionParser`` and ``Parser``. What
 stands at the top of a statement, or in one clause, is a function that gets the parser handed in:
 ``schema.py``, ``show.py``, ``load.py``, ``merge.py``, ``hints.py``, ``types.py``,
-``directives.py``.
+``directives.py``, and ``commands/`` for statements about servers, users and transactions.
 """
 
 from __future__ import annotations
@@ -26,6 +26,7 @@ from dataclasses import replace
 from typing import Final
 
 from rayft.graph.cypher.parser.columns import column_names
+from rayft.graph.cypher.parser.commands.grammar import read_command, without_secrets
 from rayft.graph.cypher.parser.directives import in_batches, read_directives, read_memory_limit
 from rayft.graph.cypher.parser.expressions import ExpressionParser
 from rayft.graph.cypher.parser.grouping import GroupBy, grouped
@@ -79,6 +80,7 @@ from rayft.graph.cypher.syntax import (
     Variable,
     With,
 )
+from rayft.graph.cypher.syntax.commands import Command
 from rayft.graph.cypher.syntax.trees import UPDATING, concludes
 from rayft.graph.errors import CypherSyntaxError
 
@@ -106,14 +108,18 @@ class Parser(ExpressionParser):
     # The columns of the query before NEXT, while the one behind it is read.
     _given: Sequence[str] = ()
 
-    def statement(self) -> Statement:
+    def statement(self) -> Statement | Command:
         mode = Mode.RUN
         self.options()
         if self.kinds[self.at] in ("EXPLAIN", "PROFILE"):
             mode = Mode[self.kinds[self.at]]
             self.at += 1
             self.options()
-        statement = read_schema_command(self, mode) or self._with_directives(mode)
+        statement = (
+            read_command(self, mode)
+            or read_schema_command(self, mode)
+            or self._with_directives(mode)
+        )
         if self.accept(";"):
             while self.accept(";"):
                 pass
@@ -132,7 +138,7 @@ class Parser(ExpressionParser):
         query = query if rows is None else in_batches(self, query, rows)
         return replace(query, mode=mode, version=self.asked)
 
-    def _fail_at_end(self, statement: Statement) -> None:
+    def _fail_at_end(self, statement: Statement | Command) -> None:
         if not isinstance(statement, Query):
             self.fail("the end of the command")
         clauses = statement.parts[-1].clauses
@@ -763,7 +769,7 @@ class Parser(ExpressionParser):
 
 def parse(
     text: str, own_functions: Mapping[str, str] | None = None, version: str = ""
-) -> Statement:
+) -> Statement | Command:
     """The tree of one statement.
 
     :param text: one statement; a semicolon may follow it. At most ``lexer.TEXT_CHARS_MAX``
@@ -772,16 +778,18 @@ def parse(
         tree. They are never taken for forms of our own, such as ``project(path)``.
     :param version: of Cypher, unless the text names one; empty: what either version allows.
     :raises CypherSyntaxError: the text is no statement. The message says what was found and
-        what was expected, and shows the place; ``detail`` is the openCypher TCK's name.
+        what was expected, and shows the place; ``detail`` is the openCypher TCK's name. A text
+        that may hold a password is never quoted.
 
-    Grammar: openCypher 9, and the schema commands of Neo4j 5 and Memgraph.
+    Grammar: openCypher 9, and the schema and administration commands of Neo4j 5 and Memgraph.
     """
-    tokens = tokenize(text)
     try:
-        parser = Parser(tokens)
+        parser = Parser(tokenize(text))
         parser.own_functions = own_functions or {}
         parser.asked = version
         return parser.statement()
+    except CypherSyntaxError as error:
+        raise without_secrets(error, text) from None
     except RecursionError:
         # The limit on nesting fires long before, unless the caller has used up the stack itself.
         raise syntax_error(

@@ -22,6 +22,7 @@ types that they allow.
 
 from __future__ import annotations
 
+from collections.abc import Collection
 from dataclasses import replace
 from typing import TYPE_CHECKING, Final, NoReturn
 
@@ -43,7 +44,7 @@ from rayft.graph.cypher.syntax.trees import substitute
 if TYPE_CHECKING:
     from rayft.graph.cypher.parser.parser import Parser
 
-__all__ = ["CONSTRAINTS_25", "read_show", "read_show_clause", "shown_rows"]
+__all__ = ["CONSTRAINTS_25", "read_selection", "read_show", "read_show_clause", "shown_rows"]
 
 _ENDS: Final = frozenset(["YIELD", "WHERE", "RETURN"])
 _FOLLOWING: Final = frozenset(
@@ -126,6 +127,16 @@ def read_show(parser: Parser, mode: Mode) -> ShowCommand:
     """Read what follows SHOW."""
     what, types = _what(parser)
     names = _names(parser, what)
+    return replace(read_selection(parser, what, mode), types=types, names=names)
+
+
+def read_selection(
+    parser: Parser, what: str, mode: Mode, earlier: Collection[str] = ()
+) -> ShowCommand:
+    """Read the YIELD, WHERE and RETURN that choose among the rows of a command.
+
+    ``earlier`` are the variables that commands before this one have yielded.
+    """
     all_columns = False
     position = parser.starts[parser.at]
     yields: tuple[tuple[str, str], ...] | None = None
@@ -136,19 +147,18 @@ def read_show(parser: Parser, mode: Mode) -> ShowCommand:
         position = parser.starts[parser.at]
         all_columns = parser.kinds[parser.at] == "*"
         yields = parser.yield_items()
+        renamed = tuple(item for item in yields or () if item[0] not in earlier)
         if parser.kinds[parser.at] in ("ORDER", "SKIP", "LIMIT"):
             order = parser.ordering(Projection((), True, False, (), None, None))
-            keys = [replace(k, expression=_aliased(k.expression, yields)) for k in order.order_by]
+            keys = [replace(k, expression=_aliased(k.expression, renamed)) for k in order.order_by]
             order = replace(order, order_by=tuple(keys))
-        where = _aliased(parser.expression(), yields) if parser.accept("WHERE") else None
+        where = _aliased(parser.expression(), renamed) if parser.accept("WHERE") else None
         returns = parser.projection() if parser.accept("RETURN") else None
     elif parser.accept("WHERE"):
         where = parser.expression()
     if yields is None and parser.kinds[parser.at] in _FOLLOWING:
         _refuse_unnamed(parser, what, all_columns)
-    return ShowCommand(
-        *(what, mode, yields, all_columns, order, where, returns, types, names), position=position
-    )
+    return ShowCommand(what, mode, yields, all_columns, order, where, returns, position=position)
 
 
 def read_show_clause(parser: Parser, position: int) -> CallProcedure:

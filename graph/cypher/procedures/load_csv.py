@@ -18,13 +18,13 @@ import numpy as np
 
 from rayft.graph.cypher.procedures.procedures import Call, Procedure
 from rayft.graph.cypher.runtime.references import objects
+from rayft.graph.cypher.syntax.clauses import LOAD_CSV
 from rayft.graph.errors import CypherArgumentError, CypherTypeError, GraphError
 from rayft.graph.rights import Right
 from rayft.graph.values.vector import Chunk, Kind, Vector
 
 __all__ = ["LOAD_CSV", "NO_FILES", "CsvForm", "CsvLines", "CsvSource", "load_csv"]
 
-LOAD_CSV = "@load csv"
 _MESSAGE = (
     "LOAD CSV reads files of the server, from the folder that its operator names with "
     "--import_directory, and none is named."

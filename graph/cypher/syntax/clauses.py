@@ -8,6 +8,9 @@ from rayft.graph.cypher.syntax.expressions import Expression
 from rayft.graph.cypher.syntax.hints import IndexHint
 from rayft.graph.cypher.syntax.patterns import PathPattern
 
+# The name of the procedure that a LOAD CSV clause calls.
+LOAD_CSV = "@load csv"
+
 
 @dataclass(frozen=True, slots=True)
 class Clause:

@@ -13,10 +13,16 @@ from rayft.actors.gateway.cluster import delivery, request_batcher, router
 from rayft.actors.gateway.cluster.caller import Caller
 from rayft.actors.gateway.cluster.client import CLUSTER, Client
 from rayft.actors.gateway.cluster.router import Router
+from rayft.actors.gateway.commands.execution import execute
+from rayft.actors.gateway.session.events import Execute
 from rayft.actors.rpc.codec import decode_requests
+from rayft.actors.rpc.dialects import DIALECTS
 from rayft.actors.rpc.introduction import Introduction
 from rayft.actors.rpc.replies import Reply, Status
-from rayft.actors.rpc.requests import Administer, Request
+from rayft.actors.rpc.requests import Administer, Request, Statement
+from rayft.actors.statements.classification import classify
+from rayft.bolt.packer import Packer
+from rayft.bolt.records import decode_messages, decode_records
 from tests.make_request import Autocommit, make_request
 
 REPLICATION_TIMEOUT = 30.0
@@ -126,6 +132,18 @@ class Servers:
         assert isinstance(loop, Loop)
         loop.skipped += seconds
         await self.quiet()
+
+
+async def run_command(
+    caller: Caller, text: str, *, inside: bool = False, read: bool = False, **parameters: Any
+) -> tuple[list[str], list[list[Any]]]:
+    """The columns and rows with which a gateway answers a command."""
+    command = classify(text)
+    assert command is not None
+    statement = Statement(text, Packer().pack(parameters) if parameters else b"")
+    reply = await execute(caller, Execute(command, statement, inside, read, None))
+    (head,) = decode_messages(reply.head, DIALECTS[0])
+    return head.metadata["fields"], decode_records(reply.body, DIALECTS[0])
 
 
 def run(test: Callable[[Servers], Awaitable[None]]) -> None:

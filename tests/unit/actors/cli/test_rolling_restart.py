@@ -11,7 +11,8 @@ import pytest
 from rayft.actors.cli import administration_commands
 from rayft.actors.cli.command_client import NotNow
 from rayft.actors.cli.rolling_restart import NotHealthy, restart_servers
-from rayft.actors.statements.administration import OPEN_NOTE, RestartServer
+from rayft.actors.statements.administration import OPEN_NOTE
+from rayft.graph.cypher.syntax.commands import RestartServer
 
 
 def row(server_id: int, role: str = "follower", **changes: Any) -> dict[str, Any]:

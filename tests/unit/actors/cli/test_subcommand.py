@@ -12,8 +12,8 @@ from bolt_cluster import BoltCluster
 
 from rayft.actors.cli import administration_commands
 from rayft.actors.cli.subcommand import run_subcommand
-from rayft.actors.gateway import statements
-from rayft.actors.statements.administration import StatementError
+from rayft.actors.gateway.commands import servers
+from rayft.graph.errors import CypherSyntaxError
 
 PROGRAM = """
 import sys, click
@@ -42,14 +42,14 @@ def test_output_that_nobody_reads_any_more_is_no_error() -> None:
 def test_a_server_of_an_older_version_cannot_read_the_statement(
     monkeypatch: pytest.MonkeyPatch, capsys: pytest.CaptureFixture[str]
 ) -> None:
-    def parse(text: str) -> NoReturn:
-        raise StatementError("LEARNER is expected where 'WITNESS' stands.")
+    def refuse(action: object) -> NoReturn:
+        raise CypherSyntaxError("LEARNER is expected where 'WITNESS' stands.")
 
     with BoltCluster(1) as cluster:
         where = ["--address", cluster.address()]
         assert administration_commands.replace_server(["2", "2", "h:7001", *where]) == 1
         assert "an id of its own" in capsys.readouterr().err
-        monkeypatch.setattr(statements, "parse_statement", parse)
+        monkeypatch.setattr(servers, "checked", refuse)
         assert administration_commands.add_server(["4", "h:7001", "--witness", *where]) == 1
         assert "runs an older version" in capsys.readouterr().err
 

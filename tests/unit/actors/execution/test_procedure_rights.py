@@ -161,7 +161,7 @@ class Server:
             needed.add(Right.WRITE)
         for role, rights in ROLES.items():
             self.called.clear()
-            statement = f"{call} RETURN count(*) AS n"
+            statement = f"{call} RETURN 0 * count(*) AS n"  # apoc.periodic.commit ends at 0
             if procedure.writes and way in READING:
                 with pytest.raises(GraphError):
                     self.run(role, way, statement)

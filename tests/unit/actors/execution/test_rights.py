@@ -9,9 +9,10 @@ from msgspec import structs
 
 from rayft.actors.auth.users import CLUSTER, NOBODY, ROLES, User, Users
 from rayft.actors.errors import NotLeader
-from rayft.actors.execution.rights import _KINDS, OPERATIONS, Guard, Whoever, rights_for
+from rayft.actors.execution.rights import _KINDS, OPERATIONS, Guard, rights_for
 from rayft.actors.rpc.codec import KINDS
 from rayft.actors.rpc.requests import ChangeUsers, Commit, Request, Unknown
+from rayft.actors.statements.rules import Whoever
 from rayft.graph.cypher.analysis.analysis import Access
 from rayft.graph.engine import Engine
 from rayft.graph.errors import GraphError

@@ -8,15 +8,7 @@ import pytest
 from machines import GATEWAY, Machines
 
 from rayft.actors.execution.query_settings import QuerySettings
-from rayft.actors.execution.running_transactions import (
-    ENDED,
-    NOT_FOUND,
-    ROW,
-    TOO_LATE,
-    outcome,
-    transaction_name,
-)
-from rayft.actors.gateway.commands.transactions import SHOWN, read_asked
+from rayft.actors.execution.running_transactions import TOO_LATE, outcome
 from rayft.actors.rpc.replies import Reply, Status
 from rayft.actors.rpc.requests import (
     Begin,
@@ -29,11 +21,10 @@ from rayft.actors.rpc.requests import (
     Terminate,
 )
 from rayft.actors.server.dispatch import Dispatcher
-from rayft.actors.statements.selection import select
+from rayft.actors.statements.transaction_rows import ENDED, NOT_FOUND, ROW, transaction_name
 from rayft.bolt import status as codes
 from rayft.bolt.limits import RESULTS
 from rayft.bolt.packstream import unpack
-from rayft.graph.errors import CypherError
 from tests.make_request import Autocommit
 
 FOREVER = "UNWIND range(1, 100000) AS a UNWIND range(1, 100000) AS b "
@@ -211,58 +202,3 @@ def test_what_an_operator_allows(server: Server) -> None:
     for asked, seconds in ((0, 5.0), (900, 0.9), (60_000, 5.0)):
         write = server.send(Autocommit, "CREATE (:A)", timeout_ms=asked)
         assert server.activity._items[GATEWAY, write.id].deadline == server.machines.now + seconds
-
-
-# --- What a gateway reads -------------------------------------------------------------------------
-
-
-@pytest.mark.parametrize(
-    ("text", "terminate", "ids", "rest"),
-    [
-        ("SHOW TRANSACTIONS", False, (), ""),
-        (" show transaction ;", False, (), ""),
-        ("SHOW TRANSACTIONS 'a', \"b\"", False, ("'a'", '"b"'), ""),
-        ("SHOW TRANSACTIONS YIELD *", False, (), "SHOW TRANSACTIONS YIELD *"),
-        ("SHOW TRANSACTION WHERE 1 = 1", False, (), "SHOW TRANSACTIONS WHERE 1 = 1"),
-        ("SHOW TRANSACTIONS $i YIELD a", False, ("$i",), "SHOW TRANSACTIONS    YIELD a"),
-        ("TERMINATE TRANSACTIONS 'a','b'", True, ("'a'", "'b'"), ""),
-        ("TERMINATE TRANSACTION neo4j-transaction-1f-2", True, ("neo4j-transaction-1f-2",), ""),
-        ("TERMINATE TRANSACTION 12", True, ("12",), ""),
-        ("TERMINATE TRANSACTIONS $ids", True, ("$ids",), ""),
-        ("TERMINATE TRANSACTIONS", True, (), ""),
-    ],
-)
-def test_statements(text: str, terminate: bool, ids: tuple[str, ...], rest: str) -> None:
-    (asked,) = read_asked(text.encode())
-    assert (asked.terminate, asked.ids, asked.rest) == (terminate, ids, rest)
-
-
-def test_several_in_one_statement() -> None:
-    first = "SHOW TRANSACTIONS YIELD transactionId AS t, username AS `SHOW TRANSACTION` "
-    second = "TERMINATE TRANSACTION t YIELD message"
-    read = read_asked((first + second).encode())
-    assert [(asked.terminate, asked.ids) for asked in read] == [(False, ()), (True, ("t",))]
-    assert read[0].rest == first
-    assert read[1].rest.split() == ["SHOW", "TRANSACTIONS", "YIELD", "message"]
-    assert read[1].rest.index("message") == (first + second).index("message")
-
-
-@pytest.mark.parametrize(
-    "text", ["SHOW TRANSACTION OUTCOME 'a'", "MATCH (n)", "SHOW TRANSACTIONAL"]
-)
-def test_other_statements(text: str) -> None:
-    assert read_asked(text.encode()) == []
-
-
-def test_yield_and_where() -> None:
-    table = (SHOWN, [[f"{name} {row}" for name in SHOWN] for row in range(3)])
-    text = "SHOW TRANSACTIONS YIELD status AS s, username WHERE s ENDS WITH $end RETURN s"
-    assert select(text, table, {"end": "1"}) == (["s"], [["status 1"]])
-    with pytest.raises(CypherError, match="stratus"):
-        select("SHOW TRANSACTIONS YIELD stratus", table, {})
-    shown = select("SHOW TRANSACTIONS WHERE username = 'username 2'", table, {}, shown=("status",))
-    assert shown == (["status"], [["status 2"]])
-    rows = [["earlier", *row] for row in table[1]]
-    text = "SHOW TRANSACTIONS YIELD status AS s WHERE s ENDS WITH '1' AND status = 'earlier'"
-    kept = select(text, (SHOWN, rows), {}, earlier=("status",))
-    assert kept == (["status", "s"], [["earlier", "status 1"]])

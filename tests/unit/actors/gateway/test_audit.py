@@ -17,7 +17,6 @@ from rayft.actors.gateway.security.audit import (
     AuditLog,
     Trail,
     open_audit_log,
-    statement_kind,
     statement_text,
 )
 from rayft.bolt.messages import Run
@@ -101,6 +100,9 @@ def test_who_did_what(monkeypatch: pytest.MonkeyPatch) -> None:
             "CALL apoc.schema.assert",
         ),
         ("MATCH (n) CALL schema.assert({}, {}) YIELD label RETURN 1", "CALL schema.assert"),
+        ("CALL apoc.cypher.doIt('CALL apoc.schema.assert({}, {})', {})", "CALL apoc.schema.assert"),
+        ("ALTER CURRENT USER SET PASSWORD FROM 'a' TO 'b'", "ALTER CURRENT USER SET PASSWORD"),
+        ("EXPLAIN DROP INDEX i", ""),
         ("DROP ALL INDEXES", "DROP ALL INDEXES"),
         (
             "CALL db.index.vector.createNodeIndex($v, $p, $e, 2, $s)",
@@ -186,6 +188,3 @@ def test_texts_without_strings() -> None:
         "CREATE USER a SET PASSWORD '***'"
     )
     assert statement_text("CREATE USER 'open") == ""
-    assert statement_kind("ALTER CURRENT USER SET PASSWORD FROM 'a'") == (
-        "ALTER CURRENT USER SET PASSWORD"
-    )

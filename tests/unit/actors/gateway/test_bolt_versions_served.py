@@ -7,12 +7,11 @@ from random import Random
 import pytest
 from client_fakes import HELLO, LOGON, Client
 from neo4j.time import DateTime
-from router_fakes import Servers, run
+from router_fakes import Servers, run, run_command
 
 from rayft.actors import limits
 from rayft.actors.execution.pending_request import PendingRequest
 from rayft.actors.execution.sessions import Cursor
-from rayft.actors.gateway.commands.routing import called_routing_table
 from rayft.actors.gateway.session.failures import RequestFailed
 from rayft.actors.rpc.dialects import DIALECTS, dialect_number
 from rayft.actors.rpc.introduction import Introduction
@@ -34,32 +33,24 @@ def test_every_dialect_can_be_sent_to_servers() -> None:
 
 
 @pytest.mark.parametrize(
-    ("query", "database"),
+    "query",
     [
-        ("CALL dbms.routing.getRoutingTable($context, $database)", "memgraph"),
-        ("CALL dbms.cluster.routing.getRoutingTable($context, $database)", "memgraph"),
-        ("call dbms.cluster.routing.getroutingtable($context);", "neo4j"),
-        ("CALL dbms.routing.getRoutingTable({}, 'neo4j')", "neo4j"),
-        ("CALL dbms.routing.getRoutingTable({address: 'a:1'}, null)", "neo4j"),
-        ("CALL dbms.routing.getRoutingTable($context, $nothing)", "neo4j"),
-        ("CALL dbms.routing.getRoutingTable()", None),
-        ("CALL dbms.routing.getRoutingTable($context) YIELD ttl", None),
-        ("CALL dbms.components()", None),
-        ("MATCH (n) RETURN 'CALL dbms.routing.getRoutingTable($c)'", None),
+        "CALL dbms.routing.getRoutingTable($context, $database)",
+        "CALL dbms.cluster.routing.getRoutingTable($context, $database)",
+        "call dbms.cluster.routing.getroutingtable($context);",
+        "CALL dbms.routing.getRoutingTable({}, 'neo4j')",
+        "CALL dbms.routing.getRoutingTable({address: 'a:1'}, null)",
+        "CALL dbms.routing.getRoutingTable($context, $nothing)",
+        "CALL dbms.routing.getRoutingTable($context) YIELD ttl, servers",
     ],
 )
-def test_the_routing_table_as_a_procedure(query: str, database: str | None) -> None:
+def test_the_routing_table_as_a_procedure(query: str) -> None:
     async def test(servers: Servers) -> None:
         for server in (1, 2, 3):
             servers.router.meet(Introduction("gateway", server, 1, None, f"host{server}:7687"))
         servers.elect(2, 5)
         parameters = {"context": {"address": "a:1"}, "database": "memgraph"}
-        table = called_routing_table(servers.router.view, query.encode(), parameters)
-        if database is None:
-            assert table is None
-            return
-        assert table is not None
-        fields, [[ttl, roles]] = table
+        fields, [[ttl, roles]] = await run_command(servers.caller, query, **parameters)
         assert fields == ["ttl", "servers"]
         assert ttl > 1
         assert {"role": "WRITE", "addresses": ["host2:7687"]} in roles
@@ -70,11 +61,10 @@ def test_the_routing_table_as_a_procedure(query: str, database: str | None) -> N
 def test_a_routing_table_of_no_database() -> None:
     async def test(servers: Servers) -> None:
         with pytest.raises(RequestFailed, match="no database 'movies'"):
-            called_routing_table(
-                servers.router.view,
-                b"CALL dbms.routing.getRoutingTable($context, 'movies')",
-                {},
-            )
+            text = "CALL dbms.routing.getRoutingTable($context, 'movies')"
+            await run_command(servers.caller, text, context={})
+        with pytest.raises(RequestFailed, match=r"takes \(context :: MAP, database :: STRING\)"):
+            await run_command(servers.caller, "CALL dbms.routing.getRoutingTable()")
 
     run(test)
 

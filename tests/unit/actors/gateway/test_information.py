@@ -5,12 +5,12 @@ from __future__ import annotations
 import asyncio
 
 import pytest
+from router_fakes import run_command
 
 from rayft.actors import limits
 from rayft.actors.errors import NotDone
 from rayft.actors.gateway.cluster.caller import Caller
 from rayft.actors.gateway.cluster.router import Router
-from rayft.actors.gateway.commands.information import gather_raft_info
 from rayft.actors.gateway.session.failures import failure_of
 from rayft.actors.rpc.introduction import Introduction
 from rayft.bolt.status import DATABASE_UNAVAILABLE, retryable
@@ -27,7 +27,7 @@ def silent_router() -> Router:
 def test_a_server_that_is_not_there_can_be_asked_again() -> None:
     async def test() -> None:
         with pytest.raises(NotDone, match="Server 1") as caught:
-            await gather_raft_info(Caller(silent_router()))
+            await run_command(Caller(silent_router()), "SHOW RAFT INFO")
         failure = failure_of(caught.value)
         assert (failure.code, failure.message) == (DATABASE_UNAVAILABLE, str(caught.value))
         assert retryable(failure.code)
@@ -39,7 +39,8 @@ def test_so_can_one_that_is_lost_while_it_is_asked() -> None:
     async def test() -> None:
         router = silent_router()
         router.meet(SERVER)
-        asked = asyncio.ensure_future(gather_raft_info(Caller(router)))
+        asked = asyncio.ensure_future(run_command(Caller(router), "SHOW RAFT INFO"))
+        await asyncio.sleep(0)
         await asyncio.sleep(0)
         router.lose(SERVER)
         with pytest.raises(NotDone):
@@ -55,6 +56,6 @@ def test_and_one_that_does_not_answer(monkeypatch: pytest.MonkeyPatch) -> None:
         router = silent_router()
         router.meet(SERVER)
         with pytest.raises(NotDone):
-            await gather_raft_info(Caller(router))
+            await run_command(Caller(router), "SHOW RAFT INFO")
 
     asyncio.run(test())

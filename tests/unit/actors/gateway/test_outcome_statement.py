@@ -6,22 +6,16 @@ import asyncio
 from typing import Any
 
 import pytest
-from router_fakes import REPLICATION_TIMEOUT, Servers, run
+from router_fakes import REPLICATION_TIMEOUT, Servers, run, run_command
 
 from rayft.actors.errors import NotLeader, Overloaded
 from rayft.actors.execution.query_settings import DEFAULT_QUERIES
-from rayft.actors.gateway.commands.statements import (
-    execute,
-)
-from rayft.actors.gateway.session.events import Execute
 from rayft.actors.gateway.session.failures import RequestFailed
 from rayft.actors.gateway.session.options import begin_request, bookmark_index, checked_key
-from rayft.actors.rpc.dialects import DIALECTS
 from rayft.actors.rpc.replies import Status
-from rayft.actors.rpc.requests import Settle, Statement
+from rayft.actors.rpc.requests import Settle
+from rayft.actors.statements.classification import classify
 from rayft.bolt import status as codes
-from rayft.bolt.packer import Packer
-from rayft.bolt.records import decode_records
 from tests.make_request import Autocommit, make_request
 
 
@@ -30,10 +24,7 @@ def transaction_name(extra: dict[str, Any]) -> bytes:
 
 
 def ask(servers: Servers, text: str, **parameters: Any) -> asyncio.Task[Any]:
-    packed = Packer().pack(parameters) if parameters else b""
-    return asyncio.create_task(
-        execute(servers.caller, Execute(Statement(text, packed), False, False, None))
-    )
+    return asyncio.create_task(run_command(servers.caller, text, **parameters))
 
 
 @pytest.mark.parametrize(
@@ -62,10 +53,7 @@ def test_what_is_asked_of_the_leader(
             5,
         )
         servers.answer(sent, Status.DONE, 99)
-        reply = await task
-        assert decode_records(reply.body, DIALECTS[0]) == [
-            [name.decode(), "committed", "rayft:v1:99"]
-        ]
+        assert (await task)[1] == [[name.decode(), "committed", "rayft:v1:99"]]
 
     run(test)
 
@@ -79,7 +67,7 @@ def test_the_other_two_answers(status: Status, word: str) -> None:
         task = ask(servers, "SHOW TRANSACTION OUTCOME 'a'")
         _, sent = await servers.next()
         servers.answer(sent, status, 4)
-        assert decode_records((await task).body, DIALECTS[0]) == [["a", word, None]]
+        assert (await task)[1] == [["a", word, None]]
 
     run(test)
 
@@ -99,7 +87,7 @@ def test_it_is_asked_again_when_the_leader_is_lost_or_deposed() -> None:
         to, sent = await servers.next()
         assert to == 1
         servers.answer(sent, Status.ABSENT)
-        assert decode_records((await task).body, DIALECTS[0]) == [["a", "not committed", None]]
+        assert (await task)[1] == [["a", "not committed", None]]
 
     run(test)
 
@@ -152,10 +140,7 @@ def test_mistakes_are_named(text: str, code: str) -> None:
 
 @pytest.mark.parametrize("text", ["SHOW TRANSACTIONAL", "MATCH (n) RETURN n", "SHOW INDEXES", ""])
 def test_everything_else_is_cypher(text: str) -> None:
-    async def test(servers: Servers) -> None:
-        assert await ask(servers, text) == Statement(text)
-
-    run(test)
+    assert classify(text) is None
 
 
 def test_names_in_transaction_metadata() -> None:

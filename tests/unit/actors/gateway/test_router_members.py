@@ -6,13 +6,12 @@ import asyncio
 from typing import Any
 
 import pytest
-from router_fakes import REPLICATION_TIMEOUT, Servers, quick, run
+from router_fakes import REPLICATION_TIMEOUT, Servers, quick, run, run_command
 
 from rayft.actors import limits
 from rayft.actors.errors import NoLeader, NotLeader, OutcomeUnknown, Overloaded
 from rayft.actors.gateway.cluster.routing_table import home_routing_table, routing_table
-from rayft.actors.gateway.commands.databases import gather_databases
-from rayft.actors.gateway.commands.statements import gather_administration
+from rayft.actors.gateway.commands.databases import database_rows
 from rayft.actors.gateway.session.failures import RequestFailed
 from rayft.actors.gateway.session.transaction import Transaction
 from rayft.actors.rpc.introduction import Introduction
@@ -20,7 +19,6 @@ from rayft.actors.rpc.replies import Status
 from rayft.actors.rpc.requests import Administer, Begin, Commit
 from rayft.bolt.packer import Packer
 from rayft.bolt.status import STATEMENT_SYNTAX_ERROR
-from rayft.graph.errors import GraphError
 from tests.make_request import Autocommit, make_request
 
 __all__ = ["quick"]  # the fixture: without pauses
@@ -30,7 +28,7 @@ STATEMENT = b"REMOVE SERVER 3"
 
 
 def asked(servers: Servers, query: bytes = STATEMENT, **mode: bool) -> asyncio.Task[object]:
-    return asyncio.create_task(gather_administration(servers.caller, query, **mode))
+    return asyncio.create_task(run_command(servers.caller, query.decode(), **mode))
 
 
 # --- Statements about the cluster -----------------------------------------------------------------
@@ -58,6 +56,29 @@ def test_a_leader_of_an_older_version_cannot_read_it() -> None:
         servers.answer(sent, Status.FAILED, head=STATEMENT_SYNTAX_ERROR.encode(), body=text)
         with pytest.raises(RequestFailed, match=r"older version.* upgrade all servers"):
             await task
+
+    run(test)
+
+
+@pytest.mark.parametrize(
+    ("text", "sent_text"),
+    [
+        ("CYPHER 25 USE system SHOW /* all */ INSTANCES YIELD id", "SHOW SERVERS"),
+        ("UNREGISTER INSTANCE `instance-3` // old", "REMOVE SERVER 3"),
+        (
+            "add server 4 at 'localhost\\u003a7001' as learner",
+            "ADD SERVER 4 AT '127.0.0.1:7001' AS LEARNER",
+        ),
+    ],
+)
+def test_the_leader_gets_the_spelling_that_every_release_reads(text: str, sent_text: str) -> None:
+    async def test(servers: Servers) -> None:
+        servers.elect(2, 5)
+        task = asked(servers, text.encode())
+        _, sent = await servers.next()
+        assert sent.query == sent_text
+        servers.answer(sent, Status.DONE, body=PACK([["id"], []]))
+        await task
 
     run(test)
 
@@ -138,7 +159,7 @@ def test_refusals_and_overload_are_handed_on() -> None:
         task = asked(servers)
         _, sent = await servers.next()
         servers.answer(sent, Status.FAILED, head=b"Neo.X", body=b"because")
-        with pytest.raises(GraphError, match="because") as caught:
+        with pytest.raises(RequestFailed, match="because") as caught:
             await task
         assert caught.value.code == "Neo.X"
         task = asked(servers)
@@ -314,7 +335,7 @@ def test_a_witness_answers_statements_about_servers_alone() -> None:
             gateway = Introduction("gateway", server, 1, None, f"host:{server}", key=server)
             servers.router.meet(gateway)
         assert {await reader(servers) for _ in range(6)} == {2, 3}
-        databases = gather_databases(servers.caller, ("neo4j",))[1]
+        databases = database_rows(servers.caller.view, ("neo4j",))[1]
         assert [row[4] for row in databases] == ["host:2", "host:3"]
         servers.elect(1, 5)
         table = routing_table(servers.router.view, "neo4j")["servers"]

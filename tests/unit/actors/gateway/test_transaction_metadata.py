@@ -27,7 +27,7 @@ def test_metadata_is_shown_while_the_transaction_is_open() -> None:
         with session.begin_transaction(metadata={"who": "me", "n": [1]}):
             assert shown(other) == [{"who": "me", "n": [1]}]
         assert shown(other) == []
-        with pytest.raises(neo4j.exceptions.ClientError, match="Map"):
+        with pytest.raises(neo4j.exceptions.ClientError, match="data :: MAP"):
             session.run("CALL tx.setMetaData(1)").consume()
         # On the connection that the transaction had.
         assert session.run("SHOW TRANSACTIONS YIELD metaData").value() == [{}]

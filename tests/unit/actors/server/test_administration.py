@@ -8,23 +8,23 @@ from hypothesis import strategies as st
 
 from rayft.actors.addresses import Place, directories_of, join_host_port, parse_address
 from rayft.actors.raft.membership import MemberEntry, MemberRole, Membership
-from rayft.actors.statements.administration import (
+from rayft.actors.statements.administration import parse_server_action
+from rayft.actors.statements.classification import classify
+from rayft.graph.cypher.syntax.commands import (
     AddServer,
     DemoteServer,
     PromoteServer,
     RemoveServer,
     ReplaceServer,
+    ServerAction,
     ShowServers,
-    Statement,
-    StatementError,
     TransferTo,
-    is_statement,
-    parse_statement,
 )
+from rayft.graph.errors import CypherSyntaxError
 
 CONFIG = '{"bolt_server": "10.0.0.4:7687", "management_server": "10.0.0.4:7001"}'
 
-GOOD: list[tuple[str, Statement]] = [
+GOOD: list[tuple[str, ServerAction]] = [
     ("SHOW SERVERS", ShowServers()),
     ("  show\n servers ; ", ShowServers()),
     ("SHOW INSTANCES;", ShowServers()),
@@ -52,22 +52,22 @@ GOOD: list[tuple[str, Statement]] = [
 
 
 @pytest.mark.parametrize(("text", "statement"), GOOD)
-def test_what_is_written_is_read(text: str, statement: Statement) -> None:
-    assert is_statement(text.encode())
-    assert parse_statement(text) == statement
+def test_what_is_written_is_read(text: str, statement: ServerAction) -> None:
+    assert classify(text) is not None
+    assert parse_server_action(text) == statement
 
 
-@pytest.mark.parametrize("statement", [s for _, s in GOOD if not isinstance(s, ShowServers)])
-def test_a_statement_as_text_is_the_statement(statement: Statement) -> None:
-    assert parse_statement(str(statement)) == statement
+@pytest.mark.parametrize("statement", [statement for _, statement in GOOD])
+def test_a_statement_as_text_is_the_statement(statement: ServerAction) -> None:
+    assert parse_server_action(str(statement)) == statement
 
 
 BAD = [
-    ("ADD SERVER", "the end.*ADD SERVER 4 AT"),
-    ("ADD SERVER four AT 'h:1'", "server id is expected where 'four'"),
-    ("ADD SERVER 0 AT 'h:1'", "0 is not a server id from 1 to 9999"),
+    ("ADD SERVER", "(?s)end of input.*ADD SERVER 4 AT"),
+    ("ADD SERVER four AT 'h:1'", "'four': expected a server id"),
+    ("ADD SERVER 0 AT 'h:1'", "0 is not a server id"),
     ("ADD SERVER 10000 AT 'h:1'", "10000 is not a server id"),
-    (f"ADD SERVER {'9' * 4000} AT 'h:1'", "is not a server id"),
+    (f"ADD SERVER {'9' * 4000} AT 'h:1'", "expected a server id"),
     ("ADD SERVER 4", "AT"),
     ("ADD SERVER 4 AT h:1", "quotes"),
     ("ADD SERVER 4 AT 'h'", "host:rpc_port"),
@@ -75,32 +75,30 @@ BAD = [
     ("ADD SERVER 4 AT 'h:70000'", "70000 is not a port"),
     ("ADD SERVER 4 AT '0.0.0.0:7001'", "means every address"),
     ("ADD SERVER 4 AT 'h:7001#0123456789abcdef'", "host:rpc_port"),
-    ("ADD SERVER 4 AT 'h:7001' AS MASTER", "LEARNER or WITNESS is expected where 'MASTER'"),
-    ("ADD SERVER 4 AT 'h:7001' 5", "'5' is not expected here"),
+    ("ADD SERVER 4 AT 'h:7001' AS MASTER", "'MASTER': expected LEARNER or WITNESS"),
+    ("ADD SERVER 4 AT 'h:7001' 5", "'5': expected the end"),
     ("REPLACE SERVER 2 BY 2 AT 'h:7001'", "never used"),
-    ("REPLACE SERVER 2 AT 'h:7001'", "BY is expected"),
-    ("SET SERVER 2 TO FOLLOWER", "LEADER is expected"),
+    ("REPLACE SERVER 2 AT 'h:7001'", "expected BY"),
+    ("SET SERVER 2 TO FOLLOWER", "expected LEADER"),
     ("SET INSTANCE main TO MAIN", "does not end in a number"),
     ("REGISTER INSTANCE instance_4 WITH CONFIG {}", "quotes"),
     ('REGISTER INSTANCE instance_4 WITH CONFIG {"bolt_server": "h:1"}', "neither"),
-    ('REGISTER INSTANCE instance_4 WITH CONFIG {"management_server": "h:1"', "'}' is expected"),
+    ('REGISTER INSTANCE instance_4 WITH CONFIG {"management_server": "h:1"', "expected '}'"),
     ("REMOVE SERVER 2 $x", r"\$x"),
-    ("SHOW SERVERS YIELD id", "not expected here"),
-    ("SHOW SERVERS " + " " * 5000, "at most"),
-    ("SHOW REPLICATION ROLE", "Write: SHOW SERVERS$"),
-    ("show replicas;", "Write: SHOW SERVERS$"),
+    ("SHOW REPLICATION ROLE", "Write: SHOW SERVERS"),
+    ("show replicas;", "Write: SHOW SERVERS"),
     ("REGISTER REPLICA r SYNC TO '10.0.0.4:10000'", "Write: ADD SERVER 4 AT"),
     ("ENABLE SERVER '25a7efc7-d063-44b8-bdee-f23357f89f01'", "Write: ADD SERVER 4 AT"),
-    ("DROP SERVER 'server-2'", "Write: REMOVE SERVER 2$"),
-    ("SET REPLICATION ROLE TO MAIN", "Write: SET SERVER 2 TO LEADER$"),
+    ("DROP SERVER 'server-2'", "Write: REMOVE SERVER 2"),
+    ("SET REPLICATION ROLE TO MAIN", "Write: SET SERVER 2 TO LEADER"),
 ]
 
 
 @pytest.mark.parametrize(("text", "message"), BAD)
 def test_a_wrong_statement_is_explained(text: str, message: str) -> None:
-    assert is_statement(text.encode())
-    with pytest.raises(StatementError, match=message):
-        parse_statement(text)
+    assert classify(text) is not None
+    with pytest.raises(CypherSyntaxError, match=message):
+        parse_server_action(text)
 
 
 @pytest.mark.parametrize(
@@ -116,7 +114,8 @@ def test_a_wrong_statement_is_explained(text: str, message: str) -> None:
     ],
 )
 def test_cypher_is_none_of_them(query: str) -> None:
-    assert not is_statement(query.encode())
+    with pytest.raises(CypherSyntaxError):
+        parse_server_action(query)
 
 
 @given(st.sampled_from([text for text, _ in GOOD]), st.data())
@@ -124,8 +123,8 @@ def test_noise_is_refused_or_read_and_never_fails_otherwise(text: str, data: st.
     at = data.draw(st.integers(0, len(text)))
     noise = data.draw(st.text(max_size=5))
     try:
-        parse_statement(text[:at] + noise + text[at:])
-    except StatementError as error:
+        parse_server_action(text[:at] + noise + text[at:])
+    except CypherSyntaxError as error:
         assert str(error)
 
 

@@ -7,12 +7,13 @@ from typing import Any
 import pytest
 from machines import GATEWAY, Machines, metadata
 
-from rayft.actors.execution.running_transactions import ENDED, outcome
+from rayft.actors.execution.running_transactions import outcome
 from rayft.actors.rpc.dialects import DIALECTS
 from rayft.actors.rpc.replies import Reply, Status
 from rayft.actors.rpc.requests import Begin, Cancel, Outcome, Request, Run, ShowTransactions
 from rayft.actors.server.dispatch import Dispatcher
 from rayft.actors.state_machine.events import ReadRequest
+from rayft.actors.statements.transaction_rows import ENDED
 from rayft.bolt.records import decode_messages
 from rayft.bolt.status import COMMIT_OUTCOME_UNKNOWN
 from tests.make_request import Autocommit, make_request

@@ -14,7 +14,6 @@ from rayft.actors.rpc import requests
 from rayft.actors.rpc.replies import Status
 from rayft.actors.rpc.requests import Commit, Request
 from rayft.actors.state_machine import log_commands
-from rayft.actors.statements.change_statements import parse_change_statement
 from rayft.bolt.packer import Packer
 from rayft.bolt.packstream import Structure
 from rayft.graph.engine import Transaction
@@ -24,20 +23,18 @@ from rayft.graph.storage.digest import digest
 from rayft.graph.storage.write_set_codec import decode
 from tests.make_request import Autocommit
 
-ENABLE = "ALTER DATABASE neo4j SET OPTION txLogEnrichment "
 
-
-def ask(machines: Machines, text: str, **values: Any) -> Request:
-    """Submit a statement as a gateway does."""
-    request = machines.request(requests.ChangeLog, change=parse_change_statement(text, values, 7))
+def ask(machines: Machines, **change: Any) -> Request:
+    """Submit a change as a gateway does."""
+    request = machines.request(requests.ChangeLog, change={**change, "branch": 7})
     machines.leader.machine.submit_writes([machines._item(request)])
     return request
 
 
-def started(mode: str = "'FULL'") -> Machines:
+def started(mode: str = "FULL") -> Machines:
     machines = Machines()
     machines.lead(1)
-    assert machines.done(ask(machines, ENABLE + mode)) == [Status.DONE]
+    assert machines.done(ask(machines, mode=mode)) == [Status.DONE]
     return machines
 
 
@@ -120,7 +117,7 @@ SELECTORS = [
 
 
 def test_selectors() -> None:
-    machines = started("'DIFF'")
+    machines = started("DIFF")
     run(machines, "CREATE CONSTRAINT FOR (a:A) REQUIRE a.x IS KEY")
     ((begin,),) = rows(machines, "CALL db.cdc.current()")
     run(machines, "CREATE (:A {x: 1, w: 1})-[:R]->(:B)")
@@ -186,26 +183,17 @@ def test_identifiers_that_are_not_valid() -> None:
     assert error.value.code == "Neo.DatabaseError.ChangeDataCapture.Disabled"
     replica = machines.leader.machine.replica
     replica.format = 2  # a server of the version before may run
-    assert machines.done(ask(machines, ENABLE + "'FULL'")) == [Status.FAILED]
+    assert machines.done(ask(machines, mode="FULL")) == [Status.FAILED]
     replica.format = 3
-    machines.done(ask(machines, ENABLE + "'FULL'"))
+    machines.done(ask(machines, mode="FULL"))
     ((old,),) = rows(machines, "CALL db.cdc.current()")
-    machines.done(ask(machines, ENABLE + "'OFF'"))
+    machines.done(ask(machines, mode="OFF"))
     run(machines, "CREATE (:A)")  # which nobody will hear of
-    machines.done(ask(machines, ENABLE + "$mode", mode="full"))
+    machines.done(ask(machines, mode="FULL"))
     for since, said in ((old, "too old"), ("nonsense", "none that"), (old[:-8] + "A" * 8, "old")):
         with pytest.raises(GraphError, match=said) as error:
             changes(machines, since)
         assert error.value.code == "Neo.ClientError.ChangeDataCapture.InvalidIdentifier"
-
-
-def test_other_changes_of_a_database() -> None:
-    for change, said in (
-        ("SET DEFAULT LANGUAGE CYPHER 7", "write CYPHER 5 or CYPHER 25"),
-        ("SET ACCESS READ ONLY", "txLogEnrichment"),
-    ):
-        with pytest.raises(GraphError, match=said):
-            parse_change_statement(f"ALTER DATABASE neo4j {change}", {}, 1)
 
 
 def test_the_log_is_bounded(monkeypatch: pytest.MonkeyPatch) -> None:
@@ -230,15 +218,16 @@ def follow(source: Machines, target: Machines) -> Request:
     """One turn of a follower: what comes next there."""
     since = newest(target)
     records = [row[1] for row in rows(source, "CALL rayft.changes.records($a)", a=since)]
-    return ask(target, "CALL rayft.follow.apply($f, $r)", f=since, r=records)
+    return ask(target, records=records, **{"from": since})
 
 
 def test_a_second_database_follows() -> None:
-    source, target = started("'DIFF'"), Machines()
+    source, target = started("DIFF"), Machines()
     run(source, "CREATE (:A {x: 1})")
     target.lead(1)
-    begin = "CALL rayft.follow.begin($a, $b)"
-    assert target.done(ask(target, begin, a="bolt://there", b=False)) == [Status.DONE]
+    assert target.done(ask(target, source="bolt://there", replace=False, mode="OFF")) == [
+        Status.DONE
+    ]
     copy = source.leader.machine.replica.view().fork()
     copy.changes = copy.changes.without_transactions()
     for server in target.servers.values():  # as a restore does
@@ -257,11 +246,11 @@ def test_a_second_database_follows() -> None:
     twice = target.request(requests.ChangeLog, change=applied.change)
     target.leader.machine.submit_writes([target._item(twice)])
     refused = target.write("CREATE (:A)")
-    wrong = ask(target, "CALL rayft.follow.apply($f, $r)", f=newest(target), r=[2**40])
+    wrong = ask(target, records=[2**40], **{"from": newest(target)})
     assert target.done(twice, refused, wrong) == [Status.FAILED] * 3
     # What was read here goes on there, after the takeover too.
     ((last,),) = rows(source, "CALL db.cdc.current()")
-    assert target.done(ask(target, "CALL rayft.follow.end()")) == [Status.DONE]
+    assert target.done(ask(target, source="")) == [Status.DONE]
     run(target, "CREATE (:C)")
     assert short(changes(target, last)) == [("c", "C", None, {})]
     ((later,),) = rows(target, "CALL db.cdc.current()")

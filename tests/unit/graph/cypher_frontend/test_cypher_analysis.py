@@ -314,7 +314,7 @@ ACCEPTED = [
     # others
     "EXPLAIN MATCH (n) RETURN n",
     "CREATE INDEX ON :A(x)",
-    "SHOW RAFT INFO",
+    "SHOW INDEX INFO",
     "SHOW INDEXES YIELD name, type WHERE type = 'RANGE' RETURN name",
 ]
 
@@ -376,7 +376,7 @@ COLUMNS = [
     ("CALL my.add(1, 2) YIELD sum RETURN sum AS s", ("s",)),
     ("CALL my.write('a')", ()),
     ("MATCH (n) WHERE EXISTS { MATCH (m) RETURN m } RETURN n", ("n",)),
-    ("SHOW RAFT INFO", ()),
+    ("SHOW INDEX INFO", ()),
     ("SHOW INDEXES YIELD name AS n, type", ("n", "type")),
     ("SHOW INDEXES YIELD name, type RETURN type AS t", ("t",)),
     ("DROP INDEX foo", ()),
@@ -401,7 +401,7 @@ ACCESS = [
     ("CALL my.write('a')", Access.WRITE),
     ("CREATE INDEX ON :A(x)", Access.SCHEMA),
     ("DROP CONSTRAINT c", Access.SCHEMA),
-    ("SHOW STORAGE INFO", Access.SHOW),
+    ("SHOW CONSTRAINT INFO", Access.SHOW),
 ]
 
 

@@ -396,14 +396,11 @@ def test_schema_commands(text: str, tree: SchemaCommand) -> None:
 
 
 SHOWN = [
-    ("SHOW RAFT INFO", "raft info"),
-    ("show storage info;", "storage info"),
     ("SHOW INDEX INFO", "index info"),
     ("SHOW CONSTRAINT INFO", "constraint info"),
     ("SHOW INDEXES", "indexes"),
     ("SHOW INDEX", "indexes"),
     ("SHOW CONSTRAINTS", "constraints"),
-    ("SHOW  DATABASES", "databases"),
 ]
 
 
@@ -431,7 +428,6 @@ def test_show_with_yield() -> None:
         ("SHOW NODE KEY CONSTRAINT", "constraints", ("NODE_KEY",)),
         ("SHOW REL EXIST CONSTRAINTS", "constraints", ("RELATIONSHIP_PROPERTY_EXISTENCE",)),
         ("SHOW PROCEDURES EXECUTABLE", "procedures", ()),
-        ("SHOW DATABASES", "databases", ()),
     ],
 )
 def test_show(text: str, what: str, types: tuple[str, ...]) -> None:

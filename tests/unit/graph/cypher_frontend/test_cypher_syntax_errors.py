@@ -164,7 +164,7 @@ ERRORS = [
     ("CREATE CONSTRAINT ON (n:L) ASSERT ¶(n.p, n.q) :: INTEGER", "Such a constraint is on one"),
     ("CREATE CONSTRAINT ON (n:L) ASSERT n.p IS TYPED ¶NUMBER", "Invalid input 'NUMBER': expected"),
     ("CREATE CONSTRAINT FOR (n:L) REQUIRE n.p IS ¶REL KEY", "The constraint is on a node"),
-    ("SHOW ¶ROLES", "Invalid input 'ROLES': expected INDEXES, CONSTRAINTS"),
+    ("SHOW ¶RULES", "Invalid input 'RULES': expected INDEXES, CONSTRAINTS"),
     ("SHOW ¶", "Unexpected end of input: expected INDEXES"),
     ("SHOW ¶RAFT", "Invalid input 'RAFT': expected INDEXES"),
     ("SHOW ¶BTREE INDEXES", "Expected one of ALL, FULLTEXT"),

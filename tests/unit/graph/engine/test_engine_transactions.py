@@ -9,7 +9,8 @@ from typing import Any
 import pytest
 from engine_support import NOW, Graph
 
-from rayft.graph.engine import Engine, Result
+from rayft.graph.cypher.parser.parser import parse
+from rayft.graph.engine import Engine, QueryLimits, Result
 from rayft.graph.errors import (
     ConflictError,
     ConstraintError,
@@ -18,7 +19,6 @@ from rayft.graph.errors import (
     SchemaError,
 )
 from rayft.graph.storage.digest import digest
-from rayft.graph.storage.store import Root
 
 
 def test_a_transaction_sees_its_own_writes_and_others_do_not() -> None:
@@ -124,7 +124,6 @@ def test_fields_kinds_and_types() -> None:
         ("CREATE (n) RETURN n", "write", ("n",), "rw"),
         ("CREATE INDEX FOR (n:A) ON (n.x)", "schema", (), "s"),
         ("SHOW INDEX INFO", "show", ("index type", "label", "property", "count"), "r"),
-        ("SHOW RAFT INFO", "show", (), "r"),
         ("CALL db.labels()", "read", ("label",), "r"),
     ):
         prepared = engine.prepare(text)
@@ -341,13 +340,11 @@ def test_the_caller_answers_other_shows() -> None:
     rows: list[tuple[Any, ...]] = [("is_leader", True), ("term_id", 4)]
 
     def show(text: str, **parameters: Any) -> Result:
-        prepared = engine.prepare(text)
-        assert not prepared.local
-        return engine.show(
-            prepared, columns, rows, Root.empty(), now=NOW, random=Random(1), parameters=parameters
-        )
+        selection = parse(text).selection
+        world = {"now": NOW, "random": Random(1), "limits": QueryLimits()}
+        return engine.show(selection, columns, rows, parameters=parameters, **world)
 
-    result = show("SHOW RAFT INFO")
+    result = show("SHOW RAFT INFO YIELD *")
     assert (result.fields, result.rows()) == (columns, rows)
     result = show(
         "SHOW RAFT INFO YIELD info, value AS v WHERE info = $x RETURN v + 1 AS w", x="term_id"

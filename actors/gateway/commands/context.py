@@ -1,0 +1,66 @@
+"""What the function that executes a command is given."""
+
+from __future__ import annotations
+
+from dataclasses import dataclass
+from functools import cached_property
+from typing import Any
+
+from rayft.actors.gateway.cluster.caller import Caller
+from rayft.actors.gateway.session.events import Execute, HeldChange
+from rayft.actors.rpc.dialects import DIALECTS
+from rayft.bolt import status as codes
+from rayft.bolt.records import decode_parameters
+from rayft.graph.cypher.syntax import Parameter
+from rayft.graph.cypher.syntax.commands import Text
+from rayft.graph.errors import GraphError
+
+__all__ = ["Context"]
+
+
+@dataclass
+class Context:
+    """One execution of a command: ``caller`` asks the servers in the client's name."""
+
+    caller: Caller
+    step: Execute
+
+    @cached_property
+    def parameters(self) -> dict[str, Any]:
+        statement = self.step.statement
+        packed = statement.parameters
+        return decode_parameters(packed, DIALECTS[statement.dialect]) if packed else {}
+
+    @cached_property
+    def query_id(self) -> int:
+        """The number under which SHOW TRANSACTIONS lists this command."""
+        return self.caller.router.delivery.new_id()
+
+    def value(self, text: Text) -> Any:
+        """What is written, or the value of the parameter. Raises ``GraphError`` if none."""
+        if not isinstance(text, Parameter):
+            return text
+        if text.name not in self.parameters:
+            raise GraphError(
+                f"Expected parameter(s): {text.name}",
+                code="Neo.ClientError.Statement.ParameterMissing",
+            )
+        return self.parameters[text.name]
+
+    def string(self, text: Text) -> str:
+        """``value``, which must be a string. The error does not show the value."""
+        value = self.value(text)
+        if isinstance(value, str):
+            return value
+        assert isinstance(text, Parameter), "what is written is a string"
+        raise GraphError(
+            f"The parameter ${text.name} must be a string. Nothing was done.",
+            code=codes.STATEMENT_TYPE_ERROR,
+        )
+
+    async def apply(self, change: HeldChange) -> None:
+        """Make a change now or, in an explicit transaction, when that commits."""
+        if self.step.held is None:
+            await change()
+        else:
+            self.step.held.append(change)

@@ -1,0 +1,152 @@
+"""Executes a command: checks its rule, calls its function, and makes the reply of its rows."""
+
+from __future__ import annotations
+
+from collections.abc import Awaitable, Callable, Mapping
+from contextlib import suppress
+from typing import Any, Final
+
+from msgspec import structs
+
+from rayft.actors.gateway.cluster.caller import Caller
+from rayft.actors.gateway.cluster.steps import ServerLost
+from rayft.actors.gateway.commands import databases, servers, transactions, user_tables, users
+from rayft.actors.gateway.commands.context import Context
+from rayft.actors.gateway.commands.procedures import call_procedures
+from rayft.actors.gateway.commands.tables import Table, plan_summary, select
+from rayft.actors.gateway.session.events import Execute
+from rayft.actors.gateway.session.failures import RequestFailed
+from rayft.actors.gateway.session.table_reply import table_reply
+from rayft.actors.rpc import requests
+from rayft.actors.rpc.dialects import DIALECTS
+from rayft.actors.rpc.replies import Reply
+from rayft.actors.statements.classification import (
+    Invalid,
+    ProcedureCalls,
+    QueryWithTables,
+    rules_of,
+)
+from rayft.actors.statements.rules import Executor, InTransaction, Rule, Whoever
+from rayft.bolt import status as codes
+from rayft.bolt.hydration import packer_for
+from rayft.graph.cypher.syntax import Mode
+from rayft.graph.cypher.syntax import commands as c
+from rayft.graph.cypher.syntax.server_tables import SHOWN_COLUMNS, parameter_of
+from rayft.graph.errors import GraphError
+from rayft.graph.rights import Right
+
+__all__ = ["FUNCTIONS", "execute"]
+
+# The summary of a command that has changed users or the settings of a database.
+_SYSTEM_UPDATE: Final = {
+    "type": "s",
+    "stats": {"system-updates": 1, "contains-system-updates": True},
+}
+
+
+async def _no_effect(context: Context, action: c.NoEffect) -> Table:
+    return list(action.columns), [list(row) for row in action.rows]
+
+
+# Each function returns its rows, or None if it has changed users or settings.
+FUNCTIONS: Final[Mapping[type, Callable[[Context, Any], Awaitable[Table | None]]]] = {
+    **servers.FUNCTIONS,
+    **users.FUNCTIONS,
+    **user_tables.FUNCTIONS,
+    **transactions.FUNCTIONS,
+    **databases.FUNCTIONS,
+    ProcedureCalls: call_procedures,
+    c.NoEffect: _no_effect,
+}
+
+
+async def execute(caller: Caller, step: Execute) -> Reply | requests.Statement:
+    """The whole answer to a command, or the statement that a server is to run in its place.
+
+    Raises ``RequestFailed``, and what ``Caller`` raises.
+    """
+    try:
+        return await _execute(Context(caller, step))
+    except GraphError as error:
+        raise RequestFailed(error.code, error.message) from None
+
+
+async def _execute(context: Context) -> Reply | requests.Statement:
+    command, statement = context.step.command, context.step.statement
+    action, dialect = command.action, DIALECTS[statement.dialect]
+    if isinstance(action, Invalid):
+        raise action.error
+    if isinstance(action, QueryWithTables):
+        parameters = context.parameters | await _table_parameters(context, action)
+        return structs.replace(statement, parameters=packer_for(dialect).pack(parameters))
+    for rule in rules_of(command):
+        _check_place(context.step, rule)
+        await _check_need(context.caller, rule)
+    table = await FUNCTIONS[type(action)](context, action)
+    if table is None:
+        return table_reply(([], []), dialect, statement.qid, _SYSTEM_UPDATE)
+    shown = SHOWN_COLUMNS["databases"] if isinstance(action, c.ShowDatabases) else ()
+    table = await select(command.selection, table, context.parameters, shown)
+    if command.mode is Mode.RUN:
+        return table_reply(table, dialect, statement.qid)
+    rows = table[1] if command.mode is Mode.PROFILE else []
+    return table_reply((table[0], rows), dialect, statement.qid, plan_summary(command, table))
+
+
+def _check_place(step: Execute, rule: Rule) -> None:
+    """Refuse a command that may not run in this transaction, or in this access mode."""
+    name = step.command.name or "This procedure"
+    if step.explicit and (
+        rule.transaction is InTransaction.REFUSED or rule.executor is Executor.SESSION
+    ):
+        raise RequestFailed(
+            codes.FORBIDDEN_IN_TRANSACTION,
+            f"{name} cannot run in an explicit transaction of a driver. Run it by itself, as an "
+            "autocommit query (session.run). Nothing was done.",
+        )
+    if rule.executor is Executor.SESSION:
+        raise RequestFailed(codes.STATEMENT_SYNTAX_ERROR, f"{name} must be sent over Bolt.")
+    if step.read_only and not rule.read_mode:
+        raise RequestFailed(
+            "Neo.ClientError.Statement.AccessMode",
+            f"{name} cannot run in read access mode. Use a session with write access. Nothing was "
+            "done.",
+        )
+    if step.explicit and rule.transaction is InTransaction.DEFERRED and step.held != []:
+        raise RequestFailed(
+            codes.FORBIDDEN_IN_TRANSACTION,
+            f"A statement such as {name} must be the only one in its transaction. Run it by "
+            "itself. Nothing was done.",
+        )
+
+
+async def _check_need(caller: Caller, rule: Rule) -> None:
+    """Check what no server will check when it gets the command's requests."""
+    if rule.need is Whoever.CLUSTER and not caller.client.login.trusted:
+        raise RequestFailed(
+            codes.FORBIDDEN,
+            "Only programs that connect without a password can register functions: on the "
+            "database's host, as the user who runs it (rayft.connect() without an address), or "
+            "in its Ray cluster. Nothing was done.",
+        )
+    if rule.executor is Executor.GATEWAY and isinstance(rule.need, Right):
+        assert rule.need is Right.READ, "a gateway has no request with which to check other rights"
+        # Operators ask for the state of the cluster most of all when a server is down.
+        with suppress(ServerLost, TimeoutError):
+            await caller.ask(caller.view.home, requests.RaftInfo())
+
+
+async def _table_parameters(context: Context, action: QueryWithTables) -> dict[str, Any]:
+    """The rows of a query's SHOW clauses, as the parameters that the engine expects."""
+    default = await databases.default_language(context.caller)
+    parameters = {}
+    for what in sorted(action.tables):
+        if what == "databases":
+            fields, rows = databases.database_rows(context.caller.view, (), default)
+        else:
+            fields, rows = await transactions.transaction_rows(context, (), default)
+        parameters[parameter_of(what)] = [
+            {name: value for name, value in zip(fields, row, strict=True) if value is not None}
+            for row in rows
+        ]
+    return parameters

@@ -1,0 +1,98 @@
+"""Commands about servers: membership, leadership, and what each server says of itself."""
+
+from __future__ import annotations
+
+import asyncio
+from typing import Any, Final, get_args
+
+from rayft.actors.errors import OLDER, NotDone, OutcomeUnknown
+from rayft.actors.formats import installed_version
+from rayft.actors.gateway.cluster.caller import Caller
+from rayft.actors.gateway.cluster.steps import ServerLost
+from rayft.actors.gateway.commands.context import Context
+from rayft.actors.gateway.commands.tables import Table
+from rayft.actors.rpc import requests
+from rayft.actors.statements.administration import checked
+from rayft.bolt import status as codes
+from rayft.graph.cypher.syntax import commands as c
+from rayft.graph.errors import GraphError
+
+__all__ = ["FUNCTIONS", "administer", "ask_all"]
+
+
+async def ask_all(caller: Caller, request: type[requests.Request], **fields: Any) -> dict[int, Any]:
+    """The answer of each server, or None if it is silent for a second.
+
+    Raises ``GraphError`` if the client may not ask.
+    """
+
+    async def ask(server: int) -> Any:
+        try:
+            return await caller.ask(server, request(**fields))
+        except (ServerLost, TimeoutError):
+            return None
+
+    servers = sorted(caller.view.servers)
+    return dict(zip(servers, await asyncio.gather(*map(ask, servers)), strict=True))
+
+
+async def administer(caller: Caller, action: c.ServerAction) -> Table:
+    """Have the leader show or change the servers. Raises what ``Caller.administer`` raises."""
+    request = requests.Administer(query=str(checked(action)))
+    try:
+        fields, rows = await caller.administer(request, changes=action != c.ShowServers())
+    except GraphError as error:
+        if error.code == codes.STATEMENT_SYNTAX_ERROR:  # the leader is older than the command
+            raise GraphError(OLDER, code=codes.DATABASE_UNAVAILABLE) from None
+        raise
+    return fields, rows
+
+
+async def _restart(context: Context, action: c.RestartServer) -> Table:
+    checked(action)
+    try:
+        fields, rows = await context.caller.ask(action.server_id, requests.Restart())
+    except ServerLost:
+        raise GraphError(
+            f"Server {action.server_id} is not running, so it cannot be restarted. SHOW SERVERS "
+            "shows the running servers. If the server has died, its command starts it again by "
+            "itself. Nothing was done.",
+            code=codes.DATABASE_UNAVAILABLE,
+        ) from None
+    except TimeoutError:
+        raise OutcomeUnknown(
+            f"Server {action.server_id} does not answer. It may be restarting."
+        ) from None
+    return fields, rows
+
+
+async def _raft_info(context: Context, action: c.ShowRaftInfo) -> Table:
+    home = context.caller.view.home
+    try:
+        row = await context.caller.ask(home, requests.RaftInfo())
+    except (ServerLost, TimeoutError):
+        raise NotDone(
+            f"Server {home}, to which this gateway belongs, does not answer. It may be "
+            "restarting. Try again, or use the address of another server."
+        ) from None
+    return ["is_leader", "term_id"], [row]
+
+
+async def _storage_info(context: Context, action: c.ShowStorageInfo) -> Table:
+    answers = await ask_all(context.caller, requests.StorageInfo)
+    return ["server id", "item", "value"], [row for rows in answers.values() for row in rows or ()]
+
+
+async def _version(context: Context, action: c.ShowVersion) -> Table:
+    return ["version"], [[installed_version()]]
+
+
+FUNCTIONS: Final[dict[type, Any]] = {
+    **dict.fromkeys(
+        get_args(c.ServerAction), lambda context, action: administer(context.caller, action)
+    ),
+    c.RestartServer: _restart,
+    c.ShowRaftInfo: _raft_info,
+    c.ShowStorageInfo: _storage_info,
+    c.ShowVersion: _version,
+}

@@ -1,0 +1,41 @@
+"""The reply to a statement whose rows the gateway has itself."""
+
+from __future__ import annotations
+
+from collections.abc import Mapping
+from typing import Any
+
+from rayft.actors.rpc.replies import Reply, Status
+from rayft.bolt.messages import Success
+from rayft.bolt.notifications import NO_ROWS, OMITTED, ROWS, ending
+from rayft.bolt.records import encode_message, encode_records
+from rayft.bolt.versions import Dialect
+
+__all__ = ["table_reply"]
+
+
+def table_reply(
+    table: tuple[list[str], list[list[Any]]],
+    dialect: Dialect,
+    qid: int,
+    more: Mapping[str, Any] | None = None,
+) -> Reply:
+    """The answer to a RUN with these columns and rows; ``more`` is added to its summary."""
+    fields, rows = table
+    metadata: dict[str, Any] = {"fields": fields, "t_first": 0}
+    if qid >= 0:
+        metadata["qid"] = qid
+    elif dialect.home_database:
+        metadata["db"] = "neo4j"
+    columns = [list(column) for column in zip(*rows, strict=True)]
+    summary: dict[str, Any] = {"type": "r", "t_last": 0, "db": "neo4j", "has_more": False}
+    summary |= ending(dialect, ROWS if rows else NO_ROWS if fields else OMITTED)
+    summary.update(more or {})
+    return Reply(
+        0,
+        Status.DONE,
+        rows=len(rows),
+        head=encode_message(Success(metadata), dialect),
+        body=encode_records(columns, len(rows), dialect) if rows else b"",
+        tail=encode_message(Success(summary), dialect),
+    )

@@ -1,0 +1,133 @@
+"""The table of commands: who executes each, with which right, and where it may run.
+
+Gateways enforce ``transaction`` and ``read_mode``. The executor enforces the right: a server's
+guard takes it from here (``execution/rights.py``), and a gateway checks it for what it answers
+alone. To add a command, give it a node (``graph/cypher/syntax/commands.py``), a form
+(``graph/cypher/parser/commands/``), a row here, and a function in ``gateway/commands/``.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Mapping
+from dataclasses import dataclass, replace
+from enum import Enum, auto
+from typing import Final, TypeAlias
+
+from rayft.graph.cypher.syntax import commands as c
+from rayft.graph.rights import Right
+
+__all__ = ["PROCEDURE_RULES", "RULES", "Executor", "InTransaction", "Need", "Rule", "Whoever"]
+
+
+class Executor(Enum):
+    """Who does the work of a command."""
+
+    SESSION = auto()  # the client's session, since the command changes its state or streams rows
+    GATEWAY = auto()  # the gateway alone, so it works while there is no leader
+    ONE_SERVER = auto()  # the gateway's own server, or the one that the command names
+    ALL_SERVERS = auto()
+    LEADER = auto()
+
+
+class Whoever(Enum):
+    """Who may do something that is no matter of roles."""
+
+    GATEWAY = auto()  # it asks for itself, and nobody need be logged on
+    USER = auto()  # whoever is logged on, even with a password that must be changed first
+    CLUSTER = auto()  # the cluster's own programs, and no user
+
+
+class InTransaction(Enum):
+    """What a command does in an explicit transaction."""
+
+    RUNS = auto()  # at once, and a rollback does not undo it
+    DEFERRED = auto()  # until COMMIT; it must be the only change of its transaction
+    REFUSED = auto()
+
+
+Need: TypeAlias = Right | Whoever
+
+
+@dataclass(frozen=True, slots=True)
+class Rule:
+    executor: Executor
+    need: Need
+    transaction: InTransaction = InTransaction.RUNS
+    read_mode: bool = True  # whether it may run in read access mode
+    audited: bool = False  # whether the audit log notes it when it succeeds
+    event: str = ""  # its name in the audit log, if that is not its first keywords
+
+
+def _change(executor: Executor, need: Need, transaction: InTransaction, event: str = "") -> Rule:
+    return Rule(executor, need, transaction, read_mode=False, audited=True, event=event)
+
+
+_ALONE: Final = _change(Executor.LEADER, Right.ADMINISTER, InTransaction.REFUSED)
+_DEFERRED: Final = _change(Executor.LEADER, Right.ADMINISTER, InTransaction.DEFERRED)
+_FOR_ADMINISTRATORS: Final = Rule(Executor.LEADER, Right.ADMINISTER)
+_ABOUT_ONESELF: Final = Rule(Executor.ONE_SERVER, Whoever.USER)
+_FOR_EVERYBODY: Final = Rule(Executor.GATEWAY, Whoever.USER)
+
+RULES: Final[Mapping[type[c.Action], Rule]] = {
+    c.ShowServers: _FOR_ADMINISTRATORS,
+    c.AddServer: _ALONE,
+    c.ReplaceServer: _ALONE,
+    c.RemoveServer: _ALONE,
+    c.PromoteServer: _ALONE,
+    c.DemoteServer: _ALONE,
+    c.TransferTo: _ALONE,
+    c.RestartServer: replace(_ALONE, executor=Executor.ONE_SERVER),
+    c.ShowRaftInfo: Rule(Executor.ONE_SERVER, Right.READ),
+    c.ShowStorageInfo: Rule(Executor.ALL_SERVERS, Right.READ),
+    c.ShowVersion: _FOR_EVERYBODY,
+    c.CreateUser: _DEFERRED,
+    c.AlterUser: _DEFERRED,
+    c.RenameUser: _DEFERRED,
+    c.DropUser: _DEFERRED,
+    c.GrantRoles: _DEFERRED,
+    c.RevokeRoles: _DEFERRED,
+    c.ChangeOwnPassword: replace(
+        _DEFERRED, need=Whoever.USER, event="ALTER CURRENT USER SET PASSWORD"
+    ),
+    c.ShowUsers: _FOR_ADMINISTRATORS,
+    c.ShowUserCommands: replace(_FOR_ADMINISTRATORS, audited=True, event="SHOW USERS AS COMMANDS"),
+    c.ShowRoles: _FOR_ADMINISTRATORS,
+    c.ShowPrivileges: _FOR_ADMINISTRATORS,
+    c.ShowCurrentUser: _ABOUT_ONESELF,
+    c.ShowOwnRoles: _ABOUT_ONESELF,
+    c.ShowOwnPrivileges: _ABOUT_ONESELF,
+    c.TransactionControl: Rule(Executor.SESSION, Whoever.USER),
+    # Asking may keep a write from ever being done.
+    c.ShowOutcome: Rule(Executor.LEADER, Right.WRITE),
+    # Of other users' transactions, only administrators see and terminate any.
+    c.ShowTransactions: Rule(Executor.ALL_SERVERS, Right.READ),
+    c.TerminateTransactions: Rule(
+        Executor.ALL_SERVERS, Right.READ, audited=True, event="TERMINATE TRANSACTIONS"
+    ),
+    c.ShowDatabases: _FOR_EVERYBODY,
+    c.SetChangeCapture: _DEFERRED,
+    c.SetDefaultLanguage: _DEFERRED,
+    c.BackupDatabase: Rule(Executor.SESSION, Right.ADMINISTER, InTransaction.REFUSED, audited=True),
+    c.BackupLog: _ALONE,
+    c.RestoreDatabase: _ALONE,
+    c.RestorePart: replace(_ALONE, audited=False),
+    c.NoEffect: _FOR_EVERYBODY,
+}
+
+# Procedures that need what only a gateway knows, by their names in lower case.
+PROCEDURE_RULES: Final[Mapping[str, Rule]] = {
+    "dbms.routing.getroutingtable": _FOR_EVERYBODY,
+    "dbms.cluster.routing.getroutingtable": _FOR_EVERYBODY,
+    "dbms.showcurrentuser": _ABOUT_ONESELF,
+    "tx.getmetadata": _FOR_EVERYBODY,
+    "tx.setmetadata": _FOR_EVERYBODY,
+    "rayft.follow.begin": replace(_ALONE, event="BEGIN FOLLOWING"),
+    "rayft.follow.apply": replace(_ALONE, audited=False),
+    "rayft.follow.end": replace(_ALONE, event="TAKE OVER"),
+    "rayft.handle.access": Rule(Executor.GATEWAY, Whoever.CLUSTER),
+    "rayft.handle.clients": Rule(Executor.GATEWAY, Right.READ),
+    "rayft.handle.servers": Rule(Executor.GATEWAY, Right.READ),
+    "rayft.handle.register": Rule(
+        Executor.LEADER, Whoever.CLUSTER, audited=True, event="REGISTER FUNCTION"
+    ),
+}

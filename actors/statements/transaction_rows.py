@@ -1,0 +1,28 @@
+"""What servers tell gateways about running transactions."""
+
+from __future__ import annotations
+
+__all__ = ["ENDED", "NOT_FOUND", "ROW", "transaction_name"]
+
+ENDED = "Transaction terminated."
+NOT_FOUND = "Transaction not found."
+
+# The values of a row. ``query_id`` is 0 and ``query`` empty where none runs; ``started`` is in
+# ISO 8601; ``name`` is what the client calls the transaction.
+ROW = (
+    "gateway",
+    "connection",
+    "transaction",
+    "query_id",
+    "query",
+    "started",
+    "milliseconds",
+    "status",
+    "name",
+    "username",
+)
+
+
+def transaction_name(gateway: int, identity: int) -> str:
+    """The id that clients see. Gateways draw their keys, so their low bits tell them apart."""
+    return f"neo4j-transaction-{gateway & 0xFFFFFF:x}-{identity}"

@@ -1,0 +1,1 @@
+"""The grammar of commands: statements about servers, users, transactions and databases."""

@@ -1,0 +1,151 @@
+"""Commands of Memgraph and Neo4j that have no counterpart here.
+
+A command that asks for what always holds has no effect. The others are refused with advice on what
+to use instead, rather than as mistakes in Cypher.
+"""
+
+from __future__ import annotations
+
+from typing import Final, NoReturn
+
+from rayft.graph.cypher.parser.commands.reader import Form, Reader, UnquotedError
+from rayft.graph.cypher.syntax.commands import Action, NoEffect
+
+__all__ = ["FOREIGN_FORMS"]
+
+_ARGUMENT_ERROR: Final = "Neo.ClientError.Statement.ArgumentError"
+_SYNTAX_ERROR: Final = "Neo.ClientError.Statement.SyntaxError"
+_UNSUPPORTED: Final = "Neo.ClientError.Statement.UnsupportedAdministrationCommand"
+_NOT_FOUND: Final = "Neo.ClientError.Database.DatabaseNotFound"
+_ONE_DATABASE: Final = "There is one database, called 'neo4j' or 'memgraph'."
+
+
+def _accepted(keywords: str, *columns: str, rows: tuple[tuple[str, ...], ...] = ()) -> Form:
+    return Form(keywords, lambda _: NoEffect(columns, rows))
+
+
+def _refused(advice: str, *keywords: str, code: str = _ARGUMENT_ERROR) -> list[Form]:
+    """The forms are secret, since streams, aliases and settings may come with credentials."""
+
+    def refuse(reader: Reader) -> NoReturn:
+        raise UnquotedError(f"{advice} Nothing was changed.", code=code)
+
+    return [Form(each, refuse, secret=True) for each in keywords]
+
+
+def _spelled(ours: str, *keywords: str) -> list[Form]:
+    return _refused(
+        f"There is no such statement here. Write: {ours}.", *keywords, code=_SYNTAX_ERROR
+    )
+
+
+def _analyze(reader: Reader) -> Action:
+    """The planner's counts are always up to date, so the options do not matter."""
+    while not reader.at_end():
+        reader.parser.at += 1
+    return NoEffect(("label", "property", "num estimation nodes", "num groups", "avg group size"))
+
+
+_LEVEL: Final = "SET GLOBAL|SESSION|NEXT TRANSACTION ISOLATION LEVEL"
+_STREAM_COLUMNS: Final = (
+    "name",
+    "type",
+    "batch_interval",
+    "batch_size",
+    "transformation_name",
+    "owner",
+    "is running",
+)
+FOREIGN_FORMS: Final = (
+    _accepted("STORAGE MODE IN_MEMORY_TRANSACTIONAL"),
+    Form("ANALYZE GRAPH", _analyze),
+    _accepted("FREE MEMORY"),
+    # Every write is on the disks of a majority, and snapshots are taken as the log grows.
+    _accepted("CREATE SNAPSHOT"),
+    # Isolation is always snapshot isolation, or better.
+    _accepted(f"{_LEVEL} SNAPSHOT ISOLATION"),
+    _accepted(f"{_LEVEL} READ COMMITTED|UNCOMMITTED"),
+    _accepted("USE DATABASE MEMGRAPH|NEO4J"),
+    _accepted("SHOW STREAMS", *_STREAM_COLUMNS),
+    _accepted("SHOW ENUMS", "Enum Name", "Enum Values"),
+    _accepted("SHOW BUILD INFO", "build info", "value", rows=(("build_type", "Release"),)),
+    *_spelled("SHOW SERVERS", "SHOW REPLICATION|REPLICAS|INSTANCE|COORDINATOR"),
+    *_spelled("ADD SERVER 4 AT '10.0.0.4:7001'", "REGISTER REPLICA", "ENABLE SERVER"),
+    *_spelled("REMOVE SERVER 2", "DROP REPLICA|SERVER", "DEALLOCATE DATABASE|DATABASES"),
+    *_spelled("SET SERVER 2 TO LEADER", "SET REPLICATION", "DEMOTE INSTANCE"),
+    *_refused(
+        "The storage mode is IN_MEMORY_TRANSACTIONAL and cannot be changed: every write is on the "
+        "disks of a majority before it is acknowledged.",
+        "STORAGE MODE",
+    ),
+    *_refused(
+        "Data directories are not copied while servers run. Write a backup with memgraph_ha backup "
+        "FILE, and read it with memgraph_ha restore FILE.",
+        "[LOCK|UNLOCK] DATA DIRECTORY",
+        "RECOVER SNAPSHOT",
+        "SHOW [NEXT] SNAPSHOT|SNAPSHOTS",
+    ),
+    *_refused(
+        "There are no triggers. A program can follow each change with db.cdc.query, or in Python "
+        "with db.changes().",
+        "CREATE|DROP TRIGGER",
+    ),
+    *_refused(
+        "There are no streams. A program that reads the messages can write them with UNWIND $rows "
+        "AS row CREATE ...",
+        "CREATE KAFKA|PULSAR|FILE STREAM",
+        "DROP|START|STOP|CHECK STREAM",
+        "ALTER KAFKA STREAM",
+        "START|STOP ALL STREAMS",
+    ),
+    *_refused(
+        "There are no enums. Store the value as a string; a constraint on its type can be made "
+        "with REQUIRE n.status IS :: STRING.",
+        "CREATE|ALTER|DROP ENUM",
+    ),
+    *_refused(_ONE_DATABASE, "USE DATABASE", code=_NOT_FOUND),
+    *_refused(
+        f"{_ONE_DATABASE} Start another cluster for another graph.",
+        "CREATE|DROP|START|STOP [COMPOSITE] DATABASE|ALIAS",
+        "CREATE OR REPLACE [COMPOSITE] DATABASE|ALIAS",
+        "ALTER ALIAS",
+        code=_UNSUPPORTED,
+    ),
+    *_refused(
+        "There are no graph types. CREATE CONSTRAINT can ask for properties, for their types, and "
+        "for keys.",
+        "ALTER|SHOW CURRENT GRAPH TYPE",
+        code=_UNSUPPORTED,
+    ),
+    *_refused(
+        "Delete the graph with MATCH (n) CALL (n) { DETACH DELETE n } IN TRANSACTIONS.",
+        "DROP GRAPH",
+    ),
+    *_refused(
+        "Settings are flags of memgraph_ha, and SHOW SETTINGS shows them.",
+        "SET|SHOW DATABASE SETTING|SETTINGS",
+    ),
+    *_refused(
+        "Indexes on relationships have a type: write CREATE EDGE INDEX ON :TYPE(property).",
+        "CREATE GLOBAL EDGE INDEX",
+    ),
+    *_refused(
+        "There are no descriptions of labels and properties. They can be nodes of their own.",
+        "SET|DELETE|SHOW DESCRIPTION|DESCRIPTIONS",
+    ),
+    *_refused(
+        "Nothing expires by itself. A program that runs now and then can delete what is old.",
+        "ENABLE|DISABLE|STOP TTL",
+    ),
+    *_refused(
+        "There are no licences, and the address /metrics of each server has its measurements.",
+        "SHOW LICENSE|METRICS INFO",
+    ),
+    *_refused("SHOW TRANSACTIONS shows which clients are at work.", "SHOW ACTIVE USERS INFO"),
+    *_refused(
+        "A transaction chooses its isolation level by its metadata, rayft.isolation: 'snapshot' or "
+        "'serializable'. The flag --isolation_level sets the default.",
+        "SET GLOBAL|SESSION|NEXT TRANSACTION",
+    ),
+    *_refused("Write PROFILE before a query to see what it does.", "SET SESSION TRACE"),
+)

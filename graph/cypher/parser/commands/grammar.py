@@ -1,0 +1,181 @@
+"""All forms of commands, and how the parser chooses one: the longest run of keywords wins.
+
+``opening`` reads only the first words of a text, so a gateway can tell a command from a query
+without parsing the query.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Iterator, Sequence
+from itertools import islice, product
+from typing import TYPE_CHECKING, Final, NamedTuple
+
+from rayft.graph.cypher.parser.commands.databases import DATABASE_FORMS
+from rayft.graph.cypher.parser.commands.foreign import FOREIGN_FORMS
+from rayft.graph.cypher.parser.commands.reader import Form, Reader, UnquotedError, word_at
+from rayft.graph.cypher.parser.commands.servers import SERVER_FORMS
+from rayft.graph.cypher.parser.commands.transactions import TRANSACTION_FORMS
+from rayft.graph.cypher.parser.commands.users import USER_FORMS
+from rayft.graph.cypher.parser.lexer import TEXT_CHARS_MAX, TOKEN_PATTERN, with_escapes_read
+from rayft.graph.cypher.syntax import Mode
+from rayft.graph.cypher.syntax.commands import Command, ShowDatabases
+from rayft.graph.errors import CypherSyntaxError
+
+if TYPE_CHECKING:
+    from rayft.graph.cypher.parser.parser import Parser
+
+__all__ = ["Opening", "opening", "read_command", "without_secrets"]
+
+Keywords = tuple[str, ...]
+
+
+def _spellings(keywords: str) -> Iterator[Keywords]:
+    choices = [word.replace("[", "|").rstrip("]").split("|") for word in keywords.split()]
+    return (tuple(filter(None, words)) for words in product(*choices))
+
+
+_FORMS: Final[dict[Keywords, Form | None]] = {
+    words: form
+    for form in (*SERVER_FORMS, *USER_FORMS, *TRANSACTION_FORMS, *DATABASE_FORMS, *FOREIGN_FORMS)
+    for words in _spellings(form.keywords)
+}
+_FORMS["SHOW", "USER", "DEFINED"] = None  # FUNCTIONS, which the engine shows
+_FIRST_WORDS: Final = frozenset(words[0] for words in _FORMS)
+_DATABASES: Final = ("neo4j", "memgraph", "system")
+# Enough for the longest form, and for CALL and a name of four parts, with a token behind each.
+_WORDS_MAX: Final = 10
+
+
+def _keywords(words: Sequence[str]) -> Keywords:
+    """The longest beginning of ``words`` that is a form; empty if they begin no command."""
+    for count in range(len(words), 0, -1):
+        keywords = tuple(words[:count])
+        if keywords in _FORMS:
+            names_path = "=" in words[count : count + 1]  # CREATE user = (a)-[:R]->(b)
+            return () if names_path or _FORMS[keywords] is None else keywords
+    return ()
+
+
+def read_command(parser: Parser, mode: Mode) -> Command | None:
+    """Read a command if one is next."""
+    begin, tokens = parser.at, parser.tokens
+    if word_at(tokens, begin) not in _FIRST_WORDS:
+        return None
+    # Commands belong to no graph, so they may follow USE with any database that exists.
+    if parser.kinds[begin] == "USE" and parser.values[begin + 1].lower() in _DATABASES:
+        parser.at += 2
+    keywords = _keywords([word_at(tokens, parser.at + n) for n in range(_WORDS_MAX)])
+    command = _read(parser, keywords, mode) if keywords else None
+    if command is None:
+        parser.at = begin
+    return command
+
+
+def _read(parser: Parser, keywords: Keywords, mode: Mode) -> Command | None:
+    form = _FORMS[keywords]
+    assert form is not None, "_keywords gives only those of a form"
+    parser.at += len(keywords)
+    reader = Reader(parser, form, keywords)
+    if mode is not Mode.RUN and keywords[0] not in ("SHOW", "TERMINATE"):
+        reader.error(f"Leave {mode.value} out: among commands, only SHOW and TERMINATE have plans")
+    action = form.read(reader)
+    if action is None:
+        return None
+    selection = reader.selection(" ".join(keywords[1:]).lower()) if keywords[0] == "SHOW" else None
+    if not reader.at_end():
+        if isinstance(action, ShowDatabases):  # before other clauses, it is a clause of a query
+            return None
+        reader.fail("the end of the command")
+    text = parser.tokens.text
+    return Command(action, reader.name, text, selection, mode, parser.asked, form.secret)
+
+
+class Opening(NamedTuple):
+    """How a statement begins, behind its comments, CYPHER options, EXPLAIN, PROFILE and USE.
+
+    ``words`` are its first words in upper case, the dots between them, and the next symbol.
+    """
+
+    words: Keywords
+    explained: bool
+    version: str  # of Cypher, if the text names one
+
+    @property
+    def command(self) -> str:
+        """The name of the command that begins like this; empty if none does."""
+        return " ".join(_keywords(self.words))
+
+    @property
+    def secret(self) -> bool:
+        """Whether the statement, right or wrong, may hold a password."""
+        form = _FORMS.get(_keywords(self.words))
+        return form is not None and form.secret
+
+    @property
+    def procedure(self) -> str:
+        """The name behind a leading CALL, in lower case; empty if there is none."""
+        if self.words[:1] != ("CALL",):
+            return ""
+        parts = self.words[1:]
+        count = 1
+        while parts[count : count + 1] == (".",):
+            count += 2
+        return "".join(parts[:count]).lower()
+
+
+def opening(text: str) -> Opening:
+    """The beginning of any text. The time does not depend on what follows the first words."""
+    found = _opening(text)
+    if found.words[-1:] == ("\\",):  # a letter may be written as \u0041
+        return _opening(with_escapes_read(text[:TEXT_CHARS_MAX]))
+    return found
+
+
+def _opening(text: str) -> Opening:
+    tokens = _tokens(text)
+    words, explained, version = list(islice(tokens, 3)), False, ""
+    while skipped := _prefix_length(words):
+        explained = explained or words[0] == "EXPLAIN"
+        version = words[0] if words[0][0].isdigit() else version
+        words = [*words[skipped:], *islice(tokens, skipped)]
+    return Opening((*words, *islice(tokens, _WORDS_MAX - len(words))), explained, version)
+
+
+def _prefix_length(words: Sequence[str]) -> int:
+    """How many of up to three words stand before the statement proper."""
+    first, second = (*words, "", "")[:2]
+    if first in ("CYPHER", "EXPLAIN", "PROFILE") or first[:1].isdigit():
+        return 1
+    if first in ("USE", ".") and second not in ("DATABASE", "\\"):  # USE a.b
+        return 2
+    return 3 if second == "=" and words[-1] != "\\" else 0  # runtime=slotted
+
+
+def _tokens(text: str) -> Iterator[str]:
+    """Words and numbers in upper case, dots and equals signs, and the next symbol behind them."""
+    for match in TOKEN_PATTERN.finditer(text, 0, TEXT_CHARS_MAX):
+        group = match.lastgroup
+        if group in ("word", "number"):
+            yield match[group].upper()
+        elif group == "quoted":
+            yield "name"
+        elif group in ("symbol", "bad"):
+            yield match[group]
+            if match[group] not in (".", "="):
+                return
+        elif group != "comment":
+            return
+
+
+def without_secrets(error: CypherSyntaxError, text: str) -> CypherSyntaxError:
+    """The error, or one that quotes nothing if the text may hold a password."""
+    start = opening(text)
+    if isinstance(error, UnquotedError) or not start.secret:
+        return error
+    if start.words[0] == "SHOW":  # the mistake is behind YIELD or WHERE
+        return error
+    return UnquotedError(
+        f"This {start.command} has a quote or a comment that is not closed, an unknown character, "
+        "or other text before or behind it. Nothing was done.",
+        code=error.code,
+    )

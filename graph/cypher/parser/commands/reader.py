@@ -1,0 +1,177 @@
+"""What the grammars of all commands share: forms, and the steps that read their parts."""
+
+from __future__ import annotations
+
+from collections.abc import Callable
+from dataclasses import dataclass
+from itertools import pairwise
+from typing import TYPE_CHECKING, Final, NoReturn, TypeVar
+
+from rayft.graph.cypher.parser.lexer import ANY_NAMES, Tokens, unescape_string
+from rayft.graph.cypher.parser.show import read_selection
+from rayft.graph.cypher.syntax import Mode, Parameter, ShowCommand
+from rayft.graph.cypher.syntax.commands import Action, Text
+from rayft.graph.errors import CypherSyntaxError
+
+if TYPE_CHECKING:
+    from rayft.graph.cypher.parser.parser import Parser
+
+__all__ = ["Form", "Reader", "UnquotedError", "word_at"]
+
+T = TypeVar("T")
+
+_SELECTION: Final = ("YIELD", "WHERE", "RETURN")
+_IN_BARE_NAMES: Final = ANY_NAMES | {"INTEGER", "FLOAT", "BADNUMBER", "-", "."}
+
+
+@dataclass(frozen=True, slots=True)
+class Form:
+    """One way in which a command begins.
+
+    ``keywords`` are its first words; ``A|B`` is a choice, and ``[A|B]`` may be left out. ``read``
+    reads what follows them, or returns None if the statement is a query after all. ``usage`` is
+    shown with an error. If the form is ``secret``, no error quotes the text.
+    """
+
+    keywords: str
+    read: Callable[[Reader], Action | None]
+    usage: str = ""
+    secret: bool = False
+
+
+class UnquotedError(CypherSyntaxError):
+    """A syntax error whose message holds no part of the statement."""
+
+
+def word_at(tokens: Tokens, at: int) -> str:
+    """A word in upper case; the kind, in lower case, of a name in backquotes or another token."""
+    if at >= len(tokens.kinds):
+        return "EOF"
+    kind = tokens.kinds[at]
+    if kind not in ANY_NAMES:
+        return kind if kind == "EOF" else kind.lower()
+    return "name" if tokens.text[tokens.starts[at]] == "`" else tokens.values[at].upper()
+
+
+class Reader:
+    """Reads the rest of a command that began with ``keywords``."""
+
+    def __init__(self, parser: Parser, form: Form, keywords: tuple[str, ...]) -> None:
+        self.parser = parser
+        self.keywords = keywords
+        self.name = " ".join(keywords)
+        self._usage = form.usage or self.name
+        self._secret = form.secret
+        self._yielded: list[str] = []  # by the selections that were read so far
+
+    # ------------------------------------------------------------------ keywords
+
+    def next_is(self, *choices: str) -> bool:
+        return word_at(self.parser.tokens, self.parser.at) in choices
+
+    def accept(self, words: str) -> bool:
+        """Step over these words if all of them are next."""
+        parser, wanted = self.parser, words.split()
+        if any(word_at(parser.tokens, at) != word for at, word in enumerate(wanted, parser.at)):
+            return False
+        parser.at += len(wanted)
+        return True
+
+    def expect(self, *choices: str) -> str:
+        """Step over one of the choices, which must be next, and return it."""
+        found = next(filter(self.accept, choices), None)
+        if found is None:
+            self.fail(*(words if words[0].isalpha() else f"'{words}'" for words in choices))
+        return found
+
+    def at_end(self) -> bool:
+        return self.next_is(";", "EOF")
+
+    def at_selection(self) -> bool:
+        """Whether the command ends here, or goes on with YIELD, WHERE or RETURN."""
+        return self.at_end() or self.next_is(*_SELECTION)
+
+    # ------------------------------------------------------------------ values
+
+    def string(self) -> str:
+        parser = self.parser
+        if not self.next_is("string"):
+            self.fail("a string in quotes")
+        try:
+            value = unescape_string(parser.values[parser.at])
+        except ValueError:
+            self.fail("a string with valid escapes")
+        parser.at += 1
+        return value
+
+    def text(self) -> Text:
+        """Read a string or a parameter."""
+        return self._parameter() or self.string()
+
+    def identifier(self) -> Text:
+        """Read the name of a user or a role, or a parameter."""
+        if self.parser.kinds[self.parser.at] in ANY_NAMES:
+            return self.parser.any_name("a name")
+        return self._parameter() or self.fail("a name")
+
+    def dashed_name(self) -> Text:
+        """Read a name that may have dots and dashes, such as that of a database; or ``text``."""
+        parser = self.parser
+        if parser.kinds[parser.at] not in _IN_BARE_NAMES:
+            return self.text() if self.next_is("string", "parameter") else self.fail("a name")
+        parts = [parser.values[parser.at]]
+        parser.at += 1
+        while (
+            parser.kinds[parser.at] in _IN_BARE_NAMES
+            and parser.starts[parser.at] == parser.ends[parser.at - 1]
+        ):
+            parts.append(parser.values[parser.at])
+            parser.at += 1
+        return "".join(parts)
+
+    def integer(self, what: str) -> int:
+        parser = self.parser
+        digits = parser.values[parser.at]
+        if self.next_is("string", "parameter") or not digits.isdecimal() or len(digits) > 9:
+            self.fail(what)
+        parser.at += 1
+        return int(digits)
+
+    def list_of(self, read: Callable[[], T]) -> tuple[T, ...]:
+        """Read one or more items with commas between them."""
+        items = [read()]
+        while self.accept(","):
+            items.append(read())
+        return tuple(items)
+
+    def selection(self, what: str) -> ShowCommand | None:
+        """Read YIELD, WHERE and RETURN, if they are next; errors call the rows ``SHOW what``."""
+        if not self.next_is(*_SELECTION):
+            return None
+        parser, begin = self.parser, self.parser.at
+        selection = read_selection(parser, what, Mode.RUN, self._yielded)
+        self._yielded += [variable for _, variable in selection.yields or ()]
+        kinds = parser.kinds[begin : parser.at]
+        if self.at_end() and ("{", "MATCH") in pairwise(kinds):
+            self.error(f"A subquery behind SHOW {what.upper()} cannot read the graph")
+        return selection
+
+    def _parameter(self) -> Parameter | None:
+        parser = self.parser
+        return Parameter(parser.values[parser.at - 1]) if parser.accept("PARAMETER") else None
+
+    # ------------------------------------------------------------------ errors
+
+    def fail(self, *expected: str) -> NoReturn:
+        """The next token is none of those that could stand here."""
+        if self._secret:
+            self.error(f"Expected {' or '.join(expected)}")
+        try:
+            self.parser.fail(*expected)
+        except CypherSyntaxError as error:
+            message = f"{error.message}\nWrite it as: {self._usage}"
+            raise CypherSyntaxError(message, detail=error.detail) from None
+
+    def error(self, problem: str) -> NoReturn:
+        """Refuse the command; ``problem`` must not quote a secret one."""
+        raise UnquotedError(f"{problem}. Write it as: {self._usage}. Nothing was done.") from None

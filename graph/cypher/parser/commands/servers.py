@@ -1,0 +1,137 @@
+"""Commands about servers.
+
+::
+
+    SHOW SERVERS                                     SHOW INSTANCES
+    ADD SERVER 4 AT '10.0.0.4:7001'                  ADD COORDINATOR 4 WITH CONFIG {...}
+            [AS LEARNER | AS WITNESS]                REGISTER INSTANCE instance_4 WITH CONFIG {...}
+    REMOVE SERVER 2                                  REMOVE COORDINATOR 2
+                                                     UNREGISTER INSTANCE instance_2
+    REPLACE SERVER 2 BY 4 AT '10.0.0.4:7001' [AS WITNESS]
+    PROMOTE SERVER 5    DEMOTE SERVER 5    RESTART SERVER 2
+    SET SERVER 2 TO LEADER                           SET INSTANCE instance_2 TO MAIN
+                                                     YIELD LEADERSHIP
+    SHOW RAFT INFO    SHOW STORAGE INFO    SHOW VERSION
+
+Memgraph's spellings stand on the right. The number at the end of an instance's name is the server's
+id. Its address is ``coordinator_server`` of the configuration, or else ``management_server``.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Callable
+from typing import Final
+
+from rayft.graph.cypher.parser.commands.reader import Form, Reader
+from rayft.graph.cypher.syntax.commands import (
+    Action,
+    AddServer,
+    DemoteServer,
+    PromoteServer,
+    RemoveServer,
+    ReplaceServer,
+    RestartServer,
+    ShowRaftInfo,
+    ShowServers,
+    ShowStorageInfo,
+    ShowVersion,
+    TransferTo,
+)
+
+__all__ = ["SERVER_FORMS"]
+
+
+def _server_id(reader: Reader) -> int:
+    """Read a number, or the name of an instance that ends with one."""
+    if reader.keywords[-1] != "INSTANCE":
+        server_id = reader.integer("a server id")
+    else:
+        name = reader.dashed_name()
+        digits = name[len(name.rstrip("0123456789")) :] if isinstance(name, str) else ""
+        if not 1 <= len(digits) <= 9:
+            reader.error("The name does not end in a number, which would be the server's id")
+        server_id = int(digits)
+    if not server_id:
+        reader.error("0 is not a server id: ids count from 1")
+    return server_id
+
+
+def _add(reader: Reader) -> Action:
+    server_id = _server_id(reader)
+    reader.expect("AT")
+    address = reader.string()
+    kind = reader.expect("LEARNER", "WITNESS") if reader.accept("AS") else ""
+    return AddServer(server_id, address, kind == "LEARNER", kind == "WITNESS")
+
+
+def _add_with_config(reader: Reader) -> Action:
+    def entry() -> tuple[str, str]:
+        key = reader.string()
+        reader.expect(":")
+        return key, reader.string()
+
+    server_id = _server_id(reader)
+    reader.expect("WITH CONFIG {")
+    config = dict(reader.list_of(entry))
+    reader.expect("}")
+    address = config.get("coordinator_server") or config.get("management_server")
+    if address is None:
+        reader.error("The configuration has neither coordinator_server nor management_server")
+    return AddServer(server_id, address)
+
+
+def _replace(reader: Reader) -> Action:
+    old_id = _server_id(reader)
+    reader.expect("BY")
+    server_id = _server_id(reader)
+    if old_id == server_id:
+        reader.error("The new server needs an id of its own, one that was never used")
+    reader.expect("AT")
+    return ReplaceServer(old_id, server_id, reader.string(), reader.accept("AS WITNESS"))
+
+
+def _transfer(reader: Reader) -> Action:
+    server_id = _server_id(reader)
+    reader.expect("TO")
+    reader.expect("MAIN" if reader.keywords[-1] == "INSTANCE" else "LEADER")
+    return TransferTo(server_id)
+
+
+def _with_id(action: Callable[[int], Action]) -> Callable[[Reader], Action]:
+    return lambda reader: action(_server_id(reader))
+
+
+def _information(action: Action) -> Callable[[Reader], Action]:
+    def read(reader: Reader) -> Action:
+        reader.accept("ON CURRENT DATABASE")
+        return action
+
+    return read
+
+
+SERVER_FORMS: Final = (
+    Form("SHOW SERVERS|INSTANCES", lambda _: ShowServers()),
+    Form("ADD SERVER", _add, "ADD SERVER 4 AT '10.0.0.4:7001' [AS LEARNER | AS WITNESS]"),
+    Form(
+        "ADD COORDINATOR",
+        _add_with_config,
+        'ADD COORDINATOR 4 WITH CONFIG {"coordinator_server": "10.0.0.4:7001"}',
+    ),
+    Form(
+        "REGISTER INSTANCE",
+        _add_with_config,
+        'REGISTER INSTANCE instance_4 WITH CONFIG {"management_server": "10.0.0.4:7001"}',
+    ),
+    Form("REMOVE SERVER|COORDINATOR", _with_id(RemoveServer), "REMOVE SERVER 2"),
+    Form("UNREGISTER INSTANCE", _with_id(RemoveServer), "UNREGISTER INSTANCE instance_2"),
+    Form("REPLACE SERVER", _replace, "REPLACE SERVER 2 BY 4 AT '10.0.0.4:7001' [AS WITNESS]"),
+    Form("PROMOTE SERVER", _with_id(PromoteServer), "PROMOTE SERVER 5"),
+    Form("DEMOTE SERVER", _with_id(DemoteServer), "DEMOTE SERVER 5"),
+    Form("RESTART SERVER", _with_id(RestartServer), "RESTART SERVER 2"),
+    Form("SET SERVER", _transfer, "SET SERVER 2 TO LEADER"),
+    Form("SET INSTANCE", _transfer, "SET INSTANCE instance_2 TO MAIN"),
+    Form("YIELD LEADERSHIP", lambda _: TransferTo(0)),
+    Form("SHOW RAFT INFO", _information(ShowRaftInfo())),
+    Form("SHOW STORAGE INFO", _information(ShowStorageInfo())),
+    Form("SHOW VERSION", _information(ShowVersion())),
+)

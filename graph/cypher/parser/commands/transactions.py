@@ -1,0 +1,86 @@
+"""Commands about transactions.
+
+::
+
+    SHOW TRANSACTION[S] ['id', ...] [YIELD ... | WHERE ...]
+    TERMINATE TRANSACTION[S] 'id', ... [YIELD ...]
+    SHOW TRANSACTION OUTCOME 'id' [SINCE 'bookmark']
+    BEGIN    COMMIT    ROLLBACK                                                    Memgraph
+
+SHOW and TERMINATE may follow one another if each has YIELD, and see what the earlier ones yielded:
+``SHOW TRANSACTIONS YIELD transactionId AS t WHERE ... TERMINATE TRANSACTIONS t YIELD message``.
+"""
+
+from __future__ import annotations
+
+from typing import Final
+
+from rayft.graph.cypher.parser.commands.reader import Form, Reader
+from rayft.graph.cypher.syntax import Variable
+from rayft.graph.cypher.syntax.commands import (
+    Action,
+    ShowOutcome,
+    ShowTransactions,
+    TerminateTransactions,
+    Text,
+    TransactionControl,
+    TransactionStep,
+)
+
+__all__ = ["TRANSACTION_FORMS"]
+
+_STEPS: Final = [
+    f"{verb} {noun}" for verb in ("SHOW", "TERMINATE") for noun in ("TRANSACTIONS", "TRANSACTION")
+]
+
+
+def _steps(reader: Reader) -> Action | None:
+    steps: list[TransactionStep] = []
+    keywords: str | None = reader.name
+    while keywords is not None:
+        ids = _ids(reader)
+        selection = reader.selection("transactions")
+        steps.append(TransactionStep(keywords.startswith("TERMINATE"), ids, selection))
+        keywords = next(filter(reader.accept, _STEPS), None)
+    selections = [step.selection for step in steps]
+    if len(steps) > 1 and not all(
+        each and (each.yields or each.all_columns) for each in selections
+    ):
+        reader.error("Each of several commands about transactions needs YIELD")
+    if any(step.terminates for step in steps):
+        return TerminateTransactions(tuple(steps))
+    # Before other clauses, SHOW TRANSACTIONS is a clause of a query.
+    return ShowTransactions(tuple(steps)) if reader.at_end() else None
+
+
+def _ids(reader: Reader) -> tuple[Text | Variable | None, ...]:
+    def one() -> Text | Variable | None:
+        if reader.accept("NULL"):
+            return None
+        if reader.next_is("string", "parameter"):
+            return reader.text()
+        return Variable(str(reader.dashed_name()))
+
+    if reader.at_selection() or reader.next_is("SHOW", "TERMINATE"):
+        return ()
+    in_brackets = reader.accept("[")
+    ids = reader.list_of(one)
+    if in_brackets:
+        reader.expect("]")
+    return ids
+
+
+def _outcome(reader: Reader) -> Action:
+    return ShowOutcome(reader.text(), reader.text() if reader.accept("SINCE") else None)
+
+
+TRANSACTION_FORMS: Final = (
+    Form("SHOW TRANSACTION|TRANSACTIONS", _steps, "SHOW TRANSACTIONS ['id', ...] [YIELD ...]"),
+    Form("TERMINATE TRANSACTION|TRANSACTIONS", _steps, "TERMINATE TRANSACTIONS 'id', ..."),
+    Form(
+        "SHOW TRANSACTION OUTCOME",
+        _outcome,
+        "SHOW TRANSACTION OUTCOME 'id' [SINCE 'bookmark']. Both can be parameters",
+    ),
+    Form("BEGIN|COMMIT|ROLLBACK", lambda reader: TransactionControl(reader.name)),
+)

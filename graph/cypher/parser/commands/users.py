@@ -1,0 +1,216 @@
+"""Commands about users.
+
+::
+
+    CREATE [OR REPLACE] USER ada [IF NOT EXISTS] SET PASSWORD 'x' [CHANGE [NOT] REQUIRED]
+                                                 [SET STATUS ACTIVE | SUSPENDED]
+    ... SET ENCRYPTED PASSWORD 'hash'              ... SET AUTH 'native' { SET PASSWORD ... }
+    CREATE USER ada IDENTIFIED BY 'x'                                              Memgraph
+    ALTER USER ada [IF EXISTS] SET PASSWORD 'x' [...], SET PASSWORD CHANGE REQUIRED, SET STATUS ...
+    SET PASSWORD FOR ada TO 'x'                                                    Memgraph
+    ALTER CURRENT USER SET PASSWORD FROM 'old' TO 'new'
+    SET PASSWORD TO 'new' REPLACE 'old'                                            Memgraph
+    RENAME USER ada [IF EXISTS] TO countess        DROP USER ada [IF EXISTS]
+    GRANT ROLE[S] editor, ... TO ada, ...          REVOKE ROLE[S] editor, ... FROM ada, ...
+    SHOW USERS [WITH AUTH] [AS COMMANDS]           SHOW CURRENT USER
+    SHOW [ALL | POPULATED] ROLES [WITH USERS] [AS COMMANDS]
+    SHOW CURRENT ROLE[S]                                                           Memgraph
+    SHOW PRIVILEGES     SHOW ROLE[S] editor, ... PRIVILEGES     SHOW USER[S] [ada, ...] PRIVILEGES
+
+Names and passwords may be parameters. All these forms are secret: no error quotes the text.
+"""
+
+from __future__ import annotations
+
+from dataclasses import replace
+from typing import Final, NoReturn
+
+from rayft.graph.cypher.parser.commands.reader import Form, Reader
+from rayft.graph.cypher.syntax.commands import (
+    Action,
+    AlterUser,
+    ChangeOwnPassword,
+    CreateUser,
+    DropUser,
+    GrantRoles,
+    RenameUser,
+    RevokeRoles,
+    ShowCurrentUser,
+    ShowOwnPrivileges,
+    ShowOwnRoles,
+    ShowPrivileges,
+    ShowRoles,
+    ShowUserCommands,
+    ShowUsers,
+    Text,
+    UserSettings,
+)
+
+__all__ = ["USER_FORMS"]
+
+
+def _create(reader: Reader) -> Action:
+    name, if_not_exists = reader.identifier(), reader.accept("IF NOT EXISTS")
+    if reader.accept("IDENTIFIED BY"):
+        settings = UserSettings(reader.text(), change_required=False)
+    else:
+        settings = _settings(reader)
+    if settings.password is None:
+        reader.fail("SET PASSWORD")
+    return CreateUser(name, settings, "REPLACE" in reader.keywords, if_not_exists)
+
+
+def _alter(reader: Reader) -> Action:
+    name, if_exists = reader.identifier(), reader.accept("IF EXISTS")
+    return AlterUser(name, _settings(reader), if_exists)
+
+
+def _settings(reader: Reader) -> UserSettings:
+    """Read one or more SET clauses."""
+    settings, in_braces = UserSettings(), False
+    while reader.accept("SET"):
+        if not in_braces and reader.accept("AUTH"):
+            reader.accept("PROVIDER")
+            if reader.string() != "native":
+                reader.error("There is no other provider than SET AUTH 'native' { ... }")
+            reader.expect("{")
+            in_braces = True
+            continue
+        if reader.accept("STATUS"):
+            suspended = reader.expect("ACTIVE", "SUSPENDED") == "SUSPENDED"
+            settings = replace(settings, suspended=suspended)
+        else:
+            settings = _password(reader, settings)
+        in_braces = in_braces and not reader.accept("}")
+    if in_braces or settings == UserSettings():
+        reader.fail("'}'" if in_braces else "SET")
+    return settings
+
+
+def _password(reader: Reader, settings: UserSettings) -> UserSettings:
+    encrypted = not reader.accept("PLAINTEXT") and reader.accept("ENCRYPTED")
+    reader.expect("PASSWORD")
+    if not reader.next_is("CHANGE"):
+        settings = replace(settings, password=reader.text(), encrypted=encrypted)
+    if reader.accept("CHANGE"):
+        required = reader.expect("REQUIRED", "NOT REQUIRED") == "REQUIRED"
+        settings = replace(settings, change_required=required)
+    return settings
+
+
+def _alter_own_password(reader: Reader) -> Action:
+    reader.expect("SET PASSWORD FROM")
+    old = reader.text()
+    reader.expect("TO")
+    return ChangeOwnPassword(old, reader.text())
+
+
+def _set_password(reader: Reader) -> Action:
+    if reader.expect("FOR", "TO") == "FOR":
+        name = reader.identifier()
+        reader.expect("TO")
+        return AlterUser(name, UserSettings(reader.text()))
+    new = reader.text()
+    reader.expect("REPLACE")
+    return ChangeOwnPassword(reader.text(), new)
+
+
+def _rename(reader: Reader) -> Action:
+    name, if_exists = reader.identifier(), reader.accept("IF EXISTS")
+    reader.expect("TO")
+    return RenameUser(name, reader.identifier(), if_exists)
+
+
+def _drop(reader: Reader) -> Action:
+    return DropUser(reader.identifier(), reader.accept("IF EXISTS"))
+
+
+def _grant(reader: Reader) -> Action:
+    roles = reader.list_of(reader.identifier)
+    reader.expect("TO")
+    return GrantRoles(roles, reader.list_of(reader.identifier))
+
+
+def _revoke(reader: Reader) -> Action:
+    roles = reader.list_of(reader.identifier)
+    reader.expect("FROM")
+    return RevokeRoles(roles, reader.list_of(reader.identifier))
+
+
+def _show_users(reader: Reader) -> Action:
+    with_auth = reader.accept("WITH AUTH")
+    if _as_commands(reader):
+        return ShowUserCommands(with_auth)
+    if with_auth or reader.at_selection():
+        return ShowUsers(with_auth)
+    if reader.accept("PRIVILEGES") or reader.accept("PRIVILEGE"):
+        return ShowOwnPrivileges()
+    return ShowPrivileges(users=_names_before_privileges(reader))
+
+
+def _show_roles(reader: Reader) -> Action:
+    if not reader.at_selection() and not reader.next_is("WITH", "AS"):
+        return ShowPrivileges(roles=_names_before_privileges(reader))
+    with_users = reader.accept("WITH USERS") or reader.accept("WITH USER")
+    return ShowRoles("POPULATED" in reader.keywords, with_users, _as_commands(reader))
+
+
+def _names_before_privileges(reader: Reader) -> tuple[Text, ...]:
+    names = reader.list_of(reader.identifier)
+    reader.expect("PRIVILEGES", "PRIVILEGE")
+    return names
+
+
+def _as_commands(reader: Reader) -> bool:
+    return reader.accept("AS COMMANDS") or reader.accept("AS COMMAND")
+
+
+def _built_in(reader: Reader) -> NoReturn:
+    reader.error("Roles and their rights are built in")
+
+
+_CREATE: Final = (
+    "CREATE [OR REPLACE] USER name [IF NOT EXISTS] SET PASSWORD 'password' [CHANGE [NOT] REQUIRED] "
+    "[SET STATUS ACTIVE | SUSPENDED]"
+)
+_ALTER: Final = (
+    "ALTER USER name [IF EXISTS] SET PASSWORD 'password' [CHANGE [NOT] REQUIRED], or SET STATUS "
+    "ACTIVE | SUSPENDED"
+)
+_GRANT: Final = "GRANT ROLE role, ... TO name, ..."
+_FORMS: Final = (
+    Form("CREATE USER", _create, _CREATE),
+    Form("CREATE OR REPLACE USER", _create, _CREATE),
+    Form("ALTER USER", _alter, _ALTER),
+    Form(
+        "ALTER CURRENT USER",
+        _alter_own_password,
+        "ALTER CURRENT USER SET PASSWORD FROM 'old' TO 'new'",
+    ),
+    Form(
+        "SET PASSWORD",
+        _set_password,
+        "SET PASSWORD FOR name TO 'password', or SET PASSWORD TO 'new' REPLACE 'old'",
+    ),
+    Form("RENAME USER", _rename, "RENAME USER name [IF EXISTS] TO new_name"),
+    Form("DROP USER", _drop, "DROP USER name [IF EXISTS]"),
+    Form("GRANT ROLE|ROLES", _grant, _GRANT),
+    Form("REVOKE ROLE|ROLES", _revoke, "REVOKE ROLE role, ... FROM name, ..."),
+    Form("GRANT|REVOKE|DENY", _built_in, _GRANT),
+    Form("CREATE|ALTER|RENAME|DROP ROLE", _built_in, _GRANT),
+    Form("CREATE OR REPLACE ROLE", _built_in, _GRANT),
+    Form("SHOW CURRENT USER", lambda _: ShowCurrentUser()),
+    Form("SHOW CURRENT ROLE|ROLES", lambda _: ShowOwnRoles()),
+    Form(
+        "SHOW USER|USERS",
+        _show_users,
+        "SHOW USERS [WITH AUTH] [AS COMMANDS], or SHOW USER [name] PRIVILEGES",
+    ),
+    Form(
+        "SHOW [ALL|POPULATED] ROLE|ROLES",
+        _show_roles,
+        "SHOW ROLES [WITH USERS] [AS COMMANDS], or SHOW ROLE name PRIVILEGES",
+    ),
+    Form("SHOW [ALL] PRIVILEGE|PRIVILEGES", lambda _: ShowPrivileges()),
+)
+USER_FORMS: Final = tuple(replace(form, secret=True) for form in _FORMS)

@@ -1,0 +1,337 @@
+"""Commands: statements about servers, users, transactions and databases.
+
+The engine does not run them. A gateway does, as ``actors/statements/rules.py`` says.
+
+``str()`` of an action about servers gives the spelling that servers of all releases read.
+"""
+
+from __future__ import annotations
+
+from dataclasses import dataclass, field
+from typing import Any, TypeAlias
+
+from rayft.graph.cypher.syntax.expressions import Parameter, Variable
+from rayft.graph.cypher.syntax.statements import Mode, ShowCommand
+
+# A name or a string as it is written, or the parameter that holds it.
+Text: TypeAlias = str | Parameter
+
+
+class Action:
+    """What a command asks for."""
+
+    __slots__ = ()
+
+
+@dataclass(frozen=True, slots=True)
+class Command:
+    """A whole statement.
+
+    ``name`` is its first keywords, such as ``CREATE USER``. ``selection`` is the YIELD, WHERE and
+    RETURN that apply to its rows. ``version`` is that of Cypher, if the text names one. ``secret``
+    says that the text may hold a password.
+    """
+
+    action: Action
+    name: str
+    text: str = field(repr=False)
+    selection: ShowCommand | None = None
+    mode: Mode = Mode.RUN
+    version: str = ""
+    secret: bool = False
+
+
+# ----------------------------------------------------------------------------- servers
+
+
+@dataclass(frozen=True, slots=True)
+class ShowServers(Action):
+    def __str__(self) -> str:
+        return "SHOW SERVERS"
+
+
+@dataclass(frozen=True, slots=True)
+class AddServer(Action):
+    server_id: int
+    address: str
+    learner: bool = False
+    witness: bool = False
+
+    def __str__(self) -> str:
+        kind = " AS LEARNER" if self.learner else " AS WITNESS" if self.witness else ""
+        return f"ADD SERVER {self.server_id} AT {self.address!r}{kind}"
+
+
+@dataclass(frozen=True, slots=True)
+class ReplaceServer(Action):
+    old_id: int
+    server_id: int
+    address: str
+    witness: bool = False
+
+    def __str__(self) -> str:
+        kind = " AS WITNESS" if self.witness else ""
+        return f"REPLACE SERVER {self.old_id} BY {self.server_id} AT {self.address!r}{kind}"
+
+
+@dataclass(frozen=True, slots=True)
+class RemoveServer(Action):
+    server_id: int
+
+    def __str__(self) -> str:
+        return f"REMOVE SERVER {self.server_id}"
+
+
+@dataclass(frozen=True, slots=True)
+class PromoteServer(Action):
+    server_id: int
+
+    def __str__(self) -> str:
+        return f"PROMOTE SERVER {self.server_id}"
+
+
+@dataclass(frozen=True, slots=True)
+class DemoteServer(Action):
+    server_id: int
+
+    def __str__(self) -> str:
+        return f"DEMOTE SERVER {self.server_id}"
+
+
+@dataclass(frozen=True, slots=True)
+class RestartServer(Action):
+    server_id: int
+
+    def __str__(self) -> str:
+        return f"RESTART SERVER {self.server_id}"
+
+
+@dataclass(frozen=True, slots=True)
+class TransferTo(Action):
+    """Transfer leadership to a server; with the id 0, to the one that is most up to date."""
+
+    server_id: int
+
+    def __str__(self) -> str:
+        return f"SET SERVER {self.server_id} TO LEADER" if self.server_id else "YIELD LEADERSHIP"
+
+
+ServerAction: TypeAlias = (
+    ShowServers
+    | AddServer
+    | ReplaceServer
+    | RemoveServer
+    | PromoteServer
+    | DemoteServer
+    | RestartServer
+    | TransferTo
+)
+
+
+@dataclass(frozen=True, slots=True)
+class ShowRaftInfo(Action):
+    pass
+
+
+@dataclass(frozen=True, slots=True)
+class ShowStorageInfo(Action):
+    pass
+
+
+@dataclass(frozen=True, slots=True)
+class ShowVersion(Action):
+    pass
+
+
+# ----------------------------------------------------------------------------- users
+
+
+@dataclass(frozen=True, slots=True)
+class UserSettings:
+    """The SET clauses of CREATE USER and ALTER USER. None stands for a clause that is left out."""
+
+    password: Text | None = field(default=None, repr=False)
+    encrypted: bool = False  # ``password`` is a hash
+    change_required: bool | None = None
+    suspended: bool | None = None
+
+
+@dataclass(frozen=True, slots=True)
+class CreateUser(Action):
+    name: Text
+    settings: UserSettings
+    replaces: bool = False
+    if_not_exists: bool = False
+
+
+@dataclass(frozen=True, slots=True)
+class AlterUser(Action):
+    name: Text
+    settings: UserSettings
+    if_exists: bool = False
+
+
+@dataclass(frozen=True, slots=True)
+class ChangeOwnPassword(Action):
+    old: Text = field(repr=False)
+    new: Text = field(repr=False)
+
+
+@dataclass(frozen=True, slots=True)
+class RenameUser(Action):
+    name: Text
+    new_name: Text
+    if_exists: bool = False
+
+
+@dataclass(frozen=True, slots=True)
+class DropUser(Action):
+    name: Text
+    if_exists: bool = False
+
+
+@dataclass(frozen=True, slots=True)
+class GrantRoles(Action):
+    roles: tuple[Text, ...]
+    users: tuple[Text, ...]
+
+
+@dataclass(frozen=True, slots=True)
+class RevokeRoles(Action):
+    roles: tuple[Text, ...]
+    users: tuple[Text, ...]
+
+
+@dataclass(frozen=True, slots=True)
+class ShowUsers(Action):
+    with_auth: bool = False
+
+
+@dataclass(frozen=True, slots=True)
+class ShowUserCommands(Action):
+    """SHOW USERS AS COMMANDS, whose rows hold the hashes of passwords."""
+
+    with_auth: bool = False
+
+
+@dataclass(frozen=True, slots=True)
+class ShowRoles(Action):
+    populated: bool = False  # only roles that some user has
+    with_users: bool = False
+    as_commands: bool = False
+
+
+@dataclass(frozen=True, slots=True)
+class ShowPrivileges(Action):
+    """The privileges of these users, or of these roles; with neither, those of all roles."""
+
+    users: tuple[Text, ...] = ()
+    roles: tuple[Text, ...] = ()
+
+
+@dataclass(frozen=True, slots=True)
+class ShowCurrentUser(Action):
+    pass
+
+
+@dataclass(frozen=True, slots=True)
+class ShowOwnRoles(Action):
+    pass
+
+
+@dataclass(frozen=True, slots=True)
+class ShowOwnPrivileges(Action):
+    pass
+
+
+# ----------------------------------------------------------------------------- transactions
+
+
+@dataclass(frozen=True, slots=True)
+class TransactionControl(Action):
+    """BEGIN, COMMIT or ROLLBACK as a statement, as Memgraph's clients send them."""
+
+    keyword: str
+
+
+@dataclass(frozen=True, slots=True)
+class ShowOutcome(Action):
+    transaction_id: Text
+    since: Text | None = None  # a bookmark
+
+
+@dataclass(frozen=True, slots=True)
+class TransactionStep:
+    """One SHOW TRANSACTIONS or TERMINATE TRANSACTIONS of a statement that may have several.
+
+    A variable among ``ids`` is a column of an earlier step, or else an id without quotes. None is
+    the literal null.
+    """
+
+    terminates: bool
+    ids: tuple[Text | Variable | None, ...]
+    selection: ShowCommand | None
+
+
+@dataclass(frozen=True, slots=True)
+class ShowTransactions(Action):
+    steps: tuple[TransactionStep, ...]
+
+
+@dataclass(frozen=True, slots=True)
+class TerminateTransactions(Action):
+    """At least one of the steps terminates."""
+
+    steps: tuple[TransactionStep, ...]
+
+
+# ----------------------------------------------------------------------------- databases
+
+
+@dataclass(frozen=True, slots=True)
+class ShowDatabases(Action):
+    names: tuple[Text, ...] = ()  # empty: all
+
+
+@dataclass(frozen=True, slots=True)
+class SetChangeCapture(Action):
+    """ALTER DATABASE with the option txLogEnrichment."""
+
+    database: Text
+    if_exists: bool
+    mode: Text
+
+
+@dataclass(frozen=True, slots=True)
+class SetDefaultLanguage(Action):
+    database: Text
+    if_exists: bool
+    version: int
+
+
+@dataclass(frozen=True, slots=True)
+class BackupDatabase(Action):
+    pass
+
+
+@dataclass(frozen=True, slots=True)
+class BackupLog(Action):
+    pass
+
+
+@dataclass(frozen=True, slots=True)
+class RestoreDatabase(Action):
+    step: str  # BEGIN, END or CANCEL
+
+
+@dataclass(frozen=True, slots=True)
+class RestorePart(Action):
+    pass
+
+
+@dataclass(frozen=True, slots=True)
+class NoEffect(Action):
+    """A command of Memgraph that asks for what always holds here, and its answer."""
+
+    columns: tuple[str, ...] = ()
+    rows: tuple[tuple[Any, ...], ...] = ()
