@@ -163,6 +163,8 @@ def _show_measured(node: dict[str, Any], measured: Measured, profile: Profile) -
 def _name(node: p.Plan) -> str:
     if isinstance(node, p.Expand) and node.into:
         return "Expand(Into)"
+    if isinstance(node, p.Top) and node.presorted:
+        return "PartialTop"
     if isinstance(node, p.VariableExpand) and node.reach:
         return "VarLengthExpand(Pruning)"
     if isinstance(node, _INDEXED):
@@ -252,20 +254,24 @@ def _index_tests(
         return [f"{node.key} IN {shown(node.values)}"]
     if isinstance(node, p.IndexSearch):
         return [f"{node.key} {node.comparison} {shown(node.value)}"]
-    tests = [f"{k} = {shown(v)}" for k, v in zip(node.keys, node.equal, strict=False)]
-    keys = node.keys[len(node.equal) :]
-    for sign, bound, ties, inclusive in (
-        (">", node.low, node.low_ties, node.low_inclusive),
-        ("<", node.high, node.high_ties, node.high_inclusive),
+    tests = _range_tests(node.keys, node.range)
+    if node.branches:
+        branches = [" AND ".join(_range_tests(node.keys, branch)) for branch in node.branches]
+        tests.append(" OR ".join(branches))
+    return tests or list(node.keys)
+
+
+def _range_tests(keys: tuple[str, ...], part: p.KeyRange) -> list[str]:
+    tests = [] if part.guard is None else [shown(part.guard)]
+    tests += [f"{k} = {shown(v)}" for k, v in zip(keys, part.equal, strict=False)]
+    for comparison, value in (
+        (">=" if part.low_inclusive else ">", part.low),
+        ("<=" if part.high_inclusive else "<", part.high),
+        ("STARTS WITH", part.prefix),
     ):
-        if bound is not None:
-            left, right = ", ".join(keys[: 1 + len(ties)]), ", ".join(map(shown, (bound, *ties)))
-            if ties:
-                left, right = f"({left})", f"({right})"
-            tests.append(f"{left} {sign}{'=' if inclusive else ''} {right}")
-    if node.prefix is not None:
-        tests.append(f"{keys[0]} STARTS WITH {shown(node.prefix)}")
-    return tests or list(keys)
+        if value is not None:
+            tests.append(f"{keys[len(part.equal)]} {comparison} {shown(value)}")
+    return tests
 
 
 def _item(name: str, expression: s.Expression) -> str:

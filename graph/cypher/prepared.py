@@ -121,8 +121,9 @@ class Shape:
 
     def _planned(self, root: Root) -> Executable:
         assert isinstance(self.statement, Query)
-        planned = plan_query(self.statement, statistics_of(root), self.procedures)
-        plan = rewrite_plan(planned.plan, planned.fields)
+        statistics = statistics_of(root)
+        planned = plan_query(self.statement, statistics, self.procedures)
+        plan = rewrite_plan(planned.plan, planned.fields, statistics)
         return Executable(
             plan,
             compile_plan(plan, self.procedures, self.functions),

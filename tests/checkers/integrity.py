@@ -301,8 +301,8 @@ class _Audit:
             below = [node for key in keys if key < middle for node in wanted[key]]
             above = [node for key in keys if not key < middle for node in wanted[key]]
             for what, shape, ids in (
-                ("below", RangeShape(high=1), below),
-                ("from", RangeShape(low=1, low_inclusive=True), above),
+                ("below", RangeShape(high=True), below),
+                ("from", RangeShape(low=True, low_inclusive=True), above),
             ):
                 found = list(self.root.index_walk(info, shape, [middle]))
                 self._equal(f"index {info.name!r}, {what} {middle!r}", found, ids)

@@ -31,6 +31,7 @@ from rayft.graph.storage.digest import digest
 from rayft.graph.storage.store import IdAllocator, Root
 from rayft.graph.storage.write_set_codec import decode, encode
 from rayft.graph.values import Node, Path, Relationship
+from tests.differential.ordered import SORTED, ordered_read
 from tests.differential.queries import Maker
 from tests.differential.shapes import shaped
 
@@ -44,12 +45,14 @@ _INDEXES = (
     "CREATE INDEX FOR (n:C) ON (n.k)",
     "CREATE INDEX FOR (n:C) ON (n.k, n.s)",
     "CREATE CONSTRAINT FOR (n:C) REQUIRE n.i IS UNIQUE",
+    "CREATE INDEX FOR (n:C) ON (n.k, n.s, n.i)",
     "CREATE TEXT INDEX FOR (n:A) ON (n.s)",
     "CREATE INDEX FOR (n:B) ON (n.s)",
     "CREATE INDEX FOR ()-[r:R]-() ON (r.w)",
     "CREATE INDEX FOR ()-[r:S]-() ON (r.w)",
 )
 _QUERIES_OF_A_GRAPH = 8
+_ORDERED_QUERIES = 6
 
 
 class Difference(AssertionError):
@@ -119,7 +122,7 @@ def _invented(root: Root, seed: int) -> Statistics:
 def _engine_of(way: Way, seed: int) -> Iterator[Engine]:
     with ExitStack() as stack:
         if not way.rules:
-            stack.enter_context(patch.object(prepared, "rewrite_plan", lambda plan, names: plan))
+            stack.enter_context(patch.object(prepared, "rewrite_plan", lambda plan, *_: plan))
         for owner, name, plain in _LITERAL if way.literal else ():
             stack.enter_context(patch.object(owner, name, plain))
         if way.staged:
@@ -184,16 +187,19 @@ def check_seed(seed: int) -> int:
     root, ids = random_graph(random)
     roots = {False: root, True: _with_indexes(root)}
     with_rows = 0
-    for number in range(_QUERIES_OF_A_GRAPH):
+    for number in range(_QUERIES_OF_A_GRAPH + _ORDERED_QUERIES):
         x = random.randint(0, 6)
-        writes = number % 4 == 3
+        writes = number % 4 == 3 and number < _QUERIES_OF_A_GRAPH
         maker = Maker(random)
         text = maker.write() if writes else maker.read() if number % 2 else shaped(random)
+        ways: tuple[Way, ...] = _WAYS
+        if number >= _QUERIES_OF_A_GRAPH:
+            text, ways = ordered_read(random), (_PLAIN, *[way for way in _WAYS if way.indexes])
         answers = []
-        for way in _WAYS:
+        for way in ways:
             with _engine_of(way, seed) as engine:
                 answers.append(_answer(engine, roots[way.indexes], ids, text, way, x, writes))
-        for way, answer in zip(_WAYS, answers, strict=True):
+        for way, answer in zip(ways, answers, strict=True):
             if answer != answers[0]:
                 raise Difference(
                     f"seed {seed}, $x = {x}:\n  {text}\n"
@@ -212,7 +218,7 @@ def _answer(
     x: int,
     writes: bool,
 ) -> tuple[Any, ...]:
-    """The rows as a bag; for a write the graph afterwards, too."""
+    """The rows, as a bag unless they are sorted; for a write the graph afterwards, too."""
     try:
         after, rows, write_set = _run(engine, root, ids, text, way, x)
     except (
@@ -224,7 +230,8 @@ def _answer(
         ValueError,
     ) as error:
         raise Difference(f"a query that should run failed: {error!r}\n  {text}") from error
-    answer = sorted(Counter(repr(_plain(row)) for row in rows).items())
+    shown = [repr(_plain(row)) for row in rows]
+    answer: list[Any] = shown if text.startswith(SORTED) else sorted(Counter(shown).items())
     if not writes:
         return (answer,)
     replayed = root.fork()

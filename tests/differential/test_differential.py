@@ -17,7 +17,7 @@ def test_all_ways_give_the_same_answer(first: int) -> None:
 
 
 def test_a_wrong_rewrite_is_noticed(monkeypatch: pytest.MonkeyPatch) -> None:
-    def without_filters(plan: Plan, names: tuple[str, ...]) -> Plan:
+    def without_filters(plan: Plan, *_: object) -> Plan:
         return bottom_up(plan, lambda node: node.input if isinstance(node, Filter) else node)
 
     monkeypatch.setattr(prepared, "rewrite_plan", without_filters)

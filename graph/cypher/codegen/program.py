@@ -61,7 +61,7 @@ _KNOWN_FIELDS: dict[type, str] = {
     p.IndexIn: "variable label key values entity",
     p.IndexRange: (
         "variable label keys equal low low_inclusive high high_inclusive entity "
-        "prefix low_ties high_ties descending missing ordered"
+        "prefix branches descending missing ordered"
     ),
     p.IndexSeek: "variable label keys values unique entity",
     p.Limit: "limit skip exhaust",

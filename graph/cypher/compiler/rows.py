@@ -117,7 +117,8 @@ def _top(compiler: Compiler, plan: p.Top, outer: Columns) -> tuple[Operator, Col
     source, columns = compiler.compile(plan.input, outer)
     limit = compiler.expression(plan.limit, {})
     skip = compiler.optional(plan.skip, {})
-    return sorting.TopOperator(source, plan.items, limit, skip), columns
+    streams = streams_in_order(plan.input, renumbered=False)
+    return sorting.TopOperator(source, plan.items, limit, skip, plan.presorted, streams), columns
 
 
 def _limit(compiler: Compiler, plan: p.Limit, outer: Columns) -> tuple[Operator, Columns]:

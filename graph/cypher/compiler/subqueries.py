@@ -4,7 +4,7 @@ from __future__ import annotations
 
 from rayft.graph.cypher import plan as p
 from rayft.graph.cypher.compiler.base import Columns, Compiler, Methods
-from rayft.graph.cypher.operators import subquery
+from rayft.graph.cypher.operators import apply, subquery
 from rayft.graph.cypher.operators.base import Operator
 from rayft.graph.cypher.rules.row_order import is_constant
 from rayft.graph.values.vector import Kind
@@ -43,7 +43,15 @@ def _row_order(compiler: Compiler, plan: p.RowOrder, outer: Columns) -> tuple[Op
     return subquery.RowOrderOperator(source), columns
 
 
+def _keep_order(compiler: Compiler, plan: p.KeepOrder, outer: Columns) -> tuple[Operator, Columns]:
+    source, columns = compiler.compile(plan.input, outer)
+    inner, given = compiler.inner(plan.inner, columns, plan.row)
+    kept = {name: kind for name, kind in given.items() if name != plan.row}
+    return apply.KeepOrderOperator(source, inner, plan.row), kept
+
+
 METHODS: Methods = {
+    p.KeepOrder: _keep_order,
     p.Apply: _apply,
     p.RowOrder: _row_order,
 }

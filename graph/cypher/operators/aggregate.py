@@ -62,7 +62,7 @@ class AggregationOperator(Operator):
             _, count = grouper.assign([outer.columns[name] for name in carried], outer.length)
         states = [column.aggregate.create(execution.budget) for column in self.aggregates]
         budget = execution.budget
-        for chunk in self.input.stream(execution):
+        for chunk in self.input.stream(execution.limited(0)):
             budget.check()
             lent, holdings = budget.lent_bytes, budget.holdings
             keys = [key.grouped(chunk, context) for _, key in self.keys]

@@ -13,17 +13,25 @@ from typing import Any
 import numpy as np
 
 from rayft.graph.cypher.operators.base import (
+    FEW_ROWS,
     Execution,
     Operator,
     arange,
     concat_chunks,
+    growing,
     pick,
+    slices,
 )
-from rayft.graph.cypher.runtime.budget import vector_bytes
+from rayft.graph.cypher.runtime.budget import chunk_bytes, vector_bytes
 from rayft.graph.cypher.runtime.references import boxed
 from rayft.graph.values.vector import BoolArray, Chunk, IntArray, Kind, Vector
 
-__all__ = ["OptionalOperator", "RollUpOperator", "SemiApplyOperator"]
+__all__ = ["KeepOrderOperator", "OptionalOperator", "RollUpOperator", "SemiApplyOperator"]
+
+# Rows that are held to be put in order. If a chunk gives more, its halves are run on their own.
+_ORDERED_ROWS_MAX = 65_536
+# Fewer rows are sooner passed over than an inner plan is begun anew.
+_RESTART_ROWS = 128
 
 
 def _inner(execution: Execution, inner: Operator, row: str, chunk: Chunk) -> Iterator[Chunk]:
@@ -45,7 +53,7 @@ class OptionalOperator(Operator):
         self.nulls = nulls
 
     def run(self, execution: Execution) -> Iterator[Chunk]:
-        for chunk in self.input.stream(execution):
+        for chunk in growing(self.input.stream(execution), execution, FEW_ROWS):
             execution.budget.check()
             found = np.zeros(chunk.length, dtype=np.bool_)
             last: Chunk | None = None
@@ -78,6 +86,46 @@ class OptionalOperator(Operator):
             yield rest
 
 
+class KeepOrderOperator(Operator):
+    """The rows of the inner plan, in the order of the input rows that they belong to."""
+
+    __slots__ = ("inner", "input", "row")
+
+    def __init__(self, input: Operator, inner: Operator, row: str) -> None:
+        self.input = input
+        self.inner = inner
+        self.row = row
+
+    def run(self, execution: Execution) -> Iterator[Chunk]:
+        for chunk in growing(self.input.stream(execution), execution):
+            for found in self._ordered(execution, chunk):
+                columns = {name: v for name, v in found.columns.items() if name != self.row}
+                yield Chunk(columns, found.length)
+
+    def _ordered(self, execution: Execution, chunk: Chunk) -> Iterator[Chunk]:
+        if chunk.length == 1:
+            yield from _inner(execution, self.inner, self.row, chunk)
+            return
+        budget, held = execution.budget, []
+        used, rows = budget.used_bytes, 0
+        for found in _inner(execution.limited(0), self.inner, self.row, chunk):
+            budget.check()
+            budget.charge(chunk_bytes(found))
+            held.append(found)
+            rows += found.length
+            if rows > _ORDERED_ROWS_MAX:
+                break
+        budget.release(budget.used_bytes - used)
+        if rows > _ORDERED_ROWS_MAX:
+            held.clear()
+            for half in slices(chunk, (chunk.length + 1) // 2):
+                yield from self._ordered(execution, half)
+        elif held:
+            whole = concat_chunks(held)
+            order = np.argsort(whole.columns[self.row].data, kind="stable")
+            yield from slices(whole.take(order, rows), execution.chunk_rows)
+
+
 class SemiApplyOperator(Operator):
     """Input rows for which the inner plan gives a row, or (``negated``) none."""
 
@@ -94,7 +142,7 @@ class SemiApplyOperator(Operator):
         self.negated = negated
 
     def run(self, execution: Execution) -> Iterator[Chunk]:
-        for chunk in self.input.stream(execution):
+        for chunk in growing(self.input.stream(execution), execution, FEW_ROWS):
             execution.budget.check()
             found = exists(execution, self.inner, self.row, chunk, self.ordered)
             mask = ~found if self.negated else found
@@ -108,23 +156,25 @@ def exists(
 ) -> BoolArray:
     """For which rows the inner plan gives anything; stops as soon as it has for all.
 
-    ``ordered``: it gives rows in the order of its argument. Then a row that fills a whole chunk
+    ``ordered``: it gives rows in the order of its argument. Then a row that fills a large chunk
     after it has been found is left there, and the plan begins anew behind it: a hub with a million
-    relationships costs no more than two chunks.
+    relationships costs no more than two chunks. For a single row, and behind such a hub, the plan
+    begins with small pieces of work.
     """
     budget, found = execution.budget, np.zeros(chunk.length, dtype=np.bool_)
-    start, used = 0, budget.used_bytes
+    start, used, many = 0, budget.used_bytes, min(_RESTART_ROWS, execution.chunk_rows // 2)
     while start < chunk.length:
         part = chunk.slice(start, chunk.length) if start else chunk
         begun, last = start, -1
-        for result in _inner(execution, inner, row, part):
+        soon = start > 0 or part.length == 1
+        for result in _inner(execution.limited(int(soon)), inner, row, part):
             budget.check()
             rows = result.columns[row].data
             found[rows + begun] = True
             if found.all():
                 start = begun
                 break
-            if ordered and rows[0] == last == rows[-1]:
+            if ordered and rows[0] == last == rows[-1] and len(rows) >= many:
                 start = begun + last + 1
                 break
             last = int(rows[-1])
@@ -161,10 +211,10 @@ class RollUpOperator(Operator):
 
     def run(self, execution: Execution) -> Iterator[Chunk]:
         budget = execution.budget
-        for chunk in self.input.stream(execution):
+        for chunk in growing(self.input.stream(execution), execution, FEW_ROWS):
             budget.check()
             lent = budget.lent_bytes
-            column = self._column(execution, chunk)
+            column = self._column(execution.limited(0), chunk)
             lent, holdings = budget.lent_bytes - lent, budget.holdings
             yield chunk.with_columns({self.name: column})
             budget.returned(lent, holdings)

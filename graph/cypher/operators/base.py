@@ -28,6 +28,7 @@ if TYPE_CHECKING:
     from rayft.graph.cypher.operators.writer import Writer
 
 __all__ = [
+    "FEW_ROWS",
     "ArgumentOperator",
     "Execution",
     "Operator",
@@ -44,6 +45,8 @@ __all__ = [
 
 # The input of a statement that stands alone.
 ONE_ROW = Chunk({}, 1)
+# Work on so many rows costs most operators little more than work on one.
+FEW_ROWS = 64
 # By how much each piece of work below a LIMIT is larger than the one before.
 _GROWTH = 4
 

@@ -14,6 +14,7 @@ import numpy as np
 
 from rayft.graph.cypher.expressions.labels import given_names
 from rayft.graph.cypher.operators.base import (
+    FEW_ROWS,
     Execution,
     Operator,
     entity_ids,
@@ -258,7 +259,7 @@ class ExpandIntoOperator(Operator):
 
     def run(self, execution: Execution) -> Iterator[Chunk]:
         root, size = execution.context.root, execution.chunk_rows
-        for chunk in self.input.stream(execution):
+        for chunk in growing(self.input.stream(execution), execution, FEW_ROWS):
             execution.budget.check()
             sources, source_valid = entity_ids(chunk.columns[self.source], Kind.NODE)
             targets, target_valid = entity_ids(chunk.columns[self.target], Kind.NODE)

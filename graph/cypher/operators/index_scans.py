@@ -15,6 +15,7 @@ import numpy as np
 from neo4j.spatial import Point
 
 from rayft.graph.cypher.operators.base import (
+    FEW_ROWS,
     Execution,
     Operator,
     growing,
@@ -23,6 +24,7 @@ from rayft.graph.cypher.operators.base import (
     pick,
     slices,
 )
+from rayft.graph.cypher.operators.scans import cross
 from rayft.graph.cypher.runtime.evaluation import Compiled
 from rayft.graph.cypher.runtime.references import boxed
 from rayft.graph.cypher.runtime.semantics import as_list, group_key
@@ -43,7 +45,6 @@ __all__ = [
 
 _TAKEN: dict[str, type] = {TEXT: str, POINT: Point}
 # Below a LIMIT, keys are read one by one and in pages if each has so many entities on average.
-# Else they are looked up so many at a time, at first.
 _PAGED_ROWS = 64
 
 
@@ -147,17 +148,18 @@ class IndexSeekOperator(_RowsOperator):
         root = context.root
         index = members.index(root)
         fixed = all(value.fixed(context) for value in self.given)
-        for chunk in growing(self.input.stream(execution), execution, _PAGED_ROWS):
+        for chunk in growing(self.input.stream(execution), execution, FEW_ROWS):
             execution.budget.check()
             if _worth_paging(execution, index, chunk.length):
                 yield from self._row_by_row(execution, index, chunk)
-            elif fixed and chunk.length == 1:
+            elif fixed:
                 found = root.index_lookup_one(index, [value.value(context) for value in self.given])
-                ids = np.array(found, dtype=np.int64)
-                if len(found) == 1:
-                    yield Chunk({**chunk.columns, members.variable: Vector(members.vector, ids)}, 1)
+                ids = Vector(members.vector, np.array(found, dtype=np.int64))
+                same = Chunk({members.variable: ids}, len(found))
+                if chunk.length == 1 == len(found):
+                    yield chunk.with_columns(same.columns)
                 else:
-                    yield from members.joined(chunk, 0, ids, execution)
+                    yield from cross(chunk, same, execution.chunk_rows)
             else:
                 columns = [value.evaluate(chunk, context) for value in self.given]
                 rows, ids = root.index_lookup_rows(index, columns)
@@ -191,7 +193,7 @@ class IndexInOperator(_RowsOperator):
             for value in members:
                 yield from _with_key(execution, index, [value])
             return
-        for page in pages(len(members), page_sizes(execution, _PAGED_ROWS)):
+        for page in pages(len(members), page_sizes(execution, FEW_ROWS)):
             yield distinct(root.index_lookup(index, [(value,) for value in members[page]])[1])
 
 

@@ -46,7 +46,7 @@ def _hold(right: Operator, execution: Execution) -> _Held:
         budget.charge(held.size_bytes)
         return held
     before = budget.used_bytes
-    chunks = consume(right, execution.alone())
+    chunks = consume(right, execution.alone().limited(0))
     held = _Held(concat_chunks(chunks) if chunks else None, budget.used_bytes - before, writes)
     if execution.partition is not None:
         cache[right, "held"] = held
@@ -54,7 +54,10 @@ def _hold(right: Operator, execution: Execution) -> _Held:
 
 
 class CartesianOperator(Operator):
-    """Every input row with every row of ``right``; the right side is held."""
+    """Every input row with every row of ``right``; the right side is held.
+
+    Below a LIMIT, the first input row gets the rows of ``right`` while they are found.
+    """
 
     __slots__ = ("input", "right")
 
@@ -64,7 +67,15 @@ class CartesianOperator(Operator):
 
     def run(self, execution: Execution) -> Iterator[Chunk]:
         held: _Held | None = None
-        for chunk in self.input.stream(execution):
+        first = execution.soon > 0 and execution.partition is None
+        for whole in self.input.stream(execution):
+            chunk = whole
+            if first:
+                for part in self.right.stream(execution.alone()):
+                    yield from cross(whole.slice(0, 1), part, execution.chunk_rows)
+                first, chunk = False, whole.slice(1, whole.length)
+            if not chunk.length:
+                continue
             held = held or _hold(self.right, execution)
             if held.rows is None:
                 break

@@ -8,9 +8,13 @@ from typing import Any
 import numpy as np
 
 from rayft.graph.cypher.operators.base import (
+    FEW_ROWS,
     Execution,
     Operator,
     entity_ids,
+    growing,
+    page_sizes,
+    pages,
     pick,
     true_rows,
 )
@@ -158,7 +162,7 @@ class UnwindOperator(Operator):
 
     def run(self, execution: Execution) -> Iterator[Chunk]:
         context, budget = execution.context, execution.budget
-        for chunk in self.input.stream(execution):
+        for chunk in growing(self.input.stream(execution), execution, FEW_ROWS):
             budget.check()
             lent = budget.lent_bytes
             if chunk.length == 1:
@@ -207,10 +211,9 @@ class UnwindOperator(Operator):
 
     def _one(self, chunk: Chunk, value: Any, execution: Execution) -> Iterator[Chunk]:
         members = unwound(value)
-        size = execution.chunk_rows
-        for start in range(0, len(members), size):
+        for page in pages(len(members), page_sizes(execution, FEW_ROWS)):
             execution.budget.check()
-            part = members[start : start + size]
+            part = members[page]
             if type(part) is range:
                 numbers = np.arange(part.start, part.stop, part.step, dtype=np.int64)
                 column = {self.variable: Vector(Kind.INT, numbers)}

@@ -7,7 +7,16 @@ from typing import Any
 
 import numpy as np
 
-from rayft.graph.cypher.operators.base import Execution, Operator, arange, pick, slices
+from rayft.graph.cypher.operators.base import (
+    FEW_ROWS,
+    Execution,
+    Operator,
+    arange,
+    growing,
+    page_sizes,
+    pick,
+    slices,
+)
 from rayft.graph.cypher.runtime.evaluation import Compiled
 from rayft.graph.cypher.runtime.references import boxed
 from rayft.graph.cypher.runtime.semantics import as_list
@@ -24,9 +33,6 @@ __all__ = [
 ]
 
 _INT64_MAX = 2**63 - 1
-
-# With how many nodes a scan below a LIMIT begins.
-_FIRST_PAGE_ROWS = 256
 
 
 def cross(left: Chunk, right: Chunk, rows: int) -> Iterator[Chunk]:
@@ -71,6 +77,7 @@ class NodeScanOperator(Operator):
     def run(self, execution: Execution) -> Iterator[Chunk]:
         root, rows = execution.context.root, execution.chunk_rows
         first, end = execution.ids_of(self, root.next_node_id)
+        sizes = page_sizes(execution, FEW_ROWS)
         for chunk in self.input.stream(execution):
             holders = self._holders(execution)
             if holders is not None:
@@ -82,12 +89,10 @@ class NodeScanOperator(Operator):
                         yield from cross(chunk, found, rows)
                 continue
             start: int | None = first
-            page = min(rows, _FIRST_PAGE_ROWS) if execution.soon else rows
             while start is not None and (end is None or start < end):
                 execution.budget.check()
-                ids, start = root.scan_nodes(self.label, start, page)
+                ids, start = root.scan_nodes(self.label, start, next(sizes))
                 ids = _between(ids, first, end)
-                page = min(rows, 4 * page)
                 if len(ids):
                     found = Chunk({self.variable: Vector(Kind.NODE, ids)}, len(ids))
                     yield from cross(chunk, found, rows)
@@ -157,7 +162,7 @@ class IdSeekOperator(Operator):
         of_nodes = self.kind is Kind.NODE
         read = node_number if of_nodes else relationship_number
         exists = root.nodes_alive if of_nodes else root.relationships_alive
-        for chunk in self.input.stream(execution):
+        for chunk in growing(self.input.stream(execution), execution, FEW_ROWS):
             execution.budget.check()
             asked = boxed(self.value.evaluate(chunk, context))
             rows, ids = _ids_asked(asked, lambda text: read(text, database), many=self.many)
@@ -191,13 +196,14 @@ class RelationshipScanOperator(Operator):
     def run(self, execution: Execution) -> Iterator[Chunk]:
         root, rows = execution.context.root, execution.chunk_rows
         first, end = execution.ids_of(self, root.next_relationship_id)
+        sizes = page_sizes(execution, FEW_ROWS)
         types: tuple[str | None, ...] = tuple(dict.fromkeys(self.types)) or (None,)
         for chunk in self.input.stream(execution):
             for name in types:
                 start: int | None = first
                 while start is not None and (end is None or start < end):
                     execution.budget.check()
-                    ids, start = root.scan_relationships(name, start, rows)
+                    ids, start = root.scan_relationships(name, start, next(sizes))
                     ids = _between(ids, first, end)
                     if len(ids):
                         yield from cross(chunk, self._with_ends(root, ids), rows)

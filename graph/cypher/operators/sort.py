@@ -15,7 +15,15 @@ from typing import Any
 import numpy as np
 import numpy.typing as npt
 
-from rayft.graph.cypher.operators.base import Execution, Operator, concat_chunks, slices
+from rayft.graph.cypher.operators.base import (
+    FEW_ROWS,
+    Execution,
+    Operator,
+    concat_chunks,
+    page_sizes,
+    pages,
+    slices,
+)
 from rayft.graph.cypher.runtime.budget import Budget, chunk_bytes
 from rayft.graph.cypher.runtime.evaluation import LARGE_VALUE, Compiled, one_row
 from rayft.graph.cypher.runtime.references import Work, boxed
@@ -114,7 +122,7 @@ class SortOperator(Operator):
     def run(self, execution: Execution) -> Iterator[Chunk]:
         chunks: list[Chunk] = []
         charged = 0
-        for chunk in self.input.stream(execution):
+        for chunk in self.input.stream(execution.limited(0)):
             execution.budget.check()
             size = chunk_bytes(chunk)
             execution.budget.charge(size)
@@ -124,25 +132,36 @@ class SortOperator(Operator):
             return
         everything = concat_chunks(chunks)
         order = permutation(everything, self.items, execution.partition, execution.budget)
-        for start in range(0, everything.length, execution.chunk_rows):
+        for page in pages(everything.length, page_sizes(execution, FEW_ROWS)):
             execution.budget.check()
-            rows = order[start : start + execution.chunk_rows]
+            rows = order[page]
             yield everything.take(rows, len(rows))
         execution.budget.release(charged)
 
 
 class TopOperator(Operator):
-    """The first rows in order. Holds a few times as many rows as it gives."""
+    """The first rows in order. Holds a few times as many rows as it gives.
 
-    __slots__ = ("input", "items", "limit", "skip")
+    ``presorted``: see ``plan.Top``. ``streams``: the input may be run for each outer row alone.
+    """
+
+    __slots__ = ("input", "items", "limit", "presorted", "skip", "streams")
 
     def __init__(
-        self, input: Operator, items: SortItems, limit: Compiled, skip: Compiled | None
+        self,
+        input: Operator,
+        items: SortItems,
+        limit: Compiled,
+        skip: Compiled | None,
+        presorted: int,
+        streams: bool,
     ) -> None:
         self.input = input
         self.items = items
         self.limit = limit
         self.skip = skip
+        self.presorted = presorted
+        self.streams = streams
 
     def run(self, execution: Execution) -> Iterator[Chunk]:
         partition = execution.partition
@@ -152,7 +171,7 @@ class TopOperator(Operator):
         wanted = max(limits, default=0) + max(skips or (), default=0)
         chunks: list[Chunk] = []
         charged = rows = 0
-        for chunk in self.input.stream(execution):
+        for chunk in self._candidates(execution, wanted):
             execution.budget.check()
             chunks.append(chunk)
             rows += chunk.length
@@ -173,6 +192,32 @@ class TopOperator(Operator):
         if cut is not None:
             yield from slices(cut, execution.chunk_rows)
         execution.budget.release(charged)
+
+    def _candidates(self, execution: Execution, wanted: int) -> Iterator[Chunk]:
+        """The rows of the input, but for some that cannot be among the first ``wanted``."""
+        argument = execution.argument
+        if self.presorted and (execution.partition is None or argument.length == 1):
+            yield from self._first_groups(execution, wanted)
+        elif self.presorted and self.streams:
+            for row in slices(argument, 1):
+                yield from self._first_groups(replace(execution, argument=row), wanted)
+        else:
+            yield from self.input.stream(execution.limited(0))
+
+    def _first_groups(self, execution: Execution, wanted: int) -> Iterator[Chunk]:
+        """The first ``wanted`` rows, and those that equal the last in the presorted columns."""
+        last = None
+        for chunk in self.input.stream(execution.limited(wanted + 1)) if wanted else ():
+            yield chunk
+            if last is None and wanted <= chunk.length:
+                last = self._presorted_key(chunk, wanted - 1)
+            wanted -= chunk.length
+            if last is not None and self._presorted_key(chunk, chunk.length - 1) != last:
+                return
+
+    def _presorted_key(self, chunk: Chunk, row: int) -> list[Any]:
+        columns = [chunk.columns[name] for name, _ in self.items[: self.presorted]]
+        return [order_key(boxed(column.slice(row, row + 1))[0]) for column in columns]
 
     def _cut(self, held: Chunk, wanted: int, budget: Budget) -> Chunk:
         order = permutation(held, self.items, None, budget)[:wanted]

@@ -67,6 +67,7 @@ from rayft.graph.cypher.plan.scans import (
     IndexRange,
     IndexSearch,
     IndexSeek,
+    KeyRange,
     NodeLabelScan,
     RelationshipScan,
 )
@@ -80,7 +81,7 @@ from rayft.graph.cypher.plan.searches import (
     ShortestPath,
 )
 from rayft.graph.cypher.plan.stages import PreviousStage, Stages
-from rayft.graph.cypher.plan.subqueries import Apply, Guard, RowOrder
+from rayft.graph.cypher.plan.subqueries import Apply, Guard, KeepOrder, RowOrder
 from rayft.graph.cypher.plan.writes import (
     Create,
     CreateNode,
@@ -131,6 +132,8 @@ __all__ = [
     "IndexRange",
     "IndexSearch",
     "IndexSeek",
+    "KeepOrder",
+    "KeyRange",
     "Limit",
     "Merge",
     "NodeLabelScan",

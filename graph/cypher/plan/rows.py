@@ -81,12 +81,16 @@ class Sort(Plan):
 
 @dataclass(frozen=True, slots=True)
 class Top(Plan):
-    """Sort, then only the first ``limit`` (after ``skip``) rows, held as a bounded heap."""
+    """Sort, then only the first ``limit`` (after ``skip``) rows, held as a bounded heap.
+
+    ``presorted``: the input is sorted by so many of the first items already.
+    """
 
     input: Plan
     items: tuple[tuple[str, bool], ...]
     limit: Expression
     skip: Expression | None
+    presorted: int = 0
 
 
 @dataclass(frozen=True, slots=True)

@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from dataclasses import dataclass
+from dataclasses import dataclass, replace
 
 from rayft.graph.cypher.plan.base import Plan
 from rayft.graph.cypher.syntax import Direction, Expression
@@ -85,17 +85,45 @@ class IndexIn(Plan):
 
 
 @dataclass(frozen=True, slots=True)
+class KeyRange:
+    """A part of an index, as ``IndexRange`` gives it; it is empty unless ``guard`` holds."""
+
+    equal: tuple[Expression, ...] = ()
+    low: Expression | None = None
+    low_inclusive: bool = False
+    high: Expression | None = None
+    high_inclusive: bool = False
+    prefix: Expression | None = None
+    guard: Expression | None = None
+
+    @property
+    def given(self) -> tuple[Expression, ...]:
+        values = (*self.equal, self.low, self.high, self.prefix, self.guard)
+        return tuple(value for value in values if value is not None)
+
+    @property
+    def shape(self) -> RangeShape:
+        return RangeShape(
+            len(self.equal),
+            self.low is not None,
+            self.low_inclusive,
+            self.high is not None,
+            self.high_inclusive,
+            self.prefix is not None,
+            self.guard is not None,
+        )
+
+
+@dataclass(frozen=True, slots=True)
 class IndexRange(Plan):
     """What has the values ``equal`` for the first of ``keys``, and the next key in a range.
 
     Rows come in the order of the index for each input row. Either bound may be missing. A filter
-    above has the last word on the bounds.
+    above has the last word on bounds and branches.
 
     Attributes:
         prefix: in place of bounds, a string that the next key starts with.
-        low_ties, high_ties: bounds of further keys, each where all keys before it equal theirs.
-            ``low_inclusive`` and ``high_inclusive`` concern the last bound of their side.
-        missing: see ``RangeShape``.
+        branches, descending, missing: see ``RangeShape``.
         ordered: the plan above relies on the order of the rows.
     """
 
@@ -110,27 +138,27 @@ class IndexRange(Plan):
     high_inclusive: bool = False
     entity: str = "node"
     prefix: Expression | None = None
-    low_ties: tuple[Expression, ...] = ()
-    high_ties: tuple[Expression, ...] = ()
+    branches: tuple[KeyRange, ...] = ()
     descending: bool = False
     missing: int = 0
     ordered: bool = False
 
     @property
+    def range(self) -> KeyRange:
+        return KeyRange(
+            self.equal, self.low, self.low_inclusive, self.high, self.high_inclusive, self.prefix
+        )
+
+    @property
     def given(self) -> tuple[Expression, ...]:
         """The expressions whose values complete ``shape``."""
-        values = (*self.equal, self.low, *self.low_ties, self.high, *self.high_ties, self.prefix)
-        return tuple(value for value in values if value is not None)
+        return tuple(value for part in (self.range, *self.branches) for value in part.given)
 
     @property
     def shape(self) -> RangeShape:
-        return RangeShape(
-            equal=len(self.equal),
-            low=0 if self.low is None else 1 + len(self.low_ties),
-            low_inclusive=self.low_inclusive,
-            high=0 if self.high is None else 1 + len(self.high_ties),
-            high_inclusive=self.high_inclusive,
-            prefix=self.prefix is not None,
+        return replace(
+            self.range.shape,
+            branches=tuple(branch.shape for branch in self.branches),
             descending=self.descending,
             missing=self.missing,
         )

@@ -49,3 +49,15 @@ class RowOrder(Plan):
     """In an inner plan: rows in the order of the outer rows that they belong to."""
 
     input: Plan
+
+
+@dataclass(frozen=True, slots=True)
+class KeepOrder(Plan):
+    """The rows of ``inner`` for each input row, in the order of the input.
+
+    ``inner`` sees all columns of the input, and only its own columns come out.
+    """
+
+    input: Plan
+    inner: Plan
+    row: str

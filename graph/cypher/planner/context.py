@@ -119,6 +119,8 @@ class Statistics:
     share: Callable[[str | None, tuple[str, ...], str, str], float]
     # (``node`` or ``relationship``, label or type) -> indexes.
     indexes: Callable[[str, str], tuple[IndexUse, ...]]
+    # (entity, label or type, key) -> whether each value of the property is likely to be common.
+    few_values: Callable[[str, str, str], bool]
     # Some relationships have deleted ends, so a scan of nodes does not lead to them.
     dangling: bool = False
 

@@ -42,7 +42,7 @@ from rayft.graph.cypher.syntax import (
 )
 from rayft.graph.values.vector import Kind
 
-__all__ = ["IN_ROWS", "AccessPath", "equalities", "index_paths", "property_of"]
+__all__ = ["IN_ROWS", "AccessPath", "bounds", "equalities", "index_paths", "property_of"]
 
 IN_ROWS = 5.0  # members expected of a list whose length is not known
 _FLIPPED = {"<": ">", "<=": ">=", ">": "<", ">=": "<="}
@@ -76,7 +76,7 @@ class AccessPath:
 
 
 @dataclass(frozen=True)
-class _Bound:
+class Bound:
     """One side of a range: ``key operator value``."""
 
     key: str
@@ -322,10 +322,10 @@ def _ranges(wanted: _Wanted, equal: Equalities) -> Iterator[AccessPath]:
     """Equality of the first properties, if any, and a range of the one after them, if there is."""
     keys = wanted.index.keys
     length = next(number for number, key in enumerate(keys) if key not in equal)
-    bounds = [b for predicate in wanted.predicates for b in _bounds(wanted, predicate)]
-    bounds = [b for b in bounds if b.key == keys[length]]
-    low = next((b for b in bounds if b.operator in (">", ">=")), None)
-    high = next((b for b in bounds if b.operator in ("<", "<=")), None)
+    found = [b for test in wanted.predicates for b in bounds(wanted.variable, test, wanted.bound)]
+    sides = [b for b in found if b.key == keys[length]]
+    low = next((b for b in sides if b.operator in (">", ">=")), None)
+    high = next((b for b in sides if b.operator in ("<", "<=")), None)
     prefix = _prefix(wanted, keys[length]) if low is high and len(keys) > 1 else None
     if low is high and prefix is None and not length:
         return
@@ -361,7 +361,7 @@ def _prefix(wanted: _Wanted, key: str) -> Expression | None:
     return next(filter(wanted.known, values), None)
 
 
-def _bounds(wanted: _Wanted, predicate: Expression) -> Iterator[_Bound]:
+def bounds(variable: str, predicate: Expression, bound: set[str]) -> Iterator[Bound]:
     """``variable.key < value`` and the like, from single comparisons and from chains."""
     if isinstance(predicate, Binary) and predicate.operator in _FLIPPED:
         triples = [(predicate.left, predicate.operator, predicate.right)]
@@ -378,6 +378,6 @@ def _bounds(wanted: _Wanted, predicate: Expression) -> Iterator[_Bound]:
             (left, operator, right),
             (right, _FLIPPED[operator], left),
         ):
-            key = wanted.key_of(subject)
-            if key is not None and wanted.known(value):
-                yield _Bound(key, sign, value)
+            key = property_of(variable, subject)
+            if key is not None and free_variables(value) <= bound:
+                yield Bound(key, sign, value)

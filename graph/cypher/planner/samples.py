@@ -9,6 +9,7 @@ from __future__ import annotations
 
 import numpy as np
 
+from rayft.graph.storage.keys import key_of
 from rayft.graph.storage.store import Root
 from rayft.graph.values.vector import IntArray
 
@@ -16,6 +17,8 @@ __all__ = ["Sample"]
 
 _NODES_MAX = 1_024
 _RELATIONSHIPS_MAX = 16_384
+# A value is common if so many of a sample have it.
+_COMMON_ROWS = 8
 _SIDES = {"out": ("out",), "in": ("in",), "both": ("out", "in")}
 _OPPOSITE = {"out": "in", "in": "out", "both": "both"}
 
@@ -83,6 +86,18 @@ class Sample:
         totals = np.cumsum(self._degrees_of(nodes, types, direction))
         few = nodes[: int(np.searchsorted(totals, _RELATIONSHIPS_MAX)) + 1]
         return self._root.expand(few, direction, types or None)[2][:_RELATIONSHIPS_MAX]
+
+    def few_values(self, entity: str, label: str, key: str) -> bool:
+        """Whether the nodes of a label, or relationships of a type, share few values of a key."""
+        root = self._root
+        if entity == "node":
+            values = root.node_property(self._of(label), key)
+        else:
+            values = root.relationship_property(
+                root.scan_relationships(label, 0, _NODES_MAX)[0], key
+            )
+        present = [key_of(value) for value in values.to_list() if value is not None]
+        return len(set(present)) * _COMMON_ROWS <= len(present)
 
     def _degrees_of(self, nodes: IntArray, types: tuple[str, ...], direction: str) -> IntArray:
         if not len(nodes):

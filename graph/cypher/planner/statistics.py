@@ -44,6 +44,7 @@ def statistics_of(root: Root) -> Statistics:
         degree=sample.degree,
         share=sample.share,
         indexes=indexes,
+        few_values=sample.few_values,
         dangling=bool(root.dangling),
     )
 

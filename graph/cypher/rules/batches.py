@@ -82,7 +82,7 @@ def plan_pieces(
     for piece, (plan, before) in zip(reversed(pieces), reversed(planned), strict=True):
         if piece.batches is not None:
             fields = tuple(name for name in fields if name != piece.batches.status)
-        plan = rewrite_plan(plan, fields)
+        plan = rewrite_plan(plan, fields, statistics, one_row=plan is planned[0][0])
         asked = argument_names(plan, fields)
         columns = {name: _kind(before[name]) for name in before if name in asked}
         nulls: tuple[tuple[str, Kind], ...] = ()

@@ -230,6 +230,10 @@ class _Pruner:
         source = self.visit(plan.input, below)
         return replace(plan, input=source, inner=inner, imports=imports, names=names)
 
+    def keep_order(self, plan: p.KeepOrder, needed: Names) -> p.Plan:
+        inner, asked = self.inner(plan.inner, needed)
+        return self.below(replace(plan, inner=inner), asked)
+
     def cartesian(self, plan: p.Cartesian, needed: Names) -> p.Plan:
         right, _ = self.inner(plan.right, needed)
         right = p.Prune(right, tuple(sorted(needed)), rows=right.rows)
@@ -341,6 +345,7 @@ _VISITS: dict[type, Callable[[_Pruner, Any, Names], p.Plan]] = {
     p.SemiApply: _Pruner.semi_apply,
     p.RollUp: _Pruner.roll_up,
     p.Apply: _Pruner.apply,
+    p.KeepOrder: _Pruner.keep_order,
     p.Cartesian: _Pruner.cartesian,
     p.HashJoin: _Pruner.hash_join,
     p.Union: _Pruner.union,

@@ -53,6 +53,7 @@ _BY_EXPRESSION = (
     p.Extend,
     p.Filter,
     p.HashJoin,
+    p.KeepOrder,
     p.Limit,
     p.Optional,
     p.Project,

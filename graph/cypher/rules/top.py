@@ -1,15 +1,96 @@
-"""ORDER BY with LIMIT keeps only the rows that can be in the result (top-k)."""
+"""LIMIT spares the work for rows that it drops.
+
+ORDER BY with LIMIT keeps only the rows that can be in the result (top-k). Both then move below the
+steps that only add columns, so that those are computed for the rows of the result alone.
+"""
 
 from __future__ import annotations
 
-from rayft.graph.cypher.plan import Limit, Plan, Sort, Top
+from collections.abc import Sequence
+from dataclasses import replace
+from typing import Any
 
-__all__ = ["top"]
+from rayft.graph.cypher import plan as p
+from rayft.graph.cypher.planner.context import is_random
+from rayft.graph.cypher.syntax import Expression, Property, Variable
+
+__all__ = ["limit_early", "stacked", "subject_of", "top", "value_below"]
 
 
-def top(plan: Plan) -> Plan:
+def top(plan: p.Plan) -> p.Plan:
     """``Limit(Sort(x))`` becomes ``Top(x)``. Sorting consumes its input, so writes run anyway."""
-    if not isinstance(plan, Limit) or plan.limit is None or not isinstance(plan.input, Sort):
+    if not isinstance(plan, p.Limit) or plan.limit is None or not isinstance(plan.input, p.Sort):
         return plan
     sort = plan.input
-    return Top(sort.input, sort.items, plan.limit, plan.skip, rows=plan.rows)
+    return p.Top(sort.input, sort.items, plan.limit, plan.skip, rows=plan.rows)
+
+
+def limit_early(plan: p.Plan) -> p.Plan:
+    """``Limit`` and ``Top`` below the steps that give one row for each row."""
+    if not isinstance(plan, (p.Limit, p.Top)) or (isinstance(plan, p.Limit) and plan.exhaust):
+        return plan
+    items = plan.items if isinstance(plan, p.Top) else ()
+    values: list[Any] = [Variable(name) for name, _ in items]
+    steps: list[Any] = []
+    source: Any = plan.input
+    while _adds_columns(source):
+        lower = [value_below(source, value) for value in values]
+        if not all(isinstance(value, Variable) or subject_of(value) for value in lower):
+            break
+        steps.insert(0, replace(source, rows=plan.rows))
+        values, source = lower, source.input
+    if not any(_computes(step, values) for step in steps):
+        return plan
+    if isinstance(plan, p.Limit):
+        return stacked(steps, replace(plan, input=source))
+    # These names are free: their columns end here, and a sort below has dropped its own.
+    names = [f"{p.HIDDEN}sort {place}" for place in range(len(items))]
+    keyed = p.Extend(source, tuple(zip(names, values, strict=True)), rows=source.rows)
+    order = tuple((name, down) for name, (_, down) in zip(names, items, strict=True))
+    return stacked(steps, replace(plan, input=keyed, items=order))
+
+
+def _adds_columns(plan: p.Plan) -> bool:
+    if isinstance(plan, (p.Project, p.Extend)):
+        return not is_random(plan.items)
+    return isinstance(plan, p.RollUp) or (isinstance(plan, p.BuildPath) and not plan.acyclic)
+
+
+def _computes(step: p.Plan, values: list[Expression]) -> bool:
+    """Whether a step does more than hand on columns and compute the sort ``values``."""
+    if not isinstance(step, (p.Project, p.Extend)):
+        return True
+    return not all(isinstance(item, Variable) or item in values for _, item in step.items)
+
+
+def stacked(steps: Sequence[Any], plan: p.Plan) -> p.Plan:
+    """``plan`` with steps on top of it, the lowest first."""
+    for step in steps:
+        plan = replace(step, input=plan)
+    return plan
+
+
+def subject_of(value: Expression | None) -> str | None:
+    """The variable, if the value is a property of one."""
+    if isinstance(value, Property) and isinstance(value.subject, Variable):
+        return value.subject.name
+    return None
+
+
+def value_below(plan: p.Plan, value: Expression | None) -> Expression | None:
+    """A variable, or a property of one, in terms of the input of a projection or aggregation.
+
+    None if it cannot be told. Other steps that bind the variable leave the value as it is.
+    """
+    name = value.name if isinstance(value, Variable) else subject_of(value)
+    if name is None or (isinstance(plan, p.RollUp) and plan.name == name):
+        return None
+    if isinstance(plan, p.BuildPath) and plan.variable == name:
+        return None
+    if not isinstance(plan, (p.Project, p.Extend, p.Aggregation)):
+        return value
+    items = dict(plan.keys if isinstance(plan, p.Aggregation) else plan.items)
+    source = items.get(name, Variable(name) if isinstance(plan, p.Extend) else None)
+    if isinstance(value, Property):
+        return replace(value, subject=source) if isinstance(source, Variable) else None
+    return source

@@ -8,8 +8,9 @@ of ``ORDER BY`` over the properties.
 
 from __future__ import annotations
 
-from collections.abc import Sequence
+from collections.abc import Iterator, Sequence
 from dataclasses import dataclass
+from itertools import islice
 from typing import Any
 
 from rayft.graph.cypher.runtime import semantics
@@ -32,6 +33,8 @@ __all__ = ["RangeIndex", "RangeShape", "complete"]
 
 # ``<`` holds between no two values of these types, and ``<=`` only between equal ones.
 _ONLY_EQUAL = (semantics.POINT, semantics.DURATION, semantics.IDENTIFIER)
+# Bounds with no key between them, which widen no span.
+_NOTHING = END, b""
 # The estimate of distinct keys is renewed when this share of the entries has changed.
 _CHANGED_SHARE = 0.125
 
@@ -85,64 +88,66 @@ class RangeShape:
 
     Attributes:
         equal: so many values are those of the first properties.
-        low: so many values give the lower bound. One bounds the next property as ``>`` does. Each
-            further one bounds the property after that where all before are equal, as in
-            ``a > x OR (a = x AND b > y)``.
-        high: likewise for the upper bound.
-        low_inclusive, high_inclusive: whether the last value of the bound belongs to the range.
-        prefix: in place of bounds, one value is a string that the next property starts with.
-        missing: of a range without any values. If it is not 0, members without the first property
+        low, high: whether there is a value that bounds the next property, as ``>`` or ``<`` does.
+        prefix: in place of bounds, there is a string that the next property starts with.
+        guard: there is the value of a predicate; if it is false or null, the range is empty.
+        branches: the range is narrowed to the span of these, from the first key to the last.
+        missing: if it is not 0 and the range is the whole index, members without the first property
             are included where ORDER BY puts null, sorted by so many properties.
     """
 
     equal: int = 0
-    low: int = 0
+    low: bool = False
     low_inclusive: bool = False
-    high: int = 0
+    high: bool = False
     high_inclusive: bool = False
     prefix: bool = False
+    guard: bool = False
+    branches: tuple[RangeShape, ...] = ()
     descending: bool = False
     missing: int = 0
 
     def bounds(self, values: Sequence[Any]) -> tuple[bytes, bytes]:
         """The first key of the range and the key that it ends before, for any Cypher values.
 
-        The range is exact but for bounds that are lists, for which it holds all lists.
+        For a bound that is a list, the range holds all lists.
         """
-        begin = equality_key(values[: self.equal])
-        if begin is None:
-            return END, END
-        rest = values[self.equal :]
-        if self.prefix:
-            if not isinstance(rest[0], str):
-                return END, END
-            begin += string_prefix(rest[0])
+        rest = iter(values)
+        low, high = self._own_bounds(rest)
+        if self.branches:
+            spans = [branch._own_bounds(rest) for branch in self.branches]
+            low = max(low, min([span[0] for span in spans]))
+            high = min(high, max([span[1] for span in spans]))
+        return (low, high) if low < high else (END, END)
+
+    def _own_bounds(self, values: Iterator[Any]) -> tuple[bytes, bytes]:
+        begin = equality_key(list(islice(values, self.equal)))
         low, high = b"", END
         if self.low:
-            low, high = _side(rest[: self.low], self.low_inclusive, upper=False)
+            low, high = _side(next(values), self.low_inclusive, upper=False)
         if self.high:
-            least, most = _side(rest[self.low :], self.high_inclusive, upper=True)
+            least, most = _side(next(values), self.high_inclusive, upper=True)
             low, high = max(low, least), min(high, most)
-        return (begin + low, begin + high) if low < high else (END, END)
+        if self.prefix:
+            text = next(values)
+            low = string_prefix(text) if isinstance(text, str) else END
+            high = low + END if low != END else END
+        if self.guard and ((holds := next(values)) is None or holds is False):
+            return _NOTHING
+        return _NOTHING if begin is None or low >= high else (begin + low, begin + high)
 
 
-def _side(values: Sequence[Any], inclusive: bool, upper: bool) -> tuple[bytes, bytes]:
-    """The range of the keys that are above, or (``upper``) below, one bound."""
-    rank = rank_of(values[0])
+def _side(value: Any, inclusive: bool, upper: bool) -> tuple[bytes, bytes]:
+    """The range of the keys that are above, or (``upper``) below, a value."""
+    rank = rank_of(value)
     least, most = type_range(rank)
     if rank == semantics.LIST:
         return least, most
-    key = equality_key(values[:1])
-    if key is None or (rank == semantics.VECTOR and len(values) == 1):
-        return END, END
-    if rank in _ONLY_EQUAL or rank == semantics.VECTOR:
-        return (key, key + END) if inclusive or len(values) > 1 else (END, END)
-    for value in values[1:]:
-        further = None if rank_of(value) == semantics.LIST else equality_key((value,))
-        if further is None:
-            inclusive = True
-            break
-        key += further
+    key = equality_key((value,))
+    if key is None or rank == semantics.VECTOR:
+        return _NOTHING
+    if rank in _ONLY_EQUAL:
+        return (key, key + END) if inclusive else _NOTHING
     if upper:
         return least, key + END if inclusive else key
     return key if inclusive else key + END, most

@@ -122,9 +122,9 @@ class IndexReads(Reads):
         ``values`` are any Cypher values, as many as ``shape`` says. What is written to this root
         later does not change the entries that are read.
         """
-        entries = self.range_entries(index)
-        found = entries.walk(*shape.bounds(values), shape.descending)
-        if not shape.missing or entries.size == self._member_count(index):
+        low, high = shape.bounds(values)
+        found = self.range_entries(index).walk(low, high, shape.descending)
+        if not shape.missing or low or not self._missing_count(index):
             return found
         pages = self._missing(index, shape, repeat(CHUNK_ROWS))
         missing = chain.from_iterable(ids.tolist() for ids in pages)
@@ -134,21 +134,22 @@ class IndexReads(Reads):
         self, index: IndexInfo, shape: RangeShape, values: Sequence[Any], sizes: Iterator[int]
     ) -> Iterator[IntArray]:
         """``index_walk`` in arrays, each about as long as the next of ``sizes``, or empty."""
-        entries = self.range_entries(index)
-        found = entries.pages(*shape.bounds(values), shape.descending, sizes)
-        if not shape.missing or entries.size == self._member_count(index):
+        low, high = shape.bounds(values)
+        found = self.range_entries(index).pages(low, high, shape.descending, sizes)
+        if not shape.missing or low or not self._missing_count(index):
             return found
         missing = self._missing(index, shape, sizes)
         return chain(missing, found) if shape.descending else chain(found, missing)
 
-    def _member_count(self, index: IndexInfo) -> int:
-        return (self.label_count if index.entity == NODE else self.type_count)(index.label)
+    def _missing_count(self, index: IndexInfo) -> int:
+        count = self.label_count if index.entity == NODE else self.type_count
+        return count(index.label) - self.range_entries(index).size
 
     def _missing(
         self, index: IndexInfo, shape: RangeShape, sizes: Iterator[int]
     ) -> Iterator[IntArray]:
         """The members that have no entry, found by a scan that ends with the last of them."""
-        left = self._member_count(index) - self.range_entries(index).size
+        left = self._missing_count(index)
         ordered = NO_ENTRIES
         start: int | None = 0
         while left and start is not None:

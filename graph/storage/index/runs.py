@@ -300,8 +300,8 @@ class Run:
 
     def positions_of(self, entries: ByteArray, live: Liveness | None) -> IntArray:
         """Where those of ``entries`` stand that are here."""
-        positions = np.minimum(_places(self.entries, entries), self.size - 1)
-        positions = positions[self.entries[positions] == entries]
+        places = np.minimum(_places(self.entries, entries), self.size - 1)
+        positions: IntArray = places[self.entries[places] == entries]
         return positions if live is None else positions[live.at(positions)]
 
     def lookup(

@@ -5,6 +5,7 @@ from __future__ import annotations
 import math
 import random
 from collections.abc import Iterator
+from dataclasses import replace
 from itertools import count, islice, product, repeat
 from typing import Any
 
@@ -113,41 +114,48 @@ def _write(
             del model[node]
 
 
-def _beyond(values: tuple[Any, ...], bound: list[Any], sign: int, inclusive: bool) -> bool:
-    """``a > x OR (a = x AND b > y)`` as Cypher judges it; ``sign`` -1 turns it round."""
-    if len(bound) == 1:
-        return compare(values[0], bound[0]) in ((sign, 0) if inclusive else (sign,))
-    return compare(values[0], bound[0]) == sign or (
-        equals(values[0], bound[0]) is True and _beyond(values[1:], bound[1:], sign, inclusive)
+def _random_part(rng: random.Random, width: int, pool: list[Any]) -> tuple[RangeShape, list[Any]]:
+    equal, flags = rng.randrange(width), [rng.random() < 0.5 for _ in range(4)]
+    shape = RangeShape(equal, *flags) if rng.random() < 0.9 else RangeShape(equal, prefix=True)
+    size = equal + shape.low + shape.high + shape.prefix
+    return shape, [rng.choice(pool if rng.random() < 0.9 else ASKED) for _ in range(size)]
+
+
+def _is_inside(values: tuple[Any, ...], shape: RangeShape, given: list[Any]) -> bool:
+    """Whether a node with these values is in a range, as Cypher's operators judge it."""
+    value, rest = values[shape.equal], given[shape.equal :]
+    if not all(map(equals, values, given[: shape.equal])):
+        return False
+    if shape.prefix:
+        return type(value) is type(rest[0]) is str and value.startswith(rest[0])
+    return (not shape.low or compare(value, rest[0]) in (1, 1 - shape.low_inclusive)) and (
+        not shape.high or compare(value, rest[-1]) in (-1, shape.high_inclusive - 1)
     )
 
 
 def _check_range(rng: random.Random, root: Root, model: Model, index: IndexInfo, pool: Any) -> None:
     width = len(index.properties)
-    equal = rng.randrange(width)
-    low, high = (rng.choice([0, 0, 1, width - equal]) for _ in range(2))
-    flags = [rng.random() < 0.5 for _ in range(4)]
-    missing = width if flags[3] and not equal + low + high else 0
-    shape = RangeShape(equal, low, flags[0], high, flags[1], False, flags[2], missing)
-    given = [rng.choice(pool if rng.random() < 0.9 else ASKED) for _ in range(equal + low + high)]
-    lower, upper = given[equal : equal + low], given[equal + low :]
+    whole, *branches = (_random_part(rng, width, pool) for _ in range(rng.choice([1, 1, 3])))
+    descending, missing = rng.random() < 0.5, rng.choice([0, width])
+    shapes = tuple(shape for shape, _ in branches)
+    shape = replace(whole[0], branches=shapes, descending=descending, missing=missing)
+    given = [value for _, values in (whole, *branches) for value in values]
 
     def inside(values: tuple[Any, ...]) -> bool:
         return (
             (values[0] is not None or bool(missing))
-            and (not equal or equals(values[0], given[0]) is True)
-            and (not low or _beyond(values[equal:], lower, 1, shape.low_inclusive))
-            and (not high or _beyond(values[equal:], upper, -1, shape.high_inclusive))
+            and _is_inside(values, *whole)
+            and (not branches or any(_is_inside(values, *branch) for branch in branches))
         )
 
     found = list(root.index_walk(index, shape, given))
     for sizes in (repeat(1), repeat(7), count(1, 3)):
         paged = [node for ids in root.index_pages(index, shape, given, sizes) for node in ids]
         assert paged == found, (shape, given)
-    if max(low, high) > 1 or any(isinstance(value, list) for value in lower + upper):
+    if branches or any(isinstance(value, list) for value in given):
         found = [node for node in found if inside(model[node])]  # a filter has the last word
     wanted = [node for node, values in model.items() if inside(values)]
-    wanted.sort(key=lambda node: (order_key(list(model[node][:width])), node), reverse=flags[2])
+    wanted.sort(key=lambda node: (order_key(list(model[node][:width])), node), reverse=descending)
     if missing == 1:  # nulls are alike, and come in the order of the scan
         assert [model[node][0] is None for node in found] == [model[n][0] is None for n in wanted]
         found, wanted = (

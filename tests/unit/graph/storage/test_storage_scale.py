@@ -228,7 +228,9 @@ def test_many_nodes_under_one_key() -> None:
     assert rows.tolist() == [0] * len(red) + [2] * len(green)
     assert nodes.tolist() == red + green
     assert root.index_lookup_one(index, ("green",)) == green
-    assert list(root.index_walk(index, RangeShape(0, 1, True, 1, True), ["c", "green"])) == green
+    assert (
+        list(root.index_walk(index, RangeShape(0, True, True, True, True), ["c", "green"])) == green
+    )
 
 
 def test_ranges_over_many_keys() -> None:
@@ -257,7 +259,7 @@ def test_ranges_over_many_keys() -> None:
     root.apply(write_set)
     mask = (keys >= 10) & (keys < 14) & (keys != 12)
     want = [*np.flatnonzero(mask).tolist(), count]
-    assert sorted(root.index_walk(index, RangeShape(0, 1, True, 1, False), [10, 14])) == want
+    assert sorted(root.index_walk(index, RangeShape(0, True, True, True, False), [10, 14])) == want
 
 
 @pytest.mark.parametrize("seed", range(6))

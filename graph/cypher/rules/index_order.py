@@ -1,0 +1,252 @@
+"""ORDER BY, ``min`` and ``max`` take their order from a range index.
+
+The rule follows the sort columns down the plan, through the *steps* that lie between, to the leaf
+that finds the node or relationship whose properties they are. If an index gives those in the wanted
+order (``ordered_access.py``), it becomes the leaf, and the sort goes. A LIMIT then ends the whole
+plan after a few rows. If the index gives only the first sort columns, ``Top`` stays and stops where
+these columns change.
+
+Most steps give their rows in the order of their input. The others run inside a ``KeepOrder``, which
+restores the order for each chunk. That also serves an aggregation whose groups each belong to one
+row of the leaf.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Iterator, Sequence
+from dataclasses import dataclass, replace
+from itertools import count, takewhile
+from typing import Any
+
+from rayft.graph.cypher import plan as p
+from rayft.graph.cypher.planner.context import Statistics, free_variables, is_random
+from rayft.graph.cypher.rules.ordered_access import Wanted, ordered_access
+from rayft.graph.cypher.rules.top import stacked, subject_of, value_below
+from rayft.graph.cypher.rules.turned_patterns import beginning_at
+from rayft.graph.cypher.rules.walk import with_children
+from rayft.graph.cypher.syntax import Expression, IsNull, Literal, Property, Variable
+
+__all__ = ["index_order"]
+
+# Steps that give their rows in the order of their input.
+_KEEP_ORDER = (
+    p.AsEntity,
+    p.BoundRelationship,
+    p.BuildPath,
+    p.Cartesian,
+    p.Distinct,
+    p.Expand,
+    p.Extend,
+    p.Filter,
+    p.HashJoin,
+    p.IdSeek,
+    p.IndexIn,
+    p.IndexRange,
+    p.IndexSeek,
+    p.Project,
+    p.RollUp,
+    p.SemiApply,
+    p.Unwind,
+)
+# Steps whose rows each come from one input row, in no certain order.
+_ROW_WISE = (p.Apply, p.Optional, p.Repeat, p.ShortestPath, p.StepNodes, p.VariableExpand)
+_LEAVES = (p.NodeLabelScan, p.RelationshipScan, p.IndexSeek, p.IndexRange)
+# Where duplicates do not matter, ``ends.py`` does better than to walk longer chains.
+_PLAIN_EXPANSIONS_MAX = 2
+
+# A value to sort by, None if it cannot be traced, and whether it descends.
+Order = list[tuple[Expression | None, bool]]
+
+
+def index_order(plan: p.Plan, statistics: Statistics, one_row: bool) -> p.Plan:
+    """The plan with indexes in place of sorts. ``one_row``: its argument is a single row."""
+    return _Rule(statistics, one_row, count(1)).visit(plan)
+
+
+@dataclass(frozen=True)
+class _Trace:
+    """The way from a sort down to a leaf.
+
+    Attributes:
+        steps: the nodes between them, the highest first.
+        loose: how many of the lowest steps it takes to include all that lose the order.
+        order: the sort values in terms of the leaf's variables.
+    """
+
+    steps: list[Any]
+    loose: int
+    leaf: Any
+    order: Order
+
+    @property
+    def plain(self) -> bool:
+        """Whether later rules have nothing to gain by reordering or dropping duplicate rows."""
+        expansions = sum(isinstance(step, p.Expand) for step in self.steps)
+        return not self.loose and expansions <= _PLAIN_EXPANSIONS_MAX
+
+
+@dataclass(frozen=True)
+class _Rule:
+    statistics: Statistics
+    one_row: bool
+    numbers: Iterator[int]
+
+    def visit(self, plan: p.Plan) -> p.Plan:
+        # Any other plan than the input runs for one row at a time, or for none.
+        outer = plan.parts if isinstance(plan, (p.Union, p.Stages)) else p.children(plan)[:1]
+        inner = self if self.one_row else replace(self, one_row=True)
+        plan = with_children(
+            plan, lambda child: (self if any(child is o for o in outer) else inner).visit(child)
+        )
+        if isinstance(plan, (p.Sort, p.Top)):
+            return self._sort(plan)
+        return self._extremes(plan) if isinstance(plan, p.Aggregation) else plan
+
+    def _sort(self, plan: p.Sort | p.Top) -> p.Plan:
+        order: Order = [(Variable(name), descending) for name, descending in plan.items]
+        source, provided = self._ordered(plan.input, order, limited=isinstance(plan, p.Top))
+        if provided < len(order):
+            return (
+                plan
+                if isinstance(plan, p.Sort)
+                else replace(plan, input=source, presorted=provided)
+            )
+        hidden = {name for name, _ in plan.items if name.startswith(p.HIDDEN)}
+        if isinstance(source, p.Extend) and hidden.issuperset(dict(source.items)):
+            source = source.input  # these columns were made for the sort alone
+        if isinstance(plan, p.Sort):
+            return source
+        return p.Limit(source, plan.limit, plan.skip, rows=plan.rows)
+
+    def _extremes(self, plan: p.Aggregation) -> p.Plan:
+        """Nothing but ``min`` and ``max``: each needs only the first row in its own order."""
+        if plan.keys or not plan.aggregates or is_random(plan.input):
+            return plan
+        if any(item.function not in ("min", "max") for item in plan.aggregates):
+            return plan
+        values = tuple((item.name, item.arguments[0]) for item in plan.aggregates)
+        parts: list[p.Plan] = []
+        for item in plan.aggregates:
+            (value,) = item.arguments
+            source, provided = self._ordered(
+                plan.input, [(value, item.function == "max")], limited=True, extreme=True
+            )
+            if not provided:
+                return plan
+            first = p.Limit(p.Filter(source, IsNull(value, negated=True)), Literal(1), None)
+            parts.append(p.Project(first, values))
+        names = tuple(item.name for item in plan.aggregates)
+        aggregates = tuple(replace(a, arguments=(Variable(a.name),)) for a in plan.aggregates)
+        source = parts[0] if len(parts) == 1 else p.Union(tuple(parts), names, rows=len(parts))
+        return replace(plan, input=source, aggregates=aggregates)
+
+    def _ordered(
+        self, plan: p.Plan, order: Order, *, limited: bool, extreme: bool = False
+    ) -> tuple[p.Plan, int]:
+        """The same rows, and by how many values of ``order`` they are sorted; maybe by none."""
+        trace = _traced(plan, order, self.statistics if limited else None)
+        if trace is None or not self._single(trace.leaf.input):
+            return plan, 0
+        if not trace.plain and (extreme or not limited):
+            return plan, 0
+        variable = trace.leaf.variable
+        wanted = Wanted(
+            order=[(_key(value, variable), descending) for value, descending in trace.order],
+            filters=_filters(trace.steps),
+            known=_known(trace),
+            limited=limited,
+            nulls=not extreme,
+            distinct=any(isinstance(step, p.Distinct) for step in trace.steps),
+        )
+        found = ordered_access(trace.leaf, wanted, self.statistics)
+        return (plan, 0) if found is None else (self._rebuilt(trace, found[0]), found[1])
+
+    def _single(self, plan: Any) -> bool:
+        """Whether a plan gives at most one row, for each outer row, and writes nothing."""
+        while (
+            isinstance(plan, (p.Filter, p.Project, p.Extend, p.RollUp, p.SemiApply, p.CountStore))
+            or (isinstance(plan, p.IndexSeek) and plan.unique)
+            or (isinstance(plan, p.IdSeek) and not plan.many)
+        ):
+            plan = plan.input
+        return isinstance(plan, p.Argument) and self.one_row
+
+    def _rebuilt(self, trace: _Trace, leaf: p.Plan) -> p.Plan:
+        upward = trace.steps[::-1]
+        if not trace.loose:
+            return stacked(upward, leaf)
+        filters = next(place for place, step in enumerate(upward) if type(step) is not p.Filter)
+        inner = stacked(upward[filters : trace.loose], p.Argument())
+        row = f"{p.HIDDEN}row order {next(self.numbers)}"
+        kept = p.KeepOrder(stacked(upward[:filters], leaf), inner, row, rows=inner.rows)
+        return stacked(upward[trace.loose :], kept)
+
+
+def _traced(plan: Any, order: Order, statistics: Statistics | None) -> _Trace | None:
+    """The way down to what binds the variable of the first sort value.
+
+    With ``statistics``, a pattern that begins with a scan elsewhere may be turned to begin there.
+    """
+    steps: list[Any] = []
+    highest_loose: int | None = None
+    while order[0][0] is not None:
+        variable = subject_of(order[0][0])
+        if isinstance(plan, _LEAVES) and plan.variable == variable:
+            loose = 0 if highest_loose is None else len(steps) - highest_loose
+            trace = _Trace(steps, loose, plan, order)
+            return trace if _is_sound(trace) else None
+        turned = None
+        if statistics is not None and variable is not None:
+            turned = beginning_at(plan, variable, _filters(steps), statistics)
+        if turned is not None:
+            plan, statistics = turned, None
+            continue
+        order = [(value_below(plan, value), descending) for value, descending in order]
+        if _loses_order(plan, subject_of(order[0][0])):
+            highest_loose = len(steps) if highest_loose is None else highest_loose
+        elif not isinstance(plan, _KEEP_ORDER) or (highest_loose is not None and _spans_rows(plan)):
+            return None
+        steps.append(plan)
+        plan = plan.input
+    return None
+
+
+def _loses_order(plan: p.Plan, variable: str | None) -> bool:
+    """Whether a step needs ``KeepOrder``, and gives the same rows inside it."""
+    if isinstance(plan, p.Aggregation):
+        return variable is not None and Variable(variable) in dict(plan.keys).values()
+    if isinstance(plan, p.Apply):
+        return bool(plan.imports) and not plan.writes
+    return isinstance(plan, _ROW_WISE)
+
+
+def _spans_rows(plan: p.Plan) -> bool:
+    """Whether a step holds something for all its input, so that it cannot run chunk by chunk."""
+    return isinstance(plan, (p.Distinct, p.Cartesian, p.HashJoin))
+
+
+def _is_sound(trace: _Trace) -> bool:
+    """Whether no DISTINCT stands above steps that later rules would rather reorder."""
+    return trace.plain or not any(isinstance(step, p.Distinct) for step in trace.steps)
+
+
+def _key(value: Expression | None, variable: str) -> str | None:
+    return value.key if isinstance(value, Property) and subject_of(value) == variable else None
+
+
+def _known(trace: _Trace) -> frozenset[str]:
+    """Variables that are bound before the leaf, as the filters right above it show."""
+    filters = takewhile(lambda step: isinstance(step, p.Filter), reversed(trace.steps))
+    bound = {getattr(trace.leaf, name, None) for name in ("variable", "source", "target")}
+    return free_variables(tuple(step.predicate for step in filters)) - bound
+
+
+def _filters(steps: Sequence[p.Plan]) -> list[Expression]:
+    """The predicates that rows must pass before any step gives names another meaning."""
+    found = []
+    for step in reversed(steps):
+        if isinstance(step, (p.Project, p.Extend, p.Aggregation)):
+            break
+        if isinstance(step, p.Filter):
+            found.append(step.predicate)
+    return found
