@@ -37,22 +37,29 @@ class _Deferred:
 
 @contextmanager
 def _ordered(g: Generator, plan: p.Sort | p.Top, enclosing: Enclosing) -> Iterator[Row]:
-    window = ""
+    window = wanted = ""
     if isinstance(plan, p.Top):
         skip = "0" if plan.skip is None else row_count(g, plan.skip)
-        window = f"[{skip}:{skip} + {row_count(g, plan.limit)}]"
+        wanted = f"{skip} + {row_count(g, plan.limit)}"
+        window = f"[{skip}:{wanted}]"
+    presorted = plan.items[: plan.presorted] if isinstance(plan, p.Top) else ()
+    done = g.assign("False") if presorted else ""
+    inner = enclosing.to_the_end.until(done) if presorted else enclosing.to_the_end
     projections: list[p.Extend | p.Project | p.Prune] = []
     source = plan.input
     while window and isinstance(source, (p.Extend, p.Project, p.Prune)):
         projections.insert(0, source)
         source = source.input
     buffer = Buffer(g, enclosing)
-    with g.rows(source, enclosing.to_the_end) as row:
+    with g.rows(source, inner) as row:
         row, deferred = _projected(g, projections, row)
         _compute(g, [name for name, _ in plan.items], row, deferred)
         # No name of a column begins with two at signs.
         read = {f"@@{v.code}": v for item in deferred.values() for v in item.row.values()}
         buffer.append({**row, **read})
+        if presorted:
+            first = g.constant(tuple({buffer.place_of(name) for name, _ in presorted} - {None}))
+            g.line(f"{done} = {g.call(_is_past, buffer.name, first, wanted)}")
     places = [(buffer.place_of(name), descending) for name, descending in plan.items]
     keys = tuple([key for key in reversed(places) if key[0] is not None])
     g.line(g.call(_sort, buffer.name, g.constant(keys), "run.work"))
@@ -110,6 +117,15 @@ def _cannot_fail(expression: Expression, row: Row) -> bool:
         return False
     items = expression.items if isinstance(expression, MapProjection) else ()
     return all(item is None or _cannot_fail(item, row) for _, item in items)
+
+
+def _is_past(rows: list[tuple[Any, ...]], presorted: tuple[int, ...], wanted: int) -> bool:
+    """Whether the last row sorts after the first ``wanted`` ones by its presorted places alone."""
+    if not wanted or len(rows) <= wanted:
+        return not wanted
+    return any(
+        order_key(rows[-1][place]) != order_key(rows[wanted - 1][place]) for place in presorted
+    )
 
 
 def _sort(rows: list[tuple[Any, ...]], keys: tuple[tuple[int, bool], ...], work: Work) -> None:

@@ -64,6 +64,7 @@ _KNOWN_FIELDS: dict[type, str] = {
         "prefix branches descending missing ordered"
     ),
     p.IndexSeek: "variable label keys values unique entity",
+    p.KeepOrder: "inner row",
     p.Limit: "limit skip exhaust",
     p.Merge: ("match row nodes relationships path on_create on_match bound fast undirected"),
     p.NodeLabelScan: "variable label equal",
@@ -79,7 +80,7 @@ _KNOWN_FIELDS: dict[type, str] = {
         "every test weight total distinct_from count"
     ),
     p.Sort: "items",
-    p.Top: "items limit skip",
+    p.Top: "items limit skip presorted",
     p.Union: "parts names",
     p.Unwind: "source variable needed",
     p.Update: "items",

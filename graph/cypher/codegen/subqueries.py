@@ -49,6 +49,15 @@ def _optional(g: Generator, plan: p.Optional, enclosing: Enclosing) -> Iterator[
         yield {**row, **found}
 
 
+@contextmanager
+def _keep_order(g: Generator, plan: p.KeepOrder, enclosing: Enclosing) -> Iterator[Row]:
+    with (
+        g.rows(plan.input, enclosing) as row,
+        g.rows(plan.inner, Enclosing(row, enclosing.stops)) as found,
+    ):
+        yield found
+
+
 def _exists(g: Generator, inner: p.Plan, argument: Row) -> str:
     found = g.assign("False")
     with g.rows(inner, Enclosing(argument, (found,))):
@@ -181,6 +190,7 @@ def _union(g: Generator, plan: p.Union, enclosing: Enclosing) -> Iterator[Row]:
 
 PRODUCERS = {
     p.Optional: _optional,
+    p.KeepOrder: _keep_order,
     p.SemiApply: _semi_apply,
     p.RollUp: _roll_up,
     p.Apply: _apply,
