@@ -28,6 +28,7 @@ from __future__ import annotations
 
 from collections import deque
 from collections.abc import Sequence
+from functools import lru_cache
 
 from rayft.bolt import handshake, status
 from rayft.bolt.errors import LocalProtocolError, RemoteProtocolError, RequestError
@@ -42,11 +43,12 @@ from rayft.bolt.messages import (
     NEED_DATA,
     PAUSED,
     RESET_BYTES,
+    Begin,
+    Commit,
     ConnectionClosed,
     Discard,
     Event,
     Failure,
-    Goodbye,
     Handshake,
     HandshakeReply,
     Hello,
@@ -65,23 +67,20 @@ from rayft.bolt.messages import (
     request_tag,
 )
 from rayft.bolt.records import encode_message
-from rayft.bolt.states import IGNORING, INTERRUPTIBLE, States, Transition, initial, transition
+from rayft.bolt.states import (
+    IGNORING,
+    INTERRUPTIBLE,
+    ROWS_BY_TAG,
+    States,
+    Transition,
+    initial,
+)
 from rayft.bolt.versions import COLUMNS_PATCH, PREFERENCE, PROTOCOLS, Dialect, Protocol
 
 __all__ = ["ServerConnection"]
 
 _NOOP = b"\x00\x00"
 _NEWEST = PROTOCOLS[PREFERENCE[0]].dialect
-
-
-class _Queued:
-    """A message that waits, decoded at most once."""
-
-    __slots__ = ("body", "request")
-
-    def __init__(self, body: bytes, request: Request | None = None) -> None:
-        self.body = body
-        self.request = request
 
 
 class ServerConnection:
@@ -98,7 +97,7 @@ class ServerConnection:
         self._greeting: Handshake | None = None  # to be handed out, or not answered yet
         self._choosing = False  # the client chooses the version, from a manifest
         self._deframer = Deframer(UNAUTHENTICATED.message_bytes_max)
-        self._queue: deque[_Queued] = deque()
+        self._queue: deque[bytes] = deque()
         self._queued_bytes = 0
         self._resets = 0
         self._ended = False
@@ -156,21 +155,22 @@ class ServerConnection:
             return
         if self._ended:
             raise LocalProtocolError("data received after the end of the stream")
-        if self._state is States.DEFUNCT or self._violation is not None:
+        if self._state is _DEFUNCT or self._violation is not None:
             return
-        if self.queue_full:
+        if self._queued_bytes > self._limits.queue_bytes_max:
             raise LocalProtocolError("the queue is full: answer requests before reading more data")
         if self._protocol is None:
             self._opening += data
             data = self._open()
         for body in self._deframer.receive(data):
-            self._queue.append(_Queued(body))
+            self._queue.append(body)
             self._queued_bytes += len(body) + QUEUED_MESSAGE_OVERHEAD_BYTES
             if body == RESET_BYTES:
                 self._resets += 1
         if self._deframer.failure is not None:
             self._violation = self._deframer.failure
-        self._interrupt()
+        if self._resets:
+            self._interrupt()
 
     def _open(self) -> bytes:
         """Look at the client's handshake; return the bytes behind it once it is complete."""
@@ -227,13 +227,13 @@ class ServerConnection:
         """
         if self._in_flight is not None:
             return PAUSED
-        if self._state is States.DEFUNCT:
+        if self._state is _DEFUNCT:
             return ConnectionClosed(self._clean)
         if self._greeting is not None:
             self._in_flight = self._greeting
             return self._greeting
         if self._queue:
-            return self._dispatch(self._dequeue())
+            return self._dispatch()
         if self._violation is not None:
             raise self._defunct(self._violation)
         if self._ended:
@@ -250,70 +250,75 @@ class ServerConnection:
         """
         if self._protocol is None or self._resets or not 0 <= index < len(self._queue):
             return None
-        item = self._queue[index]
-        if item.request is None:
-            try:
-                item.request = decode_request(item.body, self._protocol, self._limits)
-            except RemoteProtocolError:
-                return None
-        return item.request
+        try:
+            return decode_request(self._queue[index], self._protocol, self._limits)
+        except RemoteProtocolError:
+            return None
 
-    def _dequeue(self) -> _Queued:
-        item = self._queue.popleft()
-        self._queued_bytes -= len(item.body) + QUEUED_MESSAGE_OVERHEAD_BYTES
-        if item.body == RESET_BYTES:
+    @property
+    def query_follows(self) -> bool:
+        """Whether the next request that waits is a RUN. Like ``peek``, this is only a hint."""
+        return bool(self._queue) and self._queue[0][1:2] == _RUN_TAG
+
+    def _dispatch(self) -> Event:
+        """Hand out the first request of the queue."""
+        body = self._queue.popleft()
+        self._queued_bytes -= len(body) + QUEUED_MESSAGE_OVERHEAD_BYTES
+        if self._resets and body == RESET_BYTES:
             self._resets -= 1
-        return item
-
-    def _dispatch(self, item: _Queued) -> Event:
         assert self._protocol is not None
         try:
-            request = item.request
-            tag = request.tag if request else request_tag(item.body, self._protocol)
-            if self._state in IGNORING and tag not in _NEVER_IGNORED:
-                self._in_flight = IgnoredRequest(tag)
-                return self._in_flight
-            row = transition(self._state, tag)
-            if row is None and tag is not RequestTag.GOODBYE:
-                raise RemoteProtocolError(f"{tag.name} is not allowed in state {self._state.value}")
+            row = ROWS_BY_TAG[self._state].get(body[1:2])
+            if row is None:
+                return self._without_transition(body)
             try:
-                if request is None:
-                    request = decode_request(item.body, self._protocol, self._limits, tag)
-                request = self._number(request)
+                request = decode_request(body, self._protocol, self._limits)
+                if type(request) is Run:
+                    if self._state in _IN_TRANSACTION:
+                        request.qid = self._next_qid()
+                elif isinstance(request, _READS):
+                    request = self._numbered(request)
             except RequestError as error:
+                tag = request_tag(body, self._protocol)
                 if not error.told or self._state not in INTERRUPTIBLE:
                     raise
                 self._in_flight = InvalidRequest(tag, error.code, error.message)
                 return self._in_flight
         except RemoteProtocolError as error:
             raise self._defunct(error) from None
-        if isinstance(request, Goodbye):
-            self._discard_rest()
-            return request
         self._in_flight, self._row = request, row
         return request
 
-    def _number(self, request: Request) -> Request:
-        """Put the number of the result that a request makes or reads, and check that it is open."""
-        in_transaction = self._state in (States.TX_READY, States.TX_STREAMING)
-        if isinstance(request, Run):
-            if not in_transaction:
-                return request
-            if len(self._streams) >= STREAMS_MAX:
-                raise RequestError(
-                    f"a transaction may have {STREAMS_MAX} results open: read or discard some first"
-                )
-            return Run(request.query, request.parameters, request.extra, self._last_qid + 1)
-        if not isinstance(request, _READS):
-            return request
-        if not in_transaction:
-            if request.qid not in (0, -1):
-                raise _not_open(request.qid)
-            return type(request)(request.n) if request.qid == 0 else request
-        qid = self._last_qid if request.qid == -1 else request.qid
-        if qid not in self._streams:
+    def _without_transition(self, body: bytes) -> Event:
+        """A request that this state has no row for: GOODBYE, one to ignore, or a violation."""
+        assert self._protocol is not None
+        tag = request_tag(body, self._protocol)
+        if self._state in IGNORING and tag not in _NEVER_IGNORED:
+            self._in_flight = IgnoredRequest(tag)
+            return self._in_flight
+        if tag is not RequestTag.GOODBYE:
+            raise RemoteProtocolError(f"{tag.name} is not allowed in state {self._state.value}")
+        goodbye = decode_request(body, self._protocol, self._limits)
+        self._discard_rest()
+        return goodbye
+
+    def _next_qid(self) -> int:
+        if len(self._streams) >= STREAMS_MAX:
+            raise RequestError(
+                f"a transaction may have {STREAMS_MAX} results open: read or discard some first"
+            )
+        return self._last_qid + 1
+
+    def _numbered(self, request: Pull | Discard) -> Pull | Discard:
+        """The request with the number of the result that it reads, which must be open."""
+        if self._state in _IN_TRANSACTION:
+            qid = self._last_qid if request.qid == -1 else request.qid
+            is_open = qid in self._streams
+        else:
+            qid, is_open = -1, request.qid in (0, -1)
+        if not is_open:
             raise _not_open(request.qid)
-        return type(request)(request.n, qid) if request.qid == -1 else request
+        return request if qid == request.qid else _reading(type(request), request.n, qid)
 
     # --- responses in, bytes out --------------------------------------------------------------
 
@@ -351,18 +356,19 @@ class ServerConnection:
             raise LocalProtocolError("records are sent in answer to a PULL only")
 
     def send_encoded(self, data: bytes) -> bytes:
-        """Answer RUN, PULL or DISCARD with a SUCCESS that was encoded elsewhere.
+        """Answer a request about a transaction with a SUCCESS that was encoded elsewhere.
 
         ``data`` is ``encode_message(Success(...))`` in this connection's dialect: for RUN with the
         ``qid`` the request carries, for the others without ``has_more``. Returns ``data``. Raises
         ``LocalProtocolError`` if another request, or none, is waiting for its answer.
         """
         asked, row = self._in_flight, self._row
-        if not isinstance(asked, _HAVE_ROWS) or row is None:
-            raise LocalProtocolError("only RUN, PULL and DISCARD are answered with encoded bytes")
-        self._state = self._follow_streams(asked, row.success, has_more=False)
+        if not isinstance(asked, _OF_TRANSACTIONS) or row is None:
+            raise LocalProtocolError("only requests about transactions take encoded answers")
+        self._state = self._follow_streams(asked, row.success, False)
         self._in_flight = self._row = None
-        self._interrupt()
+        if self._resets:
+            self._interrupt()
         return data
 
     def keep_alive(self) -> bytes:
@@ -452,7 +458,7 @@ class ServerConnection:
             self._streams.discard(asked.qid)
             if self._streams:
                 return States.TX_STREAMING
-        elif state is States.READY or state is States.TX_READY:
+        elif state in _AT_REST:
             # BEGIN, COMMIT, ROLLBACK, RESET: numbering starts anew.
             self._streams.clear()
             self._last_qid = -1
@@ -482,8 +488,17 @@ class ServerConnection:
 
 # Tuples, because ``Pull | Discard`` would be made anew for every request.
 _READS = (Pull, Discard)
-_HAVE_ROWS = (Run, Pull, Discard)
+_OF_TRANSACTIONS = (Run, Pull, Begin, Commit, Discard)
+_IN_TRANSACTION = (States.TX_READY, States.TX_STREAMING)
+_AT_REST = (States.READY, States.TX_READY)
+_DEFUNCT = States.DEFUNCT  # members of an enumeration are slow to look up
+_RUN_TAG = bytes((RequestTag.RUN,))
 _NEVER_IGNORED = frozenset({RequestTag.HELLO, RequestTag.RESET, RequestTag.GOODBYE})
+
+
+@lru_cache(maxsize=256)
+def _reading(kind: type[Pull | Discard], count: int, qid: int) -> Pull | Discard:
+    return kind(count, qid)
 
 
 def _name(response: Response) -> str:

@@ -61,42 +61,36 @@ class Deframer:
         messages: list[bytes] = []
         if self.failure is not None:
             return messages
-        if not self._buffer:
-            used = self._split(data, messages)
-            self._buffer += data[used:] if used else data
-        else:
+        if self._buffer:
             self._buffer += data
-            used = self._split(self._buffer, messages)
-            del self._buffer[:used]
+            size = int.from_bytes(self._buffer[:2])
+            if len(self._buffer) < 2 + size and len(self._message) + size <= self.message_bytes_max:
+                return messages  # the chunk is not whole yet
+            data = bytes(self._buffer)
+            self._buffer.clear()
+        partial, at, end = self._message, 0, len(data)
+        data = bytes(data)
+        while end - at >= 2:
+            size = data[at] << 8 | data[at + 1]
+            stop = at + 2 + size
+            if len(partial) + size > self.message_bytes_max:
+                self._fail(len(partial) + size)
+                return messages
+            if stop > end:
+                break
+            if not size:
+                if partial:
+                    messages.append(bytes(partial))
+                    partial.clear()
+            elif not partial and data[stop : stop + 2] == _END:  # a message of one chunk
+                messages.append(data[at + 2 : stop])
+                stop += 2
+            else:
+                partial += memoryview(data)[at + 2 : stop]
+            at = stop
+        if at < end:
+            self._buffer += memoryview(data)[at:]
         return messages
-
-    def _split(self, data: bytes | bytearray, messages: list[bytes]) -> int:
-        """Take whole chunks off ``data``; return how many bytes were used."""
-        at, end = 0, len(data)
-        partial = self._message
-        with memoryview(data) as view:
-            while end - at >= 2:
-                size = (view[at] << 8) | view[at + 1]
-                if size == 0:
-                    at += 2
-                    if partial:
-                        messages.append(bytes(partial))
-                        partial.clear()
-                    continue
-                if len(partial) + size > self.message_bytes_max:
-                    self._fail(len(partial) + size)
-                    return end
-                stop = at + 2 + size
-                if stop > end:
-                    break
-                if not partial and end - stop >= 2 and view[stop] == 0 and view[stop + 1] == 0:
-                    # The usual case, one chunk and its end marker: a single copy.
-                    messages.append(bytes(view[at + 2 : stop]))
-                    at = stop + 2
-                else:
-                    partial += view[at + 2 : stop]
-                    at = stop
-        return at
 
     def _fail(self, size: int) -> None:
         self.failure = RemoteProtocolError(

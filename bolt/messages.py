@@ -324,9 +324,11 @@ Response = HandshakeReply | Success | Failure | Ignored
 # The keys of HELLO's extra that are an authentication token where there is no LOGON.
 _AUTH_KEYS = ("scheme", "principal", "credentials", "realm", "parameters")
 _TAGS = {tag.value: tag for tag in RequestTag}
-# A driver sends the same PULL after every query; it is the same in all versions.
-_SMALL: dict[bytes, Pull | Discard] = {}
-_SMALL_COUNT_MAX, _SMALL_BYTES = 256, 32
+# Drivers send the same few messages around every query, and these mean the same in all versions.
+# Whoever gets such a request shares it with others, and must not change its extra fields.
+_REPEATED = (Begin, Commit, Discard, Pull, Rollback)
+_SMALL: dict[bytes, Request] = {}
+_SMALL_COUNT_MAX, _SMALL_BYTES = 256, 96
 # Which of RUN's fields holds the parameters.
 _PARAMETERS = 1
 # What the extra fields of RUN and BEGIN may be, besides null, and in words.
@@ -338,7 +340,7 @@ _KINDS: dict[str, tuple[type, str]] = {
     "tx_metadata": (dict, "a map"),
     "tx_timeout": (int, "a whole number of milliseconds"),
 }
-_RUN_MARKER = 0xB3  # a structure of three fields
+_RUN_BEGINS = bytes((0xB3, RequestTag.RUN))  # a structure of three fields
 
 
 def request_tag(body: bytes, protocol: Protocol) -> RequestTag:
@@ -362,25 +364,18 @@ def _exists(tag: RequestTag, protocol: Protocol) -> bool:
     return tag is not RequestTag.TELEMETRY or protocol.telemetry
 
 
-def decode_request(
-    body: bytes, protocol: Protocol, limits: Limits, tag: RequestTag | None = None
-) -> Request:
-    """Read one message; ``tag``: what ``request_tag`` says of it, if it was asked already.
-
-    Raises ``RequestError``, of which ``PackStreamError`` is one.
-    """
+def decode_request(body: bytes, protocol: Protocol, limits: Limits) -> Request:
+    """Read one message. Raises ``RequestError``, of which ``PackStreamError`` is one."""
     small = len(body) <= _SMALL_BYTES
-    if small and body in _SMALL:
-        return _SMALL[body]
-    tag = tag or request_tag(body, protocol)
-    if tag is RequestTag.RUN and body[0] == _RUN_MARKER:
-        usual = unpack_run(body, limits)
-        if usual is not None:
-            return _run(usual, protocol)
+    if small and (known := _SMALL.get(body)):
+        return known
+    if body.startswith(_RUN_BEGINS) and (fields := unpack_run(body, limits)):
+        return _run(fields, protocol)
+    tag = request_tag(body, protocol)
     raw_field = _PARAMETERS if tag is RequestTag.RUN else -1
     _, fields = unpack_message(body, limits, raw_field)
     request = _DECODERS[tag](fields, protocol)
-    if small and isinstance(request, Pull | Discard):
+    if small and isinstance(request, _REPEATED):
         if len(_SMALL) >= _SMALL_COUNT_MAX:
             _SMALL.clear()
         _SMALL[body] = request
@@ -388,18 +383,14 @@ def decode_request(
 
 
 def _run(fields: list[Any], _protocol: Protocol) -> Run:
-    tag = RequestTag.RUN
+    tag = Run.tag
     _arity(fields, 3, tag)
     query, parameters, extra = fields
     if type(query) is not str:
         raise _fields(tag, "a query that is a string")
-    if not _is_map(parameters[0]):
+    if not (0xA0 <= parameters[0] < 0xB0 or 0xD8 <= parameters[0] <= 0xDA):
         raise _fields(tag, "parameters that are a map")
-    return Run(query, parameters, _settings(extra, tag))
-
-
-def _is_map(marker: int) -> bool:
-    return 0xA0 <= marker < 0xB0 or 0xD8 <= marker <= 0xDA
+    return Run(query, parameters, extra if extra == {} else _settings(extra, tag))
 
 
 def _fields(tag: RequestTag, expected: str) -> RequestError:

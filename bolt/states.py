@@ -43,10 +43,10 @@ from rayft.bolt.versions import Protocol
 __all__ = [
     "IGNORING",
     "INTERRUPTIBLE",
+    "ROWS_BY_TAG",
     "States",
     "Transition",
     "initial",
-    "transition",
 ]
 
 
@@ -110,6 +110,12 @@ _TABLE: Mapping[tuple[States, RequestTag], Transition] = MappingProxyType(
     }
 )
 
+# The same by state, and then by the byte of a message that holds its tag.
+ROWS_BY_TAG: Mapping[States, dict[bytes, Transition]] = {
+    state: {bytes((tag,)): row for (start, tag), row in _TABLE.items() if start is state}
+    for state in States
+}
+
 # States in which requests are answered IGNORED.
 IGNORING = frozenset({_S.FAILED, _S.INTERRUPTED})
 
@@ -123,8 +129,3 @@ INTERRUPTIBLE = frozenset(
 def initial(protocol: Protocol) -> States:
     """The state after the handshake."""
     return States.NEGOTIATION if protocol.logon else States.CONNECTED
-
-
-def transition(state: States, request: RequestTag) -> Transition | None:
-    """Where ``request`` leads from ``state``; None if it is illegal there or ruled by no row."""
-    return _TABLE.get((state, request))

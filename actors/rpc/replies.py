@@ -16,7 +16,7 @@ from msgspec import Struct
 
 from rayft.actors.rpc.requests import Request
 
-__all__ = ["Reply", "Status", "lost_replies"]
+__all__ = ["ANSWERS", "SUCCESSES", "Reply", "Status", "lost_replies"]
 
 
 class Status(IntEnum):
@@ -33,6 +33,11 @@ class Status(IntEnum):
     LOST = 8  # the server has answered, but could not keep the answer
     DECLINED = 9  # to a Begin with ``only_if_small``: another server is to run the statement
     ABORTED = 10  # unasked: the server has ended the open transaction with this id
+
+
+SUCCESSES = frozenset((Status.DONE, Status.MORE, Status.PARTIAL))
+# After these, no other server is asked.
+ANSWERS = SUCCESSES | {Status.FAILED, Status.ABSENT, Status.FORGOTTEN}
 
 
 class Reply(Struct, array_like=True, gc=False):

@@ -117,7 +117,8 @@ class Begin(StateRequest, kw_only=True, tag=1):
 
     @property
     def size(self) -> int:
-        return _size(self.statement)
+        statement = self.statement
+        return 0 if statement is None else len(statement.query) + len(statement.parameters)
 
 
 class _WithStatement(Request, kw_only=True, tag=-2):
@@ -125,7 +126,7 @@ class _WithStatement(Request, kw_only=True, tag=-2):
 
     @property
     def size(self) -> int:
-        return _size(self.statement)
+        return len(self.statement.query) + len(self.statement.parameters)
 
 
 class Run(_WithStatement, kw_only=True, tag=2):
@@ -314,7 +315,3 @@ class ChangeOwnPassword(Request, kw_only=True, tag=44):
 
 class Unknown(Request, tag=-3):
     """Stands for a request of a kind that only a newer version knows. It is never sent."""
-
-
-def _size(statement: Statement | None) -> int:
-    return 0 if statement is None else len(statement.query) + len(statement.parameters)

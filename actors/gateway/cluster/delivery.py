@@ -29,7 +29,7 @@ from rayft.actors.gateway.cluster import error_texts
 from rayft.actors.gateway.cluster.client import Client
 from rayft.actors.gateway.cluster.steps import AnswerLost, Ask, Pause, ServerLost, Steps
 from rayft.actors.gateway.cluster.view import ClusterView
-from rayft.actors.rpc.replies import Reply, Status
+from rayft.actors.rpc.replies import ANSWERS, Reply, Status
 from rayft.actors.rpc.requests import (
     Administer,
     Begin,
@@ -149,9 +149,11 @@ class Delivery:
         may_offer = True
         try:
             while True:
-                server = self._choose_reader(request, away, may_offer)
-                term = self.view.term if server and request.linearizable else 0
-                if not server:
+                if not request.read_only:
+                    server, term = yield from self._leader(client, deadline)
+                elif server := self._choose_reader(request, away, may_offer):
+                    term = self.view.term if request.linearizable else 0
+                else:
                     server, term = yield from self._await_reader(client, request, began, deadline)
                 try:
                     reply = yield self._ask(client, server, term, request, deadline)
@@ -159,12 +161,12 @@ class Delivery:
                     continue
                 except TimeoutError:
                     raise NotLeader(error_texts.NO_LEADER) from None
-                if reply.status is Status.DECLINED:
-                    may_offer = False
-                elif reply.status is not Status.NOT_LEADER:
+                if _is_answered(reply):
                     return Answer(reply, server, term)
-                elif term:
-                    may_offer = False
+                may_offer = False
+                if reply.status is Status.DECLINED:
+                    continue
+                if term:
                     yield from self._refused(server, term, reply)
                 else:
                     yield from self._avoid(server, reply, began, deadline)
@@ -270,14 +272,14 @@ class Delivery:
             raise ServerLost
         request.term, request.acknowledged = term, next(iter(self._open))
         request.login, request.connection = client.login.number, client.number
-        if isinstance(request, Begin):
-            older = known.introduction.format < formats.SERIALIZABLE_TRANSACTIONS
-            if request.serializable and older:
+        if type(request) is Begin:
+            format = known.introduction.format
+            if request.serializable and format < formats.SERIALIZABLE_TRANSACTIONS:
                 raise NotLeader(error_texts.NOT_SERIALIZABLE)
             request.timeout_ms = max(ceil((deadline - self._timeout - self._clock()) * 1000), 1)
-        isolated = client.routed and server == self.view.home
-        patience = limits.ISOLATED_WRITE_SECONDS if isolated else self._timeout
-        return Ask(server, request, deadline, min(patience, self._timeout))
+        if client.routed and server == self.view.home:
+            return Ask(server, request, deadline, min(limits.ISOLATED_WRITE_SECONDS, self._timeout))
+        return Ask(server, request, deadline, self._timeout)
 
     # ----------------------------------------------------------------- leaders
 
@@ -292,11 +294,10 @@ class Delivery:
         deadline -= self._timeout
         if now >= deadline:  # what was sent now could only become unknown
             raise NotLeader(error_texts.OUT_OF_TIME)
-        deadline = min(deadline, now + self._timeout)
         while view.term <= after or not (
             view.serving_leader if with_graph else view.leader in view.servers
         ):
-            left = deadline - self._clock()
+            left = min(deadline, now + self._timeout) - self._clock()
             if left <= 0:
                 raise NoLeader(error_texts.NO_LEADER)
             if client.routed and view.isolated and not after:
@@ -348,15 +349,13 @@ class Delivery:
     # ----------------------------------------------------------------- readers
 
     def _choose_reader(self, request: StateRequest, away: bool, may_offer: bool) -> int:
-        """The server that is to answer a request in read mode; 0 if the leader must be awaited.
+        """The server that is to answer a request in read mode; 0 if one must be awaited.
 
         A follower must ask the leader how far the log is before it answers a linearizable read.
         The leader answers a small statement sooner than that, so it is offered the read while it
         is not busy. It declines what may take long, which then does not hold up writes.
         """
         view = self.view
-        if not request.read_only:
-            return 0
         request.linearizable = False
         if isinstance(request, Begin):
             request.only_if_small = False
@@ -403,8 +402,6 @@ class Delivery:
         self, client: Client, request: StateRequest, began: float, deadline: float
     ) -> Steps[tuple[int, int]]:
         """Wait for the leader if the request needs it, or else for any server with a graph."""
-        if not request.read_only:
-            return (yield from self._leader(client, deadline))
         if request.linearizable:
             soon = began + limits.LEADER_SECONDS_MAX + self._timeout
             try:
@@ -432,6 +429,8 @@ class Delivery:
 
 def _is_answered(reply: Reply) -> bool:
     """False if another leader is to be asked. Raises ``Overloaded`` if nothing was done."""
+    if reply.status in ANSWERS:
+        return True
     if reply.status is Status.OVERLOADED:
         raise Overloaded(error_texts.OVERLOADED)
-    return reply.status is not Status.NOT_LEADER
+    return False

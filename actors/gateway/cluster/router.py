@@ -34,6 +34,7 @@ Resume = Callable[[Any], None]
 
 # A deposed leader may still answer for so long before the new leader is asked.
 GRACE_SECONDS = 0.05
+_ABORTED, _LOST = Status.ABORTED, Status.LOST  # members of an enumeration are slow to look up
 
 
 class _Waiting(Struct):
@@ -80,7 +81,7 @@ class Router:
 
     def start(self, step: Step, resume: Resume) -> None:
         """Begin a step. ``resume`` is called once, later, unless the step is abandoned."""
-        if isinstance(step, Pause):
+        if type(step) is Pause:
             self._pauses[resume] = step, self._loop.call_later(step.seconds, self._wake, resume)
             return
         assert isinstance(step, Ask)
@@ -124,7 +125,7 @@ class Router:
         request.id = self.delivery.new_id()
         for number, server in self.view.servers.items():
             if server_id in (0, number):
-                self._outboxes[server].put(request, urgent=not isinstance(request, Release))
+                self._outboxes[server].put(request, urgent=type(request) is not Release)
 
     # ----------------------------------------------------------------- news
 
@@ -132,7 +133,7 @@ class Router:
         """Take the replies of one message."""
         outbox = None
         for reply in replies:
-            if reply.status is Status.ABORTED:
+            if reply.status is _ABORTED:
                 self.delivery.open_transactions.discard(reply.id)
                 continue
             waiting = self._waiting.get(reply.id)
@@ -141,7 +142,7 @@ class Router:
             if outbox is None:
                 outbox = self._outboxes[waiting.server]
                 outbox.on_replies(len(replies))
-            self._end(waiting, AnswerLost() if reply.status is Status.LOST else reply)
+            self._end(waiting, AnswerLost() if reply.status is _LOST else reply)
 
     def meet(self, newcomer: Introduction) -> bool:
         """Take note of a server or gateway, and return whether it is new."""

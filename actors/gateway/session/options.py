@@ -142,7 +142,7 @@ def bookmark_index(bookmark: Any) -> int:
 def checked_database(name: Any, impersonated: str | None = None) -> str:
     """The database that a request names, as it is written there. Raises ``RequestFailed``."""
     database = str(name or DATABASES[0])
-    if database.lower() not in (*DATABASES, SYSTEM):
+    if database not in DATABASES and database.lower() not in (*DATABASES, SYSTEM):
         raise RequestFailed(
             codes.DATABASE_NOT_FOUND,
             f"There is no database '{name}' here: one database, called 'neo4j' or 'memgraph'.",

@@ -15,6 +15,7 @@ travels with the transaction's first statement.
 from __future__ import annotations
 
 from collections.abc import Callable, Generator
+from functools import lru_cache
 from typing import Any
 
 import structlog
@@ -39,7 +40,7 @@ from rayft.actors.gateway.session.events import (
 from rayft.actors.gateway.session.failures import RequestFailed, failure_of, interrupted
 from rayft.actors.gateway.session.table_reply import table_reply
 from rayft.actors.gateway.session.transaction import Result, Transaction
-from rayft.actors.rpc.dialects import dialect_number
+from rayft.actors.rpc.dialects import DIALECTS, dialect_number
 from rayft.actors.rpc.replies import Reply, Status
 from rayft.actors.rpc.requests import Cancel, Request, Statement
 from rayft.actors.statements.classification import classify, runs_on_system
@@ -48,6 +49,7 @@ from rayft.bolt import status as codes
 from rayft.bolt.connection import ServerConnection
 from rayft.bolt.errors import RemoteProtocolError
 from rayft.bolt.notifications import chosen
+from rayft.bolt.records import encode_message
 from rayft.bolt.states import INTERRUPTIBLE
 from rayft.graph.cypher.syntax.commands import BackupDatabase, Command, TransactionControl
 
@@ -61,6 +63,7 @@ AGENT = f"Neo4j/{NEO4J_VERSION} (Rayft)"
 
 # Of pipelined requests that need no server, so many are answered before other clients have a turn.
 ANSWERS_AT_ONCE_MAX = 64
+_DONE, _PARTIAL = Status.DONE, Status.PARTIAL  # members of an enumeration are slow to look up
 
 
 class Session:
@@ -254,11 +257,13 @@ class Session:
 
     def _open(self, extra: dict[str, Any], *, autocommit: bool) -> Transaction:
         """Make the transaction that the extra fields of BEGIN or RUN describe."""
-        self._drop_transaction()
+        if self._transaction is not None:  # it was begun by the statement BEGIN
+            self._drop_transaction()
         queries = self._delivery.queries
         self._database = options.checked_database(extra.get("db"), extra.get("imp_user"))
         self._notifications = chosen(extra, self._default_notifications)
-        self.client.set_metadata(extra.get("tx_metadata"))
+        if (metadata := extra.get("tx_metadata")) or self.client.metadata:
+            self.client.set_metadata(metadata)
         begin = options.begin_request(extra, queries, autocommit=autocommit)
         if not begin.read_only:
             begin.client_address = self.client.address
@@ -282,23 +287,25 @@ class Session:
 
     def _begin(self, request: bolt.Begin) -> Steps[None]:
         transaction = self._open(request.extra, autocommit=False)
-        metadata = {"db": options.DATABASES[0]} if self.connection.dialect.home_database else {}
-        said = request.extra.get("tx_metadata") or {}
-        pipelined = isinstance(self.connection.peek(), bolt.Run)
-        if said.get(options.SNAPSHOT) is True:
-            yield from transaction.open(away=transaction.begin.read_only)
-            view, server = self._delivery.view, transaction.server
-            if view.has_format(server, formats.COLUMNS):
-                metadata[options.SNAPSHOT] = f"{server}/{view.key}/{transaction.begin.id}"
-        elif not pipelined and any(not key.startswith("rayft.") for key in said):
-            yield from transaction.open()  # its client has labelled it for SHOW TRANSACTIONS
-        self._succeed(metadata)
+        connection, snapshot = self.connection, ""
+        pipelined = connection.query_follows
+        if metadata := request.extra.get("tx_metadata"):
+            if metadata.get(options.SNAPSHOT) is True:
+                yield from transaction.open(away=transaction.begin.read_only)
+                view, server = self._delivery.view, transaction.server
+                if view.has_format(server, formats.COLUMNS):
+                    snapshot = f"{server}/{view.key}/{transaction.begin.id}"
+            elif not pipelined and any(not key.startswith("rayft.") for key in metadata):
+                yield from transaction.open()  # its client has labelled it for SHOW TRANSACTIONS
+        answer = connection.send_encoded(_begun(connection.dialect.home_database, snapshot))
         if pipelined:  # one write then answers both
-            self._begun = self._ready.output.pop()
+            self._begun = answer
+        else:
+            self._write(answer)
 
     def _commit(self, request: bolt.Commit) -> Steps[None]:
         index = yield from self._end_transaction(commit=True)
-        self._succeed({"bookmark": bookmark_of(index), "db": options.DATABASES[0]})
+        self._write(self.connection.send_encoded(_committed(index)))
 
     def _rollback(self, request: bolt.Rollback) -> Steps[None]:
         yield from self._end_transaction(commit=False)
@@ -410,7 +417,7 @@ class Session:
                 self.connection.records_written()
                 self._write(reply.body)
                 reply.body = b""  # the result keeps its reply for as long as the client reads
-            if reply.status is not Status.PARTIAL:
+            if reply.status is not _PARTIAL:
                 break
             rows = rows - reply.rows if rows >= 0 else rows
             yield Drain()
@@ -418,13 +425,29 @@ class Session:
         self._end_pull(qid, reply)
 
     def _end_pull(self, qid: int, reply: Reply) -> None:
-        if reply.status is not Status.DONE:
+        if reply.status is not _DONE:
             self._succeed({"has_more": True})
             return
         del self._results[qid]
         self._write(self.connection.send_encoded(reply.tail))
         if self._transaction is not None and self._transaction.begin.autocommit:
             self._transaction = None
+
+
+@lru_cache(maxsize=16)
+def _begun(with_database: bool, snapshot: str) -> bytes:
+    """The answer to BEGIN. Strings are written alike in all dialects."""
+    metadata = {"db": options.DATABASES[0]} if with_database else {}
+    if snapshot:
+        metadata[options.SNAPSHOT] = snapshot
+    return encode_message(bolt.Success(metadata), DIALECTS[0])
+
+
+@lru_cache(maxsize=16)
+def _committed(index: int) -> bytes:
+    """The answer to COMMIT, which all transactions of one log entry or one state share."""
+    metadata = {"bookmark": bookmark_of(index), "db": options.DATABASES[0]}
+    return encode_message(bolt.Success(metadata), DIALECTS[0])
 
 
 class _Interrupted(BaseException):

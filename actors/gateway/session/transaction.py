@@ -10,6 +10,7 @@ memory nowhere but in the server's cursor.
 from __future__ import annotations
 
 from collections.abc import Callable
+from math import ceil
 
 from msgspec import Struct
 
@@ -19,7 +20,7 @@ from rayft.actors.gateway.cluster.client import Client
 from rayft.actors.gateway.cluster.delivery import Delivery
 from rayft.actors.gateway.cluster.steps import ServerLost, Steps
 from rayft.actors.gateway.session.failures import RequestFailed, leader_switched, rows_lost
-from rayft.actors.rpc.replies import Reply, Status
+from rayft.actors.rpc.replies import SUCCESSES, Reply, Status
 from rayft.actors.rpc.requests import (
     Backup,
     Begin,
@@ -38,7 +39,7 @@ from rayft.bolt import status as codes
 __all__ = ["Result", "Transaction"]
 
 ROLLBACK_SECONDS_MAX = 5.0
-_SUCCESSES = (Status.DONE, Status.MORE, Status.PARTIAL)
+_NOT_COMMITTED = (Status.ABSENT, Status.NOT_LEADER)
 
 
 class Result(Struct):
@@ -104,7 +105,7 @@ class Transaction:
         left = self._deadline - delivery.view.clock()
         if left <= 0:
             raise RequestFailed(codes.TRANSACTION_TIMED_OUT, error_texts.TIMED_OUT)
-        begin.statement, begin.timeout_ms = statement, max(1, round(left * 1000))
+        begin.statement, begin.timeout_ms = statement, ceil(left * 1000)
         if begin.autocommit and not begin.read_only:
             answer = yield from delivery.write(self._client, begin)
         else:
@@ -166,7 +167,7 @@ class Transaction:
             return self._index
         request = Commit(transaction=identity)
         reply = yield from delivery.commit(self._client, request, self.server, self._term)
-        if reply.status in (Status.ABSENT, Status.NOT_LEADER):
+        if reply.status in _NOT_COMMITTED:
             raise leader_switched()
         return self._checked(reply).index
 
@@ -198,7 +199,7 @@ class Transaction:
 
     def _checked(self, reply: Reply) -> Reply:
         self._index, self._unwritten = reply.index, reply.unwritten
-        if reply.status in _SUCCESSES:
+        if reply.status in SUCCESSES:
             return reply
         if reply.status is Status.FAILED:
             raise RequestFailed(reply.head.decode(), reply.body.decode(), reply.tail.decode())

@@ -37,7 +37,7 @@ from rayft.bolt import (
 )
 from rayft.bolt.errors import UnknownRequestError
 from rayft.bolt.messages import RequestTag
-from rayft.bolt.states import IGNORING, INTERRUPTIBLE, initial, transition
+from rayft.bolt.states import IGNORING, INTERRUPTIBLE, ROWS_BY_TAG, initial
 
 S, R = States, RequestTag
 BYTES = {
@@ -175,7 +175,7 @@ def test_the_table_has_no_dead_ends() -> None:
                 continue
             seen.add(state)
             for tag in R:
-                row = transition(state, tag)
+                row = ROWS_BY_TAG[state].get(bytes((tag,)))
                 if row is not None:
                     todo += [row.success, row.failure, *([row.more] if row.more else [])]
             if state in INTERRUPTIBLE:
