@@ -318,7 +318,7 @@ class ServerConnection:
             qid, is_open = -1, request.qid in (0, -1)
         if not is_open:
             raise _not_open(request.qid)
-        return request if qid == request.qid else _reading(type(request), request.n, qid)
+        return request if qid == request.qid else _reading(type(request) is Pull, request.n, qid)
 
     # --- responses in, bytes out --------------------------------------------------------------
 
@@ -497,8 +497,8 @@ _NEVER_IGNORED = frozenset({RequestTag.HELLO, RequestTag.RESET, RequestTag.GOODB
 
 
 @lru_cache(maxsize=256)
-def _reading(kind: type[Pull | Discard], count: int, qid: int) -> Pull | Discard:
-    return kind(count, qid)
+def _reading(pull: bool, count: int, qid: int) -> Pull | Discard:
+    return Pull(count, qid) if pull else Discard(count, qid)
 
 
 def _name(response: Response) -> str:

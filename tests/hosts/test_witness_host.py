@@ -33,6 +33,13 @@ def join(database: HostedDatabase, server: int, asked: int, *words: str) -> None
     database.rig[asked].run(*command, seconds=180)
 
 
+def readers(database: HostedDatabase, server: int) -> list[str]:
+    """The readers in a gateway's routing table."""
+    with database.driver(server) as driver:
+        (row,) = driver.execute_query("CALL dbms.routing.getRoutingTable({})").records
+    return next(entry["addresses"] for entry in row["servers"] if entry["role"] == "READ")
+
+
 def test_no_write_is_lost_with_the_first_host() -> None:
     with Rig(hosts=4) as rig:
         database = HostedDatabase(rig, members=2)
@@ -45,6 +52,7 @@ def test_no_write_is_lost_with_the_first_host() -> None:
         for number in range(5):
             names.append(f"without the second host {number}")
             write(database, 1, names[-1])
+        eventually(lambda: readers(database, 1) == [database.address(1)], "it reads no more")
         rig[1].cut_power()
         database.switch_on(rig[2])
         eventually(lambda: are_up(database, 2, 3), "the two others are up", 180)

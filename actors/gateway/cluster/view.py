@@ -48,7 +48,10 @@ class ClusterView:
         self._term_leader = 0  # who leads in ``term``, or did
         self._lost_leader: Introduction | None = None  # out of reach when it was last heard of
         self._lost_at: dict[int, float] = {}  # when each lost server was last heard of
-        self._deposed_at: float | None = None  # when ``home`` stepped down, if nobody has followed
+        self._home_leads = False  # by its own word
+        self._deposed_at: float | None = (
+            None  # when ``home`` stepped down, if no leader is in reach
+        )
 
     # ----------------------------------------------------------------- news
 
@@ -76,6 +79,8 @@ class ClusterView:
         found_again = newcomer is self._lost_leader and self._term_leader == newcomer.server_id
         if found_again and self.term > self.vacant_term:
             self.leader = newcomer.server_id  # it refuses requests if it no longer leads
+        if self.leader == newcomer.server_id:
+            self._deposed_at = None
         return True
 
     def _is_foreign(self, newcomer: Introduction) -> bool:
@@ -107,16 +112,19 @@ class ClusterView:
         Only a leader ends its own leadership. Others may be heard first: a candidate's news can
         arrive after its voters have said that it has won.
         """
-        if term < self.term:
-            return
         if leader:
-            if term > self.vacant_term:
+            if term >= self.term and term > self.vacant_term:
                 self.term, self.leader, self._term_leader = term, leader, leader
-                self._deposed_at = None
-        elif server_id == self._term_leader and (term > self.term or role != Role.CANDIDATE):
+        elif server_id == self._term_leader and (
+            term > self.term or (term == self.term and role != Role.CANDIDATE)
+        ):
             self.vacant_term, self.leader = self.term, 0
-            if server_id == self.home and self._deposed_at is None:
+        if server_id == self.home:
+            if self._home_leads and leader != self.home:
                 self._deposed_at = self.clock()
+            self._home_leads = leader == self.home
+        if self.leader in self.servers:
+            self._deposed_at = None
 
     def on_readers(self, term: int, readers: tuple[int, ...]) -> None:
         """Take note of the members that may answer reads, according to the leader of ``term``."""
@@ -138,7 +146,7 @@ class ClusterView:
 
     @property
     def isolated(self) -> bool:
-        """Whether the gateway's own server has lost its majority, and no successor is heard of.
+        """Whether the gateway's own server has lost its majority, and no successor is in reach.
 
         The other servers may well have a leader that cannot be seen from here.
         """

@@ -28,7 +28,7 @@ _KEYS: dict[str, type] = {
     "txType": str,
     "notificationsFilter": dict,
 }
-_FILTER_KEYS = {"minimumSeverityLevel": str, "disabledCategories": list}
+_FILTER_KEYS: dict[str, type] = {"minimumSeverityLevel": str, "disabledCategories": list}
 _KINDS = {
     str: "a string",
     dict: "an object",
