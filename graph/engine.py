@@ -229,7 +229,7 @@ class Engine:
         mode = statement.mode
         kind = "show" if show is not None else analysed.access.value
         may_batch = isinstance(statement, Query) and show is None and mode is Mode.RUN
-        return Prepared(shape, kind, analysed.columns, mode, {}, show, True, may_batch, text=text)
+        return Prepared(shape, kind, analysed.columns, mode, {}, may_batch, text=text)
 
     def _unfold(self, call: Sequence[Any], context: Context) -> tuple[Shape, Unfolded]:
         """The statement that a periodic call means; ``call`` is its name and its arguments."""
@@ -274,7 +274,7 @@ class Engine:
         procedure = Procedure(name, (), outputs, lambda root, arguments: rows)
         analysed = analyse(show_query(command, columns, shown), functions=self._functions)
         shape = Shape(analysed, {name: procedure}, self._own)
-        query = Prepared(shape, "show", analysed.columns, Mode.RUN, show=command.what)
+        query = Prepared(shape, "show", analysed.columns, Mode.RUN)
         transaction = Transaction(
             self, Root.empty(), None, now=now, random=random, read_only=True, limits=limits
         )

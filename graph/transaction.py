@@ -201,10 +201,6 @@ class Transaction:
             )
         if prepared.kind == "schema":
             return self._schema(prepared, parameters)
-        if not prepared.local:
-            raise GraphError(
-                f"SHOW {str(prepared.show).upper()} is answered by a server, not by the engine."
-            )
         if prepared.in_transactions:
             return self._in_transactions(prepared, parameters)
         executable = prepared.shape.executable(self.root)

@@ -140,10 +140,8 @@ class Prepared:
     """A statement that can be run with parameters.
 
     ``kind``: ``read``, ``write``, ``schema`` or ``show``. ``literals`` are merged into the
-    parameters of a run. ``show`` says what a SHOW command asks for (``raft info``); the caller
-    answers what ``local`` does not say the engine can. ``argument``: the rows that a piece of a
-    larger statement begins with; ``held``: its own rows stay inside the engine, as vectors.
-    ``text``: as the client wrote it.
+    parameters of a run. ``argument``: the rows that a piece of a larger statement begins with;
+    ``held``: its own rows stay inside the engine, as vectors. ``text``: as the client wrote it.
     """
 
     shape: Shape
@@ -151,8 +149,6 @@ class Prepared:
     fields: tuple[str, ...]
     mode: Mode
     literals: Mapping[str, Any] = field(default_factory=dict)
-    show: str | None = None
-    local: bool = True
     may_batch: bool = False
     argument: Chunk = field(default_factory=lambda: ONE_ROW)
     held: bool = False

@@ -171,7 +171,7 @@ class Trail:
             "user": user,
         }
         if not code or (refused and statement):
-            harmless = command is not None and not command.secret
+            harmless = bool(command and command.name and not command.secret)  # no call, no query
             event["statement"] = statement_text(text, show_strings=harmless)
         if self._inside and not code and len(self._held) < HELD_MAX:
             self._held.append(event)

@@ -50,7 +50,7 @@ def prepare_statement(context: Context, text: str, *, writes: bool) -> Any:
     if context.prepare is None:
         raise CypherArgumentError("A statement cannot run within this one.")
     prepared = context.prepare(text)
-    plain = prepared.local and prepared.mode is Mode.RUN and not prepared.in_transactions
+    plain = prepared.mode is Mode.RUN and not prepared.in_transactions
     if prepared.kind == "schema" or not plain:
         raise CypherArgumentError(
             "Only a statement that reads or writes data can run within another one: run indexes, "

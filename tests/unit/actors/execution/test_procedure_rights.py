@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import random
+import re
 from collections.abc import Iterator
 from dataclasses import replace
 from functools import partial
@@ -52,6 +53,8 @@ READING = [
     "SHOW PROCEDURES YIELD name LIMIT 1 RETURN apoc.cypher.runFirstColumnMany($s, {})",
     "PROFILE CALL apoc.cypher.run($s, {})",
     "CALL apoc.cypher.run('CALL apoc.cypher.run($t, {}) YIELD value RETURN 1', {t: $s})",
+    "CALL apoc.export.csv.query($s, null, {stream: true})",
+    "CALL apoc.export.json.query($s, null, {stream: true})",
     "CALL my.query($s)",
     "CALL apoc.cypher.run('CALL my.query($t) YIELD value RETURN 1', {t: $s})",
     "CALL apoc.periodic.iterate($s, 'RETURN 1', {})",
@@ -74,12 +77,7 @@ WAYS = [DIRECTLY, *READING, *WRITING]
 LOGINS = {role: login for login, role in enumerate(ROLES, 10)}
 # These run strings, so they keep their bodies. Each of them is among the ways above.
 RUNNERS = (
-    "apoc.cypher.",
-    "apoc.when",
-    "apoc.case",
-    "apoc.do.",
-    "do.",
-    "apoc.export.",
+    *sorted({name for way in WAYS for name in re.findall(r"CALL ((?:apoc|do)[\w.]+)", way)}),
     *PERIODIC.procedures,
 )
 # These cannot be replaced: the parser turns the first into SET, and the engine makes the second.
@@ -184,6 +182,13 @@ def server() -> Server:
 def test_which_procedures_are_restricted(server: Server) -> None:
     found = {**PROCEDURES, **server.procedures}
     assert {n: p.right for n, p in found.items() if p.right is not Right.READ} == RESTRICTED
+
+
+def test_every_procedure_that_takes_a_statement_is_among_the_ways() -> None:
+    takes_one = re.compile(r"statement|cypher.*|(if|else|input)_?query", re.IGNORECASE)
+    for name, procedure in PROCEDURES.items():
+        if any(takes_one.fullmatch(argument) for argument, _ in procedure.inputs):
+            assert name in RUNNERS
 
 
 @pytest.mark.parametrize("way", WAYS)
