@@ -59,10 +59,13 @@ def _keywords(words: Sequence[str]) -> Keywords:
 def read_command(parser: Parser, mode: Mode) -> Command | None:
     """Read a command if one is next."""
     begin, tokens = parser.at, parser.tokens
-    if word_at(tokens, begin) not in _FIRST_WORDS:
+    while parser.accept(";"):
+        pass
+    if word_at(tokens, parser.at) not in _FIRST_WORDS:
+        parser.at = begin
         return None
     # Commands belong to no graph, so they may follow USE with any database that exists.
-    if parser.kinds[begin] == "USE" and parser.values[begin + 1].lower() in _DATABASES:
+    if parser.kinds[parser.at] == "USE" and parser.values[parser.at + 1].lower() in _DATABASES:
         parser.at += 2
     keywords = _keywords([word_at(tokens, parser.at + n) for n in range(_WORDS_MAX)])
     command = _read(parser, keywords, mode) if keywords else None
@@ -144,7 +147,7 @@ def _opening(text: str) -> Opening:
 def _prefix_length(words: Sequence[str]) -> int:
     """How many of up to three words stand before the statement proper."""
     first, second = (*words, "", "")[:2]
-    if first in ("CYPHER", "EXPLAIN", "PROFILE") or first[:1].isdigit():
+    if first in ("CYPHER", "EXPLAIN", "PROFILE", ";") or first[:1].isdigit():
         return 1
     if first in ("USE", ".") and second not in ("DATABASE", "\\"):  # USE a.b
         return 2
@@ -152,7 +155,7 @@ def _prefix_length(words: Sequence[str]) -> int:
 
 
 def _tokens(text: str) -> Iterator[str]:
-    """Words and numbers in upper case, dots and equals signs, and the next symbol behind them."""
+    """Words and numbers in upper case, the symbols ``. = ;``, and the first other symbol."""
     for match in TOKEN_PATTERN.finditer(text, 0, TEXT_CHARS_MAX):
         group = match.lastgroup
         if group in ("word", "number"):
@@ -161,7 +164,7 @@ def _tokens(text: str) -> Iterator[str]:
             yield "name"
         elif group in ("symbol", "bad"):
             yield match[group]
-            if match[group] not in (".", "="):
+            if match[group] not in (".", "=", ";"):
                 return
         elif group != "comment":
             return

@@ -113,6 +113,7 @@ PREFIXES = [
     ("CYPHER 25 ", "25"),
     ("/**/cypher/**/5 runtime = slotted\n", "5"),
     ("CYPHER planner=cost CYPHER 25 ", "25"),
+    ("; ", ""),
     ("USE neo4j ", ""),
     ("CYPHER 5 USE `system` ", "5"),
 ]
