@@ -17,7 +17,7 @@ import re
 import secrets
 import threading
 import time
-from collections.abc import Mapping
+from collections.abc import Iterator, Mapping
 from contextvars import ContextVar
 from math import isinf
 from typing import Any, NamedTuple, NoReturn
@@ -36,6 +36,9 @@ __all__ = ["NOT_OPEN", "WORK", "Options", "QueryRunner", "Session", "Work"]
 
 # How long a database that has gone is waited for: as long as a restart of all its servers takes.
 RECONNECT_SECONDS_MAX = 60.0
+# So many connections may break under a request even after that time, because a query may run long.
+LOSSES_MIN = 3
+RESEND_PAUSE_SECONDS = 0.05
 
 NOT_OPEN = "the transaction is not open: use it inside its with block"
 
@@ -99,7 +102,7 @@ class QueryRunner:
         options, repeats = self._named(text, options)
         deadline = time.monotonic() + (options.timeout or RECONNECT_SECONDS_MAX)
         sent = False  # it may have been done
-        while True:
+        for _ in _attempts(deadline):
             connection = self._take(deadline, sent)
             try:
                 result = self._run_on(connection, text, parameters, options)
@@ -112,6 +115,9 @@ class QueryRunner:
             if sent and result.fields and result.summary.get("repeated"):
                 raise QueryError(codes.COMMIT_OUTCOME_UNKNOWN, _ROWS_LOST)
             return result
+        if sent:
+            _unknown(NotReachable(_KEEPS_BREAKING))
+        raise NotReachable(f"{_KEEPS_BREAKING}. Nothing was done.")
 
     def _take(self, deadline: float, sent: bool) -> BoltConnection:
         try:
@@ -231,7 +237,7 @@ class Session:
         if not options.read and options.max_staleness is None:
             options = options._replace(transaction_id=self._name)
         deadline = time.monotonic() + (options.timeout or RECONNECT_SECONDS_MAX)
-        while True:
+        for _ in _attempts(deadline):
             self._connection = connection = runner._take(deadline, sent=False)
             try:
                 connection.begin(runner.request_fields(options))
@@ -245,6 +251,7 @@ class Session:
                 connection.reset()
                 runner.pool.give(connection)
                 raise QueryError(error.code, error.message) from None
+        raise NotReachable(f"{_KEEPS_BREAKING}. Nothing was done.")
 
     def run(self, text: str, parameters: Mapping[str, Any]) -> Result:
         """A query of the transaction. Raises ``QueryError``."""
@@ -353,9 +360,20 @@ _ROWS_LOST = (
     "The connection was lost during the answer. The write is committed, but its rows are lost. "
     "Do not run this query again; read the data with another query."
 )
+_KEEPS_BREAKING = "The database closes each connection before it answers"
 _TRANSACTION_LOST = (
     "The connection of this transaction was lost. Nothing of the transaction was done; run it again"
 )
+
+
+def _attempts(deadline: float) -> Iterator[None]:
+    """Yield once for each time that a request may be sent."""
+    for losses in itertools.count():
+        if losses >= LOSSES_MIN:
+            if time.monotonic() > deadline:
+                return
+            time.sleep(RESEND_PAUSE_SECONDS)
+        yield
 
 
 def _unknown(error: Exception) -> NoReturn:

@@ -13,6 +13,7 @@ import pytest
 from bolt_cluster import BoltCluster
 
 import rayft
+from rayft.actors.client.bolt_connection import BoltConnection, ConnectionLost
 
 
 @pytest.fixture(scope="module")
@@ -291,6 +292,21 @@ def test_a_bookmark_is_handed_to_another_handle(cluster: BoltCluster, db: rayft.
         with pytest.raises(rayft.QueryError):
             other.query("RETURN 1", read="bookmark", timeout=0.1)
         other.check_open()
+
+
+def test_a_request_that_breaks_each_connection_is_given_up(
+    db: rayft.Database, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    def lose(*_: Any) -> None:
+        raise ConnectionLost("the server closed the connection", sent=True)
+
+    monkeypatch.setattr(BoltConnection, "run", lose)
+    monkeypatch.setattr(BoltConnection, "begin", lose)
+    with pytest.raises(rayft.QueryError, match="closes each connection") as raised:
+        db.query("CREATE ()", timeout=0.01)
+    assert raised.value.outcome == "unknown"
+    with pytest.raises(rayft.NotReachable, match="Nothing was done"), db.transaction(timeout=0.01):
+        pass
 
 
 def test_a_closed_handle_says_so(cluster: BoltCluster) -> None:
