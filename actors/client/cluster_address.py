@@ -30,7 +30,7 @@ ADDRESS_VARIABLES = (ADDRESS_VARIABLE, "NEO4J_URI", "NEO4J_ADDRESS")
 USERNAME_VARIABLE, PASSWORD_VARIABLE = "NEO4J_USERNAME", "NEO4J_PASSWORD"
 DEFAULT_PORT = 7687
 
-SCHEMES = ("neo4j", "neo4j+s", "neo4j+ssc", "bolt", "bolt+s", "bolt+ssc")
+SCHEMES = ("bolt", "bolt+s", "bolt+ssc", "neo4j", "neo4j+s", "neo4j+ssc")
 # By the end of a scheme, in the words of ``Endpoint.encryption``.
 _ENCRYPTIONS = {"": "", "s": "verified", "ssc": "trusted"}
 _HOST = re.compile(r"[\w.:%-]+")

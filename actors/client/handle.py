@@ -620,9 +620,12 @@ class Database:
         name: str | None = None,
         *,
         columns: Sequence[str] | Mapping[str, type] | None = None,
+        right: str = "read",
     ) -> str:
         """``register`` without blocking the event loop."""
-        return await self._aside.aside(lambda: self.register(function, name, columns=columns))
+        return await self._aside.aside(
+            lambda: self.register(function, name, columns=columns, right=right)
+        )
 
     async def aunregister(self, name: str) -> None:
         """``unregister`` without blocking the event loop."""
