@@ -5,7 +5,7 @@ PYTHON ?= python
 # How long what runs for a while does so.
 SECONDS ?= 60
 
-.PHONY: verify fix test slow libraries conformance differential referee fuzz fuzz-bolt simulate mutations nemesis soak hosts bench
+.PHONY: verify fix test slow libraries conformance differential both-ways referee fuzz fuzz-bolt simulate mutations nemesis soak hosts bench
 
 verify:
 	$(PYTHON) -m ruff format --check .
@@ -42,6 +42,12 @@ libraries:
 # Random queries, each planned and run in nine ways that must agree.
 differential:
 	$(PYTHON) -m tests.differential --seeds 1000
+
+# The whole TCK by the operators and by generated functions, and the engine's tests by the latter.
+both-ways:
+	$(PYTHON) -m tests.tck
+	$(PYTHON) -m tests.tck --generated
+	$(PYTHON) -m pytest -q --generated tests/unit/graph/engine tests/unit/graph/algorithms
 
 # The same statements on Rayft and on Neo4j. NEO4J: the address of one whose graph may be replaced.
 NEO4J ?=

@@ -214,6 +214,9 @@ def _datetime_fields(value: DateTime) -> _Fields:
     zone = value.tzinfo
     if zone is None:
         return _LOCAL_DATETIME, (seconds, nanoseconds)
+    if type(zone) is timezone:
+        offset = _offset_seconds(zone, None)
+        return _DATETIME, (seconds - offset, nanoseconds, offset)
     offset = _offset_seconds(zone, _moment(value))
     name = _zone_name(zone)
     if name is not None:

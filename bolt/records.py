@@ -15,7 +15,7 @@ from typing import Any
 from rayft.bolt.errors import LocalProtocolError, PackStreamError
 from rayft.bolt.framing import Deframer, frame
 from rayft.bolt.hydration import graph_hook, packer_for, parameter_hook
-from rayft.bolt.limits import AUTHENTICATED, RESULTS, Limits
+from rayft.bolt.limits import AUTHENTICATED, PACK_DEPTH_MAX, RESULTS, Limits
 from rayft.bolt.messages import Failure, Ignored, Record, RequestTag, ResponseTag, Success
 from rayft.bolt.packer import list_header, pack
 from rayft.bolt.packstream import Structure, unpack
@@ -47,6 +47,11 @@ def encode_records(columns: Sequence[Sequence[Any]], count: int, dialect: Dialec
     A column may be a list or a NumPy array; its values are the engine's. Raises ``EncodingError``
     if a value has no form in PackStream; no bytes exist then.
     """
+    if count == 1:
+        # The usual result of a small statement: a column of one value gains nothing from its type.
+        row = [column[0] for column in columns if type(column) is list and len(column) == 1]
+        if len(row) == len(columns):
+            return frame(_RECORD + packer_for(dialect).pack(row, PACK_DEPTH_MAX + 1))
     if len(columns) == 1 and type(columns[0]) is list and len(columns[0]) == count:
         small = _of_small_integers(columns[0])
         if small is not None:

@@ -39,6 +39,15 @@ def pytest_configure(config):
         Engine.code_generation = ALWAYS
 
 
+@pytest.fixture
+def operators_only(monkeypatch):
+    """For tests of how the operators work: no statement is run by a generated function."""
+    from rayft.graph.cypher.codegen import NEVER
+    from rayft.graph.engine import Engine
+
+    monkeypatch.setattr(Engine, "code_generation", NEVER)
+
+
 @pytest.hookimpl(optionalhook=True)
 def pytest_xdist_make_scheduler(config, log):
     from xdist.scheduler import LoadFileScheduling

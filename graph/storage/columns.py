@@ -23,6 +23,7 @@ from __future__ import annotations
 import threading
 from array import array
 from collections.abc import Iterator
+from struct import Struct
 from typing import Any
 
 import numpy as np
@@ -56,6 +57,9 @@ __all__ = [
 
 NULL, BOOLEAN, INTEGER, FLOAT, STRING, OBJECT = range(6)
 TAGS = 6
+
+# Several times faster for one cell than a view of the array as floats.
+_read_float = Struct("=d").unpack_from
 
 _LAYOUT: Layout = ((np.uint8, 0), (np.int64, 0))
 _KINDS = {
@@ -230,7 +234,7 @@ class Column(Chunked):
         if tag == NULL:
             return None
         if tag == FLOAT:
-            return cells.view(np.float64).item(offset)
+            return _read_float(cells, 8 * offset)[0]
         return cells.item(offset) != 0
 
     def vector(self, ids: IntArray) -> Vector:

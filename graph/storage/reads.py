@@ -164,9 +164,15 @@ class Reads(State):
 
     def labels_of(self, node_id: int) -> tuple[str, ...]:
         """Labels of one node in the order of the catalog."""
-        number = node_id >> CHUNK_BITS
-        pairs = zip(self.label_names.names, self.labels_members, strict=True)
-        return tuple([name for name, m in pairs if number in m.chunks and node_id in m])
+        number, offset = node_id >> CHUNK_BITS, node_id & CHUNK_MASK
+        names = self.label_names.names
+        return tuple(
+            [
+                names[place]
+                for place, members in enumerate(self.labels_members)
+                if number in members.chunks and members.chunks[number].arrays[0].item(offset)
+            ]
+        )
 
     def label_sets(self, ids: IntArray) -> tuple[IntArray, list[tuple[str, ...]]]:
         """The different sets of labels that nodes have, and which of them each node has."""

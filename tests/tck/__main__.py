@@ -35,7 +35,7 @@ from tests.tck.databases import Database, EngineDatabase, Skipped
 from tests.tck.features import Scenario, read_corrections, read_feature
 from tests.tck.runner import Failed, run_scenario
 
-_DEFAULT = "../shared/tck"
+DEFAULT_FOLDER = "../shared/tck"
 
 
 class _Counts:
@@ -72,7 +72,7 @@ def main(arguments: list[str]) -> int:
     folders = [Path(word) for word in arguments if Path(word).is_dir()]
     patterns = [word for word in arguments if not Path(word).is_dir()]
     if not folders:
-        folders = [Path(os.environ.get("RAYFT_TCK", _DEFAULT))]
+        folders = [Path(os.environ.get("RAYFT_TCK", DEFAULT_FOLDER))]
     if not address:
         return _run(folders, patterns, EngineDatabase(policy))
     with _cluster(address) as database:
@@ -129,7 +129,7 @@ def _scenarios(folders: list[Path]) -> Iterator[tuple[Scenario, Path, tuple[str,
         corrections = read_corrections(home / "corrections.txt")
         graphs = home / "graphs"
         if not graphs.is_dir():
-            graphs = Path(os.environ.get("RAYFT_TCK", _DEFAULT)) / "graphs"
+            graphs = Path(os.environ.get("RAYFT_TCK", DEFAULT_FOLDER)) / "graphs"
         for path in sorted((features if folder == home else folder).rglob("*.feature")):
             root = features if features in path.parents else folder
             for scenario in read_feature(path, root):

@@ -120,6 +120,10 @@ class Generator(Source):
         left = self._steps
         self.line(f"if ({left} := {left} - ({steps})) < 0: {left} = run.refill({left})")
 
+    def settle_steps(self) -> None:
+        """Write code that gives back the steps that were granted and not used."""
+        self.line(f"run.steps -= {self._steps}")
+
     def fall_back_if(self, condition: str) -> None:
         self.line(f"if {condition}: {self.call(fall_back)}")
 

@@ -10,7 +10,9 @@ from __future__ import annotations
 from collections.abc import Iterable, Iterator
 from contextlib import contextmanager
 from dataclasses import dataclass
+from math import isnan
 from operator import itemgetter
+from types import NoneType
 from typing import Any
 
 from rayft.graph.cypher import plan as p
@@ -19,12 +21,14 @@ from rayft.graph.cypher.codegen.generator import ENTITIES, Buffer, Enclosing, Ge
 from rayft.graph.cypher.codegen.rows import row_count
 from rayft.graph.cypher.runtime.references import Work
 from rayft.graph.cypher.runtime.semantics import order_key
-from rayft.graph.cypher.syntax import Expression, MapProjection, Property, Variable
+from rayft.graph.cypher.syntax import Expression, Literal, MapProjection, Property, Variable
 from rayft.graph.cypher.syntax.trees import variables_in
 
 __all__ = ["PRODUCERS"]
 
-_INTEGERS, _FLOATS, _STRINGS = {int}, {float}, {str}
+_FLOATS = {float}
+# Within one of these types, Python's order is Cypher's.
+_ORDERED_ALIKE = ({int}, {str})
 
 
 @dataclass(frozen=True, slots=True)
@@ -88,6 +92,9 @@ def _projected(
             if isinstance(item, Variable) and item.name in deferred:
                 later[name] = deferred[item.name]
                 continue
+            if (member := _member_of_deferred(item, deferred)) is not None:
+                later[name] = member
+                continue
             names = sorted(variables_in(item))
             _compute(g, names, row, deferred)
             if not isinstance(item, Variable) and _cannot_fail(item, row):
@@ -99,6 +106,20 @@ def _projected(
             later = {**{name: item for name, item in deferred.items() if name not in now}, **later}
         row, deferred = now, later
     return row, deferred
+
+
+def _member_of_deferred(item: Expression, deferred: dict[str, _Deferred]) -> _Deferred | None:
+    """For ``m.key``, where ``m`` is a deferred ``n {.key}``: the same value without the map."""
+    if not isinstance(item, Property) or not isinstance(item.subject, Variable):
+        return None
+    whole = deferred.get(item.subject.name)
+    if whole is None or not isinstance(whole.expression, MapProjection):
+        return None
+    given = [value for key, value in whole.expression.items if key in (item.key, "*")]
+    if item.key == "*" or any(value is not None for value in given):
+        return None
+    member = Property(whole.expression.subject, item.key) if given else Literal(None)
+    return _Deferred(member, whole.row)
 
 
 def _compute(g: Generator, names: Iterable[str], row: Row, deferred: dict[str, _Deferred]) -> None:
@@ -135,10 +156,9 @@ def _sort(rows: list[tuple[Any, ...]], keys: tuple[tuple[int, bool], ...], work:
     for place, descending in keys:
         column = itemgetter(place)
         types = set(map(type, map(column, rows)))
-        # Within one of these types Python's order is Cypher's, unless there is a NaN.
-        if types in (_INTEGERS, _STRINGS) or (
-            types == _FLOATS and all(value == value for value in map(column, rows))
-        ):
+        if types == {NoneType}:
+            continue
+        if types in _ORDERED_ALIKE or (types == _FLOATS and not any(map(isnan, map(column, rows)))):
             rows.sort(key=column, reverse=descending)
         else:
             rows.sort(key=lambda row: order_key(column(row), work), reverse=descending)

@@ -12,7 +12,7 @@ from typing import Any
 
 from rayft.graph.cypher import plan as p
 from rayft.graph.cypher.codegen.embedded import embedded
-from rayft.graph.cypher.codegen.expressions import condition
+from rayft.graph.cypher.codegen.expressions import condition, evaluate_boxed
 from rayft.graph.cypher.codegen.generator import Enclosing, Generator, Row, Value
 from rayft.graph.cypher.codegen.run import Run
 from rayft.graph.cypher.codegen.shortest import shortest_path
@@ -238,9 +238,18 @@ def _allowed_steps(
             yield relationship, neighbour
 
 
-def _may_go_on(g: Generator, maximum: int | None, hops: str, stops: tuple[str, ...]) -> list[str]:
-    short = [] if maximum is None else [f"{hops} < {g.constant(maximum)}"]
-    return short + [f"not ({stop})" for stop in stops]
+def _may_go_on(
+    g: Generator, plan: p.VariableExpand, hops: str, stops: tuple[str, ...]
+) -> list[str]:
+    """Conditions under which ways of ``hops`` relationships are made longer."""
+    conditions = [f"not ({stop})" for stop in stops]
+    if plan.maximum is not None:
+        conditions.append(f"{hops} < {g.constant(plan.maximum)}")
+    if plan.longest is not None:
+        bound = evaluate_boxed(g, plan.longest[0], {})
+        g.fall_back_if(f"type({bound}) is not int")
+        conditions.append(f"{hops} + 1 {'<=' if plan.longest[1] else '<'} {bound}")
+    return conditions
 
 
 @contextmanager
@@ -251,13 +260,15 @@ def _trails(
     queue, node, trail = g.assign(f"[({source}, ())]"), g.local(), g.local()
     with g.loop(f"{node}, {trail}", queue, stops):
         with g.where(f"len({trail}) >= {g.constant(plan.minimum)}"):
-            added = _bound({}, (plan.length, Value(g.assign(f"len({trail})"), nullable=False)))
+            added: Row = {}
+            if plan.length is not None:
+                added[plan.length] = Value(g.assign(f"len({trail})"), nullable=False)
             if plan.relationship is not None:
                 references = g.call(_references, f"{trail}[::-1]" if plan.reverse else trail)
                 added[plan.relationship] = Value(g.assign(references), nullable=False)
             yield node, added
         with (
-            g.where(*_may_go_on(g, plan.maximum, f"len({trail})", stops)),
+            g.where(*_may_go_on(g, plan, f"len({trail})", stops)),
             _allowed_steps(g, plan, row, node) as (relationship, neighbour),
             g.where(*([] if plan.mode is PathMode.WALK else [f"{relationship} not in {trail}"])),
         ):
@@ -280,7 +291,7 @@ def _reached(
             yield node, _bound({}, (plan.length, Value(hops, nullable=False)))
         fresh, here = g.assign("set()"), g.local()
         with (
-            g.where(*_may_go_on(g, plan.maximum, hops, stops)),
+            g.where(*_may_go_on(g, plan, hops, stops)),
             g.plain_loop(here, level),
             _allowed_steps(g, plan, row, here) as (_, neighbour),
         ):

@@ -28,10 +28,16 @@ from rayft.graph.storage.single.overlay import NeedsRootError
 
 __all__ = ["ADAPTIVE", "ALWAYS", "NEVER", "Generated", "Policy"]
 
-# The fixed cost of an operator in steps: of one that reads, and of one that writes.
-_READ_OPERATOR_STEPS = 40
-_WRITE_OPERATOR_STEPS = 200
+# The fixed cost of the operators in steps: of a statement, of an operator that reads, and of one
+# that writes or searches for paths. The limit keeps the run of a long plan within milliseconds.
+_STATEMENT_STEPS = 64
+_READ_OPERATOR_STEPS = 64
+_COSTLY_OPERATOR_STEPS = 256
+_BREAK_EVEN_MAX = 2_048
+# Estimates of paths are often far too high, and a run that is tried in vain costs little.
+_ESTIMATE_SLACK = 16
 _WRITES = (p.Create, p.Merge, p.Update, p.Delete)
+_SEARCHES = (p.VariableExpand, p.ShortestPath, p.ExpandEnds)
 _FREE = (p.Argument, p.Prune, p.RowOrder)
 # The balance stays within this many runs at the limit, so that old runs are forgotten.
 _BALANCE_RUNS = 8
@@ -53,7 +59,7 @@ class Policy:
     adaptive: bool
 
 
-ADAPTIVE = Policy(runs_before=10, overrun=4, adaptive=True)
+ADAPTIVE = Policy(runs_before=10, overrun=3, adaptive=True)
 # The two ways by themselves, for tests and measurements.
 ALWAYS = Policy(runs_before=0, overrun=100, adaptive=False)
 NEVER = Policy(runs_before=None, overrun=0, adaptive=False)
@@ -95,8 +101,13 @@ class Generated:
 
     def _generate(self, policy: Policy) -> None:
         plan = self._plan[0]
-        self._break_even = sum(map(_fixed_steps, walk(plan)))
-        if policy.adaptive and _most_rows(plan) > policy.overrun * self._break_even:
+        self._break_even = min(
+            _STATEMENT_STEPS + sum(map(_fixed_steps, walk(plan))), _BREAK_EVEN_MAX
+        )
+        if (
+            policy.adaptive
+            and _most_rows(plan) > _ESTIMATE_SLACK * policy.overrun * self._break_even
+        ):
             return
         try:
             self._program = generate(*self._plan)
@@ -132,8 +143,8 @@ class Generated:
 
 
 def _fixed_steps(plan: p.Plan) -> int:
-    if isinstance(plan, _WRITES):
-        return _WRITE_OPERATOR_STEPS
+    if isinstance(plan, (*_WRITES, *_SEARCHES)):
+        return _COSTLY_OPERATOR_STEPS
     return 0 if isinstance(plan, _FREE) else _READ_OPERATOR_STEPS
 
 

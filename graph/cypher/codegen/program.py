@@ -38,6 +38,7 @@ _PRODUCERS: dict[Any, Any] = {
 # The fields of each plan node that its producer heeds, or may ignore. A node that has any other
 # field set is run by its operator, so a new field cannot make the two ways differ.
 _KNOWN_FIELDS: dict[type, str] = {
+    p.AccessUnion: "variable parts row entity",
     p.Aggregation: "keys aggregates",
     p.AllNodesScan: "variable equal",
     p.Apply: "inner row imports names unit optional writes each_row guards plain",
@@ -59,14 +60,12 @@ _KNOWN_FIELDS: dict[type, str] = {
     p.HashJoin: "right left_keys right_keys",
     p.IdSeek: "variable value many entity",
     p.IndexIn: "variable label key values entity",
-    p.IndexRange: (
-        "variable label keys equal low low_inclusive high high_inclusive entity "
-        "prefix branches descending missing ordered"
-    ),
+    # The producer asks only for ``given`` and ``shape``, which stand for all fields.
+    p.IndexRange: " ".join([field.name for field in fields(p.IndexRange)]),
     p.IndexSeek: "variable label keys values unique entity",
     p.KeepOrder: "inner row",
     p.Limit: "limit skip exhaust",
-    p.Merge: ("match row nodes relationships path on_create on_match bound fast undirected"),
+    p.Merge: "match row nodes relationships path on_create on_match bound fast undirected",
     p.NodeLabelScan: "variable label equal",
     p.Optional: "inner row nulls",
     p.Project: "items",
@@ -86,7 +85,7 @@ _KNOWN_FIELDS: dict[type, str] = {
     p.Update: "items",
     p.VariableExpand: (
         "source relationship target types direction minimum maximum into "
-        "reverse test distinct_from reach mode length pooled"
+        "reverse test distinct_from reach mode length pooled longest"
     ),
 }
 
@@ -118,6 +117,7 @@ def generate(
     with g.rows(plan, Enclosing({})) as row:
         for name, values in zip(columns, lists, strict=True):
             g.line(f"{values}.append({g.boxed(row[name])})")
+    g.settle_steps()
     g.line(f"return [{', '.join([f'run.exported({values})' for values in lists])}]")
     return Program(g.function(), g.text, g.may_wait)
 

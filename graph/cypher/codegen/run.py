@@ -33,8 +33,8 @@ _STEP_BYTES = 512
 _CHECK_STEPS = 8
 # Steps take microseconds, unless stored values are huge. Then the clock ends the run.
 _SECONDS_MAX = 0.05
-# Reading a whole node or relationship takes as long as this many steps.
-_ENTITY_STEPS = 4
+# Reading a whole node or relationship takes so many steps longer than the operators need for it.
+_ENTITY_STEPS = 2
 # Values of these types leave the engine as they are.
 _SCALARS = frozenset((type(None), bool, int, float, str, bytes))
 

@@ -29,7 +29,8 @@ def _each(
 ) -> Iterator[Row]:
     """The row with each of ``ids`` as the plan's variable."""
     kind = Kind.NODE if getattr(plan, "entity", NODE) == NODE else Kind.RELATIONSHIP
-    found, items = Value(g.local(), kind, nullable=False), g.assign(ids)
+    found = Value(g.local(), kind, nullable=False)
+    items = ids if ids.isidentifier() else g.assign(ids)
     with g.loop(found.code, items, enclosing.stops, items if sized else None):
         yield {**row, plan.variable: found}
 
@@ -108,7 +109,19 @@ def _existing(run: Run, values: list[Any], of_nodes: bool) -> list[int]:
     return sorted([each for each in ids if each is not None and exists(each)])
 
 
+@contextmanager
+def _access_union(g: Generator, plan: p.AccessUnion, enclosing: Enclosing) -> Iterator[Row]:
+    with g.rows(plan.input, enclosing) as row:
+        ids = g.assign("{}")
+        for part in plan.parts:
+            with g.rows(part, Enclosing(row)) as found:
+                g.line(f"{ids}[{found[plan.variable].code}] = None")
+        with _each(g, plan, row, ids, enclosing, sized=False) as found:
+            yield found
+
+
 PRODUCERS = {
+    p.AccessUnion: _access_union,
     p.AllNodesScan: _node_scan,
     p.NodeLabelScan: _node_scan,
     p.IndexSeek: _index_seek,

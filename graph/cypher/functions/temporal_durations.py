@@ -41,10 +41,10 @@ __all__ = ["register"]
 # Months, days or seconds that one of each field makes.
 _MONTHS = {"years": 12, "quarters": 3, "months": 1}
 _DAYS = {"weeks": 7, "days": 1}
-_SECONDS = {
-    "hours": Fraction(3600),
-    "minutes": Fraction(60),
-    "seconds": Fraction(1),
+_SECONDS: dict[str, Fraction | int] = {
+    "hours": 3600,
+    "minutes": 60,
+    "seconds": 1,
     "milliseconds": Fraction(1, 1_000),
     "microseconds": Fraction(1, 1_000_000),
     "nanoseconds": Fraction(1, 1_000_000_000),
@@ -64,11 +64,16 @@ def duration(value: Any, pattern: Any = _NOTHING) -> Duration:
         return value
     if not isinstance(value, dict):
         raise wrong_type("duration", "a String, Map or Duration", value)
-    months = days = seconds = Fraction(0)
+    # Fractions are slow, so whole amounts stay integers.
+    months: Fraction | int = 0
+    days: Fraction | int = 0
+    seconds: Fraction | int = 0
     for name, given in usual_names(value).items():
         if given is None:
             continue
-        amount = arithmetic.fraction(expect_number("duration", given))
+        amount = (
+            given if type(given) is int else arithmetic.fraction(expect_number("duration", given))
+        )
         name = SINGULARS.get(name, name)
         if name in _MONTHS:
             months += amount * _MONTHS[name]

@@ -7,7 +7,7 @@ import datetime as native
 import re
 from collections.abc import Callable
 from fractions import Fraction
-from functools import wraps
+from functools import lru_cache, wraps
 from typing import Any, TypeVar, cast
 
 from neo4j.time import Date, DateTime, Duration, Time
@@ -203,6 +203,8 @@ def _at_offset(value: DateTime, offset: native.tzinfo) -> DateTime:
     return value
 
 
+# Fractions are slow, and the text is mostly a constant of the statement.
+@lru_cache(maxsize=256)
 @_of_text
 def parse_duration(text: str) -> Duration:
     """``P1Y2M3W4DT5H6M7.8S`` (each part may have a sign and a fraction), or

@@ -50,14 +50,15 @@ def fraction(value: float | Fraction) -> Fraction:
     return Fraction(value)
 
 
-def duration_of(months: Fraction, days: Fraction, seconds: Fraction) -> Duration:
+def duration_of(months: Fraction | int, days: Fraction | int, seconds: Fraction | int) -> Duration:
     """A duration of possibly fractional parts, fractions carried to the finer part.
 
     Raises:
         CypherArgumentError: it is longer than 64 bits of seconds.
     """
     whole_months = trunc(months)
-    days += (months - whole_months) * DAYS_PER_MONTH
+    if months != whole_months:
+        days += (months - whole_months) * DAYS_PER_MONTH
     whole_days = trunc(days)
     seconds += (days - whole_days) * 86_400
     return exact_duration(whole_months, whole_days, trunc(seconds * NANOS_PER_SECOND))

@@ -157,7 +157,12 @@ def offset_seconds(value: Any) -> int | None:
 
 def local_nanos(value: DateTime) -> int:
     """Nanoseconds from 1970-01-01T00:00 on the value's own clock."""
-    return (value.to_ordinal() - UNIX_EPOCH_ORDINAL) * NANOS_PER_DAY + value.time().ticks
+    # Not by ``value.time()``, which makes a new Time.
+    hour, minute, second, nanosecond = value.hour_minute_second_nanosecond
+    seconds = (
+        (value.to_ordinal() - UNIX_EPOCH_ORDINAL) * 86_400 + hour * 3600 + minute * 60 + second
+    )
+    return seconds * NANOS_PER_SECOND + nanosecond
 
 
 def epoch_nanos(value: Moment) -> int:

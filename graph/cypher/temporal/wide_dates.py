@@ -12,6 +12,7 @@ depends on the calendar is computed for a like date within the years that Python
 from __future__ import annotations
 
 import datetime as native
+from functools import lru_cache
 from typing import Any
 
 from neo4j.time import Date, DateTime
@@ -105,6 +106,8 @@ def make_date(year: int, month: int, day: int) -> Date:
     return wide
 
 
+# ``Date.from_ordinal`` is slow, and most statements ask for today.
+@lru_cache(maxsize=1024)
 def date_of_ordinal(ordinal: int) -> Date:
     """The date with this proleptic Gregorian ordinal.
 

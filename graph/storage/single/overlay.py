@@ -196,7 +196,7 @@ class Overlay:
         ]
         gained = self._gained(node, direction, types)
         if gained:
-            pairs = sorted(pairs + gained, key=lambda pair: self._place(node, pair[0]))
+            pairs = sorted(pairs + gained, key=lambda pair: self._place(node, direction, pair[0]))
         return [pair[0] for pair in pairs], [pair[1] for pair in pairs]
 
     def _gained(self, node: int, direction: str, types: Types) -> list[tuple[int, int]]:
@@ -212,10 +212,10 @@ class Overlay:
                 found.append((relationship, source))
         return found
 
-    def _place(self, node: int, relationship: int) -> tuple[int, bool, int]:
+    def _place(self, node: int, direction: str, relationship: int) -> tuple[int, bool, int]:
         """The key by which ``Reads.expand`` orders the relationships of a node."""
         type_name, source, _ = self.relationship_entry(relationship)
-        return self._type_names.ids[type_name], source != node, relationship
+        return self._type_names.ids[type_name], direction == "both" and source != node, relationship
 
     def connector(self, direction: str, types: Types) -> Connector:
         return partial(self._between, self._root.connector(direction, types), direction, types)

@@ -80,6 +80,7 @@ def test_ends_are_those_of_all_walks(seed: int, monkeypatch: pytest.MonkeyPatch)
         assert graph.run(f"{pattern} RETURN count(DISTINCT b)") == [(len({b for _, b in walks}),)]
 
 
+@pytest.mark.usefixtures("operators_only")
 def test_an_end_whose_witness_fails_is_found_another_way(monkeypatch: pytest.MonkeyPatch) -> None:
     """Two ways to the middle; the one remembered may be the one that cannot go on."""
     decided: list[int] = []

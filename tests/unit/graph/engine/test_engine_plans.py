@@ -298,6 +298,7 @@ def test_long_queries_can_be_cancelled(text: str) -> None:
         "WITH range(1, 2000) AS s UNWIND range(1, 9) AS x WITH [s, x] AS t ORDER BY t RETURN t",
     ],
 )
+@pytest.mark.usefixtures("operators_only")
 def test_memory_is_limited(text: str) -> None:
     graph = Graph()
     transaction = graph.transaction(limits=QueryLimits(memory_bytes_max=200_000))
@@ -332,6 +333,7 @@ def test_what_an_inner_plan_held_is_given_back(inner: str) -> None:
     assert sum(1 for _ in result.rows()) == 4_000
 
 
+@pytest.mark.usefixtures("operators_only")
 def test_a_search_along_a_chain_can_be_cancelled() -> None:
     graph = Graph(
         "UNWIND range(1, 200) AS i CREATE (:N {i: i})",

@@ -40,7 +40,8 @@ READS: list[tuple[str, list[Any]]] = [
     ("UNWIND [1, 2] AS x CALL (x) { UNWIND range(1, x) AS y RETURN y } RETURN x, y",
      [[1, 1], [2, 1], [2, 2]]),
     ("UNWIND [1, 2] AS x CALL (x) { UNWIND [] AS y RETURN y } RETURN x", []),
-    ("UNWIND [1, 2] AS x OPTIONAL CALL (x) { UNWIND range(2, x) AS y RETURN y } RETURN x, y",
+    ("UNWIND [1, 2] AS x OPTIONAL CALL (x) { UNWIND range(2, x) AS y RETURN y } RETURN x, y"
+     " ORDER BY y",
      [[2, 2], [1, None]]),
     ("UNWIND [1, 2] AS x OPTIONAL CALL () { UNWIND [] AS y RETURN y } RETURN x, y",
      [[1, None], [2, None]]),

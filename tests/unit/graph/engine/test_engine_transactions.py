@@ -71,6 +71,7 @@ def test_a_failure_half_way_is_told() -> None:
     assert not transaction.untouched
 
 
+@pytest.mark.usefixtures("operators_only")
 def test_open_cursors_keep_their_state() -> None:
     graph = Graph("UNWIND range(1, 5) AS i CREATE (:N {i: i})", chunk_rows=1)
     transaction = graph.transaction()

@@ -67,6 +67,7 @@ def graph(monkeypatch: pytest.MonkeyPatch) -> Graph:
 
 
 @pytest.mark.parametrize("seed", range(2))
+@pytest.mark.usefixtures("operators_only")
 def test_both_ways_agree(graph: Graph, seed: int, monkeypatch: pytest.MonkeyPatch) -> None:
     chance, used = Random(seed), Counter[tuple[str, bool]]()
     ways = {name: getattr(Root, name) for name in ("coded_property", "counted_property")}

@@ -1,0 +1,97 @@
+"""Reads of single nodes give what reads of arrays give, on a root and on an overlay."""
+
+from __future__ import annotations
+
+from itertools import product
+from random import Random
+from typing import Any
+
+import numpy as np
+import pytest
+
+from rayft.graph.storage.single.overlay import NeedsRootError, Overlay
+from rayft.graph.storage.store import IdAllocator, Root
+from rayft.graph.storage.write_set import WriteSet
+
+_NODES = 6
+_WAYS = list(product(("out", "in", "both"), (None, ("R",), ("S", "R"), ("unknown",))))
+
+
+def _with_nodes() -> Root:
+    root, write_set = Root.empty(), WriteSet()
+    write_set.create_nodes(np.arange(_NODES), ("A",), {})
+    root.apply(write_set)
+    return root
+
+
+def _assert_same_topology(graph: Any, root: Root) -> None:
+    for (direction, types), node in product(_WAYS, range(_NODES)):
+        rows, relationships, neighbours = root.expand(np.array([node, node]), direction, types)
+        relationships, neighbours = relationships[rows == 0], neighbours[rows == 0]
+        found = graph.expander(direction, types)(node)
+        assert (list(found[0]), list(found[1])) == (relationships.tolist(), neighbours.tolist())
+        assert graph.node_degree(node, direction, types) == len(relationships)
+        for other in range(_NODES):
+            between = graph.connector(direction, types)(node, other)[0]
+            assert sorted(between) == sorted(relationships[neighbours == other].tolist())
+
+
+@pytest.mark.parametrize("seed", range(3))
+def test_relationships_in_runs_and_tails_and_deleted_ones(seed: int) -> None:
+    rng, root = Random(seed), _with_nodes()
+    unused, live = list(range(20_000)), []
+    rng.shuffle(unused)  # transactions commit in another order than they take their ids
+
+    def end() -> int:
+        return 0 if rng.random() < 0.9 else rng.randrange(_NODES)  # a hub, and nodes with few
+
+    for size in (3, 1, 2_600, 1, 1, 1_100, 1, 40, 1):
+        before, write_set = root.fork(), WriteSet()
+        ids = sorted(unused.pop() for _ in range(size))
+        ends = [[end() for _ in ids] for _ in range(2)]
+        write_set.create_relationships(ids, rng.choice("RRS"), *ends, {})
+        live += ids
+        if rng.random() < 0.5:
+            write_set.delete_relationship(live.pop(rng.randrange(len(live))))
+        root.apply(write_set)
+        _assert_same_topology(root, root)
+    _assert_same_topology(before, before)
+
+
+@pytest.mark.parametrize("seed", range(5))
+def test_an_overlay_reads_as_the_root_after_its_write_set(seed: int) -> None:
+    rng, root, allocator = Random(seed), _with_nodes(), IdAllocator(_NODES, 0)
+    live: list[int] = []
+    for _ in range(3):
+        overlay = Overlay(root, allocator)
+        for _ in range(12):
+            node, other = rng.randrange(_NODES), rng.randrange(_NODES)
+            values = {rng.choice("xyz"): rng.choice([None, 1, "a", [1, 2.5]]) for _ in range(2)}
+            live.append(overlay.create_relationship(rng.choice("SR"), node, other, values, False))
+            overlay.set_values(True, node, values)
+            overlay.set_values(False, rng.choice(live), values)
+            overlay.set_label(other, rng.choice("CBA"), rng.random() < 0.6)
+            if rng.random() < 0.3:
+                overlay.delete_relationship(live.pop(rng.randrange(len(live))))
+        overlay.delete_node(overlay.create_node(("B",), {"x": 1}))
+        overlay.create_node(("D", "B"), {"w": None, "x": 2})
+        write_set, counters = overlay.take_changes()
+        root = root.fork()
+        assert root.apply(write_set) == counters
+        _assert_same_topology(overlay, root)
+        for label in (None, *"ABCD"):
+            assert list(overlay.each_node(label)) == list(root.each_node(label))
+        assert [repr(overlay.node(n)) for n in root.each_node(None)] == [
+            repr(root.node(n)) for n in root.each_node(None)
+        ]
+        assert [repr(overlay.relationship(r)) for r in live] == [
+            repr(root.relationship(r)) for r in live
+        ]
+
+
+def test_an_overlay_with_changes_refuses_reads_that_would_not_see_them() -> None:
+    overlay = Overlay(_with_nodes(), IdAllocator(_NODES, 0))
+    assert overlay.label_count("A") == _NODES
+    overlay.create_node(("A",), {})
+    with pytest.raises(NeedsRootError):
+        overlay.label_count("A")
