@@ -129,6 +129,19 @@ def uses_them(db):
 db = rayft.connect()
 assert ray.get(ray.remote(uses_them).remote(db)) and uses_them(db)
 """,
+    "with_functions_from_its_modules": """
+import os, pathlib, sys, rayft
+pathlib.Path("beside_the_server.py").write_text("FACTOR = 2")
+os.mkdir("project")
+pathlib.Path("project/actors.py").write_text(
+    "def double(x):\\n    import beside_the_server\\n    return x * beside_the_server.FACTOR"
+)
+sys.path.insert(0, "project")
+import actors
+db = rayft.connect()
+db.register(actors.double, "own.double")
+assert db.query("RETURN own.double(21)").single()[0] == 42
+""",
     "failed_transaction": """
 import rayft
 db = rayft.connect()

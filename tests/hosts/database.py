@@ -128,7 +128,8 @@ class HostedDatabase:
         """SIGKILL the processes of a host whose command lines begin with ``name``."""
         host = self.rig[server]
         listed = host.run("ps", "-eww", "-o", "pid=,args=")  # the host has its own process ids
-        host.run("kill", "-9", *re.findall(rf"^ *(\d+) {name}", listed, re.MULTILINE))
+        found = re.finditer(rf"^ *(\d+) {name}", listed, re.MULTILINE)
+        host.run("kill", "-9", *(process[1] for process in found))
 
     def address(self, server: int) -> str:
         return f"{self.rig[server].address}:{BOLT_PORT}"
