@@ -43,12 +43,16 @@ RECORD_BYTES_MAX: Final = AUTHENTICATED.message_bytes_max - 65_536
 POLL_SECONDS: Final = 0.25
 RETRY_SECONDS: Final = 1.0
 FETCH_ROWS: Final = 100
+# For a follower's answer. The gateway of a frozen server keeps the connection alive for minutes.
+FOLLOWER_SECONDS_MAX: Final = 10.0
 # After a follower has failed. Each attempt at a dead one may cost a timeout.
 LEADER_ONLY_SECONDS: Final = 30.0
 
 _STATUS: Final = "CALL rayft.changes.status() YIELD mode, newest, following"
 
 T = TypeVar("T")
+# Reads from the source, with a timeout in seconds for its statements; None: the server's own.
+Read = Callable[[neo4j.Session, float | None], T]
 
 
 class NotFollowing(Exception):
@@ -131,9 +135,9 @@ class Standby:
     def _copy(self, report: Callable[[str], None]) -> None:
         with temporary_file() as file:
 
-            def back_up(session: neo4j.Session) -> BackupHead:
+            def back_up(session: neo4j.Session, timeout: float | None) -> BackupHead:
                 # Any server may make the backup, but not one that captures no changes yet.
-                session.run("CALL db.cdc.current()").consume()
+                session.run(neo4j.Query("CALL db.cdc.current()", timeout=timeout)).consume()
                 return receive_backup(file, (row["part"] for row in session.run("BACKUP DATABASE")))
 
             head = self._read_source(back_up)
@@ -196,14 +200,14 @@ class Standby:
             self._applied += len(records)
 
     def _progress(self) -> Progress:
-        newest = self._read_source(lambda session: session.run(_STATUS).single(strict=True)[1])
+        newest = self._read_source(_newest)
         behind = max(0, newest - _row(self._target, _STATUS)[1])
         now = time.monotonic()
         if not behind:
             self._caught_up_at = now
         return Progress(behind, now - self._caught_up_at, self._applied)
 
-    def _read_source(self, read: Callable[[neo4j.Session], T]) -> T:
+    def _read_source(self, read: Read[T]) -> T:
         """Read from one of the source's followers, or from its leader if that fails."""
         if time.monotonic() >= self._leader_only_until:
             try:
@@ -216,16 +220,22 @@ class Standby:
             self._leader_only_until = 0.0
             raise
 
-    def _read_in_mode(self, mode: str, read: Callable[[neo4j.Session], T]) -> T:
+    def _read_in_mode(self, mode: str, read: Read[T]) -> T:
         with self._source.session(default_access_mode=mode, fetch_size=FETCH_ROWS) as session:
-            return read(session)
+            return read(session, FOLLOWER_SECONDS_MAX if mode == neo4j.READ_ACCESS else None)
 
 
-def _records(session: neo4j.Session, since: str) -> list[bytes]:
+def _newest(session: neo4j.Session, timeout: float | None) -> int:
+    """The number of the newest transaction."""
+    return int(session.run(neo4j.Query(_STATUS, timeout=timeout)).single(strict=True)["newest"])
+
+
+def _records(session: neo4j.Session, timeout: float | None, since: str) -> list[bytes]:
     """One batch of the transactions behind the identifier ``since``."""
     found: list[bytes] = []
     size = 0
-    for row in session.run("CALL rayft.changes.records($since)", since=since):
+    query = neo4j.Query("CALL rayft.changes.records($since)", timeout=timeout)
+    for row in session.run(query, since=since):
         size += len(row["record"])
         if len(row["record"]) > RECORD_BYTES_MAX:
             raise NotFollowing(

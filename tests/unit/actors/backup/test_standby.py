@@ -76,8 +76,11 @@ class Faulty:
         session = self._driver.session(**options)
         run = session.run
 
-        def faulty_run(query: str, *arguments: Any, **values: Any) -> neo4j.Result:
-            self._before(query, options.get("default_access_mode", neo4j.WRITE_ACCESS))
+        def faulty_run(query: str | neo4j.Query, *arguments: Any, **values: Any) -> neo4j.Result:
+            mode = options.get("default_access_mode", neo4j.WRITE_ACCESS)
+            if mode == neo4j.READ_ACCESS and query != "BACKUP DATABASE":
+                assert getattr(query, "timeout", None), "a frozen follower would hold this up"
+            self._before(str(query), mode)
             return run(query, *arguments, **values)
 
         session.run = faulty_run
