@@ -20,7 +20,7 @@ format
 1        envelope 2, log entries of kinds 1 to 9, snapshots up to format 3
 2        envelope 3, whose head may grow; kinds of log entries from 10 on; snapshots of format 4;
          VECTOR and UUID values
-3        element ids name the database (``Replica.database``); snapshots of format 5; the file of
+3        element ids name the database (``Root.database``); snapshots of format 5; the file of
          the log says how far it is committed (``storage/wal.py``); vector and full-text indexes;
          log entries say when they were proposed, and how far the log is archived;
          rows by columns (``bolt/columns.py``); leases for reads; witnesses; a change log;

@@ -72,9 +72,6 @@ FIRST_REPLY_BYTES_MAX = 16 * 1024
 SPECULATIONS_MAX = 4
 # Requests that must wait before a batch is executed while another one replicates.
 OVERLAPPING_BATCH_MIN = 128
-# How long the first few of a crowd wait for the others before they are executed: what answers
-# take to their clients and the next requests back.
-GATHER_SECONDS_MAX = 0.010
 # While batches of writes follow one another within this time, followers learn that one is committed
 # from the next one. After the last one they are told so much later.
 COMMIT_DELAY_MS = 10
@@ -126,14 +123,9 @@ LEADER_SECONDS_MAX = 10.0
 BOOKMARK_SECONDS_MAX = 30.0
 # Memory of one query: rows held by sorting, grouping, collecting, or by the result of a write.
 QUERY_BYTES_MAX = 1 * 2**30
-# A read that takes no longer is done by the thread that has received it. One that does is begun
-# anew by a reader thread, and so are its next runs; so many statements are known as slow.
-MOMENT_SECONDS = 0.001
-SLOW_STATEMENT_RUNS = 100
-SLOW_STATEMENTS_MAX = 1_000
-# Reads of one plan that wait together run together, unless that took longer than this lately.
-SHARED_RUN_SECONDS = 0.05
-# For so long a read keeps others waiting that could run beside it (``waiting_reads.py``).
+# A larger request is not parsed and decoded in the short lane (``execution/scheduler.py``).
+SHORT_REQUEST_BYTES_MAX = 16 * 1024
+# For so long a statement in a reader thread keeps others waiting that could run beside it.
 TURN_SECONDS = 0.005
 # Threads that run reads. They share one interpreter lock, so more would not be faster; they let
 # short reads overtake long ones.

@@ -1,9 +1,8 @@
-"""CPU time of one autocommit CREATE in the gateway's and in the leader's Python code.
+"""Processor time of one transaction in the Python code of the gateway, the leader and a follower.
 
-No Ray, no sockets, no disk: a Bolt session is fed bytes and a router's replies, and a state machine
-is fed batches of requests and its own proposals as committed entries. What is measured is what a
-core has to do for each request on either side, in microseconds of process time, for batches of
-1, 16, 64 and 256 requests.
+There are no Ray, sockets or disk. A Bolt session is fed bytes and a router's replies. A leader is
+fed messages of requests, and its own proposals as committed entries, which a follower applies, too.
+The figures are microseconds of process time for each transaction, when 1, 16 or 64 arrive together.
 
     python benchmarks/request_path.py
 """
@@ -11,16 +10,17 @@ core has to do for each request on either side, in microseconds of process time,
 from __future__ import annotations
 
 import asyncio
+import itertools
 import logging
 import statistics
 import time
+from collections.abc import Callable, Sequence
 from typing import Any
-from unittest.mock import patch
 
 import structlog
 
-from rayft.actors import limits
-from rayft.actors.execution.query_service import QueryService
+from rayft.actors.execution.executor import Executor
+from rayft.actors.execution.runtime import Runtime
 from rayft.actors.formats import NEWEST
 from rayft.actors.gateway.cluster.router import Router
 from rayft.actors.gateway.connections.bolt_protocol import BoltProtocol, Services
@@ -30,81 +30,124 @@ from rayft.actors.raft.ready import Role, SoftState
 from rayft.actors.rpc.codec import decode_replies, decode_requests, encode_replies, encode_requests
 from rayft.actors.rpc.introduction import Introduction
 from rayft.actors.rpc.replies import Reply, Status
-from rayft.actors.rpc.requests import Begin, Statement
+from rayft.actors.rpc.requests import Begin, Commit, Release, Request, Statement
 from rayft.actors.server.dispatch import Dispatcher
-from rayft.actors.state_machine.events import Proposal
-from rayft.actors.state_machine.log_commands import split
 from rayft.actors.state_machine.replica import Replica
 from rayft.actors.state_machine.state_machine import StateMachine
 from rayft.bolt.packer import Packer
 
 QUERY = "CREATE (n:User {id: $id, name: $name})"
-ROUNDS = 40
+ROUNDS = 60
+SIZES = (1, 16, 64)
+USERS = 50_000
+SETUP = (
+    "CREATE CONSTRAINT FOR (n:User) REQUIRE n.id IS UNIQUE",
+    f"UNWIND range(0, {USERS - 1}) AS i CREATE (:User {{id: i, name: 'user ' + i}})",
+)
+STATEMENTS = {
+    "read by key": "MATCH (n:User {id: $old}) RETURN n",
+    "create a node": QUERY,
+    "set two properties": "MATCH (n:User {id: $old}) SET n.name = $name, n.at = $id RETURN n.at",
+    "attach a node": "MATCH (n:User {id: $old}) CREATE (n)-[:WROTE]->(:Post {text: $name})",
+}
 
 
-def leader(size: int) -> float:
-    """Microseconds per request in dispatch, execution, encoding of answers."""
-    posted: list[Any] = []
-    sent: list[bytes] = []
-    replica = Replica()
-    service = QueryService(lambda _, replies: sent.append(encode_replies(replies)))
-    machine = StateMachine(
-        replica,
-        service,
-        post=posted.append,
-        applied=lambda _: None,
-        run_reads=lambda task: task(),
-        new_cluster_id=lambda: "0" * 32,
-        on_cluster=lambda *_: None,
-        replication_timeout_ms=20_000,
-    )
-    dispatcher = Dispatcher(
-        service,
-        machine,
-        run_machine=lambda task: task(),
-        run_reads=lambda task: task(),
-        administer=lambda event: None,
-        inform=lambda request: Reply(request.id, Status.DONE),
-    )
-    machine.role_changed(SoftState(Role.LEADER, 1, 1))
-    machine.apply([Entry(1, 1, EntryKind.NOOP, b"")])
-    index = 1
+class _Machine:
+    """A server's dispatcher and state machine, and their ``Host``. Tasks run at once."""
 
-    def commit() -> None:
-        """Apply what was proposed, as if a majority had it."""
-        nonlocal index
-        entries = []
-        for event in posted:
-            if isinstance(event, Proposal):
-                for kind, payload in event.payloads:
-                    index += 1
-                    entries.append(Entry(index, 1, kind, payload))
-        posted.clear()
-        if entries:
-            machine.apply(entries)
+    server_id = 1
+    replication_timeout_s = 20.0
 
-    commit()  # the name that the first leader gives the cluster
-    pack = Packer().pack
-    times = []
-    for number in range(ROUNDS):
-        requests = [
+    def __init__(self, role: Role) -> None:
+        self.posted: list[Any] = []
+        self.post = self.posted.append
+        self.sent: list[bytes] = []
+        runtime = Runtime(run_reads=self.submit)
+        self.executor = Executor(
+            runtime, lambda _, replies: self.sent.append(encode_replies(replies)), self.submit
+        )
+        self.machine = StateMachine(Replica(), self.executor, self)  # type: ignore[arg-type]
+        self.dispatcher = Dispatcher(self.machine, lambda request: Reply(request.id, Status.DONE))
+        self.machine.role_changed(SoftState(role, 1, 1))
+        self.machine.apply([Entry(1, 1, EntryKind.NOOP, b"")])
+
+    def submit(self, task: Callable[[], None]) -> None:
+        task()
+
+    def leased_index(self) -> int:
+        return self.machine.replica.applied_index
+
+    def new_id(self) -> str:
+        return "0" * 32
+
+    def post_applied(self, *_: Any) -> None: ...
+
+    cluster_changed = free_bytes = post_applied
+
+
+class Servers:
+    """A leader and a follower, with the seconds that each of them has spent."""
+
+    def __init__(self) -> None:
+        self.leader, self.follower = _Machine(Role.LEADER), _Machine(Role.FOLLOWER)
+        self.seconds = [0.0, 0.0]
+        self._ids = itertools.count(1)
+        self.send([])  # commits the cluster's name
+        for query in SETUP:
+            self.transact(query, [{}], managed=False)
+
+    def transact(self, query: str, values: list[dict[str, Any]], *, managed: bool) -> None:
+        """Run one transaction for each map of parameters, all at the same time."""
+        begins = [
             Begin(
-                id=number * size + i + 1,
-                term=1,
-                autocommit=True,
-                statement=Statement(QUERY, pack({"id": number * size + i, "name": f"user {i}"})),
+                statement=Statement(query, Packer().pack(parameters), qid=0 if managed else -1),
+                autocommit=not managed,
             )
-            for i in range(size)
+            for parameters in values
         ]
+        replies = self.send(begins)
+        if managed:
+            self.send([(Release if r.unwritten else Commit)(transaction=r.id) for r in replies])
+
+    def send(self, requests: Sequence[Request]) -> list[Reply]:
+        leader = self.leader
+        for request in requests:
+            request.id = request.acknowledged = next(self._ids)
+            request.term = 1
         data = encode_requests(requests)
         began = time.process_time()
-        dispatcher.submit(7, decode_requests(data))
-        machine.turn()
-        commit()
-        times.append((time.process_time() - began) / size * 1e6)
-    assert len(decode_replies(sent[-1])) == size
-    assert split(b"x")
-    return statistics.median(times)
+        leader.dispatcher.submit(7, decode_requests(data))
+        leader.executor.scheduler.flush()
+        leader.machine.turn()
+        payloads = [payload for proposal in leader.posted for payload in proposal.payloads]
+        first = leader.machine.replica.applied_index + 1
+        entries = [Entry(index, 1, *payload) for index, payload in enumerate(payloads, first)]
+        leader.posted.clear()
+        if entries:
+            leader.machine.apply(entries)
+        middle = time.process_time()
+        if entries:
+            self.follower.machine.apply(entries)
+        self.seconds[0] += middle - began
+        self.seconds[1] += time.process_time() - middle
+        replies = [reply for data in leader.sent for reply in decode_replies(data)]
+        leader.sent.clear()
+        assert len(replies) == sum(type(request) is not Release for request in requests)
+        assert all(reply.status is Status.DONE for reply in replies), replies
+        return replies
+
+    def measure(self, query: str, size: int, *, managed: bool) -> list[float]:
+        """Microseconds for each transaction, on the leader and on the follower."""
+        rounds = []
+        for _ in range(ROUNDS):
+            numbers = [next(self._ids) for _ in range(size)]
+            values = [
+                {"id": USERS + n, "old": n * 7_919 % USERS, "name": f"user {n}"} for n in numbers
+            ]
+            self.seconds = [0.0, 0.0]
+            self.transact(query, values, managed=managed)
+            rounds.append(self.seconds)
+        return [statistics.median(seconds) / size * 1e6 for seconds in zip(*rounds, strict=True)]
 
 
 class _Transport:
@@ -204,12 +247,15 @@ async def gateway(size: int) -> float:
 def main() -> None:
     warnings = structlog.make_filtering_bound_logger(logging.WARNING)
     structlog.configure(wrapper_class=warnings)
-    print("| requests in a batch | gateway us | leader us |")
-    print("|---:|---:|---:|")
-    # A batch is whole here from the beginning: nobody need wait for others to join it.
-    with patch.object(limits, "GATHER_SECONDS_MAX", 0.0):
-        for size in (1, 16, 64, 256):
-            print(f"| {size} | {asyncio.run(gateway(size)):.0f} | {leader(size):.0f} |")
+    print("| together | gateway, autocommit |\n|---:|---:|")
+    for size in SIZES:
+        print(f"| {size} | {asyncio.run(gateway(size)):.0f} |")
+    print("\n| statement | together | leader, autocommit | follower | leader, managed | follower |")
+    print("|---|---:|---:|---:|---:|---:|")
+    servers = Servers()
+    for (name, query), size in itertools.product(STATEMENTS.items(), SIZES):
+        found = [t for way in (False, True) for t in servers.measure(query, size, managed=way)]
+        print(f"| {name} | {size} | {' | '.join(f'{t:.0f}' for t in found)} |")
 
 
 if __name__ == "__main__":

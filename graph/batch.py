@@ -146,11 +146,7 @@ class _Run:
     def alone(self, request: Request, position: int) -> None:
         """Run one request by itself; its error, if any, is its result."""
         prepared, parameters = request
-        try:
-            fallback = self._fallback(prepared)
-        except GraphError as error:  # it cannot be planned
-            self.results[position] = error
-            return
+        fallback = None
         transaction = Transaction(
             self.engine,
             self.root,
@@ -162,7 +158,10 @@ class _Run:
             random=self.random,
         )
         try:
-            result = transaction.run(prepared, parameters)
+            result = transaction.run_small(prepared, parameters)
+            if result is None:
+                fallback = self._fallback(prepared)
+                result = transaction.run(prepared, parameters)
             if prepared.kind in ("read", "show") and not self.read_only:
                 result = self._held(result)
         except GraphError as error:

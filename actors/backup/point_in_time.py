@@ -173,7 +173,7 @@ def replay(location: Location, plan: Plan, root: Root, moment: datetime) -> Repl
     """``root``, which ``plan.backup`` holds, brought to the moment. Raises ``BackupRefused``."""
     cut = _cut(location, plan, moment)
     replica = Replica()
-    replica.head = root
+    replica.database.head = root
     replica.applied_index = plan.after
     try:
         for entry in _entries(location, plan.files, plan.after):
@@ -187,7 +187,7 @@ def replay(location: Location, plan: Plan, root: Root, moment: datetime) -> Repl
 
 def write_graph(file: BinaryIO, replica: Replica, made: BackupHead, moment: datetime) -> BackupHead:
     """Write a replayed graph as a backup file. ``made``: the head of the backup it began with."""
-    root = replica.view()
+    root = replica.database.view()
     head = BackupHead(
         made.cluster_id,
         replica.applied_index,

@@ -17,101 +17,87 @@ from __future__ import annotations
 import threading
 import weakref
 from collections.abc import Iterator
-from dataclasses import asdict
-from typing import Any
+from dataclasses import asdict, dataclass
+from functools import partial
 
 from rayft.actors import limits
-from rayft.actors.execution.query_service import PendingRequest, QueryService
+from rayft.actors.execution.context import RequestContext, Stage
+from rayft.actors.execution.executor import Executor
+from rayft.actors.execution.failures import failure, no_room
+from rayft.actors.execution.results import Cursor
 from rayft.actors.rpc.replies import Reply
 from rayft.actors.storage.backup_file import MAGIC, BackupHead
 from rayft.actors.storage.snapshot_file import file_pieces
-from rayft.graph.errors import GraphError
+from rayft.graph.cypher.temporal.values import date_time_of
+from rayft.graph.result import Batch, Result
 from rayft.graph.storage.digest import digest
 from rayft.graph.storage.snapshot import write_snapshot
 from rayft.graph.storage.store import Root
 
-__all__ = ["Backups"]
+__all__ = ["Backups", "LogPlace", "backup_rows"]
 
 # A row: large enough that its own cost does not count, small enough for any driver's buffers.
 ROW_BYTES = 128 * 1024
 
 
-class BackupResult:
-    """Stands in for a query's result in a cursor; ``root`` is the graph as of log index ``index``.
+@dataclass(frozen=True, slots=True)
+class LogPlace:
+    """The entry of a cluster's log as of which a backup shows the graph."""
 
-    What the head says takes reading all of the graph, so that is done with the first row.
-    """
+    index: int
+    term: int
+    cluster_id: str
 
-    fields = ("part",)
-    query_type = "r"
-    counters = None
-    plan = None
-    profiled = False
-    notifications = ()
 
-    def __init__(self, root: Root, index: int, term: int, cluster_id: str, created: str) -> None:
-        self._root = root
-        self._index = index
-        self._term = term
-        self._cluster_id = cluster_id
-        self._created = created
-
-    def chunks(self) -> Iterator[tuple[int, list[list[Any]]]]:
-        """(1, [[bytes]]) again and again."""
-        rest = bytearray()
-        for piece in file_pieces(MAGIC, asdict(self._head()), write_snapshot(self._root)):
-            rest += piece
-            start = 0
-            while len(rest) - start >= ROW_BYTES:
-                yield 1, [[bytes(rest[start : start + ROW_BYTES])]]
-                start += ROW_BYTES
-            del rest[:start]
-        yield 1, [[bytes(rest)]]
-
-    def _head(self) -> BackupHead:
-        root = self._root
-        return BackupHead(
-            root.database.replace("-", "") or self._cluster_id,
-            self._index,
-            self._term,
-            digest(root).hex(),
-            root.node_count,
-            root.relationship_count,
-            self._created,
-        )
+def backup_rows(root: Root, place: LogPlace, created: str) -> Iterator[Batch]:
+    """The rows of a backup. Its head takes reading all of the graph, so that is done here."""
+    head = BackupHead(
+        root.database.replace("-", "") or place.cluster_id,
+        place.index,
+        place.term,
+        digest(root).hex(),
+        root.node_count,
+        root.relationship_count,
+        created,
+    )
+    rest = bytearray()
+    for piece in file_pieces(MAGIC, asdict(head), write_snapshot(root)):
+        rest += piece
+        start = 0
+        while len(rest) - start >= ROW_BYTES:
+            yield 1, [[bytes(rest[start : start + ROW_BYTES])]]
+            start += ROW_BYTES
+        del rest[:start]
+    yield 1, [[bytes(rest)]]
 
 
 class Backups:
     """The backups that clients of this server are fetching. Thread-safe."""
 
-    def __init__(self, service: QueryService) -> None:
-        self._service = service
+    def __init__(self, executor: Executor) -> None:
+        self._executor = executor
         self._lock = threading.Lock()
-        self._open: weakref.WeakSet[BackupResult] = weakref.WeakSet()
+        self._open: weakref.WeakSet[Iterator[Batch]] = weakref.WeakSet()
 
-    def begin(
-        self, item: PendingRequest, root: Root, index: int, term: int, cluster_id: str
-    ) -> Reply:
-        """Answer BACKUP DATABASE with the first rows; in a reader thread.
+    def begin(self, context: RequestContext, root: Root, place: LogPlace) -> None:
+        """Have a reader thread answer BACKUP DATABASE with the first rows."""
+        self._executor.scheduler.long(partial(self._first_reply, root, place), context)
 
-        The graph is ``root``, as of log index ``index``, which is of ``term``.
-        """
+    def _first_reply(self, root: Root, place: LogPlace, context: RequestContext) -> Reply:
+        executor = self._executor
         try:
-            created = self._service.time_of_day()
             root = root.fork()
             root.changes = root.changes.without_transactions()
-            result = BackupResult(root, index, term, cluster_id, created)
-            self._admit(result)
-            return self._service.first_rows(item, result, index)
+            rows = backup_rows(root, place, date_time_of(executor.runtime.now()).iso_format())
+            with self._lock:
+                if len(self._open) >= limits.BACKUPS_MAX:
+                    raise no_room(
+                        f"This server is already making {limits.BACKUPS_MAX} backups. Wait for one "
+                        "to end, or ask another server."
+                    )
+                self._open.add(rows)
+            cursor = Cursor(context, Result(("part",), rows, "r"), place.index)
+            cursor.transaction.stage = Stage.RUNNING
+            return executor.answer(cursor, context)
         except Exception as error:
-            return self._service.failed(item, error)
-
-    def _admit(self, result: BackupResult) -> None:
-        with self._lock:
-            if len(self._open) >= limits.BACKUPS_MAX:
-                raise GraphError(
-                    f"This server is already making {limits.BACKUPS_MAX} backups. Wait for one "
-                    "to end, or ask another server.",
-                    code="Neo.TransientError.General.MemoryPoolOutOfMemoryError",
-                )
-            self._open.add(result)
+            return failure(context.request, error)

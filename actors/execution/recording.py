@@ -20,8 +20,8 @@ from random import Random
 from typing import Any
 
 from rayft.actors import limits
-from rayft.actors.execution.pending_request import PendingRequest
-from rayft.actors.rpc.dialects import HANDLE_DIALECT
+from rayft.actors.rpc.dialects import DIALECTS, HANDLE_DIALECT
+from rayft.actors.rpc.requests import Statement
 from rayft.bolt.errors import BoltError
 from rayft.bolt.records import decode_parameters, encode_records
 from rayft.bolt.versions import Dialect
@@ -128,7 +128,7 @@ class Recording:
 
     Args:
         now: the time of day.
-        chance: draws a seed for each statement.
+        rng: draws a seed for each statement.
     """
 
     def __init__(
@@ -137,13 +137,13 @@ class Recording:
         allocator: IdAllocator,
         query_limits: QueryLimits,
         now: Callable[[], Moment],
-        chance: Random,
+        rng: Random,
     ) -> None:
         self._engine = engine
         self._ids = _Ids(allocator)
         self._limits = query_limits
         self._now = now
-        self._chance = chance
+        self._rng = rng
         self._begun = self._moment = now()
         self._statements: list[_Statement] = []
         self._bytes = 0
@@ -155,28 +155,40 @@ class Recording:
             root,
             self._ids,
             now=self._begun,
-            random=self._chance,
+            random=self._rng,
             limits=self._limits,
             explicit=True,
             clock=lambda: self._moment,
         )
 
-    def run(self, transaction: Transaction, item: PendingRequest) -> Result:
-        """Run a prepared statement, and keep it. Raises ``GraphError``."""
-        assert item.prepared is not None
-        self._bytes += STATEMENT_BYTES + item.request.size
-        if self._bytes > limits.RECORDING_BYTES_MAX:
+    def run(
+        self,
+        transaction: Transaction,
+        sent: Statement,
+        prepared: Prepared,
+        parameters: dict[str, Any],
+        only_if_small: bool,
+    ) -> Result | None:
+        """Run a statement and keep it, or return None as ``Transaction.run_small`` does.
+
+        Raises ``GraphError``.
+        """
+        size = STATEMENT_BYTES + len(sent.query) + len(sent.parameters)
+        if self._bytes + size > limits.RECORDING_BYTES_MAX:
             raise LimitError(
                 "The queries and parameters of a serializable transaction may take "
                 f"{limits.RECORDING_BYTES_MAX >> 20} MiB, each query at least 1 KiB. Nothing of "
                 "the transaction was done. Divide it, or use the isolation level 'snapshot'.",
                 code="Neo.ClientError.General.LimitReached",
             )
-        seed = self._chance.getrandbits(128)
-        statement = _Statement(
-            item.prepared, item.statement.parameters, item.dialect, self._now(), seed
-        )
-        result = self._run(transaction, statement, item.parameters)
+        seed = self._rng.getrandbits(128)
+        dialect = DIALECTS[sent.dialect]
+        statement = _Statement(prepared, sent.parameters, dialect, self._now(), seed)
+        self._set_up(transaction, statement)
+        result = (transaction.run_small if only_if_small else transaction.run)(prepared, parameters)
+        if result is None:
+            return None
+        self._bytes += size
         statement.counters = result.counters
         result.pass_through(statement.rows.note)
         self._statements.append(statement)
@@ -194,7 +206,8 @@ class Recording:
             raw = statement.parameters
             try:
                 parameters = decode_parameters(raw, statement.dialect) if raw else {}
-                result = self._run(transaction, statement, parameters)
+                self._set_up(transaction, statement)
+                result = transaction.run(statement.prepared, parameters)
                 if result.counters != statement.counters:
                     raise _conflict(number, statement, "make another number of changes")
                 if not statement.rows.are_first_of(result.chunks()):
@@ -205,14 +218,12 @@ class Recording:
                 raise _conflict(number, statement, "fail") from error
         return transaction.write_set
 
-    def _run(
-        self, transaction: Transaction, statement: _Statement, parameters: dict[str, Any]
-    ) -> Result:
+    def _set_up(self, transaction: Transaction, statement: _Statement) -> None:
+        """Give the next run of a statement its time, ids and random numbers."""
         self._moment = statement.now
         self._ids.begin(statement)
         # One for each: rows of an earlier statement may be read while a later one runs.
         transaction.random = Random(statement.seed)  # noqa: S311  # for rand(): no secret
-        return transaction.run(statement.prepared, parameters)
 
 
 def _conflict(number: int, statement: _Statement, what: str) -> ConflictError:

@@ -98,13 +98,13 @@ _KINDS = {"read": Right.READ, "show": Right.READ, "write": Right.WRITE, "schema"
 
 
 class Guard:
-    """See the module. Read by any thread; ``learn`` belongs to the state machine's."""
+    """See the module. Read by any thread; ``set_users`` belongs to the state machine's."""
 
     def __init__(self) -> None:
         self.users = Users()
         self._index = 0
 
-    def learn(self, users: Users, index: int) -> None:
+    def set_users(self, users: Users, index: int) -> None:
         """These are the users as of log index ``index``."""
         self.users, self._index = users, index
 

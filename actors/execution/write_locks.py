@@ -1,82 +1,109 @@
-"""Which open transaction has written what: so that the next one waits, as it would for a lock.
+"""Locks on what open transactions have written, so that the next writer waits instead of failing.
 
-Locks only save retries. Whether a transaction may be committed is decided at COMMIT
-(``conflicts.py``), so a lock that is missing costs a retry, and one too many a short wait. Only the
-first statement of a transaction waits: that has no lock yet, so nobody waits in a circle.
+Locks only save retries. COMMIT decides whether a transaction conflicts (``conflicts.py``), so a
+missing lock costs a retry, and a needless one a short wait. A transaction that waits holds no lock,
+so there are no deadlocks. No thread waits: a waiter leaves a function, which is called when the
+lock has been handed to it.
 """
 
 from __future__ import annotations
 
 import threading
-from typing import TYPE_CHECKING
+from collections.abc import Callable, Iterable
+from dataclasses import dataclass, field
 
-from rayft.graph.storage.write_set import Footprint, WriteSet
+from rayft.actors import limits
 
-if TYPE_CHECKING:
-    from rayft.actors.execution.sessions import OpenTransaction
+__all__ = ["WriteLocks"]
 
-__all__ = ["Held", "WriteLocks"]
-
-# A statement that writes more takes no locks: who loses against it runs again.
-LOCKS_MAX = 1_000
+Resume = Callable[[], None]
 
 
-class Held(Exception):
-    """A statement would write what ``holder`` has written."""
+@dataclass(slots=True)
+class _Queue:
+    """The owners that wait for one key, oldest first, and since when its holder is the same."""
 
-    def __init__(self, holder: OpenTransaction, key: int) -> None:
-        super().__init__()
-        self.holder = holder
-        self.key = key
+    waiters: dict[object, Resume] = field(default_factory=dict)
+    holder: object = None
+    since: float = 0.0
 
 
 class WriteLocks:
-    """See the module. Thread-safe."""
+    """Exclusive locks on conflict keys. An owner is any hashable object. Thread-safe."""
 
     def __init__(self) -> None:
-        self._lock = threading.Lock()
-        self._holders: dict[int, OpenTransaction] = {}
+        self._mutex = threading.Lock()
+        self._holders: dict[int, object] = {}
+        self._held: dict[object, set[int]] = {}
+        self._queues: dict[int, _Queue] = {}
+        self._awaited: dict[object, int] = {}
 
-    def take(self, opened: OpenTransaction, *, may_wait: bool) -> None:
-        """For what the newest statement of ``opened`` has written.
+    def acquire(self, owner: object, keys: set[int], resume: Resume) -> set[int] | None:
+        """Hold exactly these keys, and return those that ``owner`` did not hold before.
 
-        With ``may_wait`` it raises ``Held``, and takes none, if somebody has one of the locks, or
-        had it, and committed what ``opened`` does not see.
+        If another owner holds one of them, hold none, queue for that one, and return None.
         """
-        operations = opened.transaction.write_set.steps[opened.locked :]
-        if not operations:
-            return
-        merged = opened.transaction.write_set.merged
-        footprint = WriteSet(operations, merged).footprint()
-        keys = _keys(footprint) if footprint.size <= LOCKS_MAX else []
-        with self._lock:
-            if may_wait:
-                for key in keys:
-                    holder = self._holders.get(key)
-                    if holder is None or holder is opened:
-                        continue
-                    if not holder.ended or holder.shown > opened.version:
-                        raise Held(holder, key)
-            for key in keys:
-                self._holders[key] = opened
-        opened.locked += len(operations)
+        with self._mutex:
+            held = self._held.pop(owner, set())
+            taken = [key for key in keys if self._holders.get(key, owner) is not owner]
+            if taken:
+                key = self._awaited[owner] = min(taken)
+                self._queues.setdefault(key, _Queue()).waiters[owner] = resume
+            elif keys:
+                self._held[owner] = set(keys)
+                self._holders.update(dict.fromkeys(keys, owner))
+            resumed = self._hand_on(held if taken else held - keys)
+        _call(resumed)
+        return None if taken else keys - held
 
-    def holds(self, opened: OpenTransaction, key: int) -> bool:
-        return self._holders.get(key) is opened and not opened.ended
+    def acquire_free(self, owner: object, keys: set[int]) -> None:
+        """Also hold those of the keys that nobody holds."""
+        with self._mutex:
+            free = [key for key in keys if key not in self._holders]
+            self._holders.update(dict.fromkeys(free, owner))
+            self._held.setdefault(owner, set()).update(free)
 
-    def sweep(self, oldest: int | None) -> None:
-        """Forget the locks of transactions that have ended, and that everybody sees.
+    def release(self, owner: object) -> None:
+        """Give up all locks of an owner. If it waits for one, it is resumed without it."""
+        with self._mutex:
+            resumed = self._hand_on(self._held.pop(owner, ()))
+            if owner in self._awaited:
+                resumed.append(self._leave_queue(owner))
+        _call(resumed)
 
-        ``oldest``: the version that the oldest open transaction sees; None: there is none.
-        """
-        with self._lock:
-            self._holders = {
-                key: holder
-                for key, holder in self._holders.items()
-                if not holder.ended or (oldest is not None and holder.shown > oldest)
-            }
+    def sweep(self, now: float) -> None:
+        """Take all locks from an owner that has kept others waiting for too long."""
+        expired = []
+        with self._mutex:
+            for key, queue in self._queues.items():
+                if queue.holder is not self._holders[key]:
+                    queue.holder, queue.since = self._holders[key], now
+                elif now - queue.since >= limits.LOCK_SECONDS_MAX:
+                    expired.append(queue.holder)
+        for owner in expired:
+            self.release(owner)
+
+    def _hand_on(self, keys: Iterable[int]) -> list[Resume]:
+        """Give each key to its first waiter, or free it."""
+        resumed = []
+        for key in keys:
+            queue = self._queues.get(key)
+            if queue is None:
+                del self._holders[key]
+                continue
+            waiter = self._holders[key] = next(iter(queue.waiters))
+            self._held[waiter] = {key}
+            resumed.append(self._leave_queue(waiter))
+        return resumed
+
+    def _leave_queue(self, owner: object) -> Resume:
+        key = self._awaited.pop(owner)
+        waiters = self._queues[key].waiters
+        if len(waiters) == 1:
+            del self._queues[key]
+        return waiters.pop(owner)
 
 
-def _keys(footprint: Footprint) -> list[int]:
-    kinds = (footprint.nodes, footprint.relationships, footprint.merged)
-    return [3 * key + kind for kind, ids in enumerate(kinds) for key in ids.tolist()]
+def _call(resumed: list[Resume]) -> None:
+    for resume in resumed:
+        resume()

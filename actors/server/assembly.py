@@ -11,9 +11,8 @@ from __future__ import annotations
 
 import queue
 import random
-import time
 import uuid
-from collections.abc import Callable, Mapping, Sequence
+from collections.abc import Callable, Collection, Mapping, Sequence
 from dataclasses import dataclass, field
 from functools import partial
 from typing import Any, Protocol
@@ -22,10 +21,10 @@ import structlog
 
 from rayft.actors import formats, limits
 from rayft.actors.addresses import Place
-from rayft.actors.clock import server_clock
 from rayft.actors.errors import DAMAGED, DirectoryRefused, Restart
 from rayft.actors.execution.engine_factory import NewEngine
-from rayft.actors.execution.query_service import QueryService
+from rayft.actors.execution.executor import Executor
+from rayft.actors.execution.runtime import Runtime, Task
 from rayft.actors.raft.config import CoreConfig, Randomness
 from rayft.actors.raft.core import RaftCore
 from rayft.actors.raft.membership import Membership
@@ -45,7 +44,6 @@ from rayft.actors.server.worker import NewWorker, Worker
 from rayft.actors.state_machine.divergence import DigestWatch, Divergence
 from rayft.actors.state_machine.log_only import LogOnlyReplica
 from rayft.actors.state_machine.quarantine import QuarantinedMachine, open_case, resume
-from rayft.actors.state_machine.reading import Reading
 from rayft.actors.state_machine.replica import Replica
 from rayft.actors.state_machine.state_machine import StateMachine
 from rayft.actors.state_machine.witness import WitnessMachine, WitnessReplica
@@ -54,7 +52,7 @@ from rayft.actors.storage.disk import Disk
 from rayft.actors.storage.neighbour_files import NeighbourFiles
 from rayft.actors.storage.snapshots import SnapshotMeta, SnapshotStore
 from rayft.actors.storage.wal import WriteAheadLog
-from rayft.graph.cypher.temporal.values import Moment, date_time_of
+from rayft.graph.cypher.temporal.values import date_time_of
 from rayft.graph.engine import Engine
 
 __all__ = ["Assembly", "Directory", "Inbox", "Links", "Surroundings"]
@@ -93,23 +91,17 @@ class Links(Protocol):
     ) -> None: ...
 
 
-@dataclass(frozen=True, slots=True)
-class Surroundings:
+@dataclass(frozen=True, kw_only=True)
+class Surroundings(Runtime):
     """What a server takes from the world besides its disk and its links.
 
-    ``run_reads`` runs a task in a reader thread; ``fail`` ends the process and does not return
-    where there is a process to end. ``tell_readers`` is told in the server loop which members may
-    answer reads on their own, as the leader sees it, and ``tell_unheard`` which do not answer it;
-    ``removed`` that this server has applied its own removal;
-    ``dismiss`` tells another server of its.
+    ``fail`` ends the process, and does not return where there is a process to end. The server loop
+    tells ``tell_readers`` which members may answer reads on their own, as the leader sees it, and
+    ``tell_unheard`` which do not answer the leader. ``removed`` is told that this server has
+    applied its own removal, and ``dismiss`` tells another server of its.
     """
 
-    run_reads: Callable[[Callable[[], None]], None]
     fail: Callable[[BaseException], None]
-    clock: Callable[[], float] = server_clock  # seconds that only grow
-    now: Callable[[], Moment] = time.time_ns  # the time of day, for queries
-    time_of_day: Callable[[], float] = time.time  # the same, in seconds since 1970, for the log
-    chance: random.Random = field(default_factory=random.Random)  # for queries
     randomness: Randomness = field(default_factory=random.Random)  # for election time-outs
     new_cluster_id: Callable[[], str] = lambda: uuid.uuid4().hex
     new_worker: NewWorker = Worker
@@ -174,7 +166,9 @@ class Inbox:
 
 
 class Assembly:
-    """See the module. ``advance`` belongs to one thread, the server loop.
+    """The parts of one server. ``advance`` belongs to one thread, the server loop.
+
+    The assembly is also the state machine's ``Host``.
 
     Raises:
         DirectoryRefused, CorruptionError: the directory cannot be used; nothing was changed.
@@ -190,6 +184,8 @@ class Assembly:
         inform: Callable[[Request], Reply],
     ) -> None:
         self.settings = settings
+        self.server_id = settings.server_id
+        self.replication_timeout_s = settings.replication_timeout_ms / 1000
         self.directory = directory
         self._links = links
         self.inbox = inbox
@@ -299,36 +295,21 @@ class Assembly:
     def _build(self, inform: Callable[[Request], Reply]) -> None:
         settings, around, inbox = self.settings, self._around, self.inbox
         identity = self.directory.identity
-        self.service = QueryService(
-            self._links.reply,
-            new_engine=around.new_engine,
-            clock=around.clock,
-            now=around.now,
-            chance=around.chance,
-            settings=settings.queries,
+        self.short_lane = around.new_worker("statements", around.fail, self._flush_replies)
+        self.executor = Executor(
+            around, self._links.reply, self.short_lane.submit, settings.queries, around.new_engine
         )
-        self.machine = self._machine_class()(
-            self.replica,
-            self.service,
-            post=inbox.post,
-            applied=inbox.post_applied,
-            run_reads=around.run_reads,
-            new_cluster_id=around.new_cluster_id,
-            on_cluster=self._cluster_known,
-            replication_timeout_ms=settings.replication_timeout_ms,
+        watch = DigestWatch(
+            settings.server_id,
+            run=around.run_reads,
             clock=around.clock,
-            server_id=settings.server_id,
-            voters=lambda: self.core.membership.voters,
-            witnesses=lambda: self.core.membership.witnesses,
-            on_divergence=lambda d: open_case(self.directory.disk, d, self._time()),
-            send_image=self._send_image,
-            free_bytes=self.directory.disk.free_bytes,
-            spoken=lambda: (self.sender.common_format, self.sender.all_alike),
-            watch=self._digest_watch(),
-            time_of_day=around.time_of_day,
+            entries=settings.digest_entries,
+            seconds=settings.digest_seconds,
         )
-        self._prepare_reading(self.machine.reading)
-        self.machine.tell_service()
+        self.machine = self._machine_class()(self.replica, self.executor, self, watch)
+        reading = self.machine.reading
+        reading.found_in_log, reading.found_committed = self._found_in_log, self.core.commit_index
+        reading.freshness.next_number = around.randomness.randint(1, 2**31)
         self._begin_without_graph()
         self.machine_thread = MachineThread(
             self.machine,
@@ -354,21 +335,10 @@ class Assembly:
             may_note=lambda: self.replica.format >= formats.COMMITTED_RECORDS,
         )
         self._build_loop(identity)
-        self.dispatcher = Dispatcher(
-            self.service,
-            self.machine,
-            run_machine=self.machine_thread.worker.submit,
-            run_reads=around.run_reads,
-            inform=inform,
-            administer=inbox.post,
-            clock=around.clock,
-        )
+        self.dispatcher = Dispatcher(self.machine, inform)
 
-    def _prepare_reading(self, reading: Reading) -> None:
-        reading.leased_index = lambda: self.core.leased_index(self.now_ms)
-        reading.found_in_log = self._found_in_log
-        reading.found_committed = self.core.commit_index
-        reading.freshness.next_number = self._around.randomness.randint(1, 2**31)
+    def _flush_replies(self) -> float:
+        return self.executor.scheduler.flush()
 
     def _begin_without_graph(self) -> None:
         """What a server in quarantine, or a witness, must know besides."""
@@ -381,16 +351,6 @@ class Assembly:
         if self.case is not None:
             return QuarantinedMachine
         return WitnessMachine if self.is_witness else StateMachine
-
-    def _digest_watch(self) -> DigestWatch:
-        settings, around = self.settings, self._around
-        return DigestWatch(
-            settings.server_id,
-            run=around.run_reads,
-            clock=around.clock,
-            entries=settings.digest_entries,
-            seconds=settings.digest_seconds,
-        )
 
     def _build_loop(self, identity: Identity) -> None:
         settings, inbox = self.settings, self.inbox
@@ -410,14 +370,14 @@ class Assembly:
             place=Place(settings.address, identity.directory),
             incarnation=identity.incarnation,
             silent_ms=settings.election_timeout_max_ms,
-            ailing=lambda: self.machine.ailing(),
+            ailing=lambda: self.machine.unhealthy(),
             has_users=lambda: len(self.replica.users) > 0,
             send=lambda peer, note: inbox.post(SendNote(peer, note)),
             log_format=lambda: self.sender.format_in_force,
             preferred=PreferredLeader(
                 settings.preferred_leaders,
                 settings.election_timeout_max_ms,
-                busy=lambda: self.service.sessions.oldest_write_version() is not None,
+                busy=lambda: self.executor.transactions.oldest_write_version() is not None,
             ),
         )
         self.server = RaftServer(
@@ -431,7 +391,46 @@ class Assembly:
             become=self._become,
         )
 
-    def _send_image(self, peer: int, wanted: ImageWanted) -> None:
+    # ----------------------------------------------------------------- state_machine.host.Host
+
+    def post(self, event: Any) -> None:
+        self.inbox.post(event)
+
+    def post_applied(self, index: int) -> None:
+        self.inbox.post_applied(index)
+
+    def submit(self, task: Task) -> None:
+        self.machine_thread.worker.submit(task)
+
+    def leased_index(self) -> int:
+        return self.core.leased_index(self.now_ms)
+
+    def voters(self) -> Collection[int]:
+        return self.core.membership.voters
+
+    def witnesses(self) -> Collection[int]:
+        return self.core.membership.witnesses
+
+    def member_formats(self) -> tuple[int, bool]:
+        return self.sender.common_format, self.sender.all_alike
+
+    def free_bytes(self) -> int:
+        return self.directory.disk.free_bytes()
+
+    def new_id(self) -> str:
+        return self._around.new_cluster_id()
+
+    def cluster_changed(self, cluster_id: str, log_format: int) -> None:
+        if cluster_id:
+            self.directory.join(cluster_id)
+            self.sender.join(cluster_id)
+        self.sender.format_in_force = log_format
+        log.info("member of cluster", cluster_id=cluster_id, log_format=log_format)
+
+    def diverged(self, divergence: Divergence) -> None:
+        open_case(self.directory.disk, divergence, self._time())
+
+    def send_image(self, peer: int, wanted: ImageWanted) -> None:
         self.log_thread.send_image(peer, wanted, self.machine_thread.save_now)
 
     # ----------------------------------------------------------------- running
@@ -439,9 +438,11 @@ class Assembly:
     def start(self) -> None:
         self.log_thread.start()
         self.machine_thread.start()
+        self.short_lane.start()
 
     def stop(self) -> None:
         """Finish what is queued; what was acknowledged is on the disk already."""
+        self.short_lane.stop()
         self.machine_thread.stop()
         self.log_thread.stop()
 
@@ -514,10 +515,3 @@ class Assembly:
             log.warning("no leader", term=self.core.term)
         elif leader != self.settings.server_id:
             log.info("new leader", leader=leader, term=self.core.term)
-
-    def _cluster_known(self, cluster_id: str, log_format: int) -> None:
-        if cluster_id:
-            self.directory.join(cluster_id)
-            self.sender.join(cluster_id)
-        self.sender.format_in_force = log_format
-        log.info("member of cluster", cluster_id=cluster_id, log_format=log_format)

@@ -1,313 +1,298 @@
-"""Where a client's request goes: to the state machine's thread, or to a reader thread.
+"""Where each request of a gateway goes. One thread at a time calls the dispatcher.
 
-Called by the one thread that takes messages from gateways. A query is parsed here (or found in the
-plan cache), because whether it reads or writes decides its way:
+::
 
-    write, COMMIT            state machine, executed on the head, answered when committed
-    read on the leader       after a majority has confirmed the leadership (ReadIndex)
-    read on any server       here, as soon as the graph is new enough (``reading.py``)
-    CALL ... IN TRANSACTIONS  a read on the leader, and a write for each batch (``batches.py``)
-    inside a transaction     a reader thread, on the transaction's own root
-    READ_PART                the same, though it does not belong to the transaction
+    Begin                      reading (a view), executor (its statement)
+    Begin, autocommit write    writer (executed on the head, answered when committed)
+    Run, Pull, Discard         executor
+    Commit                     writer, unless the transaction has written nothing
+
+Other requests wait for a view as Begin does, go to the state machine's queue of commands, or are
+answered here.
 """
 
 from __future__ import annotations
 
-import time
 from collections.abc import Callable, Sequence
+from functools import partial
+from typing import Any
 
 from rayft.actors.errors import OLDER, NotLeader
-from rayft.actors.execution.pending_request import PendingRequest
-from rayft.actors.execution.query_service import ACCESS_MODE, QueryService, terminated
-from rayft.actors.execution.running_transactions import outcome
+from rayft.actors.execution import running_transactions
+from rayft.actors.execution.backup import Backups, LogPlace
+from rayft.actors.execution.context import OpenTransaction, RequestContext
+from rayft.actors.execution.database import View
+from rayft.actors.execution.failures import failure
 from rayft.actors.rpc import requests
 from rayft.actors.rpc.replies import Reply, Status
-from rayft.actors.rpc.requests import Request, StateRequest
+from rayft.actors.rpc.requests import Request
 from rayft.actors.server.administration_server import AdminRequest
-from rayft.actors.state_machine.batches import Batches
-from rayft.actors.state_machine.first_statements import FirstStatements
+from rayft.actors.state_machine.batched_statements import BatchedRun
+from rayft.actors.state_machine.outcome_reply import outcome_reply
 from rayft.actors.state_machine.state_machine import StateMachine
-from rayft.actors.state_machine.user_registry import identity_reply, users_reply
+from rayft.actors.state_machine.user_registry import identity, shown_users
 from rayft.bolt import status as codes
 from rayft.bolt.packer import Packer
 from rayft.graph.cypher.syntax import Mode
 from rayft.graph.errors import GraphError
+from rayft.graph.transaction import ACCESS_MODE
 
 __all__ = ["Dispatcher"]
 
 _PACKER = Packer()
-# For the state machine, and neither queries nor the end of a transaction.
-_COMMANDS = (
-    requests.Restore,
-    requests.BackupLog,
-    requests.Register,
-    requests.SetLanguage,
-    requests.ChangeUsers,
-    requests.ChangeOwnPassword,
-)
-
-Run = Callable[[Callable[[], None]], None]
-
-
-READING = (
+_READ_ACCESS = (
     "Writing in read access mode is not allowed. Use a session or transaction with write access."
+)
+_STATE_GONE = (
+    "The state of the graph that this read belongs to is no longer kept. It is kept for as long as "
+    "a query may run (--query_execution_timeout_sec), while the program that began the read runs. "
+    "Begin the read again."
 )
 
 
 class Dispatcher:
-    """See the module.
+    """``inform`` answers RaftInfo, StorageInfo and Restart."""
 
-    Args:
-        machine: the state machine; touched only through ``run_machine``, but for linearizable
-            reads.
-        run_machine: runs a function in the state machine's thread, in order.
-        run_reads: runs a function in a reader thread.
-        inform: answers RAFT_INFO, STORAGE_INFO and RESTART.
-        administer: puts a statement about the cluster into the server loop's inbox.
-        clock: seconds that only grow.
-    """
-
-    def __init__(
-        self,
-        service: QueryService,
-        machine: StateMachine,
-        *,
-        run_machine: Run,
-        run_reads: Run,
-        inform: Callable[[Request], Reply],
-        administer: Callable[[AdminRequest], None],
-        clock: Callable[[], float] = time.monotonic,
-    ) -> None:
-        self._service = service
+    def __init__(self, machine: StateMachine, inform: Callable[[Request], Reply]) -> None:
         self._machine = machine
-        self._run_machine = run_machine
-        self._run_reads = run_reads
+        self._executor = machine.executor
+        self._transactions = machine.executor.transactions
         self._inform = inform
-        self._administer = administer
-        self._clock = clock
-        self._batches = Batches(service, machine, run_machine, run_reads)
-        self._first_statements = machine.first_statements = FirstStatements(
-            machine.replica, service, run_machine=run_machine, run_reads=run_reads, clock=clock
-        )
+        self._backups = Backups(machine.executor)
+        # What one message brings is passed on together.
+        self._reads: list[RequestContext] = []
+        self._writes: list[RequestContext] = []
 
     def submit(self, gateway: int, batch: Sequence[Request]) -> None:
-        """Take a batch of requests of one gateway, in their order."""
-        now = self._clock()
-        writes: list[PendingRequest] = []
-        leader_reads: list[PendingRequest] = []
-        local_reads: list[PendingRequest] = []
-        replies: list[tuple[PendingRequest, Reply]] = []
+        """Take the requests of one message, in their order."""
+        executor, database = self._executor, self._machine.replica.database
+        now = executor.runtime.clock()
+        replies = []
         for request in batch:
-            item = PendingRequest(
-                gateway, request, now + self._service.settings.seconds(request.timeout_ms), now
-            )
-            try:
-                self._service.guard.check(request)
-                self._sort(item, writes, leader_reads, local_reads, replies)
-            except NotLeader:
-                replies.append((item, Reply(request.id, Status.NOT_LEADER, request.term)))
-            except Exception as error:
-                if isinstance(request, requests.Commit):  # its client takes it for ended
-                    self._service.sessions.remove_transaction(gateway, request.transaction)
-                replies.append((item, self._service.failed(item, error)))
+            deadline = now + executor.settings.seconds(request.timeout_ms)
+            context = RequestContext(gateway, request, database, now, deadline)
+            if (reply := self._dispatch(context)) is not None:
+                replies.append((context, reply))
+        reads, writes, self._reads, self._writes = self._reads, self._writes, [], []
         if replies:
-            self._service.reply_all(replies)
+            executor.reply_all(replies)
         if writes:
-            self._run_machine(lambda: self._machine.submit_writes(writes))
-        if leader_reads:
-            self._machine.submit_leader_reads(leader_reads)
-        if local_reads:
-            self._run_machine(lambda: self._machine.submit_local_reads(local_reads))
+            self._machine.writer.submit(writes)
+        if reads:
+            self._machine.reading.submit(reads)
 
-    def _sort(
-        self,
-        item: PendingRequest,
-        writes: list[PendingRequest],
-        leader_reads: list[PendingRequest],
-        local_reads: list[PendingRequest],
-        replies: list[tuple[PendingRequest, Reply]],
-    ) -> None:
-        request = item.request
-        local = self._is_local(request)
-        match request:
-            case requests.Run():
-                self._run_inside(item)
-            case requests.Begin(only_if_small=True) if not self._is_small(item):
-                replies.append((item, Reply(request.id, Status.DECLINED)))
-            case requests.Begin(autocommit=True):
-                self._service.prepare(item)
-                self._service.activity.began(item)
-                if not _writes(item):
-                    (local_reads if local else leader_reads).append(item)
-                elif request.read_only:
-                    raise GraphError(READING, code=ACCESS_MODE)
-                elif item.prepared is not None and item.prepared.in_transactions:
-                    self._batches.prepare(item)
-                    leader_reads.append(item)
-                else:
-                    self._write(item, writes, replies)
-            case requests.Release():
-                self._service.rollback(item)
-            case requests.ReadPart():
-                self._read_part(item)
-            case requests.Pull() | requests.Discard():
-                self._later(item, self._service.pull)
-            case requests.Begin():
-                self._begin(item)
-                (local_reads if local else leader_reads).append(item)
-            case requests.Commit():
-                self._commit(item, writes, replies)
-            case requests.Rollback():
-                replies.append((item, self._service.rollback(item)))
-                self._first_statements.transaction_ended()
-            case requests.Outcome():
-                leader_reads.append(item)
-            case requests.Settle() | requests.ChangeLog():
-                self._write(item, writes, replies)
-            case requests.Backup():
-                local_reads.append(item)
-            case _ if isinstance(request, _COMMANDS):
-                self._service.decode(item)
-                self._run_machine(lambda: self._machine.submit_command(item))
-            case requests.ShowUsers() | requests.ShowMyself():
-                item.on_root = lambda _, index: self._show_users(item, index)
-                (local_reads if request.read_only else leader_reads).append(item)
-            case requests.Identify():
-                self._identify(item, leader_reads, replies)
-            case requests.Cancel():
-                self._service.activity.drop_owner((item.gateway, request.connection))
-            case requests.Administer():
-                self._administer(AdminRequest(item.gateway, request, item.deadline))
-            case requests.ShowTransactions():
-                replies.append((item, self._transactions(request)))
-            case requests.ShowLanguage():
-                body = _PACKER.pack(self._service.language)
-                replies.append((item, Reply(request.id, Status.DONE, body=body)))
-            case requests.Terminate():
-                self._terminate(item)
-            case requests.RaftInfo() | requests.StorageInfo() | requests.Restart():
-                replies.append((item, self._inform(request)))
-            case requests.Unknown():
-                raise GraphError(OLDER, code=codes.DATABASE_UNAVAILABLE)
+    def _dispatch(self, context: RequestContext) -> Reply | None:
+        request = context.request
+        kind = type(request)
+        try:
+            if kind in _IN_TRANSACTION:  # first, so that a refusal closes the transaction, too
+                context.transaction = self._transactions.find(context.gateway, request.transaction)
+            self._executor.guard.check(request)
+            return _HANDLERS[kind](self, context)
+        except NotLeader:
+            return context.reply(Status.NOT_LEADER, self._machine.replica.soft_state.term)
+        except Exception as error:
+            return failure(request, error)
 
-    def _is_local(self, request: Request) -> bool:
-        """Whether this server's graph may answer it without a majority, if it is new enough."""
-        if not isinstance(request, StateRequest) or not request.read_only or request.linearizable:
-            return False
-        return request.staleness_ms_max != 0 or not self._machine.may_lead()
+    def _read(self, context: RequestContext, then: Callable[[RequestContext, View], Any]) -> None:
+        self._require_graph()
+        context.on_view = then
+        self._reads.append(context)
 
-    def _is_small(self, item: PendingRequest) -> bool:
-        """Whether a statement begins at an index."""
-        prepared = self._service.engine.prepare(item.statement.query)
-        root = self._machine.reading.shown_root
-        return root is not None and prepared.batchable and prepared.shape.executable(root).batchable
+    def _write(self, context: RequestContext) -> None:
+        self._require_graph()
+        self._writes.append(context)
 
-    def _show_users(self, item: PendingRequest, index: int) -> None:
-        self._service.reply(item, users_reply(self._service, item, index))
+    def _require_graph(self) -> None:
+        if not self._machine.has_graph:
+            raise NotLeader("This server has no graph.")
 
-    def _read_part(self, item: PendingRequest) -> None:
-        self._service.prepare(item)
-        if _writes(item):
-            raise GraphError(READING, code=ACCESS_MODE)
-        self._service.activity.began(item)
-        self._later(item, self._service.read_part)
+    # ----------------------------------------------------------------- transactions
 
-    def _transactions(self, request: Request) -> Reply:
-        body = _PACKER.pack(self._service.activity.rows(request))
-        return Reply(request.id, Status.DONE, body=body)
-
-    def _run_inside(self, item: PendingRequest) -> None:
-        """A statement of an explicit transaction."""
-        opened = self._service.sessions.transaction(item.gateway, item.request.transaction)
-        if opened is None or opened.read_only or opened.statements:
-            self._later(item, self._service.run_inside)
+    def _begin(self, context: RequestContext) -> None:
+        request = context.request
+        self._transactions.open(context)
+        if not (request.autocommit and self._prepare_writes(context)):
+            self._read(context, self._executor.begin)
+        elif request.read_only:
+            raise GraphError(_READ_ACCESS, code=ACCESS_MODE)
+        elif context.prepared is None or not context.prepared.in_transactions:
+            self._write(context)
+        elif request.idempotency_key:
+            raise GraphError(
+                "CALL { ... } IN TRANSACTIONS runs several transactions, so it cannot have a "
+                "rayft.transaction_id. Nothing was done; run it without one.",
+                code=codes.STATEMENT_ARGUMENT_ERROR,
+            )
         else:
-            self._first_statements.submit(item, opened)
+            self._read(context, partial(BatchedRun, self._machine))
 
-    def _begin(self, item: PendingRequest) -> None:
-        """If BEGIN comes with the first statement, the answer to that is the answer to both."""
-        if item.request.statement is None:
-            return
-        self._service.activity.began(item)  # its client may go away meanwhile
+    def _prepare_writes(self, context: RequestContext) -> bool:
+        """Prepare a request's statement, and return whether it writes."""
+        prepared = self._executor.prepare(context)
+        return prepared.kind in ("write", "schema") and prepared.mode is not Mode.EXPLAIN
 
-        def begun(reply: Reply) -> None:
-            item.on_reply = None
-            if reply.status is Status.DONE and item.cancelled:
-                self._service.sessions.remove_transaction(item.gateway, item.request.id)
-                reply = self._service.failed(item, terminated())
-            if reply.status is not Status.DONE:
-                self._service.reply(item, reply)
-                return
-            self._service.activity.answered(item)  # from here on there is the transaction
-            header = {name: getattr(item.request, name) for name in Request.__struct_fields__}
-            run = requests.Run(**header, transaction=item.request.id, statement=item.statement)
-            self.submit(item.gateway, [run])
+    def _resume(self, context: RequestContext) -> OpenTransaction:
+        """The open transaction that a request goes on with. Raises ``GraphError`` if it cannot."""
+        transaction = context.transaction
+        if transaction is None or transaction.view is None:
+            raise self._transactions.why_gone(context.gateway, context.request.transaction)
+        transaction.check_not_aborted()
+        transaction.running = context.request
+        return transaction
 
-        item.on_reply = begun
+    def _run(self, context: RequestContext) -> None:
+        self._resume(context)
+        self._executor.run(context)
 
-    def _terminate(self, item: PendingRequest) -> None:
-        """Answered where writes are executed, since only there it is known what came of it."""
-        found = self._service.activity.terminate(item.request, item.request.names)
+    def _commit(self, context: RequestContext) -> Reply | None:
+        transaction = self._resume(context)
+        self._executor.guard.check_rights(context.request, tuple(transaction.rights))
+        if transaction.view is not None and not transaction.needs_log():
+            return context.reply(Status.DONE, transaction.view.index)
+        self._write(context)
+        return None
+
+    def _release(self, context: RequestContext) -> None:
+        if context.transaction is not None:
+            self._transactions.close(context.transaction)
+
+    def _cancel(self, context: RequestContext) -> None:
+        self._transactions.close_clients(context.gateway, context.request.connection)
+
+    def _pull(self, context: RequestContext) -> None:
+        cursor = self._transactions.cursor(context.gateway, context.request.cursor)
+        context.transaction, cursor.transaction.running = cursor.transaction, context.request
+        cursor.transaction.used_at = context.received
+        self._executor.pull(context, cursor)
+
+    def _read_part(self, context: RequestContext) -> None:
+        """Read in the view of another transaction, which may belong to another gateway."""
+        request = context.request
+        self._transactions.open(context)
+        if self._prepare_writes(context):
+            raise GraphError(_READ_ACCESS, code=ACCESS_MODE)
+        if not 0 <= request.part < request.parts:
+            text = f"there is no part {request.part} of {request.parts}"
+            raise GraphError(text, code=codes.REQUEST_INVALID)
+        whole = self._transactions.find(request.gateway, request.transaction)
+        if (
+            whole is None
+            or whole.view is None
+            or whole.aborted
+            or whole.autocommit
+            or whole.may_write
+        ):
+            raise GraphError(_STATE_GONE, code=codes.TRANSACTION_TERMINATED)
+        whole.used_at = context.received
+        self._executor.begin(context, whole.view)
+
+    def _outcome(self, context: RequestContext) -> None:
+        machine = self._machine
 
         def answer() -> None:
-            body = _PACKER.pack({name: outcome(target) for name, target in found.items()})
-            self._service.reply(item, Reply(item.request.id, Status.DONE, body=body))
+            machine.executor.reply(
+                context, outcome_reply(machine.executor, machine.replica, context)
+            )
 
-        self._run_machine(answer)
+        self._read(context, lambda *_: machine.host.submit(answer))
 
-    def _identify(
-        self,
-        item: PendingRequest,
-        leader_reads: list[PendingRequest],
-        replies: list[tuple[PendingRequest, Reply]],
-    ) -> None:
-        """Answered here and now if that will do: logging on waits for no query and no leader."""
-        if item.request.read_only:
-            current = self._machine.is_current()
-            replies.append((item, identity_reply(self._service, item, current=current)))
-            return
-        item.on_root = lambda _, index: self._service.reply(
-            item, identity_reply(self._service, item, current=True)
+    def _show_transactions(self, context: RequestContext) -> Reply:
+        rows = running_transactions.transaction_rows(self._executor, context.request)
+        return _packed(context, rows)
+
+    def _terminate(self, context: RequestContext) -> None:
+        request = context.request
+        found = running_transactions.terminate(self._executor, request, request.names)
+
+        def answer() -> None:
+            outcomes = {name: running_transactions.outcome(one) for name, one in found.items()}
+            self._executor.reply(context, _packed(context, outcomes))
+
+        self._machine.host.submit(answer)
+
+    # ----------------------------------------------------------------- other requests
+
+    def _backup(self, context: RequestContext) -> None:
+        replica = self._machine.replica
+
+        def begin() -> None:
+            place = LogPlace(replica.command_index, replica.applied_term, replica.cluster_id)
+            self._backups.begin(context, replica.database.view(), place)
+
+        self._transactions.open(context)
+        context.request.read_only, context.request.linearizable = True, False
+        self._read(context, lambda *_: self._machine.host.submit(begin))
+
+    def _command(self, context: RequestContext) -> None:
+        self._require_graph()
+        machine = self._machine
+        queue = (
+            machine.archiving if type(context.request) is requests.BackupLog else machine.commands
         )
-        leader_reads.append(item)
+        machine.host.submit(partial(queue.submit, context))
 
-    def _write(
-        self,
-        item: PendingRequest,
-        writes: list[PendingRequest],
-        replies: list[tuple[PendingRequest, Reply]],
-    ) -> None:
-        if self._machine.backlog.offer(item):
-            writes.append(item)
-            return
-        if isinstance(item.request, requests.Commit):
-            self._service.sessions.remove_transaction(item.gateway, item.request.transaction)
-        replies.append((item, Reply(item.request.id, Status.OVERLOADED)))
+    def _show_users(self, context: RequestContext) -> None:
+        def answer(context: RequestContext, view: View) -> None:
+            users = shown_users(self._executor.guard.users, context.request)
+            self._executor.reply(context, _packed(context, users, view.index))
 
-    def _commit(
-        self,
-        item: PendingRequest,
-        writes: list[PendingRequest],
-        replies: list[tuple[PendingRequest, Reply]],
-    ) -> None:
-        """A transaction that has written nothing has nothing to replicate."""
-        request = item.request
-        opened = self._service.sessions.transaction(item.gateway, request.transaction)
-        if opened is None or opened.cancelled:
-            self._write(item, writes, replies)  # refused there
-            return
-        self._service.guard.check_rights(request, opened.rights)
-        if opened.read_only or (opened.transaction.write_set.empty and not opened.name):
-            self._service.sessions.remove_transaction(item.gateway, request.transaction)
-            replies.append((item, Reply(request.id, Status.DONE, opened.index)))
-        else:
-            self._write(item, writes, replies)
+        self._read(context, answer)
 
-    def _later(self, item: PendingRequest, run: Callable[[PendingRequest], Reply]) -> None:
-        self._run_reads(lambda: self._service.reply(item, run(item)))
+    def _identify(self, context: RequestContext) -> Reply | None:
+        """Answer at once if the gateway allows it: logging on waits for no query and no leader."""
+        machine, name = self._machine, context.request.name
+
+        def reply(current: bool) -> Reply:
+            return _packed(context, identity(self._executor.guard.users, name, current=current))
+
+        if context.request.read_only:
+            return reply(machine.has_graph and machine.reading.is_current())
+        self._read(context, lambda *_: self._executor.reply(context, reply(True)))
+        return None
+
+    def _administer(self, context: RequestContext) -> None:
+        self._machine.host.post(AdminRequest(context.gateway, context.request, context.deadline))
+
+    def _unknown(self, context: RequestContext) -> None:
+        raise GraphError(OLDER, code=codes.DATABASE_UNAVAILABLE)
 
 
-def _writes(item: PendingRequest) -> bool:
-    prepared = item.prepared
-    assert prepared is not None
-    return prepared.kind in ("write", "schema") and prepared.mode is not Mode.EXPLAIN
+def _packed(context: RequestContext, value: Any, index: int = 0) -> Reply:
+    return context.reply(Status.DONE, index, _PACKER.pack(value))
+
+
+_IN_TRANSACTION = frozenset([requests.Run, requests.Commit, requests.Rollback, requests.Release])
+# A handler returns the reply, or None if the request is answered later or not at all.
+_HANDLERS: dict[type[Request], Callable[[Dispatcher, RequestContext], Reply | None]] = {
+    requests.Begin: Dispatcher._begin,
+    requests.Run: Dispatcher._run,
+    requests.Pull: Dispatcher._pull,
+    requests.Discard: Dispatcher._pull,
+    requests.Commit: Dispatcher._commit,
+    requests.Rollback: lambda _, context: context.reply(),
+    requests.Release: Dispatcher._release,
+    requests.Cancel: Dispatcher._cancel,
+    requests.Outcome: Dispatcher._outcome,
+    requests.Settle: Dispatcher._write,
+    requests.ReadPart: Dispatcher._read_part,
+    requests.ShowTransactions: Dispatcher._show_transactions,
+    requests.Terminate: Dispatcher._terminate,
+    requests.RaftInfo: lambda self, context: self._inform(context.request),
+    requests.StorageInfo: lambda self, context: self._inform(context.request),
+    requests.Restart: lambda self, context: self._inform(context.request),
+    requests.Administer: Dispatcher._administer,
+    requests.Backup: Dispatcher._backup,
+    requests.BackupLog: Dispatcher._command,
+    requests.Restore: Dispatcher._command,
+    requests.ChangeLog: Dispatcher._write,
+    requests.Register: Dispatcher._command,
+    requests.SetLanguage: Dispatcher._command,
+    requests.ShowLanguage: lambda self, context: _packed(context, self._machine.replica.language),
+    requests.Identify: Dispatcher._identify,
+    requests.ShowUsers: Dispatcher._show_users,
+    requests.ShowMyself: Dispatcher._show_users,
+    requests.ChangeUsers: Dispatcher._command,
+    requests.ChangeOwnPassword: Dispatcher._command,
+    requests.Unknown: Dispatcher._unknown,
+}

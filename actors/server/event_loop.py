@@ -143,7 +143,7 @@ class Machine(Protocol):
 
     def reads_failed(self, tokens: Sequence[int]) -> None: ...
 
-    def noted(self, peer: int, note: Note) -> None:
+    def on_peer_note(self, peer: int, note: Note) -> None:
         """Another server says something that is none of Raft's business."""
 
 
@@ -315,7 +315,7 @@ class RaftServer:
         elif isinstance(note, KindWanted):
             self._become(note.witness)
         elif not isinstance(note, Connected):
-            self._machine.noted(sender, note)
+            self._machine.on_peer_note(sender, note)
         elif self._administrator is not None:
             self._administrator.connected(sender, note)
 

@@ -44,7 +44,7 @@ def storage_info(
     """
     items: list[tuple[str, Any]] = []
     if not isinstance(replica, LogOnlyReplica):
-        root = replica.head
+        root = replica.database.head
         nodes, relationships = root.node_count, root.relationship_count
         items = [
             ("vertex_count", nodes),

@@ -352,7 +352,7 @@ class ServerProcess:
 
     def _gateway_down(self, gateway: int) -> None:
         self._mailbox.forget(gateway)
-        self._assembly.service.sessions.drop_gateway(gateway)
+        self._assembly.executor.transactions.close_clients(gateway)
         self._inbox.post(GatewayGone(gateway))
 
     def _inform(self, request: Request) -> Reply:

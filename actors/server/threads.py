@@ -45,7 +45,6 @@ from rayft.actors.storage.wal import WriteAheadLog
 from rayft.graph.errors import CorruptionError
 from rayft.graph.storage.index.vectors import VectorIndex
 from rayft.graph.storage.snapshot import write_snapshot
-from rayft.graph.storage.store import Root
 
 __all__ = ["LogThread", "MachineThread", "Readers", "start_thread"]
 
@@ -268,7 +267,7 @@ class MachineThread:
         self._spawn = spawn
         self._clock = clock
         self._pause = pause
-        self.worker = new_worker("machine", on_failure, self._after_batch)
+        self.worker = new_worker("machine", on_failure, machine.turn)
 
     def start(self) -> None:
         self.worker.start()
@@ -296,19 +295,15 @@ class MachineThread:
         self.worker.submit(lambda: self.machine.proposal_refused(token, reason))
 
     def reads_ready(self, reads: Sequence[tuple[int, int]]) -> None:
-        if rest := self.machine.reading.serve_at_once(reads):
-            self.worker.submit(lambda: self.machine.reads_ready(rest))
+        self.machine.reading.confirmed(reads)
 
     def reads_failed(self, tokens: Sequence[int]) -> None:
-        self.worker.submit(lambda: self.machine.reads_failed(tokens))
+        self.machine.reading.refused(tokens)
 
-    def noted(self, peer: int, note: Note) -> None:
-        self.worker.submit(lambda: self.machine.noted(peer, note))
+    def on_peer_note(self, peer: int, note: Note) -> None:
+        self.worker.submit(lambda: self.machine.on_peer_note(peer, note))
 
     # ----------------------------------------------------------------- snapshots
-
-    def _after_batch(self) -> float:
-        return self.machine.turn()
 
     def save_now(self, at_least: int) -> None:
         """Take a snapshot of this moment, unless there is one of ``at_least`` or later."""
@@ -365,7 +360,7 @@ class MachineThread:
         def save() -> None:
             try:
                 started = self._clock()
-                name = self._snapshots.save(meta, self._paced(root_stream(root)))
+                name = self._snapshots.save(meta, self._paced(write_snapshot(root)))
                 seconds = round(self._clock() - started, 3)
                 log.info("snapshot saved", index=meta.index, name=name, seconds=seconds)
                 self.worker.submit(lambda: self._saved(meta))
@@ -416,7 +411,7 @@ class MachineThread:
         if files is None or self._clock() < self._neighbours_at:
             return
         self._neighbours_at = self._clock() + NEIGHBOURS_SECONDS
-        schema = self.machine.replica.head.schema
+        schema = self.machine.replica.database.head.schema
         indexes = [index for index in schema.indexes.values() if isinstance(index, VectorIndex)]
         if not files.due(indexes):
             return
@@ -454,8 +449,3 @@ class MachineThread:
             self._post(SnapshotRestored(meta.index, meta.term, membership))
 
         self.worker.submit(task)
-
-
-def root_stream(root: Root) -> Iterator[bytes]:
-    """The graph as a stream of bytes."""
-    return write_snapshot(root)

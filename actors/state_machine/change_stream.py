@@ -12,14 +12,13 @@ has come, and is written together with the changes.
 
 from __future__ import annotations
 
-from collections.abc import Callable
 from datetime import timedelta
 from typing import Any
 
 from rayft.actors import formats
-from rayft.actors.execution.pending_request import PendingRequest
-from rayft.actors.execution.query_service import QueryService
-from rayft.actors.rpc.dialects import HANDLE_DIALECT
+from rayft.actors.execution.context import OpenTransaction, RequestContext
+from rayft.actors.execution.executor import Executor
+from rayft.actors.rpc.dialects import DIALECTS, HANDLE_DIALECT
 from rayft.actors.rpc.requests import Begin
 from rayft.actors.state_machine.replica import Replica
 from rayft.bolt.errors import BoltError
@@ -46,31 +45,24 @@ _ARGUMENT_ERROR = "Neo.ClientError.Statement.ArgumentError"
 class ChangeStream:
     """See the module. Called by the state machine's thread alone."""
 
-    def __init__(
-        self,
-        replica: Replica,
-        service: QueryService,
-        clock: Callable[[], float],
-        server_id: int,
-    ) -> None:
+    def __init__(self, replica: Replica, executor: Executor, server_id: int) -> None:
         self._replica = replica
-        self._service = service
-        self._clock = clock
+        self._database = replica.database
+        self._executor = executor
         self._server_id = server_id
 
     @property
     def captures(self) -> bool:
         """Whether each write is to be executed by itself, and ``capture`` called."""
-        return self._replica.head.changes.mode != OFF
+        return self._database.head.changes.mode != OFF
 
-    def capture(self, before: Root, write_set: WriteSet, request: Begin, began_at: float) -> None:
-        """Note in a write set what ``before`` has of all that it touches.
-
-        ``request``: with which the transaction began, by ``clock`` at ``began_at``.
-        """
-        now = date_time_of(self._service.surroundings()["now"])
-        began = now - timedelta(seconds=max(0.0, self._clock() - began_at))
-        user = self._service.guard.name(request.login)
+    def capture(self, before: Root, write_set: WriteSet, transaction: OpenTransaction) -> None:
+        """Note in a transaction's write set what ``before`` has of all that it touches."""
+        request, runtime = transaction.request, self._executor.runtime
+        assert isinstance(request, Begin), "no other request begins a transaction that writes"
+        now = date_time_of(runtime.now())
+        began = now - timedelta(seconds=max(0.0, runtime.clock() - transaction.began_at))
+        user = self._executor.guard.name(request.login)
         mode = before.changes.mode
         metadata = ChangeMetadata(
             user,
@@ -87,12 +79,12 @@ class ChangeStream:
 
     def enter(self, write_set: WriteSet, encoded: bytes) -> None:
         """The head has taken a write set."""
-        head = self._replica.head
+        head = self._database.head
         head.changes = head.changes.applied(write_set, encoded)
 
     def check_writable(self) -> None:
         """Raises ``GraphError``: clients cannot write while another database is followed."""
-        source = self._replica.head.changes.following
+        source = self._database.head.changes.following
         if source:
             raise GraphError(
                 f"This database follows the one at {source}, and takes no other writes. Write "
@@ -103,16 +95,16 @@ class ChangeStream:
 
     # ----------------------------------------------------------------- requests
 
-    def take(self, item: PendingRequest) -> WriteSets:
+    def take(self, context: RequestContext) -> WriteSets:
         """Do on the head what a ``ChangeLog`` request asks for.
 
-        Raises ``GraphError``: nothing was done.
+        Raises ``GraphError``; the caller then undoes what the head has taken.
         """
         formats.require(formats.CHANGE_LOG, self._replica.format, "A change log")
-        wanted = decode_parameters(item.request.change, item.dialect)
+        wanted = decode_parameters(context.request.change, DIALECTS[0])
         if "records" in wanted:
             return self._follow(str(wanted["from"]), list(wanted["records"]))
-        log = self._replica.head.changes
+        log = self._database.head.changes
         if "source" not in wanted:
             self.check_writable()
         settings = LogSettings(
@@ -128,7 +120,7 @@ class ChangeStream:
         return [(write_set, encoded)]
 
     def _check_empty(self, replace: bool) -> None:
-        root = self._replica.head
+        root = self._database.head
         if root.node_count and not replace:
             raise GraphError(
                 f"This database has {root.node_count} nodes, which would be replaced by those of "
@@ -138,27 +130,21 @@ class ChangeStream:
 
     def _follow(self, since: str, records: list[Any]) -> WriteSets:
         """Apply transactions of the followed database that come next."""
-        replica, savepoint = self._replica, self._replica.head.fork()
-        head, found = replica.head, []
+        head, ids, found = self._database.head, self._database.ids, []
         if not head.changes.following or identifier(head, head.changes.next - 1) != since:
             raise GraphError(
                 "These changes do not come next here: they were applied before, or this database "
                 "does not follow another one. Nothing was done.",
                 code=_ARGUMENT_ERROR,
             )
-        try:
-            for record in records:
-                write_set = decode(record) if isinstance(record, bytes) else WriteSet()
-                if not write_set.capture or write_set.log_settings:
-                    raise CorruptionError("this is no transaction of a change log")
-                head.apply(write_set)
-                self.enter(write_set, record)
-                found.append((write_set, record))
-        except Exception:
-            replica.head = savepoint
-            raise
-        assert replica.allocator is not None, "only a leader writes"
-        replica.allocator.skip_to(head.next_node_id, head.next_relationship_id)
+        for record in records:
+            write_set = decode(record) if isinstance(record, bytes) else WriteSet()
+            if not write_set.capture or write_set.log_settings:
+                raise CorruptionError("this is no transaction of a change log")
+            self._database.apply(write_set, record)
+            found.append((write_set, record))
+        assert ids is not None, "only a leader writes"
+        ids.skip_to(head.next_node_id, head.next_relationship_id)
         return found
 
 

@@ -9,22 +9,23 @@ like all entries: an archive that has one is complete up to then, even if nobody
 
 from __future__ import annotations
 
-from collections.abc import Callable, Iterator
+from collections.abc import Iterator
 from datetime import UTC, datetime
-from typing import Any
 
-from rayft.actors.execution.pending_request import PendingRequest
-from rayft.actors.execution.query_service import QueryService
+from rayft.actors.execution.context import RequestContext
+from rayft.actors.execution.executor import Executor
 from rayft.actors.formats import TIMED_ENTRIES, require
 from rayft.actors.raft.messages import Entry, EntryKind
-from rayft.actors.rpc.replies import Reply, Status
+from rayft.actors.rpc.replies import Status
 from rayft.actors.state_machine import log_commands
 from rayft.actors.state_machine.committed_entries import EntriesAsked, EntriesFound
+from rayft.actors.state_machine.host import Host
 from rayft.actors.state_machine.log_commands import LogArchived
 from rayft.actors.state_machine.replica import Replica
-from rayft.actors.state_machine.restore import Propose
+from rayft.actors.state_machine.writer import Writer
 from rayft.actors.storage.log_file import encode_entries
 from rayft.bolt import status as codes
+from rayft.bolt.errors import BoltError
 from rayft.bolt.packer import Packer
 from rayft.graph.errors import GraphError
 
@@ -41,53 +42,31 @@ _PACKER = Packer()
 
 
 class LogArchiving:
-    """See the module. Belongs to the state machine's thread.
+    """Answers BackupLog requests. It belongs to the state machine's thread."""
 
-    Args:
-        propose: puts a command into the log.
-        room: whether anything may be proposed now.
-        post: puts an event into the server loop's inbox.
-        run_reads: runs a function in a reader thread.
-        clock: seconds that only grow.
-        time_of_day: seconds since 1970.
-    """
-
-    def __init__(
-        self,
-        replica: Replica,
-        service: QueryService,
-        *,
-        propose: Propose,
-        room: Callable[[], bool],
-        post: Callable[[Any], None],
-        run_reads: Callable[[Callable[[], None]], None],
-        clock: Callable[[], float],
-        time_of_day: Callable[[], float],
-    ) -> None:
+    def __init__(self, replica: Replica, executor: Executor, writer: Writer, host: Host) -> None:
         self._replica = replica
-        self._service = service
-        self._propose = propose
-        self._room = room
-        self._post = post
-        self._run_reads = run_reads
-        self._clock = clock
-        self._time_of_day = time_of_day
+        self._executor = executor
+        self._runtime = executor.runtime
+        self._writer = writer
+        self._host = host
         self._told: LogArchived | None = None  # since the last note; the least, if several archive
         self._noted_at = -NOTE_SECONDS
         self.lost = 0  # what followed this index was dropped before it was archived
 
-    def submit(self, item: PendingRequest) -> None:
+    def submit(self, context: RequestContext) -> None:
         """Answer with (cluster, begin, entries); see ``restore_statements.py``."""
-        request, replica = item.request, self._replica
-        if not replica.leading_term or request.term != replica.leading_term:
-            self._service.reply(item, Reply(request.id, Status.NOT_LEADER, request.term))
+        replica, executor = self._replica, self._executor
+        if not replica.leads_in(context.request.term):
+            executor.reply(context, context.reply(Status.NOT_LEADER, replica.soft_state.term))
             return
         try:
             require(TIMED_ENTRIES, replica.format, "An archive of the log")
-            after = _number(item, "after", -1)
-            index, time_ms = (_number(item, name) for name in ("archived", "archived_ms"))
-        except GraphError as error:
-            self._service.reply(item, self._service.failed(item, error))
+            context.parameters = executor.parameters(context)
+            after = _number(context, "after", -1)
+            index, time_ms = (_number(context, name) for name in ("archived", "archived_ms"))
+        except (GraphError, BoltError) as error:
+            executor.fail(context, error)
             return
         # Who has more than there is keeps another cluster's log, and learns it from the answer.
         if 0 < index <= replica.applied_index:
@@ -98,30 +77,30 @@ class LogArchiving:
             packed = None if found.entries is None else encode_entries(_without_users(found))
             row = [cluster_id, found.begin, packed]
             body = _PACKER.pack([["cluster", "begin", "entries"], [row]])
-            self._service.reply(item, Reply(request.id, Status.DONE, body=body))
+            executor.reply(context, context.reply(body=body))
 
-        self._post(
+        self._host.post(
             EntriesAsked(
                 _NOWHERE if after < 0 else after,
                 PIECE_BYTES,
-                lambda found: self._run_reads(lambda: answer(found)),
+                lambda found: self._runtime.run_reads(lambda: answer(found)),
             )
         )
 
     def _note(self, told: LogArchived) -> None:
         if self._told is None or told.index < self._told.index:
             self._told = told
-        now = self._clock()
-        if now - self._noted_at >= NOTE_SECONDS and self._room():
+        now = self._runtime.clock()
+        if now - self._noted_at >= NOTE_SECONDS and self._writer.has_room():
             self._noted_at = now
-            self._propose(log_commands.encode_archived(self._told), (), [])
+            self._writer.propose(log_commands.encode_archived(self._told))
             self._told = None
 
     @property
     def health(self) -> str:
         """What the leader says of an archive that is behind; empty if nothing is the matter."""
         archived = self._replica.archived
-        behind = self._time_of_day() - archived.time_ms / 1000
+        behind = self._runtime.time_of_day() - archived.time_ms / 1000
         if not self._replica.leading_term or not LATE_SECONDS < behind < GIVEN_UP_SECONDS:
             return ""
         since = datetime.fromtimestamp(archived.time_ms // 1000, UTC)
@@ -148,8 +127,8 @@ def _without_users(found: EntriesFound) -> Iterator[Entry]:
         amid = entry.kind == EntryKind.FRAGMENT
 
 
-def _number(item: PendingRequest, name: str, least: int = 0) -> int:
-    value = item.parameters.get(name)
+def _number(context: RequestContext, name: str, least: int = 0) -> int:
+    value = context.parameters.get(name)
     if type(value) is not int or value < least:
         raise GraphError(
             f"${name} must be an Integer of at least {least}. Nothing was done.",

@@ -7,17 +7,15 @@ the leader, piece by piece, beside Raft's messages (``peer_messages.py``).
 
 from __future__ import annotations
 
-from collections.abc import Callable, Sequence
+from collections.abc import Callable
 from typing import Any
 
 import structlog
 
 from rayft.actors.errors import DirectoryRefused
-from rayft.actors.execution.query_service import PendingRequest
 from rayft.actors.raft.messages import Entry, EntryKind
-from rayft.actors.raft.ready import RefusalReason, SoftState
+from rayft.actors.raft.ready import SoftState
 from rayft.actors.rpc.peer_messages import ImageChunk, ImageWanted, SendNote
-from rayft.actors.rpc.replies import Reply, Status
 from rayft.actors.state_machine.replica import Replica, Speculation
 from rayft.actors.state_machine.state_machine import StateMachine
 from rayft.actors.storage.disk import Disk
@@ -47,37 +45,18 @@ class LogOnlyReplica(Replica):
 
 
 class LogOnlyMachine(StateMachine):
-    """Refuses everybody. A subclass says what it does with entries and notes."""
+    """Its dispatcher refuses clients. A subclass says what it does with entries and notes."""
+
+    has_graph = False
 
     def role_changed(self, state: SoftState) -> None:
-        self._state = state
+        self.replica.soft_state = state
 
-    def proposal_refused(self, token: int, reason: RefusalReason) -> None:
-        raise AssertionError("a server without a graph proposes nothing")
-
-    def submit_writes(self, items: Sequence[PendingRequest]) -> None:
-        self.backlog.take(items)
-        self._refuse(items)
-
-    def submit_command(self, item: PendingRequest) -> None:
-        self._refuse([item])
-
-    def is_current(self) -> bool:
-        return False
-
-    def tell_service(self) -> None:
-        """It knows no users, and must not take their logins for worthless."""
-
-    def submit_leader_reads(self, items: Sequence[PendingRequest]) -> None:
-        self._refuse(items)
-
-    def submit_local_reads(self, items: Sequence[PendingRequest]) -> None:
-        self._refuse(items)
-
-    def _refuse(self, items: Sequence[PendingRequest]) -> None:
-        term = self._state.term
-        replies = [(i, Reply(i.request.id, Status.NOT_LEADER, term)) for i in items]
-        self.service.reply_all(replies)
+    @property
+    def _leader(self) -> int:
+        """The server that leads, if it is another one."""
+        leader = self.replica.soft_state.leader
+        return 0 if leader == self.host.server_id else leader
 
 
 class SnapshotFetch:

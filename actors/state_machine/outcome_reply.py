@@ -6,45 +6,42 @@ is not in the replicated table by now was never committed, and never will be.
 
 from __future__ import annotations
 
-from rayft.actors.bookmarks import bookmark_of
-from rayft.actors.execution.pending_request import PendingRequest
-from rayft.actors.execution.query_service import QueryService, empty_success, lost_between_batches
+from rayft.actors.execution.context import RequestContext
+from rayft.actors.execution.executor import Executor
+from rayft.actors.execution.failures import failure
+from rayft.actors.execution.results import reply_without_rows
 from rayft.actors.rpc.replies import Reply, Status
 from rayft.actors.state_machine.replica import Replica
-from rayft.bolt.notifications import OMITTED, ending
+from rayft.bolt import status as codes
 from rayft.graph.errors import GraphError
 
 __all__ = ["outcome_reply"]
 
 
-def outcome_reply(service: QueryService, replica: Replica, item: PendingRequest) -> Reply:
-    """Was it committed? ``item`` came through a linearizable read, so the answer is final."""
-    request = item.request
-    index = replica.outcomes.find(item.gateway, request.write)
-    if index is None:
-        return Reply(request.id, Status.ABSENT)
-    if index is False:
-        return Reply(request.id, Status.FORGOTTEN)
-    head = tail = b""
-    if request.statement is not None:
-        try:
-            service.prepare(item)
-        except Exception as error:
-            return service.failed(item, error)
-        assert item.prepared is not None
-        if item.prepared.in_transactions:
-            batches = replica.outcomes.batches(item.gateway, request.write)
-            return service.failed(item, lost_between_batches(batches))
-        if item.prepared.fields:
-            error_ = GraphError(
+def outcome_reply(executor: Executor, replica: Replica, context: RequestContext) -> Reply:
+    """Say whether the write was committed. Only the state machine's thread may call it."""
+    request = context.request
+    index = replica.outcomes.find(context.gateway, request.write)
+    if index is None or index is False:
+        return context.reply(Status.ABSENT if index is None else Status.FORGOTTEN)
+    if request.statement is None:
+        return context.reply(Status.DONE, index)
+    try:
+        prepared = executor.prepare(context)
+        if prepared.in_transactions:
+            batches = replica.outcomes.batches(context.gateway, request.write)
+            raise GraphError(
+                "The server that ran the statement was lost before the statement ended. Before you "
+                "run it again, make sure that it repeats nothing. "
+                f"(Transactions committed: {batches})",
+                code=codes.COMMIT_OUTCOME_UNKNOWN,
+            )
+        if prepared.fields:
+            raise GraphError(
                 "The write was committed, but the server that had its result is gone. Do not "
                 "run it again; read what you need.",
                 code="Neo.DatabaseError.Transaction.TransactionCommitFailed",
             )
-            return service.failed(item, error_)
-        head = empty_success(item.dialect, {"fields": [], "t_first": 0})
-        summary = {"type": "w", "t_last": 0, "db": "neo4j", "has_more": False}
-        summary["bookmark"] = bookmark_of(index)
-        summary |= ending(item.dialect, OMITTED)
-        tail = empty_success(item.dialect, summary)
-    return Reply(request.id, Status.DONE, index, head=head, tail=tail)
+    except Exception as error:
+        return failure(request, error)
+    return reply_without_rows(context, index)

@@ -162,7 +162,7 @@ class QuarantinedMachine(LogOnlyMachine):
         # Further than the verdict if the log behind it is gone: the two must meet.
         self._at_least = max(case.since, case.base_index)
         self._disk = disk
-        self._fetch = SnapshotFetch(disk, _RESCUE, self._post, self._at_least)
+        self._fetch = SnapshotFetch(disk, _RESCUE, self.host.post, self._at_least)
         self._begun = self._clock()
 
     @property
@@ -173,7 +173,7 @@ class QuarantinedMachine(LogOnlyMachine):
     def apply(self, entries: Sequence[Entry]) -> None:
         for entry in entries:
             self.replica.apply(entry)
-        self._applied(entries[-1].index)
+        self.host.post_applied(entries[-1].index)
         self._maybe_close()
 
     def restored(self) -> None:
@@ -181,14 +181,13 @@ class QuarantinedMachine(LogOnlyMachine):
         if self.replica.applied_index >= self._at_least:
             self._close("")
 
-    def noted(self, peer: int, note: Note) -> None:
-        if isinstance(note, ImageChunk) and peer == self._state.leader:
+    def on_peer_note(self, peer: int, note: Note) -> None:
+        if isinstance(note, ImageChunk) and peer == self._leader:
             self._fetch.take(note, peer, self._clock())
             self._maybe_close()
 
     def sweep(self, now: float) -> None:
-        self._fetch.sweep(self._state.leader, now)
-        self.service.sessions.sweep(now)
+        self._fetch.sweep(self._leader, now)
 
     def _maybe_close(self) -> None:
         """The log must reach the image: what this server has promised is in the log behind it."""

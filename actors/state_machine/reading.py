@@ -1,44 +1,37 @@
-"""Reads on their way to a root: which must wait, and for what.
+"""Requests on their way to a view: what each must wait for.
 
-::
+A request first learns which log index its view must include, and then waits until that is applied.
 
-    on the leader    until a majority has confirmed that this server leads, then for that log index;
-                     while the leader has a lease (``raft/lease.py``), for the index alone
-    on any server    until this server's graph is new enough (``freshness.py``), and its bookmark
-                     applied
+    on the leader    the commit index, once a majority has confirmed that this server leads; at
+                     once while the leader has a lease (``raft/lease.py``)
+    on any server    its bookmark, once this server's graph is new enough (``freshness.py``)
 
-Who allows no staleness gets a linearizable read either way: a follower asks the leader for its read
-index, and one question serves all that wait. If that fails the read is refused, and its gateway
-asks the leader.
+A read that allows no staleness is linearizable either way: a follower asks the leader for its read
+index, and one question serves all reads that wait. If that fails the read is refused, and its
+gateway asks the leader.
 
-A read that finds its conditions met is handed the newest committed root at once. One that waits too
-long is refused in words that say what it waited for.
-
-A linearizable read on the leader does not pass through the state machine's thread if what it must
-show is applied: it goes from the thread that takes requests to the server loop, and from there to a
-reader thread. So it does not wait for a write that is being executed either.
+The leader publishes each new view, so a request that needs nothing newer goes on in the thread that
+has it at hand. It does not wait for a write that the state machine's thread is executing.
 """
 
 from __future__ import annotations
 
-from collections.abc import Callable, Sequence
+import threading
+from collections.abc import Sequence
+from functools import partial
 from itertools import count
 from math import inf
-from typing import Any
 
 from rayft.actors import limits
-from rayft.actors.execution.backup import Backups
-from rayft.actors.execution.pending_request import PendingRequest
-from rayft.actors.execution.query_service import QueryService
-from rayft.actors.execution.waiting_reads import WaitingReads
-from rayft.actors.raft.ready import SoftState
-from rayft.actors.rpc import requests
+from rayft.actors.execution.context import RequestContext
+from rayft.actors.execution.database import View
+from rayft.actors.execution.executor import Executor
 from rayft.actors.rpc.peer_messages import FreshnessAsked, FreshnessTold, SendNote
 from rayft.actors.rpc.replies import Reply, Status
-from rayft.actors.rpc.requests import ANY_STALENESS
+from rayft.actors.rpc.requests import ANY_STALENESS, Backup, StateRequest
 from rayft.actors.state_machine.events import ReadRequest
 from rayft.actors.state_machine.freshness import Freshness
-from rayft.actors.state_machine.outcome_reply import outcome_reply
+from rayft.actors.state_machine.host import Host
 from rayft.actors.state_machine.replica import Replica
 from rayft.graph.errors import GraphError
 
@@ -46,131 +39,87 @@ __all__ = ["Reading"]
 
 
 class Reading:
-    """See the module. Belongs to the state machine's thread.
+    """Calls ``on_view`` of each request, or refuses it.
 
-    Args:
-        post: puts an event into the server loop's inbox.
-        run_reads: runs a function in a reader thread.
-        state: who leads, as far as this server knows.
+    Any thread may call ``submit``, ``confirmed`` and ``refused``. The rest belongs to the state
+    machine's thread.
     """
 
-    def __init__(
-        self,
-        replica: Replica,
-        service: QueryService,
-        *,
-        post: Callable[[Any], None],
-        run_reads: Callable[[Callable[[], None]], None],
-        clock: Callable[[], float],
-        state: Callable[[], SoftState],
-    ) -> None:
+    def __init__(self, replica: Replica, executor: Executor, host: Host) -> None:
         self._replica = replica
-        self._service = service
-        self._post = post
-        self._run_reads = run_reads
-        self._clock = clock
-        self._state = state
-        self.leased_index: Callable[[], int] = lambda: -1  # see ``RaftCore.leased_index``
-        self._backups = Backups(service)
-        self.waiting = WaitingReads(service, run_reads, clock)
+        self._executor = executor
+        self._host = host
+        self._clock = executor.runtime.clock
+        self._started = self._clock()
         self.found_in_log = (0, 0)  # at the start: the last index, and its term
         self.found_committed = 0  # at the start: an index up to which the log was committed
-        self._started = clock()
-        # Linearizable, by token. Three threads put in and take out whole lists.
-        self._confirming: dict[int, list[PendingRequest]] = {}
+        self.freshness = Freshness(self._ask, self._clock)
         self._tokens = count(1)
-        # While this server leads, for any thread to read: what is applied, and its index.
-        self._shown: tuple[int, Any] | None = None
-        self._too_old: list[PendingRequest] = []  # that wait for a newer graph
-        # That allow no staleness, with the first question that left after they came; ascending.
-        self._exact: list[tuple[int, PendingRequest]] = []
-        self._later: list[tuple[int, PendingRequest]] = []  # that wait for an index
-        self.freshness = Freshness(self._ask, clock)
+        self._unconfirmed: dict[int, Sequence[RequestContext]] = {}  # by token
+        # Each with the number of the first question to the leader that left after it came.
+        self._too_old: list[tuple[int, RequestContext]] = []
+        self._mutex = threading.Lock()
+        self._unapplied: list[tuple[int, RequestContext]] = []  # each with the index that it needs
 
-    # ----------------------------------------------------------------- linearizable
+    def submit(self, contexts: Sequence[RequestContext]) -> None:
+        """Take requests that need a view."""
+        local: list[RequestContext] = []
+        on_leader: list[RequestContext] = []
+        for context in contexts:
+            (local if self._is_local(context.request) else on_leader).append(context)
+        if local:
+            self._host.submit(partial(self._submit_local, local))
+        if on_leader:
+            self._confirm(on_leader)
 
-    def submit_to_leader(self, items: Sequence[PendingRequest]) -> None:
-        """Served after a majority has confirmed the leadership. For any thread.
+    def _is_local(self, request: StateRequest) -> bool:
+        """Whether this server's graph may answer it without a majority, if it is new enough."""
+        if not request.read_only or request.linearizable:
+            return False
+        return _staleness_ms_max(request) != 0 or not self._replica.leading_term
 
-        At once while the leader has a lease, if what must be shown is applied.
-        """
-        shown = self._shown
-        if shown is not None and 0 <= self.leased_index() <= shown[0]:
-            applied, root = shown
-            if all(_is_plain(item, applied) for item in items):
-                self.waiting.read_soon(items, root, applied)
-                return
+    # ----------------------------------------------------------------- on the leader
+
+    def _confirm(self, contexts: Sequence[RequestContext]) -> None:
+        index = self._host.leased_index()
+        if index >= 0:
+            self._await_index(index, contexts)
+            return
         token = next(self._tokens)
-        self._confirming[token] = list(items)
-        self._post(ReadRequest(token))
-
-    def serve_at_once(self, reads: Sequence[tuple[int, int]]) -> list[tuple[int, int]]:
-        """Serve those that need nothing newer than ``_shown``; the others. For the server loop.
-
-        (token, log index up to which the log must be applied)
-        """
-        shown = self._shown
-        if shown is None:
-            return list(reads)
-        applied, root = shown
-        rest: list[tuple[int, int]] = []
-        served: list[PendingRequest] = []
-        for token, index in reads:
-            items = self._confirming.get(token, [])
-            if index <= applied and all(_is_plain(item, applied) for item in items):
-                served += self._confirming.pop(token, [])
-            else:
-                rest.append((token, index))
-        if served:
-            self.waiting.submit(served, root, applied)
-        return rest
+        self._unconfirmed[token] = contexts
+        self._host.post(ReadRequest(token))
 
     def confirmed(self, reads: Sequence[tuple[int, int]]) -> None:
-        """(token, log index up to which the log must be applied)"""
+        """Take the read index that a majority has confirmed for each token."""
         for token, index in reads:
-            for item in self._confirming.pop(token, []):
-                bookmark = item.request.bookmark if item.request.read_only else 0
-                self._later.append((max(index, bookmark), item))
-        self.serve()
+            self._await_index(index, self._unconfirmed.pop(token, ()))
 
     def refused(self, tokens: Sequence[int]) -> None:
-        """This server does not lead."""
-        items = [item for token in tokens for item in self._confirming.pop(token, [])]
-        self._refuse(items)
+        """Refuse the requests with these tokens, since this server does not lead."""
+        self._refuse([context for token in tokens for context in self._unconfirmed.pop(token, ())])
 
-    # ----------------------------------------------------------------- in read mode
+    # ----------------------------------------------------------------- on any server
 
-    def submit(self, items: Sequence[PendingRequest]) -> None:
-        """Served here, as soon as this server's graph is new enough."""
+    def _submit_local(self, contexts: Sequence[RequestContext]) -> None:
         if not (self.is_current() or self._is_alone()):
-            self._refuse(items)
+            self._refuse(contexts)
             return
-        next_question = self.freshness.next_number
-        for item in items:
-            if _is_exact(item):
-                self._exact.append((next_question, item))
-            else:
-                self._too_old.append(item)
-                behind = item.request.bookmark > self._replica.applied_index
-                if behind and not self._replica.leading_term:
-                    self.freshness.ask(item.received)  # so the commit index does not wait there
+        replica, next_question = self._replica, self.freshness.next_number
+        for context in contexts:
+            self._too_old.append((next_question, context))
+            if context.request.bookmark > replica.applied_index and not replica.leading_term:
+                self.freshness.ask(context.received)  # so that the commit index does not wait there
         self.serve()
-
-    @property
-    def shown_root(self) -> Any:
-        """The newest committed graph while this server leads, else None. For any thread."""
-        shown = self._shown
-        return None if shown is None else shown[1]
 
     @property
     def waits(self) -> bool:
-        """Whether a read waits for a newer graph. For any thread."""
-        return bool(self._later or self._exact or self._too_old)
+        """Whether a request waits for a newer graph. Any thread may ask."""
+        return bool(self._unapplied or self._too_old)
 
     def is_current(self) -> bool:
         """Whether what was in the log at the start is applied again, or was undone by a new leader.
 
-        Before that this server would show an older state than it has shown in its last life.
+        Before that this server would show an older state than it has shown before its restart.
         """
         index, term = self.found_in_log
         return self._replica.applied_index >= index or self._replica.applied_term > term
@@ -182,182 +131,144 @@ class Reading:
         that allow any staleness are content with that: all others wait for a leader's word.
         """
         return (
-            not self._state().leader
+            not self._replica.soft_state.leader
             and self._replica.applied_index >= self.found_committed
             and self._clock() - self._started >= limits.ALONE_SECONDS
         )
 
-    def told(self, note: FreshnessTold) -> None:
-        """How far the leader is."""
+    def on_leader_index(self, note: FreshnessTold) -> None:
+        """Take the leader's answer to a question."""
         self.freshness.told(note, self._replica.applied_index)
-        if note.unconfirmed:  # a leader of an older version
-            self._refuse_exact()
+        if note.unconfirmed:  # a leader of an older version has asked no majority
+            self._refuse_stale([pair for pair in self._too_old if _is_linearizable(pair[1])])
         self.serve()
 
     def leader_changed(self) -> None:
-        """Or lost, or found."""
         self.freshness.ask_anew()
-        self._let_go()
+        self.serve()
 
-    def _let_go(self) -> None:
-        """What this server's graph is new enough for waits for its index alone."""
-        self._let_exact_go()
-        if not self._too_old:
-            return
-        if self._replica.leading_term:
-            self.freshness.leads()
-        since = self.freshness.since
+    def _check_freshness(self) -> None:
+        """Let the requests go on that the graph is new enough for; ask the leader for the rest."""
+        freshness, leads = self.freshness, self._replica.leading_term
+        if leads:
+            freshness.leads()
+        fresh: list[RequestContext] = []
+        to_confirm: list[RequestContext] = []
         waiting, self._too_old = self._too_old, []
-        for item in waiting:
-            if since >= self._not_before(item):
-                self._later.append((item.request.bookmark, item))
+        since, question = -inf, 0
+        for number, context in waiting:
+            linearizable = _is_linearizable(context)
+            not_before = -inf if linearizable else self._not_before(context)
+            if linearizable and leads:
+                to_confirm.append(context)
+            elif freshness.confirmed >= number if linearizable else freshness.since >= not_before:
+                fresh.append(context)
             else:
-                self._too_old.append(item)
-        if self._too_old and not self.freshness.ask(max(map(self._not_before, self._too_old))):
-            items, self._too_old = self._too_old, []
-            self._refuse(items, stale=True)
+                self._too_old.append((number, context))
+                since, question = max(since, not_before), number if linearizable else question
+        with self._mutex:
+            self._unapplied += [(context.request.bookmark, context) for context in fresh]
+        if to_confirm:
+            self._confirm(to_confirm)
+        if self._too_old and not freshness.ask(since, question):
+            self._refuse_stale(self._too_old)
 
-    def _let_exact_go(self) -> None:
-        """The same for reads that need the leader's word."""
-        if not self._exact:
-            return
-        waiting, self._exact = self._exact, []
-        if self._replica.leading_term:
-            self.submit_to_leader([item for _, item in waiting])
-            return
-        confirmed = self.freshness.confirmed
-        for number, item in waiting:
-            if confirmed >= number:
-                self._later.append((item.request.bookmark, item))
-            else:
-                self._exact.append((number, item))
-        if self._exact and not self.freshness.ask(-inf, self._exact[-1][0]):
-            self._refuse_exact()
-
-    def _refuse_exact(self) -> None:
-        """Their gateways ask the leader."""
-        waiting, self._exact = self._exact, []
-        self._refuse([item for _, item in waiting], stale=True)
-
-    def _not_before(self, item: PendingRequest) -> float:
-        """The graph must show all that was acknowledged by then."""
-        allowed = item.request.staleness_ms_max
-        # A backup says of which log index it is, and is wanted most when a majority is lost.
-        if allowed == ANY_STALENESS or isinstance(item.request, requests.Backup):
+    def _not_before(self, context: RequestContext) -> float:
+        """The graph must show all that was acknowledged by this time."""
+        allowed = _staleness_ms_max(context.request)
+        if allowed == ANY_STALENESS:
             return -inf
-        return item.received - (self._seconds_max() if allowed < 0 else allowed / 1000)
+        return context.received - (self._seconds_max() if allowed < 0 else allowed / 1000)
 
     def _seconds_max(self) -> float:
-        return self._service.settings.staleness_seconds_max or inf
+        return self._executor.settings.staleness_seconds_max or inf
 
     def _ask(self, question: FreshnessAsked) -> bool:
-        leader = self._state().leader
+        leader = self._replica.soft_state.leader
         if leader:
-            self._post(SendNote(leader, question))
+            self._host.post(SendNote(leader, question))
         return leader != 0
 
-    # ----------------------------------------------------------------- serving
+    # ----------------------------------------------------------------- waiting for an index
+
+    def _await_index(self, index: int, contexts: Sequence[RequestContext]) -> None:
+        ready = []
+        with self._mutex:
+            view = self._replica.database.leader_view
+            for context in contexts:
+                request = context.request
+                needed = max(index, request.bookmark) if request.read_only else index
+                if view is not None and needed <= view.index:
+                    ready.append(context)
+                else:
+                    self._unapplied.append((needed, context))
+        if view is not None:
+            _hand_out(view, ready)
 
     def serve(self) -> None:
-        """More of the log may be applied: hand a root to every read whose index is reached."""
-        applied = self._replica.applied_index
-        if not self._replica.leading_term:
-            self._shown = None
-        elif self._shown is None or self._shown[0] != applied:
-            self._shown = applied, self._replica.view()
+        """Publish the newest view, and hand it to the requests that it is new enough for."""
+        replica = self._replica
+        applied, database = replica.applied_index, replica.database
+        view = database.leader_view
+        if replica.leading_term and (view is None or view.index != applied):
+            database.leader_view = replica.committed_view()
         self.freshness.applied(applied)
-        self._let_go()
-        if not self._later:
-            return
-        ready = [item for index, item in self._later if index <= applied]
-        if not ready:
-            return
-        self._later = [pair for pair in self._later if pair[0] > applied]
-        root = self._replica.view()
-        plain: list[PendingRequest] = []
-        for item in ready:
-            if item.on_root is not None:
-                item.on_root(root, applied)
-            elif isinstance(item.request, requests.Begin) and not item.request.autocommit:
-                self._begin(item)
-            elif isinstance(item.request, requests.Outcome):
-                self._service.reply(item, outcome_reply(self._service, self._replica, item))
-            elif isinstance(item.request, requests.Backup):
-                self._back_up(item, root)
-            else:
-                plain.append(item)
-        if plain:
-            self.waiting.submit(plain, root, applied)
-
-    def _back_up(self, item: PendingRequest, root: Any) -> None:
-        replica = self._replica
-        index, term, cluster_id = replica.command_index, replica.applied_term, replica.cluster_id
-        begin = self._backups.begin
-        self._run_reads(
-            lambda: self._service.reply(item, begin(item, root, index, term, cluster_id))
-        )
-
-    def _begin(self, item: PendingRequest) -> None:
-        replica = self._replica
-        if item.request.read_only:
-            reply = self._service.begin(item, replica.view(), None, 0, replica.applied_index)
-        elif not replica.leading_term or item.request.term != replica.leading_term:
-            reply = Reply(item.request.id, Status.NOT_LEADER, self._state().term)
-        else:
-            root = replica.view().fork()
-            reply = self._service.begin(
-                item, root, replica.allocator, replica.view_version, replica.applied_index
-            )
-        self._service.reply(item, reply)
-
-    # ----------------------------------------------------------------- waiting too long
+        if self._too_old:
+            self._check_freshness()
+        with self._mutex:
+            ready = [context for index, context in self._unapplied if index <= applied]
+            if ready:
+                self._unapplied = [pair for pair in self._unapplied if pair[0] > applied]
+        if ready:
+            _hand_out(database.leader_view or replica.committed_view(), ready)
 
     def sweep(self, now: float) -> None:
+        """Refuse the requests that have waited for too long."""
         if not self._replica.leading_term and now - self.freshness.since > self._seconds_max() / 3:
             self.freshness.ask(now)  # so that reads seldom have to wait
-        late = [(index, item) for index, item in self._later if _is_late(item, now)]
-        if late:
-            self._later = [pair for pair in self._later if not _is_late(pair[1], now)]
-            self._service.reply_all([(item, self._too_late(item, index)) for index, item in late])
-        if self._too_old or self._exact:
-            since = now - limits.FRESHNESS_SECONDS_MAX
-            stale = [item for item in self._too_old if item.received < since]
-            stale += [item for _, item in self._exact if item.received < since]
-            self._too_old = [item for item in self._too_old if item.received >= since]
-            self._exact = [(n, item) for n, item in self._exact if item.received >= since]
-            self._refuse(stale, stale=True)
+        since = now - limits.FRESHNESS_SECONDS_MAX
+        self._refuse_stale([pair for pair in self._too_old if pair[1].received < since])
+        if self.waits:
             self.serve()  # which asks again
+        with self._mutex:
+            late = [pair for pair in self._unapplied if _is_late(pair[1], now)]
+            self._unapplied = [pair for pair in self._unapplied if not _is_late(pair[1], now)]
+        for index, context in late:
+            error = GraphError(
+                f"This server has applied the log up to {self._replica.applied_index}, not yet up "
+                f"to {index}, which the request or its bookmark asks for. Nothing was done; try "
+                "again.",
+                code="Neo.TransientError.Transaction.BookmarkTimeout",
+            )
+            self._executor.fail(context, error)
 
-    def _refuse(self, items: Sequence[PendingRequest], *, stale: bool = False) -> None:
-        term = self._state().term
-        self._service.reply_all(
-            [(i, Reply(i.request.id, Status.NOT_LEADER, term, stale=stale)) for i in items]
+    def _refuse_stale(self, pairs: list[tuple[int, RequestContext]]) -> None:
+        """Refuse some of ``_too_old``. Their gateways ask another server."""
+        refused = dict.fromkeys(context for _, context in pairs)
+        self._too_old = [pair for pair in self._too_old if pair[1] not in refused]
+        self._refuse(list(refused), stale=True)
+
+    def _refuse(self, contexts: Sequence[RequestContext], *, stale: bool = False) -> None:
+        term = self._replica.soft_state.term
+        self._executor.reply_all(
+            [(c, Reply(c.request.id, Status.NOT_LEADER, term, stale=stale)) for c in contexts]
         )
 
-    def _too_late(self, item: PendingRequest, index: int) -> Reply:
-        error = GraphError(
-            f"This server has applied the log up to {self._replica.applied_index}, not yet up to "
-            f"{index}, which the request or its bookmark asks for. Nothing was done; try again.",
-            code="Neo.TransientError.Transaction.BookmarkTimeout",
-        )
-        return self._service.failed(item, error)
+
+def _hand_out(view: View, contexts: list[RequestContext]) -> None:
+    for context in contexts:
+        assert context.on_view is not None, "the dispatcher says how a request goes on"
+        context.on_view(context, view)
 
 
-def _is_exact(item: PendingRequest) -> bool:
-    """Whether it must show all that was acknowledged before it was asked."""
-    return item.request.staleness_ms_max == 0 and not isinstance(item.request, requests.Backup)
+def _staleness_ms_max(request: StateRequest) -> int:
+    # A backup says of which log index it is, and is wanted most when a majority is lost.
+    return ANY_STALENESS if type(request) is Backup else request.staleness_ms_max
 
 
-def _is_plain(item: PendingRequest, applied: int) -> bool:
-    """Whether a root of that index is all that it needs."""
-    request = item.request
-    return (
-        isinstance(request, requests.Begin)
-        and request.autocommit
-        and item.on_root is None
-        and (not request.read_only or request.bookmark <= applied)
-    )
+def _is_linearizable(context: RequestContext) -> bool:
+    return _staleness_ms_max(context.request) == 0
 
 
-def _is_late(item: PendingRequest, now: float) -> bool:
-    return min(item.deadline, item.received + limits.BOOKMARK_SECONDS_MAX) < now
+def _is_late(context: RequestContext, now: float) -> bool:
+    return min(context.deadline, context.received + limits.BOOKMARK_SECONDS_MAX) < now

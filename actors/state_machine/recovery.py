@@ -29,12 +29,12 @@ from rayft.actors.raft.membership import MemberEntry, MemberRole, Membership
 from rayft.actors.raft.messages import Entry, EntryKind
 from rayft.actors.raft.ready import HardState, Restored, SnapshotMark
 from rayft.actors.state_machine.quarantine import is_open_case
-from rayft.actors.state_machine.replica import Replica, load_root
+from rayft.actors.state_machine.replica import Replica
 from rayft.actors.storage.data_directory import FORMAT_VERSION, DataDirectory, Identity
 from rayft.actors.storage.disk import FileDisk
 from rayft.actors.storage.snapshots import SnapshotStore
 from rayft.actors.storage.wal import Recovered, WriteAheadLog
-from rayft.graph.storage.snapshot import write_snapshot
+from rayft.graph.storage.snapshot import read_snapshot, write_snapshot
 
 __all__ = ["RECOVERING", "Findings", "Recovery"]
 
@@ -175,7 +175,8 @@ class Recovery:
         replica.apply(Entry(index + 2, term, EntryKind.CONFIG, membership.encode()))
         replica.cluster_id = plan.cluster_id
         # Changes may be lost that others have read: their positions are not taken for new ones.
-        replica.head.changes = replica.head.changes.branched(int(plan.cluster_id[:8], 16))
+        head = replica.database.head
+        head.changes = head.changes.branched(int(plan.cluster_id[:8], 16))
         captured = replica.capture()
         assert captured is not None
         meta, root = captured
@@ -195,7 +196,7 @@ class Recovery:
         name = snapshots.newest()
         if name is not None:
             meta, stream = snapshots.load(name)
-            replica.restore(meta, load_root(stream))
+            replica.restore(meta, read_snapshot(stream))
         for entry in restored.entries:
             replica.apply(entry)
         return replica

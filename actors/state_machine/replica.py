@@ -3,13 +3,11 @@
 A plain class that knows nothing of who feeds it: log entries come in, one at a time and in order;
 roots come out. One thread owns it.
 
-Two roots. ``head`` is what writes are executed on; ``view`` is what readers see. On a follower
-they have the same contents: an entry's write sets are applied to the head, and a view is forked
-off when a reader asks. On the leader the head runs ahead: a batch of writes is executed on it,
-proposed, and becomes a *speculation*: the root as it is after the batch, waiting for its entry.
-When the entry comes back committed, that root is the new view, and nothing is applied twice. When
-leadership is lost the speculations are dropped and the head goes back to the view; if some of
-their entries are committed after all, they arrive through the log like anybody else's.
+The graph is in a ``Database``. On the leader, a batch of writes is executed on its head, proposed,
+and becomes a *speculation*: the root after the batch, waiting for its entry. When the entry comes
+back committed, that root is the new view, and nothing is applied twice. When leadership is lost the
+speculations are dropped and the head goes back to the view. If some of their entries are committed
+after all, they arrive through the log like anybody else's.
 
 The graph has a UUID, which element ids show. It is the id of the cluster that the graph began in,
 and stays with the data: a snapshot, a backup and a recovered cluster keep it. Graphs have it from
@@ -19,15 +17,17 @@ format 3 of the log on (``formats.ELEMENT_IDS``), on all servers from the same e
 from __future__ import annotations
 
 from collections import deque
-from collections.abc import Iterable, Mapping
-from dataclasses import dataclass, field
+from collections.abc import Iterable, Mapping, Sequence
+from dataclasses import dataclass
 from typing import Any
 from uuid import UUID
 
 from rayft.actors import formats
 from rayft.actors.auth.users import Users
 from rayft.actors.errors import Outdated
+from rayft.actors.execution.database import Database, View
 from rayft.actors.raft.messages import Entry, EntryKind
+from rayft.actors.raft.ready import Role, SoftState
 from rayft.actors.state_machine import log_commands
 from rayft.actors.state_machine.log_commands import (
     ClusterNamed,
@@ -53,7 +53,7 @@ from rayft.actors.storage.snapshots import FORMATS, SnapshotMeta
 from rayft.graph.errors import CorruptionError
 from rayft.graph.storage.index.upkeep import Saved
 from rayft.graph.storage.snapshot import read_snapshot
-from rayft.graph.storage.store import IdAllocator, Root
+from rayft.graph.storage.store import Root
 from rayft.graph.storage.write_set_codec import decode as decode_write_set
 
 __all__ = ["Replica", "Speculation"]
@@ -61,19 +61,19 @@ __all__ = ["Replica", "Speculation"]
 
 @dataclass(slots=True)
 class Speculation:
-    """A batch executed on the head and proposed; ``on_commit`` is the caller's own."""
+    """A command that was executed on the head, and proposed."""
 
     view: Root
     version: int
-    ids: tuple[TransactionId, ...]
     payload: bytes
-    on_commit: Any = None
-    proposed_at: float = field(default=0.0)
-    names: dict[bytes, bool] = field(default_factory=dict)  # as commands.Named
+    proposed_at: float
+    answers: Sequence[Any]  # see ``writer.Answer``
+    ids: Sequence[TransactionId]
+    keys: Mapping[bytes, bool]  # the idempotency keys that it settles: committed, or never
 
 
 class Replica:
-    """See the module. Not thread-safe; the roots it hands out may be read by any thread.
+    """One thread owns a replica; the roots it hands out may be read by any thread.
 
     ``newest_format``: up to which log entries are read (``formats.py``).
     """
@@ -81,16 +81,14 @@ class Replica:
     def __init__(self, newest_format: int = formats.NEWEST) -> None:
         self.newest_format = newest_format
         self.format = formats.OLDEST  # in force: what the entries may be that come next
-        self.head = Root.empty()
+        self.database = Database()
         self.applied_index = 0
         self.applied_term = 0
         self.cluster_id = ""
         self.membership = b""  # of the last CONFIG entry that was applied, as it stood there
         self.outcomes = OutcomeTable()
-        self.allocator: IdAllocator | None = None
+        self.soft_state = SoftState(Role.FOLLOWER, 0, 0)  # who leads, as far as is known here
         self.leading_term = 0  # the term in which this server may execute writes; 0: it may not
-        self.version = 0  # counts speculations; tells explicit transactions what came after them
-        self.view_version = 0
         self.pending: deque[Speculation] = deque()
         # What the entry applied last says about digests of the graph.
         self.check: DigestAsked | DigestAgreed | None = None
@@ -100,16 +98,20 @@ class Replica:
         self.users = Users()
         self.archived = LogArchived(0, 0)
         self.language = 5  # the default version of Cypher
-        self._view: Root | None = None
         self._fragments: list[bytes] = []
 
     # ----------------------------------------------------------------- reading
 
-    def view(self) -> Root:
-        """The committed graph as of ``applied_index``; never changes afterwards."""
-        if self._view is None:
-            self._view = self.head.fork()
-        return self._view
+    def committed_view(self) -> View:
+        """The graph as of ``applied_index``."""
+        database = self.database
+        return View(
+            database.view(),
+            self.applied_index,
+            self.leading_term,
+            database.view_version,
+            database.ids,
+        )
 
     @property
     def command_index(self) -> int:
@@ -144,10 +146,9 @@ class Replica:
     def _complete(self, entry: Entry) -> Speculation:
         self._fragments.clear()
         speculation = self.pending.popleft()
-        self._view = speculation.view
-        self.view_version = speculation.version
+        self.database.show(speculation.view, speculation.version)
         self.outcomes.record(speculation.ids, entry.index)
-        for name, done in speculation.names.items():
+        for name, done in speculation.keys.items():
             self.outcomes.names.record(Named(name, done), entry.index)
         if not speculation.ids:  # it may be something else than transactions
             command = log_commands.decode(speculation.payload, self.newest_format)
@@ -160,11 +161,9 @@ class Replica:
             self._take_note(command, index)
             return
         if command.write_sets:
-            self._view = None
+            self.database.show_head()
         for encoded in command.write_sets:
-            write_set = decode_write_set(encoded)
-            self.head.apply(write_set)
-            self.head.changes = self.head.changes.applied(write_set, encoded)
+            self.database.apply(decode_write_set(encoded), encoded)
         self.outcomes.record(command.ids, index)
         for named in command.names:
             self.outcomes.names.record(named, index)
@@ -175,8 +174,8 @@ class Replica:
             self.restore_parts.add(command)
         elif isinstance(command, RestoreEnded):
             if not ours:
-                self.head = self._restored(command)
-                self._view = None
+                self.database.head = self._restored(command)
+                self.database.show_head()
             self.restore_parts.clear()
             self.outcomes.record([command.transaction], index)
         elif isinstance(command, FunctionChanged):
@@ -210,15 +209,17 @@ class Replica:
 
     def name_graph(self, cluster_id: str, format: int) -> None:
         """What an entry does to the graph that brings a format; a leader calls it beforehand."""
-        if format >= formats.ELEMENT_IDS and cluster_id and not self.head.database:
-            self.head.database = str(UUID(cluster_id))
+        if format >= formats.ELEMENT_IDS and cluster_id and not self.database.head.database:
+            self.database.head.database = str(UUID(cluster_id))
             if not self.leading_term:
-                self._view = None
+                self.database.show_head()
 
     def _named(self, root: Root) -> Root:
         """The graph of a backup, with the UUID and the change log that it has here."""
-        root.changes = self.head.changes.restored(root.changes)
-        root.database = self.head.database and (root.database or self.head.database)
+        root.changes = self.database.head.changes.restored(root.changes)
+        root.database = self.database.head.database and (
+            root.database or self.database.head.database
+        )
         return root
 
     def _restored(self, ended: RestoreEnded) -> Root:
@@ -233,59 +234,66 @@ class Replica:
         """From now on writes are executed here, in ``term``; everything before it is applied."""
         assert not self.pending
         self.leading_term = term
-        self._view = self.head.fork()
-        self.view_version = self.version
-        self.allocator = IdAllocator(self.head.next_node_id, self.head.next_relationship_id)
+        self.database.lead()
+
+    def leads_in(self, term: int) -> bool:
+        """Whether this server may execute a request that was sent to the leader of ``term``."""
+        return term == self.leading_term != 0
 
     def follow(self) -> list[Speculation]:
         """Stop executing writes; the speculations that are dropped (their outcome is unknown)."""
-        dropped = list(self.pending)
-        if self.leading_term and dropped:
-            self.pending.clear()
-            self.head = self.view().fork()
+        dropped, self.pending = list(self.pending), deque()
         self.leading_term = 0
-        self.allocator = None
+        self.database.follow()
         return dropped
 
     def speculate(
         self,
         payload: bytes,
-        ids: tuple[TransactionId, ...],
-        on_commit: Any,
         now: float,
-        names: dict[bytes, bool] | None = None,
-    ) -> Speculation:
-        """What was executed on the head since the last call is one batch, to be proposed now."""
+        answers: Sequence[Any] = (),
+        ids: Sequence[TransactionId] = (),
+        keys: Mapping[bytes, bool] | None = None,
+    ) -> int:
+        """Make what was executed on the head since the last call a version, and return that."""
         assert self.leading_term
-        self.version += 1
-        view = self.head.fork()
-        speculation = Speculation(view, self.version, ids, payload, on_commit, now, names or {})
-        self.pending.append(speculation)
-        return speculation
+        database = self.database
+        database.version += 1
+        view, version = database.head.fork(), database.version
+        self.pending.append(Speculation(view, version, payload, now, answers, ids, keys or {}))
+        return version
 
-    def take_back(self, version: int) -> None:
-        """The batch of ``version`` and all after it were not appended: undo them."""
-        while self.pending and self.pending[-1].version >= version:
+    def is_pending(self, version: int) -> bool:
+        return any(speculation.version == version for speculation in self.pending)
+
+    def take_back(self, version: int) -> list[Speculation]:
+        """Undo the speculation of ``version`` and all later ones, and return them."""
+        undone = [speculation for speculation in self.pending if speculation.version >= version]
+        for _ in undone:
             self.pending.pop()
-        last = self.pending[-1].view if self.pending else self.view()
-        self.head = last.fork()
+        self.reset_head()
+        return undone
+
+    def reset_head(self) -> None:
+        """Undo what was executed on the head and not proposed."""
+        self.database.head = (
+            self.pending[-1].view if self.pending else self.database.view()
+        ).fork()
 
     def exchange(self, root: Root) -> None:
-        """On the leader: from here on writes are executed on another graph."""
-        assert self.allocator is not None
-        self.head = self._named(root)
+        """On the leader: execute writes on another graph from the next speculation on."""
+        database = self.database
+        assert database.ids is not None
+        database.head = self._named(root)
+        database.conflicts.forget(database.version + 1)
         # Ids that open transactions have are not given out again, should this be taken back.
-        self.allocator.skip_to(root.next_node_id, root.next_relationship_id)
+        database.ids.skip_to(root.next_node_id, root.next_relationship_id)
 
-    def standing(self, name: bytes) -> bool | None:
-        """What is settled about a client's transaction, pending or not: done, or never."""
-        found = self.outcomes.names.find(name)
-        if found is not None:
+    def key_outcome(self, key: bytes) -> bool | None:
+        """What is committed or proposed about an idempotency key: committed, never, or nothing."""
+        if (found := self.outcomes.names.find(key)) is not None:
             return found[1]
-        for speculation in self.pending:
-            if name in speculation.names:
-                return speculation.names[name]
-        return None
+        return next((s.keys[key] for s in self.pending if key in s.keys), None)
 
     # ----------------------------------------------------------------- snapshots
 
@@ -303,11 +311,11 @@ class Replica:
             functions={name: data.hex() for name, data in self.functions.items()},
             users=self.users.records(),
             log_format=self.format,
-            database=self.head.database,
+            database=self.database.head.database,
             archived=(self.archived.index, self.archived.time_ms),
             language=self.language,
         )
-        return meta, self.view()
+        return meta, self.database.view()
 
     def load(self, meta: SnapshotMeta, stream: Iterable[bytes], saved: Saved | None = None) -> None:
         """Take the state in a snapshot's file; ``saved`` finds saved graphs of neighbours.
@@ -315,14 +323,14 @@ class Replica:
         Raises ``DirectoryRefused`` or ``CorruptionError``, and nothing was changed, if it is
         damaged.
         """
-        self.restore(meta, load_root(stream, saved))
+        self.restore(meta, read_snapshot(stream, saved))
 
     def restore(self, meta: SnapshotMeta, root: Root) -> None:
         """Take a snapshot's state in place of one's own."""
         assert not self.leading_term
-        self.head = root
+        self.database.head = root
         root.database = meta.database
-        self._view = None
+        self.database.show_head()
         self._fragments.clear()
         self.restore_parts.clear()
         self.applied_index = meta.index
@@ -335,8 +343,3 @@ class Replica:
         self.users = Users.of(meta.users)
         self.archived = LogArchived(*meta.archived)
         self.language = meta.language
-
-
-def load_root(stream: Any, saved: Saved | None = None) -> Root:
-    """The graph in a snapshot's stream; ``saved`` finds saved graphs of neighbours."""
-    return read_snapshot(stream, saved)

@@ -20,27 +20,26 @@ explicit transaction that was open before conflicts afterwards.
 
 from __future__ import annotations
 
-from collections import deque
-from collections.abc import Callable, Sequence
 from dataclasses import dataclass
-from queue import Empty, SimpleQueue
-from typing import Protocol
+from functools import partial
 
 import structlog
 
 from rayft.actors import limits
-from rayft.actors.execution.query_service import Executed, PendingRequest, QueryService
+from rayft.actors.execution.context import RequestContext
+from rayft.actors.execution.executor import Executor
+from rayft.actors.execution.failures import no_room
 from rayft.actors.formats import CHANGE_LOG, SEARCHED_INDEXES, require
-from rayft.actors.rpc.replies import Reply, Status
+from rayft.actors.rpc.replies import Status
 from rayft.actors.state_machine import log_commands
-from rayft.actors.state_machine.conflicts import ConflictLog
+from rayft.actors.state_machine.host import Host
 from rayft.actors.state_machine.log_commands import (
     RestoreDropped,
     RestoreEnded,
     RestorePart,
-    TransactionId,
 )
 from rayft.actors.state_machine.replica import Replica
+from rayft.actors.state_machine.writer import Writer, done, transaction_id
 from rayft.actors.statements.restore_statements import (
     BeginRestore,
     CancelRestore,
@@ -64,16 +63,6 @@ _PACKER = Packer()
 
 # What of a part goes into one entry, so that it needs no fragments.
 ENTRY_BYTES = log_commands.FRAGMENT_BYTES - 256
-# Requests that wait; one client has one under way.
-WAITING_MAX = 16
-
-
-class Propose(Protocol):
-    """Proposes a command; ``executed`` is answered when it is committed."""
-
-    def __call__(
-        self, payload: bytes, ids: tuple[TransactionId, ...], executed: list[Executed]
-    ) -> int: ...
 
 
 @dataclass(slots=True)
@@ -89,98 +78,37 @@ class _Upload:
 
 
 class Restorer:
-    """The leader's side. Belongs to the state machine's thread.
+    """The leader's side of a restore. It belongs to the state machine's thread."""
 
-    Args:
-        replica: its head is exchanged.
-        conflicts: learns that all transactions before conflict.
-        propose: puts a command into the log; the version of the speculation.
-        room: whether anything may be proposed now.
-        run_reads: runs a function in a reader thread.
-        new_name: draws a name for a restore, 32 hexadecimal digits.
-        clock: seconds that only grow.
-    """
-
-    def __init__(
-        self,
-        replica: Replica,
-        service: QueryService,
-        conflicts: ConflictLog,
-        *,
-        propose: Propose,
-        room: Callable[[], bool],
-        run_reads: Callable[[Callable[[], None]], None],
-        new_name: Callable[[], str],
-        clock: Callable[[], float],
-    ) -> None:
+    def __init__(self, replica: Replica, executor: Executor, writer: Writer, host: Host) -> None:
         self._replica = replica
-        self._service = service
-        self._conflicts = conflicts
-        self._propose = propose
-        self._room = room
-        self._run_reads = run_reads
-        self._new_name = new_name
-        self._clock = clock
-        self._waiting: deque[PendingRequest] = deque()
+        self._executor = executor
+        self._writer = writer
+        self._host = host
+        self._clock = executor.runtime.clock
         self._upload: _Upload | None = None
-        self._loaded: SimpleQueue[tuple[PendingRequest, _Upload, Root | Exception]] = SimpleQueue()
-
-    # ----------------------------------------------------------------- from the state machine
-
-    def submit(self, items: Sequence[PendingRequest]) -> None:
-        """Requests of clients, in their order."""
-        room = WAITING_MAX - len(self._waiting)
-        self._waiting.extend(items[:room])
-        refused = [(i, Reply(i.request.id, Status.OVERLOADED)) for i in items[room:]]
-        self._service.reply_all(refused)
-
-    def turn(self) -> None:
-        """After each batch of tasks: do what can be done."""
-        for _ in range(len(self._waiting)):
-            if not self._room():
-                break
-            item = self._waiting.popleft()
-            try:
-                self._take(item)
-            except Exception as error:
-                self._service.reply(item, self._service.failed(item, error))
-        while True:
-            try:
-                loaded = self._loaded.get_nowait()
-            except Empty:
-                return
-            self._exchange(*loaded)
 
     def sweep(self, now: float) -> None:
-        """Time passes: give up what is not gone on with."""
+        """Give up a restore that is not gone on with."""
         upload = self._upload
         idle = upload is not None and not upload.loading
         if upload is not None and idle and now - upload.used_at > limits.RESTORE_IDLE_SECONDS_MAX:
             log.warning("a restore was not gone on with", name=upload.name)
             self._upload = None
-        if self._upload is None and self._replica.restore_parts.name and self._room():
+        if self._upload is None and self._replica.restore_parts.name and self._writer.has_room():
             self._drop(self._replica.restore_parts.name)
-        late = [item for item in self._waiting if item.deadline < now]
-        if late:
-            self._waiting = deque(item for item in self._waiting if item.deadline >= now)
-            self._not_leader(late)
-        self.turn()
 
     def lose(self) -> None:
-        """The leadership is lost, or a proposal was: what was uploaded will not be used."""
+        """Forget the upload, since the leadership or a proposal was lost."""
         self._upload = None
-        items, self._waiting = list(self._waiting), deque()
-        self._not_leader(items)
 
-    # ----------------------------------------------------------------- requests
-
-    def _take(self, item: PendingRequest) -> None:
-        if item.request.term != self._replica.leading_term:
-            self._not_leader([item])
-            return
-        statement = parse_restore(item.statement.query, item.parameters)
+    def execute(self, context: RequestContext) -> None:
+        """Take one step, now that the earlier ones are committed. Raises ``GraphError``."""
+        if self._writer.disk_refusal:
+            raise no_room(self._writer.disk_refusal)
+        statement = parse_restore(context.statement.query, self._executor.parameters(context))
         if isinstance(statement, BeginRestore):
-            self._begin(item, statement)
+            self._begin(context, statement)
             return
         upload = self._upload
         if upload is None or upload.name != statement.restore:
@@ -194,23 +122,23 @@ class Restorer:
             raise _refused("This restore is being completed", codes.REQUEST_INVALID)
         match statement:
             case PartOfRestore():
-                self._part(item, upload, statement)
+                self._part(context, upload, statement)
             case EndRestore():
-                self._end(item, upload)
+                self._end(context, upload)
             case CancelRestore():
-                self._cancel(item, upload)
+                self._cancel(context, upload)
 
-    def _begin(self, item: PendingRequest, statement: BeginRestore) -> None:
+    def _begin(self, context: RequestContext, statement: BeginRestore) -> None:
         if self._upload is not None:
             raise _refused("Another restore is in progress", codes.DATABASE_UNAVAILABLE)
         self._check_empty(statement.replace)
-        upload = _Upload(self._new_name(), statement.size, statement.replace, self._clock())
+        upload = _Upload(self._host.new_id(), statement.size, statement.replace, self._clock())
         self._upload = upload
         log.info("restore begun", name=upload.name, size=upload.size, replace=upload.replace)
         body = _PACKER.pack([["restore"], [[upload.name]]])
-        self._service.reply(item, Reply(item.request.id, Status.DONE, body=body))
+        self._executor.reply(context, context.reply(body=body))
 
-    def _part(self, item: PendingRequest, upload: _Upload, part: PartOfRestore) -> None:
+    def _part(self, context: RequestContext, upload: _Upload, part: PartOfRestore) -> None:
         """As many entries as it takes; the client hears of the last one."""
         end = part.offset + len(part.data)
         if part.offset != upload.received or end > upload.size:
@@ -223,18 +151,15 @@ class Restorer:
             data = part.data[start : start + ENTRY_BYTES]
             command = RestorePart(upload.name, part.offset + start, memoryview(data))
             last = start + len(data) == len(part.data)
-            executed = [Executed(item, status=Status.DONE)] if last else []
-            self._propose(log_commands.encode_restore(command), (), executed)
+            answers = [done(context)] if last else []
+            self._writer.propose(log_commands.encode_restore(command), answers)
         upload.received = end
 
-    def _end(self, item: PendingRequest, upload: _Upload) -> None:
+    def _end(self, context: RequestContext, upload: _Upload) -> None:
         if upload.received != upload.size:
             raise _refused(
                 f"{upload.received} of {upload.size} bytes are here", codes.STATEMENT_ARGUMENT_ERROR
             )
-        if self._replica.restore_parts.size != upload.size:  # the last parts are still on their way
-            self._waiting.append(item)
-            return
         upload.loading = True
         parts = self._replica.restore_parts.parts
 
@@ -243,14 +168,15 @@ class Restorer:
                 found: Root | Exception = load_backup(parts)
             except Exception as error:
                 found = error
-            self._loaded.put((item, upload, found))
+            self._host.submit(partial(self._exchange, context, upload, found))
 
-        self._run_reads(load)
+        self._executor.runtime.run_reads(load)
 
-    def _exchange(self, item: PendingRequest, upload: _Upload, found: Root | Exception) -> None:
+    def _exchange(self, context: RequestContext, upload: _Upload, found: Root | Exception) -> None:
         """The backup is loaded, or cannot be: propose the end."""
         if self._upload is not upload:
-            self._not_leader([item])
+            term = self._replica.soft_state.term
+            self._executor.reply(context, context.reply(Status.NOT_LEADER, term))
             return
         self._upload = None
         try:
@@ -265,29 +191,25 @@ class Restorer:
                 require(CHANGE_LOG, self._replica.format, "A backup with a change log")
         except Exception as error:
             self._drop(upload.name)
-            self._service.reply(item, self._service.failed(item, error))
+            self._executor.fail(context, error)
             return
-        request = item.request
-        identity = TransactionId(item.gateway, request.id, request.acknowledged)
-        command = RestoreEnded(upload.name, upload.size, identity)
+        command = RestoreEnded(upload.name, upload.size, transaction_id(context))
         self._replica.exchange(found)
-        done = Executed(item, status=Status.DONE)
-        version = self._propose(log_commands.encode_restore(command), (), [done])
-        self._conflicts.everything(version)
+        self._writer.propose(log_commands.encode_restore(command), [done(context)])
         log.info("restore proposed", name=upload.name, size=upload.size)
 
-    def _cancel(self, item: PendingRequest, upload: _Upload) -> None:
+    def _cancel(self, context: RequestContext, upload: _Upload) -> None:
         self._upload = None
         self._drop(upload.name)
-        self._service.reply(item, Reply(item.request.id, Status.DONE))
+        self._executor.reply(context, context.reply())
 
     # ----------------------------------------------------------------- helpers
 
     def _drop(self, name: str) -> None:
-        self._propose(log_commands.encode_restore(RestoreDropped(name)), (), [])
+        self._writer.propose(log_commands.encode_restore(RestoreDropped(name)))
 
     def _check_empty(self, replace: bool) -> None:
-        root = self._replica.head
+        root = self._replica.database.head
         schema = len(root.indexes()) + len(root.constraints())
         if replace or not (root.node_count or schema):
             return
@@ -296,11 +218,6 @@ class Restorer:
             "constraints) and would be overwritten. To allow that, restore with --replace",
             codes.REQUEST_INVALID,
         )
-
-    def _not_leader(self, items: Sequence[PendingRequest]) -> None:
-        term = self._replica.leading_term
-        status = Status.NOT_LEADER
-        self._service.reply_all([(i, Reply(i.request.id, status, term)) for i in items])
 
 
 def _refused(what: str, code: str) -> GraphError:

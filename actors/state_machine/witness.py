@@ -16,7 +16,7 @@ from typing import Any
 import structlog
 
 from rayft.actors.raft.messages import Entry, EntryKind
-from rayft.actors.raft.ready import RefusalReason, Role, SoftState
+from rayft.actors.raft.ready import Role, SoftState
 from rayft.actors.rpc.peer_messages import DiskRoom, ImageChunk, ImageWanted, Note, SendNote
 from rayft.actors.state_machine import log_commands
 from rayft.actors.state_machine.log_commands import ClusterNamed, FormatRaised
@@ -67,24 +67,21 @@ class WitnessMachine(LogOnlyMachine):
         """Begin. ``snapshots``: where those that were fetched belong."""
         self._disk = disk
         self._snapshots = snapshots
-        SnapshotFetch(disk, _FETCHED, self._post, 0)  # removes what an earlier life left there
+        SnapshotFetch(disk, _FETCHED, self.host.post, 0)  # removes what an earlier life left there
         self._fetch: SnapshotFetch | None = None
         self._fetched: Callable[[SnapshotMeta | None], None] = lambda meta: None
 
     # ----------------------------------------------------------------- from the server loop
 
     def role_changed(self, state: SoftState) -> None:
-        if state.role is Role.LEADER and self._state.role is not Role.LEADER:
+        if state.role is Role.LEADER and self.replica.soft_state.role is not Role.LEADER:
             log.info("leads to bring another server up to date", term=state.term)
         super().role_changed(state)
-
-    def proposal_refused(self, token: int, reason: RefusalReason) -> None:
-        """Of a transfer that an operator asked for."""
 
     def apply(self, entries: Sequence[Entry]) -> None:
         for entry in entries:
             self.replica.apply(entry)
-        self._applied(entries[-1].index)
+        self.host.post_applied(entries[-1].index)
         self._note_cluster()
         self._maybe_adopt()
 
@@ -93,27 +90,21 @@ class WitnessMachine(LogOnlyMachine):
         self._note_cluster()
         self._end_fetch(None)
 
-    def noted(self, peer: int, note: Note) -> None:
+    def on_peer_note(self, peer: int, note: Note) -> None:
         if isinstance(note, ImageChunk) and self._fetch is not None and peer == self._leader:
             self._fetch.take(note, peer, self._clock())
             self._maybe_adopt()
         elif isinstance(note, ImageWanted):
-            self._send_image(peer, note)
+            self.host.send_image(peer, note)
         elif isinstance(note, DiskRoom):
             self.disk.heard(peer, note)
 
     def sweep(self, now: float) -> None:
         self.disk.look()
         if self._leader:
-            self._post(SendNote(self._leader, DiskRoom(self.disk.free)))
+            self.host.post(SendNote(self._leader, DiskRoom(self.disk.free)))
             if self._fetch is not None:
                 self._fetch.sweep(self._leader, now)
-        self.service.sessions.sweep(now)
-
-    @property
-    def _leader(self) -> int:
-        """The server that leads, if it is another one."""
-        return 0 if self._state.leader == self._server_id else self._state.leader
 
     # ----------------------------------------------------------------- snapshots
 
@@ -122,7 +113,7 @@ class WitnessMachine(LogOnlyMachine):
 
         ``fetched`` is told when it is in its place; or None, if Raft has brought another one.
         """
-        self._fetch = SnapshotFetch(self._disk, _FETCHED, self._post, at_least)
+        self._fetch = SnapshotFetch(self._disk, _FETCHED, self.host.post, at_least)
         self._fetched = fetched
 
     def _maybe_adopt(self) -> None:

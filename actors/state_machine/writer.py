@@ -1,41 +1,41 @@
-"""Executing writes on the head: what goes into one batch, and under which conditions.
+"""The leader's writes: executed on the head in batches, proposed, and answered when committed.
 
-The state machine (``state_machine.py``) hands over the requests that wait, in their order, and
-proposes the ``Batch`` that comes back as one log entry. Order of execution is order of the log.
+COMMITs and autocommit writes wait in one queue. Whenever no batch is under way, all that wait are
+executed in their order and proposed as one log entry. So batches grow with the load: one entry, one
+sync and one message serve many transactions. A transaction that fails is answered with its batch,
+too, because what made it fail may not be committed yet.
 
-A client may name its transaction. Of one name at most one transaction is ever executed: what is
-committed or pending under it already is answered as done, and what has been settled as "never"
-is refused. Names are looked up in what is committed, in what is pending, and in the batch itself,
-so both are decided here, once, in the order of the log; followers only record it.
+Of the transactions with one idempotency key at most one is ever executed. A key is looked up in
+what is committed, in what is proposed, and in the batch itself. So it is decided here, once, in the
+order of the log, and followers only record it.
 """
 
 from __future__ import annotations
 
-from collections.abc import Callable, Iterable
+import threading
+from collections import deque
+from collections.abc import Callable, Iterable, Sequence
 from dataclasses import dataclass, field
-from typing import Any
+from functools import partial
+from math import inf
 
-from rayft.actors import limits
-from rayft.actors.execution.pending_request import PendingRequest, Stage
-from rayft.actors.execution.query_service import (
-    Executed,
-    QueryService,
-    internal_error,
-    terminated,
-    timed_out,
-    transaction_gone,
-)
-from rayft.actors.execution.sessions import OpenTransaction
-from rayft.actors.formats import SEARCHED_INDEXES, require
-from rayft.actors.rpc import requests
+import structlog
+
+from rayft.actors import formats, limits
+from rayft.actors.execution.context import OpenTransaction, RequestContext, Stage
+from rayft.actors.execution.executor import Executor
+from rayft.actors.execution.failures import failure, no_room, transaction_gone
+from rayft.actors.execution.results import reply_without_rows
+from rayft.actors.execution.scheduler import Replies
+from rayft.actors.raft.ready import RefusalReason, Role
 from rayft.actors.rpc.replies import Reply, Status
-from rayft.actors.rpc.requests import Request
+from rayft.actors.rpc.requests import Begin, ChangeLog, Settle
 from rayft.actors.state_machine import log_commands
 from rayft.actors.state_machine.change_stream import ChangeStream
-from rayft.actors.state_machine.conflicts import ConflictLog
+from rayft.actors.state_machine.events import Proposal
+from rayft.actors.state_machine.host import Host
 from rayft.actors.state_machine.log_commands import Named, TransactionId
-from rayft.actors.state_machine.replica import Replica
-from rayft.graph.engine import run_batch
+from rayft.actors.state_machine.replica import Replica, Speculation
 from rayft.graph.errors import (
     ConflictError,
     ConnectedNodeError,
@@ -45,318 +45,402 @@ from rayft.graph.errors import (
     RequiredPropertyError,
 )
 from rayft.graph.storage.write_set import WriteSet
-from rayft.graph.storage.write_set_codec import encode as encode_write_set
-from rayft.graph.values import UUID
-from rayft.graph.values.number_vectors import NumberVector
+from rayft.graph.storage.write_set_codec import encode
+from rayft.graph.storage.writes.conflict_keys import ConflictKeys, conflict_keys
+from rayft.graph.values import UUID, NumberVector
 
-__all__ = ["NEVER", "Batch", "Effect", "Writer"]
+__all__ = ["NEVER", "Writer", "done", "transaction_id"]
+
+log = structlog.get_logger()
 
 # A transaction whose outcome was asked for before it came: no driver runs it again by itself.
 NEVER = "Neo.ClientError.Transaction.TransactionMarkedAsFailed"
-
-# The format (``formats.py``) that values of these types came with.
+# The format (``formats.py``) that VECTOR and UUID values came with.
 _NEW_VALUES_SINCE = 2
 
+# A request, and what makes its reply from the index at which its entry is committed.
+Answer = tuple[RequestContext, Callable[[int], Reply]]
+
+
+def done(context: RequestContext, status: Status = Status.DONE) -> Answer:
+    """The answer that has nothing but a status and the log index."""
+    return context, partial(context.reply, status)
+
+
+def transaction_id(context: RequestContext) -> TransactionId:
+    """What the log records of a request, so that its gateway can ask for its outcome."""
+    return TransactionId(context.gateway, context.request.id, context.request.acknowledged)
+
 
 @dataclass(slots=True)
-class Effect:
-    """What was done to the head, and its bytes for the log."""
+class _Batch:
+    """The contents of one log entry, while they are executed."""
 
-    write_set: WriteSet
-    encoded: bytes
-
-
-@dataclass(slots=True)
-class Batch:
-    """Requests executed together: one log entry."""
-
-    executed: list[Executed] = field(default_factory=list)
+    answers: list[Answer] = field(default_factory=list)
+    at_once: Replies = field(default_factory=list)  # that do not depend on the entry
     ids: list[TransactionId] = field(default_factory=list)
-    effects: list[Effect] = field(default_factory=list)
-    names: dict[bytes, bool] = field(default_factory=dict)  # settled here: done, or never
-    waiting: list[PendingRequest] = field(default_factory=list)  # autocommit, to be run together
+    write_sets: list[tuple[WriteSet, bytes]] = field(default_factory=list)
+    keys: dict[bytes, bool] = field(default_factory=dict)  # settled here: committed, or never
+    statements: list[RequestContext] = field(default_factory=list)  # autocommit, yet to be run
 
-    def payload(self) -> bytes:
-        names = [Named(name, done) for name, done in self.names.items()]
-        encoded = [effect.encoded for effect in self.effects]
-        return log_commands.encode_transactions(self.ids, encoded, names)
+    def fail(self, context: RequestContext, error: BaseException) -> None:
+        reply = failure(context.request, error)
+        self.answers.append((context, lambda _: reply))
+
+    def succeed(self, answer: Answer, *, repeated: bool = False) -> None:
+        context, _ = answer
+        self.answers.append(answer)
+        self.ids.append(transaction_id(context))
+        transaction = context.transaction
+        # A statement of many batches has no key, and can be terminated between them.
+        if transaction is not None and context.on_reply is None:
+            transaction.stage = Stage.EXECUTED
+            if transaction.idempotency_key and not repeated:
+                self.keys[transaction.idempotency_key] = True
 
 
 class Writer:
-    """See the module. Called by the state machine's thread alone."""
+    """Belongs to the state machine's thread, but for ``submit``."""
 
-    def __init__(
-        self,
-        replica: Replica,
-        service: QueryService,
-        clock: Callable[[], float],
-        server_id: int = 0,
-    ) -> None:
+    def __init__(self, replica: Replica, executor: Executor, host: Host) -> None:
         self._replica = replica
-        self._service = service
-        self._clock = clock
-        self.conflicts = ConflictLog()
-        self._changes = ChangeStream(replica, service, clock, server_id)
+        self._database = replica.database
+        self._executor = executor
+        self._host = host
+        self._clock = executor.runtime.clock
+        self._changes = ChangeStream(replica, executor, host.server_id)
+        self._mutex = threading.Lock()
+        self.waiting: deque[RequestContext] = deque()
+        self.waiting_bytes = 0
+        self.disk_refusal = ""  # why no writes are taken, if the disks are too full
+        self._generation = 0  # see ``Proposal``
+        self._committed_at = -inf
 
-    def execute(
-        self, items: Iterable[PendingRequest]
-    ) -> tuple[Batch, list[tuple[PendingRequest, Reply]]]:
-        """Execute on the head; what is to be proposed, and what can be answered at once."""
-        batch = Batch()
-        replies: list[tuple[PendingRequest, Reply]] = []
-        for item in items:
-            if isinstance(item.request, requests.Commit):
-                self._run(batch)
-                self._commit(item, batch)
-            elif isinstance(item.request, requests.ChangeLog):
-                self._run(batch)
-                self._change_log(item, batch)
-            else:
-                reply = self._take(item, batch)
-                if reply is not None:
-                    replies.append((item, reply))
-        self._run(batch)
-        return batch, replies
+    # ----------------------------------------------------------------- the queue
 
-    def note_conflicts(self, version: int, batch: Batch) -> None:
-        """The batch is speculation ``version``: later commits must look at what it touched."""
-        for effect in batch.effects:
-            self.conflicts.record(version, effect.write_set.footprint())
+    def submit(self, contexts: Iterable[RequestContext], *, admitted: bool = False) -> None:
+        """Queue writes, from any thread. Those beyond the limits are refused, unless ``admitted``.
 
-    # ----------------------------------------------------------------- names
+        So neither the state machine nor the server loop has any work with an overload.
+        """
+        refused = []
+        with self._mutex:
+            for context in contexts:
+                size = self.waiting_bytes + context.request.size
+                full = len(self.waiting) >= limits.WAITING_WRITES_MAX or (
+                    self.waiting_bytes and size > limits.WAITING_WRITES_BYTES_MAX
+                )
+                if full and not admitted:
+                    refused.append(context)
+                else:
+                    self.waiting.append(context)
+                    self.waiting_bytes = size
+        self._refuse(refused, Status.OVERLOADED)
+        self._host.submit(lambda: None)
 
-    def _take(self, item: PendingRequest, batch: Batch) -> Reply | None:
-        """An autocommit write, or a question after a name."""
-        if item.cancelled:
-            item.stage = Stage.FAILED
-            return self._service.failed(item, terminated())
-        if isinstance(item.request, requests.Begin):
-            try:
-                self._changes.check_writable()
-            except GraphError as error:
-                return self._service.failed(item, error)
-        name = item.request.idempotency_key
-        if not name:
-            batch.waiting.append(item)
-            return None
-        if any(earlier.request.idempotency_key == name for earlier in batch.waiting):
-            self._run(batch)  # whether the earlier one of that name succeeds decides on this one
-        if isinstance(item.request, requests.Settle):
-            return self._settle(item, batch)
-        standing = self._standing(name, batch)
-        if standing is None:
-            batch.waiting.append(item)
-            return None
-        if standing is False:
-            return self._service.failed(item, _never(name))
-        committed = self._replica.outcomes.names.find(name)
-        if committed is not None:
-            return self._service.repeated(item, committed[0])
-        self._repeat(item, batch)
-        return None
-
-    def _standing(self, name: bytes, batch: Batch) -> bool | None:
-        """What is settled about a name, up to and with this batch."""
-        standing = self._replica.standing(name)
-        return batch.names.get(name) if standing is None else standing
-
-    def _settle(self, item: PendingRequest, batch: Batch) -> Reply | None:
-        """Answer what became of a name; if nothing has, make sure that nothing will."""
-        request = item.request
-        table = self._replica.outcomes.names
-        committed = table.find(request.idempotency_key)
-        if committed is not None:
-            index, done = committed
-            return Reply(request.id, Status.DONE if done else Status.ABSENT, index)
-        standing = self._standing(request.idempotency_key, batch)
-        if standing is None:
-            if table.may_be_forgotten(request.since):
-                return Reply(request.id, Status.FORGOTTEN)
-            batch.names[request.idempotency_key] = standing = False
-        # It is final when it is committed, and so answered then.
-        batch.executed.append(Executed(item, status=Status.DONE if standing else Status.ABSENT))
-        return None
-
-    def _repeat(self, item: PendingRequest, batch: Batch) -> None:
-        """The first transaction of this name is pending: this one is done when that one is."""
-        batch.executed.append(Executed(item, repeated=True))
-        batch.ids.append(_transaction_id(item))
-
-    # ----------------------------------------------------------------- autocommit
-
-    def _run(self, batch: Batch) -> None:
-        """Run what waits as one."""
-        items, batch.waiting = batch.waiting, []
-        if not items:
-            return
-        now = self._clock()
-        for item in items:
-            item.stage = Stage.RUNNING
-        results, effects = self._run_batch(items)
-        for item, result in zip(items, results, strict=True):
-            batch.executed.append(self._service.execute(item, result, now))
-            if not isinstance(result, BaseException):
-                batch.ids.append(_transaction_id(item))
-                if item.request.idempotency_key:
-                    batch.names[item.request.idempotency_key] = True
-        batch.effects += effects
-
-    def _run_batch(self, items: list[PendingRequest]) -> tuple[list[Any], list[Effect]]:
-        """Results (or errors) and effects. The head moves on, or back if the engine fails."""
-        captures = self._changes.captures
-        if captures and len(items) > 1:
-            return self._run_one_by_one(items)
-        savepoint = self._replica.head.fork()
-        try:
-            found = run_batch(
-                self._service.engine,
-                self._replica.head,
-                self._replica.allocator,
-                [item.prepared_request() for item in items],
-                limits=self._service.shared_limits(items),
-                limits_of=lambda position: self._service.limits_of(items[position]),
-                **self._service.surroundings(),
-            )
-            write_sets = [write_set for _, write_set in found.writes]
-            if captures:
-                for write_set in write_sets:
-                    self._changes.capture(savepoint, write_set, items[0].request, items[0].received)
-            effects = _effects(write_sets, self._replica.format)
-        except Exception as error:
-            # Too much for one entry, or a defect of the engine, not of a query: leave no trace, and
-            # find out whose it was.
-            self._replica.head = savepoint
-            if len(items) == 1:
-                return [error], []
-            return self._run_one_by_one(items)
-        self._replica.head = found.root
-        if captures:
-            for effect in effects:
-                self._changes.enter(effect.write_set, effect.encoded)
-        return list(found.results), effects
-
-    def _run_one_by_one(self, items: list[PendingRequest]) -> tuple[list[Any], list[Effect]]:
-        parts = [self._run_batch([item]) for item in items]
-        return [r for results, _ in parts for r in results], [e for _, es in parts for e in es]
-
-    # ----------------------------------------------------------------- explicit transactions
-
-    def _commit(self, item: PendingRequest, batch: Batch) -> None:
-        done = Executed(item)
-        opened = self._service.sessions.remove_transaction(item.gateway, item.request.transaction)
-        done.opened = opened
-        if opened is None and self._service.sessions.was_late(
-            item.gateway, item.request.transaction
-        ):
-            done.error = timed_out()
-        if opened is not None and opened.name:
-            standing = self._standing(opened.name, batch)
-            if standing:
-                self._repeat(item, batch)
+    def turn(self) -> None:
+        """Execute the writes that wait, as far as there is room for batches."""
+        if self._replica.soft_state.role is not Role.LEADER:
+            self._refuse(self._take(lambda _: True), Status.NOT_LEADER)
+        # A batch costs the same messages and syncs however small it is. So the next one gathers
+        # while one is under way, unless it is large already.
+        while self.waiting and self.has_room():
+            if self._replica.pending and len(self.waiting) < limits.OVERLAPPING_BATCH_MIN:
                 return
-            if standing is False:
-                done.error = _never(opened.name)
-        batch.executed.append(done)
-        if done.error is not None:
+            with self._mutex:
+                count = min(len(self.waiting), limits.WRITE_BATCH_MAX)
+                contexts = [self.waiting.popleft() for _ in range(count)]
+                self.waiting_bytes -= sum([context.request.size for context in contexts])
+            self._execute(contexts)
+
+    def sweep(self, now: float) -> None:
+        """Refuse the writes that wait for a majority which does not answer."""
+        if self.is_late():
+            self._refuse(self._take(lambda _: True), Status.OVERLOADED)
+        elif not self._replica.leading_term:  # a new leader cannot commit its first entry
+            self._refuse(self._take(lambda context: context.deadline < now), Status.NOT_LEADER)
+
+    def _take(self, chosen: Callable[[RequestContext], bool]) -> list[RequestContext]:
+        if not self.waiting:
+            return []
+        with self._mutex:
+            taken = list(filter(chosen, self.waiting))
+            self.waiting = deque(context for context in self.waiting if not chosen(context))
+            self.waiting_bytes -= sum([context.request.size for context in taken])
+        return taken
+
+    def _refuse(self, contexts: Sequence[RequestContext], status: Status) -> None:
+        if contexts:
+            term = self._replica.soft_state.term
+            self._executor.reply_all([(c, c.reply(status, term)) for c in contexts])
+
+    # ----------------------------------------------------------------- executing
+
+    def _execute(self, contexts: list[RequestContext]) -> None:
+        batch = _Batch()
+        for context in contexts:
+            try:
+                self._add(context, batch)
+            except GraphError as error:
+                batch.at_once.append((context, failure(context.request, error)))
+        self._run_statements(batch)
+        if batch.answers:
+            keys = [Named(key, committed) for key, committed in batch.keys.items()]
+            encoded = [data for _, data in batch.write_sets]
+            payload = log_commands.encode_transactions(batch.ids, encoded, keys)
+            self.propose(payload, batch.answers, batch)
+        self._executor.reply_all(batch.at_once)
+
+    def _add(self, context: RequestContext, batch: _Batch) -> None:
+        """Add a request to a batch. Raises ``GraphError`` if it is refused untried."""
+        request, transaction = context.request, context.transaction
+        if request.term != self._replica.leading_term:
+            term = self._replica.soft_state.term
+            batch.at_once.append((context, context.reply(Status.NOT_LEADER, term)))
             return
-        savepoint = self._replica.head.fork()
+        key = transaction.idempotency_key if transaction is not None else b""
+        if type(request) is not Begin or (
+            key and any(key == other.request.idempotency_key for other in batch.statements)
+        ):
+            self._run_statements(batch)  # what comes now may depend on their outcome
+        if type(request) is Settle:  # it is answered on a full disk, too, since it is small
+            self._settle(context, batch)
+            return
+        if self.disk_refusal:
+            raise no_room(self.disk_refusal)
+        if type(request) is ChangeLog:
+            self._change_log(context, batch)
+            return
+        assert transaction is not None, "all other writes belong to one"
+        transaction.check_not_aborted()
+        self._changes.check_writable()
+        if key and self._is_repeated(context, key, batch):
+            return
+        if transaction.autocommit:
+            batch.statements.append(context)
+        else:
+            self._commit(context, transaction, batch)
+
+    def _commit(self, context: RequestContext, transaction: OpenTransaction, batch: _Batch) -> None:
+        """Apply the write set of an explicit transaction to the head, unless it conflicts."""
+        head = self._database.head
         try:
-            write_set = self._checked(opened, [effect.write_set for effect in batch.effects])
+            write_set, keys = self._final_write_set(transaction, batch)
             if not write_set.empty:
-                if self._changes.captures and opened is not None:
-                    self._changes.capture(savepoint, write_set, opened.request, opened.began_at)
-                (effect,) = _effects([write_set], self._replica.format)
-                self._replica.head.apply(write_set)
-                self._changes.enter(write_set, effect.encoded)
-                batch.effects.append(effect)
-                if opened is not None:
-                    opened.executed = True
+                if self._changes.captures:
+                    self._changes.capture(head, write_set, transaction)
+                encoded = _encode(write_set, self._replica.format)
+                head.apply(write_set)
+                self._enter(batch, write_set, encoded, keys)
         except (RequiredPropertyError, ConnectedNodeError) as error:
-            # Its own doing, since ``_checked`` finds those who attach a relationship meanwhile.
-            done.error = error
-            return
+            # Its own doing: a relationship that another one has attached meanwhile is a conflict.
+            batch.fail(context, error)
         except ConstraintError as error:
-            # Its own statements kept the constraint on its snapshot, so somebody else was first.
+            # Its statements kept the constraint on its view, so another transaction was first.
             # Run again, MERGE finds what is there, and CREATE is told that it exists.
-            done.error = ConflictError(
+            conflict = ConflictError(
                 f"{error}. It was created after this transaction had begun. Nothing of the "
                 "transaction was done; run it again."
             )
-            return
-        except GraphError as error:
-            done.error = error
-            return
-        except Exception as error:  # a defect of the engine: it may have stopped half-way
-            self._replica.head = savepoint
-            done.error = internal_error(error)
-            return
-        batch.ids.append(_transaction_id(item))
-        if opened is not None and opened.name:
-            batch.names[opened.name] = True
-
-    def _change_log(self, item: PendingRequest, batch: Batch) -> None:
-        done = Executed(item, status=Status.DONE)
-        batch.executed.append(done)
-        try:
-            effects = [Effect(*pair) for pair in self._changes.take(item)]
+            batch.fail(context, conflict)
         except Exception as error:
-            done.error = error if isinstance(error, GraphError) else internal_error(error)
-            return
-        batch.effects += effects
-        batch.ids.append(_transaction_id(item))
+            if not isinstance(error, GraphError):  # a defect may have stopped half-way
+                self._rebuild_head(batch)
+            batch.fail(context, error)
+        else:
+            batch.succeed(done(context))
 
-    def _checked(self, opened: OpenTransaction | None, earlier: list[WriteSet]) -> WriteSet:
-        """The write set of a transaction that may be committed now. Raises ``GraphError``."""
-        if opened is None or opened.cancelled:
-            raise transaction_gone(opened)
-        self._changes.check_writable()
-        write_set = opened.transaction.write_set
-        if opened.recording is not None and self.conflicts.reaches(opened.version):
-            if earlier or opened.version != self._replica.version:
-                return opened.recording.run_again(self._replica.head.fork())
-            return write_set
-        footprint = write_set.footprint()
-        if self.conflicts.conflict(opened.version, footprint) or any(
-            footprint.conflicts(other.footprint()) for other in earlier
-        ):
+    def _final_write_set(
+        self, transaction: OpenTransaction, batch: _Batch
+    ) -> tuple[WriteSet, ConflictKeys]:
+        """What a transaction may commit now. Raises ``GraphError``."""
+        database, view = self._database, transaction.view
+        recording, work = transaction.recording, transaction.work
+        if work is None or view is None:  # another thread has closed it just now
+            raise transaction_gone()
+        write_set = work.write_set
+        if recording is not None and database.conflicts.reaches(view.version):
+            if batch.write_sets or view.version != database.version:
+                write_set = recording.run_again(database.head.fork())
+            return write_set, conflict_keys(write_set)
+        keys = conflict_keys(write_set)
+        if database.conflicts.conflict(view.version, keys):
             raise ConflictError(
                 "Another transaction changed the same nodes or relationships since this one "
                 "began. Nothing of it was done; run it again."
             )
-        return write_set
+        return write_set, keys
 
+    def _run_statements(self, batch: _Batch) -> None:
+        """Run the autocommit writes that have gathered. Captured changes need them one by one."""
+        contexts, batch.statements = batch.statements, []
+        if len(contexts) > 1 and not self._changes.captures and self._run(contexts, batch) is None:
+            return
+        for context in contexts:
+            if (error := self._run([context], batch)) is not None:
+                batch.fail(context, error)
 
-def _effects(write_sets: list[WriteSet], format: int) -> list[Effect]:
-    """Raises ``GraphError`` if the log, whose format is given, cannot hold them in one entry."""
-    effects: list[Effect] = []
-    size = 0
-    for write_set in write_sets:
-        if format < _NEW_VALUES_SINCE and write_set.holds((NumberVector, UUID)):
-            require(_NEW_VALUES_SINCE, format, "VECTOR and UUID values")
-        if write_set.creates_searched:
-            require(SEARCHED_INDEXES, format, "Vector and full-text indexes")
-        encoded = encode_write_set(write_set)
-        size += len(encoded)
-        if size > limits.TRANSACTION_BYTES_MAX:
-            raise LimitError(
-                f"A transaction may write at most {limits.TRANSACTION_BYTES_MAX >> 20} MiB to "
-                "the log, and this one writes more. Nothing was done. Divide the work into "
-                "several transactions.",
-                code="Neo.ClientError.General.LimitReached",
+    def _run(self, contexts: list[RequestContext], batch: _Batch) -> Exception | None:
+        """Run statements on the head. If the log cannot take them, undo all and return why."""
+        before = self._database.head.fork() if self._changes.captures else None
+        try:
+            outcome = self._executor.run_on_head(contexts)
+            write_sets = [write_set for _, write_set in outcome.writes]
+            if before is not None and write_sets and contexts[0].transaction is not None:
+                self._changes.capture(before, write_sets[0], contexts[0].transaction)
+            encoded = [_encode(write_set, self._replica.format) for write_set in write_sets]
+            _check_size(sum(map(len, encoded)))
+        except Exception as error:
+            self._rebuild_head(batch)
+            return error
+        self._database.head = outcome.root
+        for write_set, data in zip(write_sets, encoded, strict=True):
+            self._enter(batch, write_set, data, conflict_keys(write_set))
+        for context, result in zip(contexts, outcome.results, strict=True):
+            if isinstance(result, GraphError):
+                batch.fail(context, result)
+            else:
+                answer = partial(self._executor.answer_write, context, result)
+                batch.succeed((context, answer))
+        return None
+
+    def _change_log(self, context: RequestContext, batch: _Batch) -> None:
+        try:
+            write_sets = self._changes.take(context)
+        except Exception as error:
+            self._rebuild_head(batch)
+            batch.fail(context, error)
+            return
+        batch.write_sets += write_sets
+        for write_set, _ in write_sets:
+            self._database.conflicts.record(self._database.version + 1, conflict_keys(write_set))
+        batch.succeed(done(context))
+
+    def _enter(self, batch: _Batch, write_set: WriteSet, data: bytes, keys: ConflictKeys) -> None:
+        """Note a write set that the head has taken."""
+        self._changes.enter(write_set, data)
+        self._database.conflicts.record(self._database.version + 1, keys)
+        batch.write_sets.append((write_set, data))
+
+    def _rebuild_head(self, batch: _Batch) -> None:
+        """Undo all that is not in the batch. A savepoint would make each write copy its chunks."""
+        self._replica.reset_head()
+        for write_set, encoded in batch.write_sets:
+            self._database.apply(write_set, encoded)
+
+    # ----------------------------------------------------------------- idempotency keys
+
+    def _is_repeated(self, context: RequestContext, key: bytes, batch: _Batch) -> bool:
+        """Answer a transaction whose key is taken. Raises ``GraphError`` if it may never be."""
+        committed = self._key_outcome(key, batch)
+        if committed is None:
+            return False
+        if not committed:
+            raise GraphError(
+                f"The outcome of transaction {key.decode('utf-8', 'replace')!r} was asked for "
+                "before the transaction arrived, and the answer was that it would never be "
+                "committed. Nothing of it was done. Run it with another rayft.transaction_id.",
+                code=NEVER,
             )
-        effects.append(Effect(write_set, encoded))
-    return effects
+        _, reply = done(context)
+        if type(context.request) is Begin:
+            reply = partial(reply_without_rows, context, repeated=True)
+        if (found := self._replica.outcomes.names.find(key)) is not None:
+            batch.at_once.append((context, reply(found[0])))
+        else:  # the first one is on its way, and this one is done when that one is
+            batch.succeed((context, reply), repeated=True)
+        return True
+
+    def _settle(self, context: RequestContext, batch: _Batch) -> None:
+        """Answer what became of a key. If nothing has, make sure that nothing will."""
+        key, table = context.request.idempotency_key, self._replica.outcomes.names
+        if (found := table.find(key)) is not None:
+            status = Status.DONE if found[1] else Status.ABSENT
+            batch.at_once.append((context, context.reply(status, found[0])))
+            return
+        committed = self._key_outcome(key, batch)
+        if committed is None and table.may_be_forgotten(context.request.since):
+            batch.at_once.append((context, context.reply(Status.FORGOTTEN)))
+            return
+        if committed is None:
+            batch.keys[key] = False
+        batch.answers.append(done(context, Status.DONE if committed else Status.ABSENT))
+
+    def _key_outcome(self, key: bytes, batch: _Batch) -> bool | None:
+        outcome = self._replica.key_outcome(key)
+        return batch.keys.get(key) if outcome is None else outcome
+
+    # ----------------------------------------------------------------- the log
+
+    def has_room(self) -> bool:
+        """Whether this server leads, and may propose another entry now."""
+        room = len(self._replica.pending) < limits.SPECULATIONS_MAX
+        return bool(self._replica.leading_term) and room and not self.is_late()
+
+    def is_late(self) -> bool:
+        """Whether a proposal has waited for its majority for too long."""
+        pending, timeout = self._replica.pending, self._host.replication_timeout_s
+        return bool(pending) and self._clock() - pending[0].proposed_at > timeout
+
+    def propose(
+        self, payload: bytes, answers: Sequence[Answer] = (), batch: _Batch | None = None
+    ) -> None:
+        """Propose a command whose effects the head has. ``answers`` are sent once it commits."""
+        replica, now = self._replica, self._clock()
+        ids, keys = (batch.ids, batch.keys) if batch is not None else ([], {})
+        version = replica.speculate(payload, now, answers, ids, keys)
+        timed = replica.format >= formats.TIMED_ENTRIES
+        time_ms = int(self._executor.runtime.time_of_day() * 1000) if timed else 0
+        entries = log_commands.split(payload, time_ms)
+        in_stream = batch is not None and now - self._committed_at < limits.COMMIT_DELAY_MS / 1000
+        self._host.post(
+            Proposal(version, replica.leading_term, self._generation, entries, in_stream)
+        )
+
+    def committed(self, speculation: Speculation, index: int) -> Replies:
+        """The replies to the requests of a proposal that is committed at ``index``."""
+        self._committed_at = self._clock()
+        return [(context, reply(index)) for context, reply in speculation.answers]
+
+    def refused(self, version: int, reason: RefusalReason) -> None:
+        """Undo a proposal that was not appended, and all later ones, which build on it."""
+        self._generation += 1
+        status = Status.OVERLOADED if reason is RefusalReason.OVERLOADED else Status.NOT_LEADER
+        self._refuse(_contexts(self._replica.take_back(version)), status)
+
+    def stop_leading(self) -> None:
+        """Drop what is proposed, unanswered: only the next leader can tell what became of it."""
+        self._generation += 1
+        transactions = self._executor.transactions
+        dropped = self._replica.follow()
+        log.info("lost the leadership", unknown_batches=len(dropped))
+        transactions.close_writers()
+        for context in _contexts(dropped):
+            if context.transaction is not None:
+                transactions.close(context.transaction)
+        self._refuse(self._take(lambda _: True), Status.NOT_LEADER)
 
 
-def _transaction_id(item: PendingRequest) -> TransactionId:
-    request: Request = item.request
-    return TransactionId(item.gateway, request.id, request.acknowledged)
+def _contexts(speculations: Iterable[Speculation]) -> list[RequestContext]:
+    return [context for speculation in speculations for context, _ in speculation.answers]
 
 
-def _never(name: bytes) -> GraphError:
-    return GraphError(
-        f"The outcome of transaction {name.decode('utf-8', 'replace')!r} was asked for before "
-        "the transaction arrived, and the answer was that it would never be committed. Nothing "
-        "of it was done. Run it with another rayft.transaction_id.",
-        code=NEVER,
-    )
+def _encode(write_set: WriteSet, format: int) -> bytes:
+    """Raises ``GraphError`` if a log of that format cannot hold the write set."""
+    if format < _NEW_VALUES_SINCE and write_set.holds((NumberVector, UUID)):
+        formats.require(_NEW_VALUES_SINCE, format, "VECTOR and UUID values")
+    if format < formats.SEARCHED_INDEXES and write_set.creates_searched:
+        formats.require(formats.SEARCHED_INDEXES, format, "Vector and full-text indexes")
+    encoded = encode(write_set)
+    _check_size(len(encoded))
+    return encoded
+
+
+def _check_size(size: int) -> None:
+    if size > limits.TRANSACTION_BYTES_MAX:
+        raise LimitError(
+            f"A transaction may write at most {limits.TRANSACTION_BYTES_MAX >> 20} MiB to the "
+            "log, and this one writes more. Nothing was done. Divide the work into several "
+            "transactions.",
+            code="Neo.ClientError.General.LimitReached",
+        )

@@ -24,7 +24,7 @@ import numpy.typing as npt
 
 from rayft.graph.errors import CypherArgumentError, GraphError, LimitError
 from rayft.graph.limits import NAME_BYTES_MAX, OPERATION_ROWS_MAX, WRITE_SET_OPERATIONS_MAX
-from rayft.graph.storage.distinct import among, disjoint, distinct, without
+from rayft.graph.storage.distinct import distinct, without
 from rayft.graph.storage.keys import property_value
 from rayft.graph.storage.schema import LOOKUP, SEARCHED, ConstraintSpec, IndexSpec
 from rayft.graph.storage.writes.entity_changes import (
@@ -63,9 +63,6 @@ __all__ = [
 ]
 
 _NO_IDS: IntArray = np.empty(0, dtype=np.int64)
-# So many are compared faster as a set than as sorted arrays. A set of a million ids is made in one
-# go, during which no other thread of the process runs.
-FEW_IDS = 256
 
 
 @dataclass(slots=True)
@@ -201,41 +198,12 @@ _SCHEMA_TYPES = frozenset(SCHEMA_OPERATIONS)
 
 
 class Footprint(NamedTuple):
-    """The existing entities that a write set depends on or changes; each list is ascending.
+    """The entities that existed before a write set and that it touches; each array ascends."""
 
-    Two transactions that run side by side conflict if one of them could not have come second: both
-    change a node or a relationship, one deletes a node to which the other attaches a relationship,
-    or both merge a relationship at one place. New relationships of one node do not conflict.
-    """
-
-    nodes: IntArray = _NO_IDS  # changed or deleted
-    relationships: IntArray = _NO_IDS  # changed or deleted
-    attached: IntArray = _NO_IDS  # ends of new relationships
-    deleted: IntArray = _NO_IDS  # nodes
-    # Where MERGE has found no relationship: an existing node, or below zero a hash of two.
-    merged: IntArray = _NO_IDS
-
-    @property
-    def size(self) -> int:
-        return sum(map(len, self))
-
-    def conflicts(self, other: Footprint) -> bool:
-        """Whether only one of the two may be committed."""
-        return (
-            _meet(self.nodes, other.nodes)
-            or _meet(self.relationships, other.relationships)
-            or _meet(self.attached, other.deleted)
-            or _meet(self.deleted, other.attached)
-            or _meet(self.merged, other.merged)
-        )
-
-
-def _meet(ids: IntArray, others: IntArray) -> bool:
-    if not len(ids) or not len(others):  # nearly always
-        return False
-    if len(ids) + len(others) <= FEW_IDS:
-        return not set(ids.tolist()).isdisjoint(others.tolist())
-    return not disjoint(ids, others)
+    nodes: IntArray  # changed or deleted
+    relationships: IntArray  # changed or deleted
+    attached: IntArray  # ends of new relationships
+    deleted: IntArray  # nodes
 
 
 @dataclass(slots=True)
@@ -460,7 +428,6 @@ class WriteSet:
         ]
 
     def footprint(self) -> Footprint:
-        """What others must not have changed meanwhile."""
         nodes: list[IntArray] = []
         attached: list[IntArray] = []
         deleted: list[IntArray] = []
@@ -484,29 +451,7 @@ class WriteSet:
             _difference(relationships, new_relationships),
             _difference(attached, new_nodes),
             _difference(deleted, new_nodes),
-            self._merged_places(new_nodes) if self.merged else _NO_IDS,
         )
-
-    def _merged_places(self, new_nodes: list[IntArray]) -> IntArray:
-        created = distinct(np.concatenate(new_nodes)) if new_nodes else _NO_IDS
-        places: list[IntArray] = []
-        for op in _as_operations(self.merged):
-            assert isinstance(op, CreateRelationships), "MERGE notes nothing else"
-            sources, targets = op.sources, op.targets
-            old_sources, old_targets = ~among(sources, created), ~among(targets, created)
-            both = old_sources & old_targets
-            places += (sources[old_sources & ~both], targets[old_targets & ~both])
-            places.append(_pairs(sources[both], targets[both]))
-        return distinct(np.concatenate(places))
-
-
-def _pairs(sources: IntArray, targets: IntArray) -> IntArray:
-    """A number below zero for each two nodes, whichever is the source."""
-    low = np.minimum(sources, targets).astype(np.uint64)
-    high = np.maximum(sources, targets).astype(np.uint64)
-    mixed = (low * np.uint64(0x9E3779B97F4A7C15)) ^ high
-    numbers: IntArray = -1 - (mixed & np.uint64(2**62 - 1)).astype(np.int64)
-    return numbers
 
 
 def _difference(touched: list[IntArray], created: list[IntArray]) -> IntArray:

@@ -54,7 +54,7 @@ def spoil(server: Any) -> bool:
     done: queue.SimpleQueue[bool] = queue.SimpleQueue()
 
     def flip() -> None:
-        root = machine.replica.head
+        root = machine.replica.database.head
         column = next((c for c in root.node_columns if c.count), None)
         if column is None:
             done.put(False)
@@ -64,7 +64,7 @@ def spoil(server: Any) -> bool:
         cells.setflags(write=True)
         cells[7] ^= 1 << 20
         column.chunks[0].digest = None
-        machine.replica._view = None
+        machine.replica.database._view = None
         done.put(True)
 
     server._assembly.machine_thread.worker.submit(flip)
@@ -76,7 +76,7 @@ def found(server: Any) -> tuple[int, str, str]:
 
     machine = server._assembly.machine
     replica = machine.replica
-    return replica.applied_index, digest(replica.view()).hex(), machine.health
+    return replica.applied_index, digest(replica.database.view()).hex(), machine.health
 
 
 def folders(directory: Path) -> list[Path]:

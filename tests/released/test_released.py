@@ -26,11 +26,12 @@ import rayft
 from rayft.actors.execution.user_code import read_registration
 from rayft.actors.pickled_names import NAMES, loads
 from rayft.actors.state_machine.recovery import Recovery
-from rayft.actors.state_machine.replica import Replica, load_root
+from rayft.actors.state_machine.replica import Replica
 from rayft.actors.storage.backup_file import load_backup
 from rayft.actors.storage.disk import FileDisk
 from rayft.actors.storage.snapshots import SnapshotStore
 from rayft.graph.storage.digest import digest
+from rayft.graph.storage.snapshot import read_snapshot
 from tests.released.samples import samples
 
 HERE = Path(__file__).parent
@@ -178,9 +179,9 @@ def test_the_data_of_a_release_opens_whole(release: str, tmp_path: Path) -> None
     assert newest is not None
     meta, stream = snapshots.load(newest)
     replica = Replica()
-    replica.restore(meta, load_root(stream))
+    replica.restore(meta, read_snapshot(stream))
     backup = load_backup([(HERE / release / "graph.backup").read_bytes()])
-    assert digest(replica.view()) == digest(backup)
+    assert digest(replica.database.view()) == digest(backup)
     assert [user.name for user in replica.users.all()] == ["ada"]
     kind = read_registration(replica.functions["released.kind"])
     assert (kind.python, kind.inputs) == ("3.11", (("value", "any"),))

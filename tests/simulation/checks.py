@@ -174,7 +174,7 @@ class Checks:
         for index in range(assembly.core.log.first_index, assembly.core.last_index + 1):
             stored.put(index, assembly.core.log.term_at(index))
         reads_ready = assembly.machine_thread.reads_ready
-        told = assembly.machine.reading.told
+        told = assembly.machine.reading.on_leader_index
         save, finish, adopt = snapshots.save, snapshots.finish, snapshots.adopt
 
         def append_(hard_state: Any, entries: Sequence[Entry], reset: Any = None) -> None:
@@ -227,7 +227,7 @@ class Checks:
         assembly.machine.apply = apply_  # type: ignore[method-assign]
         assembly.replica.apply = apply_entry_  # type: ignore[method-assign]
         assembly.machine_thread.reads_ready = reads_ready_  # type: ignore[method-assign]
-        assembly.machine.reading.told = told_  # type: ignore[method-assign]
+        assembly.machine.reading.on_leader_index = told_  # type: ignore[method-assign]
         count = self.world.trace.count
 
         def save_(meta: Any, stream: Any) -> str:
@@ -364,7 +364,7 @@ class Checks:
         if process.assembly.is_witness or process.assembly.case is not None:
             return  # it has no graph, or none until it gets another server's
         replica = process.assembly.replica
-        root = replica.view() if replica.leading_term else replica.head
+        root = replica.database.view() if replica.leading_term else replica.database.head
         state = (digest(root), replica.outcomes.encode())
         known = self._states.setdefault(replica.applied_index, state)
         if known != state:
@@ -378,7 +378,7 @@ class Checks:
         """The graph agrees with itself: adjacency and indexes, which no digest covers."""
         if process.assembly.is_witness:
             return
-        found = check_integrity(process.assembly.replica.view(), singles_max=SINGLES_MAX)
+        found = check_integrity(process.assembly.replica.database.view(), singles_max=SINGLES_MAX)
         if not found.valid:
             fail("Graph integrity", f"server {process.host.id}: {found.findings}")
 

@@ -29,6 +29,8 @@ import pytest
 
 from rayft.actors.errors import DiskFailure
 from rayft.actors.execution import recording
+from rayft.actors.execution.conflicts import ConflictLog
+from rayft.actors.execution.database import Database
 from rayft.actors.raft import follower, leader, quorum
 from rayft.actors.raft.core import _PEER_HANDLERS
 from rayft.actors.raft.log import RaftLog
@@ -36,13 +38,12 @@ from rayft.actors.raft.messages import PreVoteRequest, SnapshotChunk, VoteReques
 from rayft.actors.raft.ready import SnapshotMark
 from rayft.actors.raft.state import Leadership, Receiving, State
 from rayft.actors.rpc.message_order import Receiver
-from rayft.actors.rpc.replies import Reply
+from rayft.actors.rpc.replies import Status
 from rayft.actors.server.assembly import Assembly
 from rayft.actors.server.event_loop import RaftServer
 from rayft.actors.state_machine.freshness import Freshness
 from rayft.actors.state_machine.outcomes import OutcomeTable
 from rayft.actors.state_machine.replica import Replica
-from rayft.actors.state_machine.state_machine import StateMachine
 from rayft.actors.state_machine.witness import WitnessMachine
 from rayft.actors.state_machine.writer import Writer
 from rayft.actors.storage.snapshots import SnapshotMeta
@@ -288,15 +289,14 @@ def witness_cuts_its_log(patch: Patch) -> None:
 
 
 def not_leader_after_append(patch: Patch) -> None:
-    stop_leading = StateMachine._stop_leading
+    stop_leading = Writer.stop_leading
 
-    def stop_leading_(self: StateMachine) -> None:
-        items = [e.item for s in self.replica.pending for e in s.on_commit]
+    def stop_leading_(self: Writer) -> None:
+        contexts = [context for s in self._replica.pending for context, _ in s.answers]
         stop_leading(self)
-        answers: list[tuple[Any, Reply]] = [(item, self._not_leader(item)) for item in items]
-        self.service.reply_all(answers)
+        self._refuse(contexts, Status.NOT_LEADER)
 
-    patch.setattr(StateMachine, "_stop_leading", stop_leading_)
+    patch.setattr(Writer, "stop_leading", stop_leading_)
 
 
 # ----------------------------------------------------------------- graph
@@ -334,10 +334,10 @@ def set_iterated_in_apply(patch: Patch) -> None:
 
 def adjacency_before_properties(patch: Patch) -> None:
     """The view takes over the properties of relationships one change later than the rest."""
-    view = Replica.view
-    shown: dict[Replica, tuple[Root, Root]] = {}  # what is committed, what is shown of it
+    view = Database.view
+    shown: dict[Database, tuple[Root, Root]] = {}  # what is committed, what is shown of it
 
-    def view_(self: Replica) -> Root:
+    def view_(self: Database) -> Root:
         committed = view(self)
         before = shown.get(self)
         if before is None or before[0] is not committed:
@@ -348,18 +348,11 @@ def adjacency_before_properties(patch: Patch) -> None:
             shown[self] = before = (committed, half)
         return before[1]
 
-    patch.setattr(Replica, "view", view_)
+    patch.setattr(Database, "view", view_)
 
 
 def conflicts_not_looked_for(patch: Patch) -> None:
-    checked = Writer._checked
-
-    def checked_(self: Writer, opened: Any, earlier: Any) -> Any:
-        with pytest.MonkeyPatch.context() as inner:
-            inner.setattr(self.conflicts, "conflict", lambda *_: False)
-            return checked(self, opened, ())
-
-    patch.setattr(Writer, "_checked", checked_)
+    patch.setattr(ConflictLog, "conflict", lambda *_: False)
 
 
 def reverse_adjacency_stays(patch: Patch) -> None:

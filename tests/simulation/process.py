@@ -10,6 +10,7 @@ from __future__ import annotations
 
 from collections import deque
 from collections.abc import Callable, Sequence
+from functools import partial
 from random import Random
 from typing import TYPE_CHECKING, Any
 
@@ -29,6 +30,7 @@ from rayft.actors.server.mailbox import ServerMailbox
 from rayft.actors.server.server_settings import ServerSettings
 from rayft.actors.server.worker import PUT_OFF_SECONDS
 from rayft.actors.state_machine.events import ReadRequest
+from rayft.graph.cypher.codegen import policy
 from rayft.graph.cypher.functions.definition import Functions
 from rayft.graph.cypher.procedures.procedures import Procedure, Procedures
 from rayft.graph.engine import Engine
@@ -41,12 +43,14 @@ if TYPE_CHECKING:
 
 __all__ = ["Ended", "Process"]
 
-# Caches of prepared statements only: what they hold changes nothing but time, which is virtual.
-ENGINE = Engine()
+# What a server does with a statement must not depend on earlier runs, so each engine keeps to one
+# way: generated functions for servers with odd ids, and operators for the others.
+ENGINES = Engine(), Engine()
+ENGINES[0].code_generation, ENGINES[1].code_generation = policy.NEVER, policy.ALWAYS
 
 
-def _engine(procedures: Procedures, functions: Functions, load: Procedure) -> Engine:
-    return Engine(procedures, functions, load) if procedures or functions else ENGINE
+def _engine(server: int, procedures: Procedures, functions: Functions, load: Procedure) -> Engine:
+    return Engine(procedures, functions, load) if procedures or functions else ENGINES[server % 2]
 
 
 SWEEP_US = 250_000
@@ -260,7 +264,7 @@ class Process:
             time_of_day=lambda: (
                 START_SECONDS + self.host.days_ahead * DAY_SECONDS + self.host.clock.seconds()
             ),
-            chance=Random(random.getrandbits(64)),
+            rng=Random(random.getrandbits(64)),
             randomness=random,
             new_cluster_id=lambda: f"{random.getrandbits(128):032x}",
             new_worker=lambda name, on_failure, after_batch=None: _Worker(
@@ -270,7 +274,7 @@ class Process:
             removed=self._removed,
             dismiss=self._dismiss,
             spawn=lambda name, task: self.after(random.randint(0, 20 * swarm.disk_us), task),
-            new_engine=_engine,
+            new_engine=partial(_engine, self.host.id),
             core={
                 "append_entries_max": swarm.append_entries_max,
                 "append_bytes_max": swarm.append_bytes_max,
@@ -445,7 +449,7 @@ class Process:
 
         def tell() -> None:
             self.mailbox.forget(key)
-            self.assembly.service.sessions.drop_gateway(key)
+            self.assembly.executor.transactions.close_clients(key)
             self.inbox.post(GatewayGone(key))
 
         self.run(tell)

@@ -228,7 +228,7 @@ class Server:
         return storage_info(request, self.machine.replica, self.directory, self.id, "")
 
     def view(self) -> Any:
-        return self.machine.replica.view()
+        return self.machine.replica.database.view()
 
 
 class LittleCluster:

@@ -7,20 +7,27 @@ or restore one from another one's snapshot.
 
 from __future__ import annotations
 
+import time
+from collections import deque
 from typing import Any
 
-from rayft.actors.execution.query_service import PendingRequest, QueryService
+from rayft.actors import formats
+from rayft.actors.execution.engine_factory import NewEngine
+from rayft.actors.execution.executor import Executor
+from rayft.actors.execution.runtime import Runtime, Task
 from rayft.actors.raft.messages import Entry, EntryKind
 from rayft.actors.raft.ready import Role, SoftState
 from rayft.actors.rpc.dialects import DIALECTS
 from rayft.actors.rpc.replies import Reply, Status
 from rayft.actors.rpc.requests import Begin, Request, Run
+from rayft.actors.server.dispatch import Dispatcher
 from rayft.actors.state_machine.events import Proposal
-from rayft.actors.state_machine.replica import Replica, load_root
+from rayft.actors.state_machine.replica import Replica
 from rayft.actors.state_machine.state_machine import StateMachine
 from rayft.bolt.records import decode_messages
-from rayft.graph.storage.snapshot import write_snapshot
-from tests.make_request import Autocommit, is_autocommit, make_request
+from rayft.graph.engine import Engine
+from rayft.graph.storage.snapshot import read_snapshot, write_snapshot
+from tests.make_request import Autocommit, make_request
 
 __all__ = ["GATEWAY", "Machines", "OneMachine", "metadata"]
 
@@ -28,28 +35,92 @@ GATEWAY = 7
 
 
 class OneMachine:
-    """A server's state machine, with what it posted and what it replied."""
+    """A server's dispatcher and state machine, with what they posted and replied. It is their Host.
 
-    def __init__(self, server_id: int, clock: Any) -> None:
-        self.id = server_id
+    Tasks run at once, but writes wait for ``machine.turn``. ``for_readers``, if it is a list, gets
+    the tasks of reader threads instead. A leader has a lease as long as ``leased`` is true.
+    """
+
+    replication_timeout_s = 20.0
+
+    def __init__(self, server_id: int, clock: Any, new_engine: NewEngine = Engine) -> None:
+        self.id = self.server_id = server_id
         self.posted: list[Any] = []
+        self.post = self.posted.append
         self.replies: list[Reply] = []
-        self.service = QueryService(lambda _, batch: self.replies.extend(batch), clock=clock)
         self.clock = clock
-        self.machine = self._new(Replica())
-
-    def _new(self, replica: Replica) -> StateMachine:
-        return StateMachine(
-            replica,
-            self.service,
-            post=self.posted.append,
-            applied=lambda index: None,
-            run_reads=lambda task: task(),
-            new_cluster_id=lambda: "ab" * 16,
-            on_cluster=lambda name, log_format: None,
-            replication_timeout_ms=20_000,
-            clock=self.clock,
+        self.time_of_day = time.time
+        self.leased = True
+        self.for_readers: list[Task] | None = None
+        self._short: deque[Task] = deque()
+        runtime = Runtime(
+            run_reads=self._run_reads,
+            clock=lambda: self.clock(),
+            time_of_day=lambda: self.time_of_day(),
         )
+        self.executor = Executor(
+            runtime,
+            lambda _, batch: self.replies.extend(batch),
+            self._run_short,
+            new_engine=new_engine,
+        )
+        self._start(Replica())
+
+    def _start(self, replica: Replica) -> None:
+        self.machine = StateMachine(replica, self.executor, self)
+        self.database = replica.database
+        self.dispatcher = Dispatcher(self.machine, lambda request: Reply(request.id, Status.DONE))
+
+    def _run_reads(self, task: Task) -> None:
+        if self.for_readers is None:
+            self._run_short(task)
+        else:
+            self.for_readers.append(task)
+
+    def _run_short(self, task: Task) -> None:
+        """A task that another one submits runs after that one, as in a thread."""
+        self._short.append(task)
+        if len(self._short) == 1:
+            while self._short:
+                self._short[0]()
+                self.executor.scheduler.flush()
+                self._short.popleft()
+
+    def submit(self, task: Task) -> None:
+        task()
+
+    def leased_index(self) -> int:
+        replica = self.machine.replica
+        return replica.applied_index if self.leased and replica.leading_term else -1
+
+    def member_formats(self) -> tuple[int, bool]:
+        return formats.OLDEST, True
+
+    def free_bytes(self) -> int:
+        return 1 << 62
+
+    def new_id(self) -> str:
+        return "ab" * 16
+
+    def voters(self) -> tuple[int, ...]:
+        return ()
+
+    witnesses = voters
+
+    def post_applied(self, *news: Any) -> None:
+        pass
+
+    cluster_changed = diverged = send_image = post_applied
+
+    def send(self, *requests: Request) -> None:
+        self.dispatcher.submit(GATEWAY, requests)
+
+    def ask(self, request: Request) -> Reply:
+        """Send a request that needs no log entry, and take its reply."""
+        self.send(request)
+        (reply,) = (reply for reply in self.replies if reply.id == request.id)
+        self.replies.remove(reply)
+        return reply
 
     def proposals(self) -> list[Proposal]:
         """What was proposed since the last call."""
@@ -68,8 +139,8 @@ class OneMachine:
         assert captured is not None
         meta, root = captured
         replica = Replica()
-        replica.restore(meta, load_root(iter(list(write_snapshot(root)))))
-        self.machine = self._new(replica)
+        replica.restore(meta, read_snapshot(iter(list(write_snapshot(root)))))
+        self._start(replica)
 
 
 class Machines:
@@ -90,6 +161,7 @@ class Machines:
             leads = server.id == server_id
             role = Role.LEADER if leads else Role.FOLLOWER
             server.machine.role_changed(SoftState(role, self.term, server_id))
+            server.machine.turn()
         self.leader = self.servers[server_id]
         self.leader.posted.clear()
         self.append((EntryKind.NOOP, b""))
@@ -112,8 +184,7 @@ class Machines:
     def settle(self) -> None:
         """Commit whatever the leader proposes until it proposes nothing more."""
         while True:
-            while (wait := self.leader.machine.turn()) > 0:
-                self.now += wait
+            self.leader.machine.turn()
             proposals = self.leader.proposals()
             if not proposals:
                 return
@@ -128,12 +199,8 @@ class Machines:
         return make_request(kind, query, id=self._ids, term=self.term, **fields)
 
     def submit(self, *requests: Request) -> None:
-        """To the leader, as its dispatcher would."""
-        items = [self._item(request) for request in requests]
-        for item in items:
-            if is_autocommit(item.request):
-                self.leader.service.prepare(item)
-        self.leader.machine.submit_writes(items)
+        """Send the leader one message."""
+        self.leader.send(*requests)
 
     def write(self, query: str, **fields: Any) -> Request:
         """Submit an autocommit write."""
@@ -143,24 +210,13 @@ class Machines:
 
     def begin(self, *, name: bytes = b"") -> Request:
         """Open an explicit transaction on the leader."""
-        request, replica = self.request(Begin, idempotency_key=name), self.leader.machine.replica
-        reply = self.leader.service.begin(
-            self._item(request),
-            replica.view().fork(),
-            replica.allocator,
-            replica.view_version,
-            replica.applied_index,
-        )
-        assert reply.status is Status.DONE
+        request = self.request(Begin, idempotency_key=name)
+        assert self.leader.ask(request).status is Status.DONE
         return request
 
     def run(self, transaction: Request, query: str) -> Reply:
         """A statement of an explicit transaction."""
-        inside = self.request(Run, query, transaction=transaction.id)
-        return self.leader.service.run_inside(self._item(inside))
-
-    def _item(self, request: Request) -> PendingRequest:
-        return PendingRequest(GATEWAY, request, self.now + 600.0, self.now)
+        return self.leader.ask(self.request(Run, query, transaction=transaction.id))
 
     def done(self, *requests: Request) -> list[Status]:
         """Commit everything; the statuses of these requests' replies."""
@@ -170,7 +226,7 @@ class Machines:
 
     def nodes(self, server_id: int = 0) -> int:
         server = self.servers[server_id] if server_id else self.leader
-        return server.machine.replica.view().node_count
+        return server.machine.replica.database.view().node_count
 
 
 def metadata(data: bytes) -> dict[str, Any]:

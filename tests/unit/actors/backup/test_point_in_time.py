@@ -11,7 +11,7 @@ from pathlib import Path
 from typing import Any
 
 import pytest
-from machines import GATEWAY, Machines
+from machines import Machines
 
 from rayft.actors.auth.users import User, UserChange
 from rayft.actors.backup import log_archive
@@ -30,8 +30,7 @@ from rayft.actors.backup.point_in_time import (
     write_graph,
 )
 from rayft.actors.backup.schedule import Schedule
-from rayft.actors.execution.backup import BackupResult
-from rayft.actors.execution.query_service import PendingRequest, QueryService
+from rayft.actors.execution.backup import LogPlace, backup_rows
 from rayft.actors.raft.log import RaftLog
 from rayft.actors.raft.messages import EntryKind
 from rayft.actors.raft.ready import HardState, Restored, SnapshotMark
@@ -58,8 +57,7 @@ class World:
         self.place = place
         self.machines = Machines(2)
         for server in self.machines.servers.values():
-            for part in (server.machine, server.machine.archiving):
-                part._time_of_day = lambda: self.time.timestamp()
+            server.time_of_day = lambda: self.time.timestamp()
         self.machines.lead(1)
         self.gone = 0  # entries up to here are compacted
         self.said: list[str] = []
@@ -73,9 +71,7 @@ class World:
         machines, values = self.machines, (after, archived, archived_ms)
         parameters = dict(zip(("after", "archived", "archived_ms"), values, strict=True))
         request = machines.request(BackupLog, "BACKUP LOG", parameters=parameters)
-        item = PendingRequest(GATEWAY, request, machines.now + 600.0, machines.now)
-        QueryService.decode(item)
-        machines.leader.machine.archiving.submit(item)
+        machines.submit(request)
         for event in machines.leader.posted:
             if isinstance(event, EntriesAsked):
                 event.answer(find_entries(self.log(), event))
@@ -107,8 +103,8 @@ class World:
             replica = self.machines.servers[2].machine.replica
             index, term = replica.command_index, replica.applied_term
             created = self.time.replace(tzinfo=None).isoformat()
-            result = BackupResult(replica.view(), index, term, graph_id, created)
-            rows = [columns[0][0] for _, columns in result.chunks()]
+            result = backup_rows(replica.database.view(), LogPlace(index, term, graph_id), created)
+            rows = [columns[0][0] for _, columns in result]
             names.append(name)
             return self.place.receive(name, rows, lambda *_: None)
 
@@ -126,7 +122,7 @@ class World:
         with file.open("wb") as opened:
             head = write_graph(opened, replica, made, moment)
         assert load_graph(file)[0] == head
-        return plan.backup, replica.view()
+        return plan.backup, replica.database.view()
 
 
 @pytest.fixture
@@ -156,7 +152,7 @@ def test_any_moment_with_a_change_of_leader(world: World, monkeypatch: pytest.Mo
         if number == 11:
             world.archiver = world.new_archiver()  # the command was started anew
         world.write(f"CREATE (:N {{x: {number}, text: '{large if number % 9 == 4 else ''}'}})")
-        states.append((world.time, digest(world.machines.leader.machine.replica.view())))
+        states.append((world.time, digest(world.machines.leader.machine.replica.database.view())))
         if number % 3 == 0:
             world.archiver.turn()
     world.write(seconds=9)
@@ -199,7 +195,7 @@ def test_a_place_that_is_away_too_long(world: World, monkeypatch: pytest.MonkeyP
         world.archiver.turn()
     assert world.said == ["the log is not archived at present: no space left"]
     leader = world.machines.leader.machine
-    assert "the log is archived only up to 2026-12-24 06:00:" in leader.ailing()[0]
+    assert "the log is archived only up to 2026-12-24 06:00:" in leader.unhealthy()[1]
     # Nothing is lost as long as the servers have it.
     monkeypatch.setattr(world.place, "write", write)
     world.archiver.turn()
@@ -214,7 +210,7 @@ def test_a_place_that_is_away_too_long(world: World, monkeypatch: pytest.MonkeyP
     world.archiver = world.new_archiver()
     world.gone = len(world.machines.log) - 1
     leader.archiving.lost = leader.replica.archived.index
-    assert "a part behind that is lost" in leader.ailing()[0]
+    assert "a part behind that is lost" in leader.unhealthy()[1]
     monkeypatch.setattr(world.place, "write", write)
     world.archiver.turn()
     assert "has a gap: the servers dropped a part of the log" in world.said[-1]
@@ -222,7 +218,7 @@ def test_a_place_that_is_away_too_long(world: World, monkeypatch: pytest.MonkeyP
     world.back_up()
     world.write(seconds=30)
     world.archiver.turn()
-    assert leader.ailing() == {}
+    assert leader.unhealthy() == {}
     with pytest.raises(BackupRefused, match=r"from .* to .*, and from .* to "):
         world.restored(lost + timedelta(seconds=LATE_SECONDS))
     assert world.restored(world.time)[1].node_count == 8
@@ -240,7 +236,7 @@ def test_another_cluster_at_the_address(world: World, graph_id: str, restarted: 
     world.machines = World(world.place).machines
     for server in world.machines.servers.values():
         server.machine.replica.cluster_id = "ef" * 16
-        server.machine._time_of_day = lambda: world.time.timestamp()
+        server.time_of_day = lambda: world.time.timestamp()
     if restarted:
         world.archiver = world.new_archiver()
     for _ in range(4):  # the first one is due before the archiver has noticed anything
@@ -345,7 +341,7 @@ def test_a_long_command_is_archived_as_it_is(world: World, monkeypatch: pytest.M
         world.write(f"CREATE (:N {{text: '{text * 150_000}'}})")
     world.write(seconds=9)
     world.archiver.turn()
-    written = world.machines.leader.machine.replica.view()
+    written = world.machines.leader.machine.replica.database.view()
     assert digest(world.restored(world.time)[1]) == digest(written)
 
 

@@ -37,7 +37,7 @@ class Ground:
         disks = {i: FileDisk(path) for i, path in self.paths.items()}
         self.cluster = LittleCluster(3, disks=disks, **settings)
         for number in range(30):
-            self.cluster.write(f"CREATE (:N {{x: {number}}})", name=b"write %d" % number)
+            self.cluster.write(f"CREATE (:N {{x: {number}}})", idempotency_key=b"write %d" % number)
         self.cluster.pass_time(1.0)
         self.digest = digest(self.cluster.servers[SURVIVOR].view())
         for server in self.cluster.servers.values():

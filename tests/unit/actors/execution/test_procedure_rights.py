@@ -118,7 +118,7 @@ class Server:
         self.procedures: dict[str, Procedure] = {}
         self.guard = Guard()
         users = [User(role, "", login, (role,)) for role, login in LOGINS.items()]
-        self.guard.learn(Users(users), 100)
+        self.guard.set_users(Users(users), 100)
         self.world: dict[str, Any] = {"now": 0, "random": random.Random(0)}
         settings = QuerySettings(user_functions=True)
         self.engine = library_engine(REGISTERED, settings, lambda: self.world, self._new_engine)

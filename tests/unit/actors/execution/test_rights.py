@@ -39,7 +39,7 @@ def guard() -> Guard:
             User("new", HASH, NEW, ("admin",), change_required=True),
         ]
     )
-    guard.learn(users, 100)
+    guard.set_users(users, 100)
     return guard
 
 
@@ -87,7 +87,7 @@ def test_a_transaction_that_only_changes_the_password_may_be_committed(guard: Gu
 
 def test_without_an_administrator_the_refusal_says_how_to_get_one() -> None:
     guard = Guard()
-    guard.learn(Users([User("bob", HASH, BOB, ("reader",))]), 100)
+    guard.set_users(Users([User("bob", HASH, BOB, ("reader",))]), 100)
     with pytest.raises(GraphError, match="--auth_administrator_file"):
         guard.check(ChangeUsers(change=b"", login=BOB))
 

@@ -7,9 +7,12 @@ from typing import Any
 import pytest
 from machines import GATEWAY, Machines
 
+from rayft.actors.execution.context import Stage
+from rayft.actors.execution.failures import terminated
 from rayft.actors.execution.query_settings import QuerySettings
 from rayft.actors.execution.running_transactions import TOO_LATE, outcome
-from rayft.actors.rpc.replies import Reply, Status
+from rayft.actors.raft.ready import Role, SoftState
+from rayft.actors.rpc.replies import Status
 from rayft.actors.rpc.requests import (
     Begin,
     Cancel,
@@ -20,7 +23,6 @@ from rayft.actors.rpc.requests import (
     ShowTransactions,
     Terminate,
 )
-from rayft.actors.server.dispatch import Dispatcher
 from rayft.actors.statements.transaction_rows import ENDED, NOT_FOUND, ROW, transaction_name
 from rayft.bolt import status as codes
 from rayft.bolt.limits import RESULTS
@@ -36,20 +38,11 @@ class Server:
     def __init__(self) -> None:
         self.machines = Machines(1)
         self.leader = self.machines.lead(1)
-        self.activity = self.leader.service.activity
-        self.dispatcher = Dispatcher(
-            self.leader.service,
-            self.leader.machine,
-            run_machine=lambda task: task(),
-            run_reads=lambda task: task(),
-            inform=lambda request: Reply(request.id, Status.DONE),
-            administer=lambda request: None,
-            clock=self.leader.clock,
-        )
+        self.transactions = self.leader.executor.transactions
 
     def send(self, kind: Any, query: str = "", **fields: Any) -> Request:
         request = self.machines.request(kind, query, **fields)
-        self.dispatcher.submit(GATEWAY, [request])
+        self.leader.send(request)
         return request
 
     def rows(self) -> list[dict[str, Any]]:
@@ -60,7 +53,7 @@ class Server:
     def terminate(self, *identities: int) -> list[str]:
         names = [transaction_name(GATEWAY, identity) for identity in identities]
         request = self.machines.request(Terminate, names=names)
-        self.dispatcher.submit(GATEWAY, [request])
+        self.leader.send(request)
         reply = next(r for r in self.leader.replies if r.id == request.id)
         found, _ = unpack(reply.body, 0, RESULTS)
         return [found[name] for name in names]
@@ -97,28 +90,27 @@ def test_a_write_that_runs_ends_and_the_others_go_on(server: Server) -> None:
     """The flag comes while the batch is executed: only whom it is for is stopped by it."""
     doomed = server.send(Autocommit, FOREVER + "CREATE (:A)")
     other = server.send(Autocommit, "CREATE (:B)")
-    item = server.activity._items[GATEWAY, doomed.id]
+    running = server.transactions.find(GATEWAY, doomed.id)
     looks = iter(range(1_000_000))
-    server.leader.service._clock = lambda: _flag_after(looks, item)  # the budget asks the time
-    item.deadline = 1e9
+
+    def clock() -> float:  # the budget asks the time
+        if next(looks) == 20:
+            assert running.stage is Stage.RUNNING
+            server.transactions.abort(running, terminated)
+        return 1_000.0
+
+    server.leader.clock = clock
     server.machines.settle()
     replies = server.leader.take()
     assert replies[doomed.id].head.decode() == codes.TRANSACTION_TERMINATED
     assert replies[other.id].status is Status.DONE
     assert server.machines.nodes() == 1
-    assert outcome(item) == ENDED
-
-
-def _flag_after(looks: Any, item: Any) -> float:
-    if next(looks) == 20:
-        item.cancelled = True
-    return 1_000.0
+    assert outcome(running) == ENDED
 
 
 def test_what_has_been_executed_is_not_called_terminated(server: Server) -> None:
     late = server.send(Autocommit, "CREATE (:A)")
-    while (wait := server.leader.machine.turn()) > 0:
-        server.machines.now += wait
+    server.leader.machine.turn()
     assert [row["status"] for row in server.rows()] == ["Closing"]
     assert server.terminate(late.id) == [TOO_LATE]
     assert server.answer(late) == (Status.DONE, "")
@@ -143,7 +135,6 @@ def test_rows_of_a_committed_write_can_be_read_all_the_same(server: Server) -> N
 @pytest.mark.parametrize("step", ["RUN", "COMMIT"])
 def test_an_open_transaction(server: Server, step: str) -> None:
     begin = server.send(Begin, idempotency_key=b"mine")
-    server.leader.machine.reads_ready([(1, 1)])
     assert server.answer(server.send(Run, "CREATE (:A)", transaction=begin.id)) == (Status.DONE, "")
     (row,) = server.rows()
     assert (row["status"], row["query_id"], row["name"]) == ("Running", 0, "mine")
@@ -155,11 +146,10 @@ def test_an_open_transaction(server: Server, step: str) -> None:
 
 def test_a_transaction_whose_rows_are_being_read_is_not_idle(server: Server) -> None:
     begin = server.send(Begin)
-    server.leader.machine.reads_ready([(1, 1)])
     read = server.send(Run, FOREVER + "RETURN a", transaction=begin.id, rows=1)
     for seconds, expected in ((40, Status.MORE), (40, Status.MORE), (61, Status.FAILED)):
         server.machines.now += seconds
-        server.leader.service.sessions.sweep(server.machines.now)
+        server.leader.executor.transactions.sweep(server.machines.now)
         assert server.answer(server.send(Pull, cursor=read.id, rows=1))[0] is expected
 
 
@@ -176,9 +166,10 @@ def test_a_client_that_is_gone_leaves_nothing_running(server: Server) -> None:
 
 def test_a_client_that_is_gone_leaves_no_transaction_behind(server: Server) -> None:
     """BEGIN with a query waits for a majority when its client goes: nothing may be locked by it."""
+    server.leader.leased = False
     begin = server.send(Begin, "CREATE (:A)", connection=3)
     server.send(Cancel, connection=3)
-    server.leader.machine.reads_ready([(1, 1)])
+    server.leader.machine.reading.confirmed([(1, 1)])
     assert server.answer(begin) == STOPPED
     assert server.rows() == []
 
@@ -186,19 +177,20 @@ def test_a_client_that_is_gone_leaves_no_transaction_behind(server: Server) -> N
 @pytest.mark.parametrize("leads", [True, False])
 def test_unanswered_requests_are_forgotten(server: Server, leads: bool) -> None:
     server.send(Autocommit, "CREATE (:A)")
-    while (wait := server.leader.machine.turn()) > 0:
-        server.machines.now += wait
-    server.activity.sweep(server.machines.now, leads)
+    server.leader.machine.turn()
+    if not leads:
+        server.leader.machine.role_changed(SoftState(Role.FOLLOWER, 2, 2))
+    server.transactions.sweep(server.machines.now)
     assert len(server.rows()) == leads
-    server.activity.sweep(server.machines.now + 10_000.0, leads)
+    server.transactions.sweep(server.machines.now + 10_000.0)
     assert server.rows() == []
 
 
 def test_what_an_operator_allows(server: Server) -> None:
-    server.leader.service.settings = QuerySettings(seconds_max=5.0, bytes_max=1 << 16)
+    server.leader.executor.settings = QuerySettings(seconds_max=5.0, bytes_max=1 << 16)
     collected = "UNWIND range(1, 100000) AS x WITH collect(x) AS xs RETURN size(xs)"
     read = server.send(Autocommit, collected, read_only=True)
     assert server.answer(read) == (Status.FAILED, codes.MEMORY_POOL_OUT_OF_MEMORY)
     for asked, seconds in ((0, 5.0), (900, 0.9), (60_000, 5.0)):
         write = server.send(Autocommit, "CREATE (:A)", timeout_ms=asked)
-        assert server.activity._items[GATEWAY, write.id].deadline == server.machines.now + seconds
+        assert server.transactions.find(GATEWAY, write.id).deadline == server.machines.now + seconds

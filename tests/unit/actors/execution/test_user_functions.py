@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import itertools
 import random
 import sys
 import threading
@@ -11,18 +12,16 @@ from types import FrameType
 from typing import Any
 
 import pytest
-from machines import GATEWAY, Machines
+from machines import Machines, OneMachine
 
 from rayft.actors.auth.users import User, Users
 from rayft.actors.execution.engine_factory import CALL_FAILED, FORBIDDEN, GraphReader
-from rayft.actors.execution.pending_request import PendingRequest
-from rayft.actors.execution.query_service import QueryService
 from rayft.actors.execution.query_settings import QuerySettings
 from rayft.actors.execution.user_code import make_registration, read_registration
 from rayft.actors.execution.watchdog import Watchdog, _Watched
 from rayft.actors.rpc.dialects import DIALECTS
 from rayft.actors.rpc.replies import Reply, Status
-from rayft.actors.rpc.requests import Pull, Register
+from rayft.actors.rpc.requests import ANY_STALENESS, Pull, Register
 from rayft.actors.state_machine.log_commands import (
     FunctionChanged,
     TransactionId,
@@ -32,10 +31,10 @@ from rayft.actors.state_machine.log_commands import (
 from rayft.bolt import status as codes
 from rayft.bolt.records import decode_records
 from rayft.graph.cypher.procedures.user_functions import user_procedure
-from rayft.graph.engine import Engine, Transaction
+from rayft.graph.engine import Engine, QueryLimits
 from rayft.graph.errors import CorruptionError
 from rayft.graph.storage.store import Root
-from tests.make_request import Autocommit, make_request
+from tests.make_request import Autocommit
 
 FACTOR = 3
 
@@ -60,38 +59,27 @@ class Cluster(Machines):
     def __init__(self, allowed: bool = True) -> None:
         super().__init__(2)
         for server in self.servers.values():
-            server.service.settings = QuerySettings(user_functions=allowed)
+            server.executor.settings = QuerySettings(user_functions=allowed)
         self.lead(1)
 
     def change(self, name: str, registration: bytes) -> Reply:
         request = self.request(Register, name=name, registration=registration)
-        item = PendingRequest(GATEWAY, request, self.now + 600, self.now)
-        self.leader.machine.submit_command(item)
+        self.submit(request)
         self.settle()
         return self.leader.take()[request.id]
 
     def register(self, function: Callable[..., Any], **how: Any) -> Reply:
         return self.change(*make_registration(function, how.get("name"), how.get("columns")))
 
-    def read(self, query: str, server_id: int = 0, deadline: float = 600.0) -> Any:
+    def read(self, query: str, server_id: int = 0) -> Any:
         """Rows, or code and message of the error."""
         server = self.servers[server_id] if server_id else self.leader
-        request = self.request(Autocommit, query, read_only=True)
-        item = PendingRequest(GATEWAY, request, self.now + deadline, self.now)
-        try:
-            server.service.prepare(item)
-        except Exception as error:
-            reply = server.service.failed(item, error)
-        else:
-            replica = server.machine.replica
-            reply = server.service.read(item, replica.view(), replica.applied_index)
-            rows = reply.body
-            while reply.status is Status.PARTIAL:  # further rows, or an error behind them
-                more = make_request(Pull, id=request.id + 1, cursor=request.id, rows=-1)
-                reply = server.service.pull(
-                    PendingRequest(GATEWAY, more, self.now + deadline, self.now)
-                )
-                rows += reply.body
+        request = self.request(Autocommit, query, read_only=True, staleness_ms_max=ANY_STALENESS)
+        reply = server.ask(request)
+        rows = reply.body
+        while reply.status is Status.PARTIAL:  # further rows, or an error behind them
+            reply = server.ask(self.request(Pull, cursor=request.id, rows=-1))
+            rows += reply.body
         if reply.status is Status.FAILED:
             return reply.head.decode(), reply.body.decode()
         return decode_records(rows, DIALECTS[0])
@@ -108,7 +96,6 @@ def test_a_function_on_every_server_and_after_a_restart() -> None:
         assert cluster.read(f"{shown}, isBuiltIn") == [
             ["Three times as much.", "treble(x :: ANY) :: ANY", False]
         ]
-    cluster.servers[2].service.know({})
     cluster.servers[2].restore_from(cluster.servers[1])
     cluster.servers[2].machine.restored()
     assert cluster.read("RETURN treble(7)", 2) == [[21]]
@@ -156,7 +143,7 @@ def test_a_procedure_reads_the_graph_and_gives_nodes() -> None:
 def test_registered_anew_and_forgotten() -> None:
     cluster = Cluster()
     cluster.register(treble, name="f")
-    before = cluster.leader.service.engine.prepare("RETURN f(1)")
+    before = cluster.leader.database.engine.prepare("RETURN f(1)")
     cluster.register(lambda x: x + 100, name="f")
     assert cluster.read("RETURN f(1)") == [[101]]
     assert before.shape.functions["f"].max_args == 1  # what was prepared keeps the old one
@@ -180,7 +167,7 @@ def endless(x: Any) -> Any:
     while True:
         try:
             time.sleep(0.001)
-        except BaseException:
+        except Exception:
             continue
 
 
@@ -198,7 +185,9 @@ def endless(x: Any) -> Any:
 def test_errors(function: Callable[..., Any], query: str, code: str, words: str) -> None:
     cluster = Cluster()
     cluster.register(function, name="f")
-    found = cluster.read(query, deadline=-1.0 if function is endless else 600.0)
+    if function is endless:  # each look at the clock takes a minute
+        cluster.leader.clock = itertools.count(cluster.now, 60.0).__next__
+    found = cluster.read(query)
     assert found[0] == code
     assert words in found[1]
 
@@ -215,7 +204,7 @@ def test_without_the_operators_consent() -> None:
     reply = forbidden.register(treble)
     assert (reply.head.decode(), FORBIDDEN in reply.body.decode()) == (codes.FORBIDDEN, True)
     allowed.register(treble)
-    allowed.servers[2].service.settings = QuerySettings()
+    allowed.servers[2].executor.settings = QuerySettings()
     allowed.register(treble, name="g")
     assert allowed.read("RETURN g(1)", 2) == (codes.FORBIDDEN, FORBIDDEN)
 
@@ -301,36 +290,30 @@ def test_the_watchdog_lets_go_of_what_is_over() -> None:
 def test_functions_leave_the_servers_own_procedures_alone() -> None:
     """Graph algorithms run as tasks for a server, whatever users have registered."""
     own = user_procedure("db.ping", (), (("success", "string"),), lambda *_: iter([("mine",)]))
-    service = QueryService(
-        lambda _, replies: None,
-        new_engine=lambda others, functions, load: Engine(
-            {"db.ping": own, **others}, functions, load
-        ),
+    server = OneMachine(
+        1,
+        lambda: 0.0,
+        lambda others, functions, load: Engine({"db.ping": own, **others}, functions, load),
     )
     for functions in ({}, dict([make_registration(numbers, "numbers", ("a", "b"))])):
-        service.know(functions)
-        prepared = service.engine.prepare("CALL db.ping()")
-        transaction = Transaction(
-            service.engine, Root.empty(), None, **service.surroundings(), read_only=True
-        )
+        server.executor.set_functions(server.database, functions, 5)
+        prepared = server.database.engine.prepare("CALL db.ping()")
+        transaction = server.executor.reader(server.database, Root.empty(), QueryLimits())
         assert transaction.run(prepared).rows() == [("mine",)]
 
 
 def test_requests_that_run_together_keep_their_own_rights() -> None:
     cluster = Cluster()
     assert cluster.change(*make_registration(treble, None, None, "schema")).status is Status.DONE
-    service, replica = cluster.leader.service, cluster.leader.machine.replica
     users = [User("ada", "", 10, ("admin",)), User("bob", "", 11, ("editor",))]
-    service.guard.learn(Users(users), 100)
+    cluster.leader.executor.guard.set_users(Users(users), 100)
     logins = (10, 11, 10)
     expected = [Status.DONE, Status.FAILED, Status.DONE]
 
     reads = [cluster.request(Autocommit, "RETURN treble(1)", login=n) for n in logins]
-    items = [PendingRequest(GATEWAY, read, cluster.now + 600, cluster.now) for read in reads]
-    for item in items:
-        service.prepare(item)
-    replies = service.read_batch(items, replica.view(), replica.applied_index)
-    assert [reply.status for reply in replies] == expected
+    cluster.submit(*reads)
+    replies = cluster.leader.take()
+    assert [replies[read.id].status for read in reads] == expected
 
     writes = [cluster.request(Autocommit, "CREATE ({x: treble(1)})", login=n) for n in logins]
     cluster.submit(*writes)

@@ -2,16 +2,12 @@
 
 from __future__ import annotations
 
-from random import Random
-
 import pytest
 from client_fakes import HELLO, LOGON, Client
-from neo4j.time import DateTime
+from machines import Machines
 from router_fakes import Servers, run, run_command
 
 from rayft.actors import limits
-from rayft.actors.execution.pending_request import PendingRequest
-from rayft.actors.execution.sessions import Cursor
 from rayft.actors.gateway.session.failures import RequestFailed
 from rayft.actors.rpc.dialects import DIALECTS, dialect_number
 from rayft.actors.rpc.introduction import Introduction
@@ -20,9 +16,7 @@ from rayft.actors.rpc.requests import Begin, Cancel
 from rayft.bolt.notifications import chosen
 from rayft.bolt.records import decode_messages
 from rayft.bolt.versions import PROTOCOLS
-from rayft.graph.engine import Engine, Transaction
-from rayft.graph.storage.store import Root
-from tests.make_request import Autocommit, make_request
+from tests.make_request import Autocommit
 
 
 def test_every_dialect_can_be_sent_to_servers() -> None:
@@ -163,23 +157,17 @@ def test_the_choice_of_notifications_goes_to_the_server() -> None:
 
 
 def test_a_summary_has_the_notifications_that_are_wanted() -> None:
-    root, engine = Root.empty(), Engine()
+    machines = Machines(1)
+    leader = machines.lead(1)
     for choice, codes in (
         (0, ["01N50", "02000", "03N90"]),
         (1, ["01N50", "02000"]),
         (2, ["02000"]),
     ):
-        transaction = Transaction(
-            engine, root, None, now=DateTime(2024, 1, 1), random=Random(1), read_only=True
-        )
-        result = transaction.run(engine.prepare("MATCH (a:Perso), (b) RETURN a"))
         for dialect in (PROTOCOLS[5, 4].dialect, PROTOCOLS[5, 8].dialect):
-            cursor = Cursor(result, dialect, 0.0)
-            cursor.item = PendingRequest(
-                1, make_request(Autocommit, id=1, notifications=choice), 0.0, 0.0
-            )
-            cursor.fetch(-1)
-            [success] = decode_messages(cursor.summary(0, None), dialect)
+            how = {"notifications": choice, "dialect": dialect_number(dialect)}
+            reply = leader.ask(machines.request(Autocommit, "MATCH (a:Perso), (b) RETURN a", **how))
+            [success] = decode_messages(reply.tail, dialect)
             shown = success.metadata  # type: ignore[union-attr]
             if dialect.statuses:
                 assert sorted(status["gql_status"] for status in shown["statuses"]) == codes

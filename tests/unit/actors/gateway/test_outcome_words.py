@@ -6,11 +6,11 @@ import asyncio
 from typing import Any
 
 import pytest
+from machines import Machines
 
 from rayft.actors import limits
 from rayft.actors.compat.first_handle import FirstHandleEndpoint
-from rayft.actors.execution.query_service import Executed, PendingRequest, QueryService
-from rayft.actors.execution.sessions import Cursor
+from rayft.actors.execution import results
 from rayft.actors.gateway.cluster.client import Client
 from rayft.actors.gateway.cluster.router import Router
 from rayft.actors.rpc.codec import decode_requests
@@ -19,9 +19,7 @@ from rayft.actors.rpc.replies import Reply, Status
 from rayft.actors.rpc.requests import Run
 from rayft.bolt.packer import Packer
 from rayft.bolt.status import COMMIT_OUTCOME_UNKNOWN, retryable
-from rayft.graph.engine import Transaction
-from rayft.graph.storage.store import IdAllocator, Root
-from tests.make_request import Autocommit, make_request
+from tests.make_request import make_request
 
 
 def test_a_committed_write_whose_rows_are_lost_is_not_called_undone() -> None:
@@ -48,14 +46,13 @@ def test_a_committed_write_whose_rows_are_lost_is_not_called_undone() -> None:
     assert answer["error"] == (COMMIT_OUTCOME_UNKNOWN, "committed", "unknown")
 
 
-def executed_write(service: QueryService) -> Executed:
-    root = Root.empty()
-    transaction = Transaction(
-        service.engine, root, IdAllocator(0, 0), read_only=False, **service.surroundings()
-    )
-    result = transaction.run(service.engine.prepare("UNWIND range(1, 9) AS i CREATE (n) RETURN i"))
-    item = PendingRequest(1, make_request(Autocommit, id=7, rows=1), 1e9, 0.0)
-    return service.execute(item, result, 0.0)
+def committed_write() -> Reply:
+    machines = Machines(1)
+    machines.lead(1)
+    write = machines.write("UNWIND range(1, 9) AS i CREATE (n) RETURN i", rows=1)
+    machines.settle()
+    assert machines.nodes() == 9
+    return machines.leader.take()[write.id]
 
 
 def failure_of(reply: Reply) -> str:
@@ -67,8 +64,7 @@ def test_a_committed_write_whose_cursor_finds_no_room_is_not_retried(
     monkeypatch: pytest.MonkeyPatch,
 ) -> None:
     monkeypatch.setattr(limits, "CURSORS_MAX", 0)
-    service = QueryService(lambda gateway, replies: None)
-    code = failure_of(service.committed(executed_write(service), 3))
+    code = failure_of(committed_write())
     assert code == COMMIT_OUTCOME_UNKNOWN
     assert not retryable(code)
 
@@ -76,12 +72,11 @@ def test_a_committed_write_whose_cursor_finds_no_room_is_not_retried(
 def test_a_committed_write_whose_rows_have_no_form_is_not_retried(
     monkeypatch: pytest.MonkeyPatch,
 ) -> None:
-    def fetch(cursor: Cursor, count: int) -> tuple[bytes, int]:
+    def encode(*arguments: Any) -> bytes:
         raise ValueError("no form in PackStream")
 
-    monkeypatch.setattr(Cursor, "fetch", fetch)
-    service = QueryService(lambda gateway, replies: None)
-    code = failure_of(service.committed(executed_write(service), 3))
+    monkeypatch.setattr(results, "encode_records", encode)
+    code = failure_of(committed_write())
     assert code == COMMIT_OUTCOME_UNKNOWN
 
 

@@ -9,11 +9,10 @@ from __future__ import annotations
 import asyncio
 
 import pytest
-from machines import GATEWAY, Machines, OneMachine
+from machines import Machines, OneMachine
 
 from rayft.actors import limits
 from rayft.actors.errors import NotLeader
-from rayft.actors.execution.query_service import PendingRequest
 from rayft.actors.gateway.cluster import delivery
 from rayft.actors.gateway.cluster.caller import Caller
 from rayft.actors.gateway.cluster.router import Router
@@ -42,9 +41,7 @@ def restart(machines: Machines, server_id: int, uncommitted: int = 0) -> OneMach
 
 def read(machines: Machines, server: OneMachine) -> Status:
     request = machines.request(Autocommit, "MATCH (n) RETURN count(n)", read_only=True)
-    item = PendingRequest(GATEWAY, request, machines.now + 60, machines.now)
-    server.service.prepare(item)
-    server.machine.submit_local_reads([item])
+    server.send(request)
     return server.take()[request.id].status
 
 
@@ -70,9 +67,7 @@ def test_a_bookmark_is_not_waited_for_for_ever(machines: Machines) -> None:
     server = machines.leader
     request = machines.request(Autocommit, "RETURN 1", read_only=True)
     request.bookmark = len(machines.log) + 1
-    item = PendingRequest(GATEWAY, request, machines.now + 600, machines.now)
-    server.service.prepare(item)
-    server.machine.submit_local_reads([item])
+    server.send(request)
     for seconds in (0, limits.BOOKMARK_SECONDS_MAX):
         machines.now += seconds
         server.machine.sweep(machines.now)

@@ -39,6 +39,6 @@ def test_one_at_a_commit_leaves_nothing_of_that_transaction(
     replies = machines.leader.take()
     assert [replies[c.id].status for c in commits] == [Status.DONE, Status.FAILED, Status.DONE]
     assert replies[commits[1].id].head == b"Neo.DatabaseError.General.UnknownError"
-    views = [server.machine.replica.view() for server in machines.servers.values()]
+    views = [server.machine.replica.database.view() for server in machines.servers.values()]
     assert [view.node_count for view in views] == [2, 2]
     assert digest(views[0]) == digest(views[1])

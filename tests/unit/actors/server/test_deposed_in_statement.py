@@ -5,11 +5,12 @@ from __future__ import annotations
 from typing import Any
 
 import pytest
-from machines import GATEWAY, Machines
+from machines import Machines
 
-from rayft.actors.execution.query_service import PendingRequest
+from rayft.actors.raft.ready import Role, SoftState
 from rayft.actors.rpc.replies import Status
-from rayft.actors.rpc.requests import Begin, Run
+from rayft.actors.rpc.requests import Run
+from rayft.graph.engine import Transaction
 
 
 def test_a_statement_whose_leader_is_deposed_can_be_retried(
@@ -18,27 +19,15 @@ def test_a_statement_whose_leader_is_deposed_can_be_retried(
     """Found by the nemesis, paused leaders: "terminated", which drivers take for a decision."""
     machines = Machines(1)
     machines.lead(1)
-    service, replica = machines.leader.service, machines.leader.machine.replica
-    begin = machines.request(Begin)
-    service.begin(
-        PendingRequest(GATEWAY, begin, machines.now + 600, machines.now),
-        replica.view().fork(),
-        replica.allocator,
-        replica.view_version,
-        replica.applied_index,
-    )
-    opened = service.sessions.transaction(GATEWAY, begin.id)
-    assert opened is not None
-    run = type(opened.transaction).run
+    begin, run = machines.begin(), Transaction.run
 
     def deposed(*arguments: Any) -> Any:
-        service.sessions.drop_writing_transactions()
+        machines.leader.machine.role_changed(SoftState(Role.FOLLOWER, 2, 2))
         return run(*arguments)
 
-    monkeypatch.setattr(type(opened.transaction), "run", deposed)
-    inside = machines.request(
-        Run, "UNWIND range(1, 10) AS i CREATE (:A {i: i})", transaction=begin.id
-    )
-    reply = service.run_inside(PendingRequest(GATEWAY, inside, machines.now + 600, machines.now))
+    monkeypatch.setattr(Transaction, "run", deposed)
+    inside = "UNWIND range(1, 10) AS i CREATE (:A {i: i})"
+    machines.submit(request := machines.request(Run, inside, transaction=begin.id))
+    reply = machines.leader.take()[request.id]
     code = "Neo.TransientError.Transaction.LeaderSwitch"
     assert (reply.status, reply.head.decode()) == (Status.FAILED, code)

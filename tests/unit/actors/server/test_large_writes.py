@@ -3,12 +3,11 @@
 from __future__ import annotations
 
 import pytest
-from machines import GATEWAY, Machines
+from machines import Machines
 
 from rayft.actors import limits
-from rayft.actors.execution.query_service import PendingRequest
 from rayft.actors.rpc.replies import Status
-from rayft.actors.rpc.requests import Begin, Commit, Run
+from rayft.actors.rpc.requests import Commit
 from rayft.graph.storage.digest import digest
 
 LARGE = "UNWIND range(1, 2000) AS x CREATE (:Large {x: toString(x)})"
@@ -23,7 +22,7 @@ def machines(monkeypatch: pytest.MonkeyPatch) -> Machines:
 
 
 def same(machines: Machines) -> bool:
-    return len({digest(s.machine.replica.view()) for s in machines.servers.values()}) == 1
+    return len({digest(s.machine.replica.database.view()) for s in machines.servers.values()}) == 1
 
 
 def test_it_is_told_what_to_do_and_not_to_try_again(machines: Machines) -> None:
@@ -55,12 +54,8 @@ def test_together_too_large_but_not_alone(machines: Machines) -> None:
 
 
 def test_an_explicit_transaction(machines: Machines) -> None:
-    begin = machines.request(Begin)
-    machines.leader.machine.submit_local_reads(
-        [PendingRequest(GATEWAY, begin, machines.now + 60, 0.0)]
-    )
-    run = machines.request(Run, LARGE, transaction=begin.id)
-    machines.leader.service.run_inside(PendingRequest(GATEWAY, run, machines.now + 60, 0.0))
+    begin = machines.begin()
+    machines.run(begin, LARGE)
     commit = machines.request(Commit, transaction=begin.id)
     machines.submit(commit)
     machines.settle()

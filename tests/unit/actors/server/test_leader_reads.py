@@ -2,12 +2,9 @@
 
 from __future__ import annotations
 
-from collections.abc import Callable
-
 import pytest
 from little_cluster import GATEWAY, LittleCluster
 
-from rayft.actors import limits
 from rayft.actors.rpc.dialects import DIALECTS
 from rayft.bolt.messages import Record
 from rayft.bolt.records import decode_messages
@@ -62,42 +59,12 @@ def test_what_was_committed_since_is_waited_for() -> None:
     assert count(cluster, read) == 2
 
 
-SHORT = "MATCH (n:N {id: 1}) RETURN n.id"
-LONG = "UNWIND range(1, 100000) AS i RETURN i"  # more rows than one reply has
-
-
-def leased() -> tuple[LittleCluster, list[Callable[[], None]]]:
-    """A cluster whose leader has a lease, and what its reader threads are given to do."""
+def test_a_lease_spares_a_read_the_round_to_a_majority() -> None:
     cluster = LittleCluster()
-    cluster.write("CREATE INDEX FOR (n:N) ON (n.id)")
-    cluster.write("CREATE (:N {id: 1})")
+    cluster.write("CREATE (:N)")
     cluster.tick()  # from here on all are known to understand leases
     cluster.ask(Autocommit, "RETURN 1")
-    for_readers: list[Callable[[], None]] = []
-    waiting = cluster.leader().machine.reading.waiting
-    waiting._shared._run_reads = waiting._alone._run_reads = for_readers.append
-    return cluster, for_readers
-
-
-def test_a_short_read_is_answered_by_the_thread_that_received_it() -> None:
-    cluster, for_readers = leased()
-    replies = cluster.leader().replies
-    assert cluster.submit(Autocommit, SHORT) in replies
-    assert not for_readers
-
-
-@pytest.mark.parametrize(("query", "moment"), [(LONG, 1.0), (SHORT, -1.0)])
-def test_a_long_read_is_left_to_a_reader(
-    query: str, moment: float, monkeypatch: pytest.MonkeyPatch
-) -> None:
-    monkeypatch.setattr(limits, "MOMENT_SECONDS", moment)
-    cluster, for_readers = leased()
-    replies = cluster.leader().replies
-    first = cluster.submit(Autocommit, query)
-    assert first not in replies
-    for_readers.pop()()
-    rows = decode_messages(replies[first].body, DIALECTS[0])
-    assert next(m.values for m in rows if isinstance(m, Record)) == [1]
-    monkeypatch.setattr(limits, "MOMENT_SECONDS", 1.0)
-    assert cluster.submit(Autocommit, query) not in replies  # not tried again soon
-    assert len(for_readers) == 1
+    leader = cluster.leader()
+    read = ask(cluster, read=True)
+    leader.assembly.short_lane.run()
+    assert read in leader.replies

@@ -6,18 +6,18 @@ from typing import Any
 
 import pytest
 from little_cluster import GATEWAY, LittleCluster, Server
+from machines import Machines
 
 from rayft.actors import limits
 from rayft.actors.errors import DiskFailure
-from rayft.actors.execution.query_service import PendingRequest
 from rayft.actors.raft.messages import Tick
 from rayft.actors.raft.ready import Role
 from rayft.actors.rpc.replies import Reply, Status
 from rayft.actors.rpc.requests import Begin, Commit, Outcome, Run, Settle
 from rayft.actors.server.assembly import Inbox
 from rayft.actors.server.event_loop import FromPeer
-from rayft.actors.state_machine.overload import DISK_NEARLY_FULL, Backlog
 from rayft.actors.storage.disk import FileDisk
+from rayft.bolt.status import MEMORY_POOL_OUT_OF_MEMORY
 from rayft.graph.storage.digest import digest
 from tests.make_request import Autocommit, make_request
 
@@ -75,7 +75,7 @@ def test_a_flood_is_refused_beyond_its_bound_and_the_term_stays(
     assert leader.leads and leader.core.term == term
     assert leader.view().node_count == 301
     assert cluster.write("CREATE (:N)").status is Status.DONE
-    assert leader.machine.backlog.count == leader.machine.backlog.bytes == 0
+    assert len(leader.machine.writer.waiting) == leader.machine.writer.waiting_bytes == 0
 
 
 def test_a_flood_that_cannot_be_replicated_is_bounded_too(monkeypatch: pytest.MonkeyPatch) -> None:
@@ -89,10 +89,10 @@ def test_a_flood_that_cannot_be_replicated_is_bounded_too(monkeypatch: pytest.Mo
         server.cut = True
     identities = flood(cluster, 1_000)
     cluster.settle()
-    assert leader.machine.backlog.count <= 300
+    assert len(leader.machine.writer.waiting) <= 300
     cluster.pass_time(30.0)
     assert not leader.leads
-    assert leader.machine.backlog.count == 0
+    assert len(leader.machine.writer.waiting) == 0
     answered = [i for i in identities if i in leader.replies]
     assert set(statuses(leader, answered)) == {Status.OVERLOADED, Status.NOT_LEADER}
     for server in cluster.servers.values():
@@ -106,17 +106,16 @@ def test_a_flood_that_cannot_be_replicated_is_bounded_too(monkeypatch: pytest.Mo
 
 def test_waiting_writes_are_bounded_in_bytes(monkeypatch: pytest.MonkeyPatch) -> None:
     monkeypatch.setattr(limits, "WAITING_WRITES_BYTES_MAX", 1_000)
-    backlog = Backlog()
+    machines = Machines(1)
+    leader = machines.lead(1)
 
-    def item(size: int) -> PendingRequest:
-        return PendingRequest(1, make_request(Autocommit, id=1, parameters=b"x" * size), 0.0, 0.0)
+    def is_taken(size: int) -> bool:
+        return machines.write("CREATE ()".ljust(size)).id not in leader.take()
 
-    large = item(5_000)
-    assert backlog.offer(large)  # one alone is always taken
-    assert not backlog.offer(item(1))
-    assert backlog.offer(item(0)) is False or backlog.bytes > 1_000
-    backlog.take([large])
-    assert backlog.offer(item(600)) and not backlog.offer(item(500)) and backlog.offer(item(400))
+    assert is_taken(5_000)  # one alone is always taken
+    assert not is_taken(10)
+    machines.settle()
+    assert [is_taken(600), is_taken(500), is_taken(400)] == [True, False, True]
 
 
 def test_what_a_commit_is_refused_for_does_not_stay_open(monkeypatch: pytest.MonkeyPatch) -> None:
@@ -127,7 +126,7 @@ def test_what_a_commit_is_refused_for_does_not_stay_open(monkeypatch: pytest.Mon
     leader = cluster.leader()
     monkeypatch.setattr(limits, "WAITING_WRITES_MAX", 0)
     assert cluster.ask(Commit, transaction=begun).status is Status.OVERLOADED
-    assert leader.machine.service.sessions.transaction(GATEWAY, begun) is None
+    assert leader.machine.executor.transactions.find(GATEWAY, begun) is None
 
 
 # --- A disk that fills up -------------------------------------------------------------------------
@@ -141,7 +140,7 @@ def test_a_nearly_full_disk_refuses_writes_and_serves_reads() -> None:
         server.disk.free = FULL
     cluster.pass_time(0.2)
     reply = cluster.write("CREATE (:N)")
-    assert (reply.status, reply.head.decode()) == (Status.FAILED, DISK_NEARLY_FULL)
+    assert (reply.status, reply.head.decode()) == (Status.FAILED, MEMORY_POOL_OUT_OF_MEMORY)
     assert b"server %d, which leads, is nearly full: 1 MiB are free" % leader.id in reply.body
     assert b"Nothing was done" in reply.body
     assert cluster.ask(Autocommit, "MATCH (n) RETURN count(n)", rows=-1).status is Status.DONE
@@ -193,7 +192,7 @@ def test_a_transaction_that_finds_the_disk_full_is_gone_and_its_outcome_can_be_a
     leader.disk.free = FULL
     cluster.pass_time(0.2)
     assert cluster.ask(Commit, transaction=begun).status is Status.FAILED
-    assert leader.machine.service.sessions.transaction(GATEWAY, begun) is None
+    assert leader.machine.executor.transactions.find(GATEWAY, begun) is None
     assert cluster.ask(Settle, idempotency_key=b"t").status is Status.ABSENT
 
 

@@ -14,7 +14,7 @@ PROGRAM = """
 import time
 from rayft.actors.server.assembly import Surroundings
 from rayft.actors.server.timer import Timer
-for clock in Surroundings(print, print).clock, Timer(print)._clock:
+for clock in Surroundings(run_reads=print, fail=print).clock, Timer(print)._clock:
     print(clock() - time.monotonic())
 """
 

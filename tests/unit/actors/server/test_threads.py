@@ -27,10 +27,11 @@ from rayft.actors.raft.messages import (
 )
 from rayft.actors.raft.ready import HardState, SnapshotWanted
 from rayft.actors.server import threads
-from rayft.actors.server.threads import LogThread, MachineThread, root_stream
+from rayft.actors.server.threads import LogThread, MachineThread
 from rayft.actors.state_machine.replica import Replica
 from rayft.actors.storage.snapshots import SnapshotMeta, SnapshotStore
 from rayft.actors.storage.wal import WriteAheadLog
+from rayft.graph.storage.snapshot import write_snapshot
 from rayft.graph.storage.store import Root
 
 META = SnapshotMeta(7, 2, "ab" * 16, Replica().outcomes.encode().hex())
@@ -140,7 +141,7 @@ def test_a_log_that_several_stop_at_once_is_closed_once(monkeypatch: pytest.Monk
 
 def test_a_snapshot_is_read_in_pieces() -> None:
     bench = Bench()
-    name = bench.snapshots.save(META, root_stream(Root.empty()))
+    name = bench.snapshots.save(META, write_snapshot(Root.empty()))
     size = bench.snapshots.size(name)
     with bench:
         bench.logs.read_chunk(SnapshotWanted(3, 7, 2, 10, 5))
@@ -187,7 +188,7 @@ def receive(bench: Bench, data: bytes) -> None:
 def image(*stream: bytes) -> bytes:
     disk = MemoryDisk()
     store = SnapshotStore(disk)
-    return disk.files["snapshots/" + store.save(META, stream or root_stream(Root.empty()))]
+    return disk.files["snapshots/" + store.save(META, stream or write_snapshot(Root.empty()))]
 
 
 def test_a_received_snapshot_is_installed() -> None:

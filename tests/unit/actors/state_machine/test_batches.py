@@ -5,14 +5,12 @@ from __future__ import annotations
 from typing import Any
 
 import pytest
-from machines import GATEWAY, Machines, metadata
+from machines import Machines, metadata
 
-from rayft.actors.execution.running_transactions import outcome
+from rayft.actors.execution.running_transactions import outcome, terminate, transaction_rows
 from rayft.actors.rpc.dialects import DIALECTS
 from rayft.actors.rpc.replies import Reply, Status
 from rayft.actors.rpc.requests import Begin, Cancel, Outcome, Request, Run, ShowTransactions
-from rayft.actors.server.dispatch import Dispatcher
-from rayft.actors.state_machine.events import ReadRequest
 from rayft.actors.statements.transaction_rows import ENDED
 from rayft.bolt.records import decode_messages
 from rayft.bolt.status import COMMIT_OUTCOME_UNKNOWN
@@ -22,42 +20,21 @@ CREATE = "UNWIND range(1, 5) AS x CALL (x) { CREATE (:N {v: x}) } IN TRANSACTION
 
 
 class Servers(Machines):
-    """Machines that are reached through their dispatchers."""
+    """Machines whose entries are committed step by step."""
 
     def __init__(self, count: int = 2) -> None:
         super().__init__(count)
-        self.dispatchers = {
-            number: Dispatcher(
-                server.service,
-                server.machine,
-                run_machine=lambda task: task(),
-                run_reads=lambda task: task(),
-                inform=lambda request: Reply(request.id, Status.DONE),
-                administer=lambda request: None,
-                clock=lambda: self.now,
-            )
-            for number, server in self.servers.items()
-        }
         self.lead(1)
 
     def send(self, query: str, **fields: Any) -> Request:
-        """To the leader; a majority confirms that it leads."""
+        """Send the leader a statement."""
         request = self.request(Run if "transaction" in fields else Autocommit, query, **fields)
-        self.resend(request)
+        self.submit(request)
         return request
-
-    def resend(self, request: Request) -> None:
-        self.dispatchers[self.leader.id].submit(GATEWAY, [request])
-        tokens = [event.token for event in self.leader.posted if isinstance(event, ReadRequest)]
-        self.leader.posted[:] = [e for e in self.leader.posted if not isinstance(e, ReadRequest)]
-        if tokens:
-            index = self.leader.machine.replica.applied_index
-            self.leader.machine.reads_ready([(token, index) for token in tokens])
 
     def step(self) -> int:
         """Commit what has been proposed by now, and nothing of what comes of it; entries."""
-        while (wait := self.leader.machine.turn()) > 0:
-            self.now += wait
+        self.leader.machine.turn()
         proposals = self.leader.proposals()
         for proposal in proposals:
             self.append(*proposal.payloads)
@@ -146,7 +123,7 @@ def test_a_lost_leadership_before_the_first_commit_is_no_news_to_the_client() ->
     reply = servers.servers[1].take()[request.id]
     assert reply.status is Status.NOT_LEADER  # so the gateway sends it again
     request.term = servers.term
-    servers.resend(request)
+    servers.submit(request)
     assert servers.reply(request).status is Status.DONE
     assert servers.nodes() == 5
 
@@ -169,14 +146,13 @@ def test_the_next_leader_knows_how_many_batches_were_committed(committed: int) -
     request = servers.send(CREATE)
     for _ in range(committed):
         servers.step()
-    while (wait := servers.leader.machine.turn()) > 0:
-        servers.now += wait
+    servers.leader.machine.turn()
     assert servers.leader.proposals()  # the next batch is on its way, and lost
     servers.lead(2)
     # Of that the deposed leader knows nothing, so it says nothing.
     assert request.id not in servers.servers[1].take()
     asked = servers.request(Outcome, CREATE, write=request.id)
-    servers.resend(asked)
+    servers.submit(asked)
     reply = servers.reply(asked)
     if not committed:
         assert reply.status is Status.ABSENT
@@ -191,7 +167,7 @@ def test_a_client_that_is_gone_ends_it() -> None:
     request = servers.send(CREATE, connection=9)
     servers.step()
     cancel = servers.request(Cancel, connection=9)
-    servers.dispatchers[1].submit(GATEWAY, [cancel])
+    servers.submit(cancel)
     reply = servers.reply(request)
     assert reply.status is Status.FAILED
     assert servers.nodes() == 2
@@ -203,8 +179,8 @@ def test_it_can_be_terminated_between_batches() -> None:
     servers.step()
     servers.leader.machine.turn()  # the second batch is on its way, and stays
     asker = make_request(ShowTransactions, id=0)
-    (row,) = servers.leader.service.activity.rows(asker)
-    found = servers.leader.service.activity.terminate(asker, [row[2]])
+    (row,) = transaction_rows(servers.leader.executor, asker)
+    found = terminate(servers.leader.executor, asker, [row[2]])
     assert [outcome(target) for target in found.values()] == [ENDED]
     reply = servers.reply(request)
     assert reply.status is Status.FAILED
@@ -215,7 +191,7 @@ def test_it_can_be_terminated_between_batches() -> None:
 def test_it_cannot_be_a_part_of_a_transaction() -> None:
     servers = Servers()
     begin = servers.request(Begin)
-    servers.resend(begin)
+    servers.submit(begin)
     assert servers.reply(begin).status is Status.DONE
     inside = servers.send(CREATE, transaction=begin.id)
     reply = servers.reply(inside)
@@ -240,8 +216,8 @@ def test_explain_runs_nothing() -> None:
 def test_the_queue_is_counted_right() -> None:
     servers = Servers()
     servers.reply(servers.send(CREATE))
-    backlog = servers.leader.machine.backlog
-    assert (backlog.count, backlog.bytes) == (0, 0)
+    writer = servers.leader.machine.writer
+    assert (len(writer.waiting), writer.waiting_bytes) == (0, 0)
 
 
 def test_a_periodic_call_after_other_clauses_commits_for_each_row() -> None:

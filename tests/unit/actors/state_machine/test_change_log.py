@@ -16,7 +16,7 @@ from rayft.actors.rpc.requests import Commit, Request
 from rayft.actors.state_machine import log_commands
 from rayft.bolt.packer import Packer
 from rayft.bolt.packstream import Structure
-from rayft.graph.engine import Transaction
+from rayft.graph.engine import QueryLimits
 from rayft.graph.errors import GraphError
 from rayft.graph.storage.changes.change_log import ChangeLog
 from rayft.graph.storage.digest import digest
@@ -27,7 +27,7 @@ from tests.make_request import Autocommit
 def ask(machines: Machines, **change: Any) -> Request:
     """Submit a change as a gateway does."""
     request = machines.request(requests.ChangeLog, change={**change, "branch": 7})
-    machines.leader.machine.submit_writes([machines._item(request)])
+    machines.submit(request)
     return request
 
 
@@ -47,9 +47,9 @@ def run(machines: Machines, *queries: str) -> None:
 def rows(machines: Machines, query: str, server_id: int = 0, **values: Any) -> list[Any]:
     """A read on one server."""
     server = machines.servers[server_id] if server_id else machines.leader
-    service, root = server.service, server.machine.replica.view()
-    transaction = Transaction(service.engine, root, None, read_only=True, **service.surroundings())
-    return [tuple(row) for row in transaction.run(service.engine.prepare(query), values).rows()]
+    database = server.database
+    transaction = server.executor.reader(database, database.view(), QueryLimits())
+    return [tuple(row) for row in transaction.run(database.engine.prepare(query), values).rows()]
 
 
 def changes(machines: Machines, since: str, server_id: int = 0, selectors: Any = ()) -> list[Any]:
@@ -163,7 +163,7 @@ def test_metadata_is_what_neo4js_clients_read(log_format: int) -> None:
         assert found == [{name: str(value) for name, value in own.items()}, None, None]
 
 
-@pytest.mark.parametrize("mode", ["'DIFF'", "'FULL'"])
+@pytest.mark.parametrize("mode", ["DIFF", "FULL"])
 def test_an_update_has_the_labels_from_before(mode: str) -> None:
     machines = started(mode)
     run(machines, "CREATE (:Kept:Old)")
@@ -228,23 +228,23 @@ def test_a_second_database_follows() -> None:
     assert target.done(ask(target, source="bolt://there", replace=False, mode="OFF")) == [
         Status.DONE
     ]
-    copy = source.leader.machine.replica.view().fork()
+    copy = source.leader.machine.replica.database.view().fork()
     copy.changes = copy.changes.without_transactions()
     for server in target.servers.values():  # as a restore does
         replica = server.machine.replica
         copied = copy.fork()
-        copied.changes = replica.head.changes.restored(copied.changes)
-        replica.head, replica._view = copied, copied.fork()
+        copied.changes = replica.database.head.changes.restored(copied.changes)
+        replica.database.head, replica.database._view = copied, copied.fork()
     run(source, "MATCH (a:A) CREATE (a)-[:R {y: 1}]->(:B)", "CREATE INDEX FOR (b:B) ON (b.x)")
     run(source, "MATCH (b:B) SET b.x = [1]")
     applied = follow(source, target)
     assert target.done(applied) == [Status.DONE]
     for server_id in (1, 2):
-        roots = (m.servers[server_id].machine.replica.view() for m in (source, target))
+        roots = (m.servers[server_id].machine.replica.database.view() for m in (source, target))
         one, other = roots
         assert digest(one) == digest(other) and one.changes.next == other.changes.next
     twice = target.request(requests.ChangeLog, change=applied.change)
-    target.leader.machine.submit_writes([target._item(twice)])
+    target.submit(twice)
     refused = target.write("CREATE (:A)")
     wrong = ask(target, records=[2**40], **{"from": newest(target)})
     assert target.done(twice, refused, wrong) == [Status.FAILED] * 3
@@ -268,4 +268,4 @@ def test_nothing_is_captured_unless_it_is_wanted() -> None:
     assert isinstance(command, log_commands.Transactions)
     (write_set,) = map(decode, command.write_sets)  # one for all three
     assert not write_set.capture
-    assert machines.leader.machine.replica.head.changes == ChangeLog()
+    assert machines.leader.machine.replica.database.head.changes == ChangeLog()

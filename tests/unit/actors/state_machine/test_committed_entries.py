@@ -51,8 +51,8 @@ def test_what_is_found_behind_an_index(after: int, found: list[int] | None) -> N
 def test_commands_have_the_time_of_their_leader() -> None:
     machines = Machines(2)
     machines.lead(1)
-    machines.servers[1].machine._time_of_day = lambda: 1_000.5
-    machines.servers[2].machine._time_of_day = lambda: 2_000.25
+    machines.servers[1].time_of_day = lambda: 1_000.5
+    machines.servers[2].time_of_day = lambda: 2_000.25
     large = "x" * 3 * log_commands.FRAGMENT_BYTES
     for text in ("a", large):
         write = machines.write("CREATE ({text: $text})", parameters={"text": text})

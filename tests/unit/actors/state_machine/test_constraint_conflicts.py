@@ -111,6 +111,7 @@ def test_a_label_and_the_property_that_it_needs(machines: Machines) -> None:
         assert machines.done(machines.write(text)) == [Status.DONE]
     first, second = machines.begin(), machines.begin()
     machines.run(first, "MATCH (d:Draft) SET d:Account")
+    machines.run(second, "RETURN 1")  # only a first statement would wait for the other one
     machines.run(second, "MATCH (d:Draft) REMOVE d.owner")
     (one, _), two = commit(machines, first, second)
     assert one is Status.DONE
@@ -124,9 +125,9 @@ def test_the_schema_may_be_changed_in_a_transaction(machines: Machines) -> None:
         assert machines.run(changing, query).status is Status.DONE
     name = "CREATE CONSTRAINT FOR (n:Tree) REQUIRE n.name IS UNIQUE"
     assert machines.run(changing, name).status is Status.DONE
-    assert len(machines.leader.machine.replica.view().constraints()) == 1
+    assert len(machines.leader.machine.replica.database.view().constraints()) == 1
     assert commit(machines, changing)[0][0] is Status.DONE
-    assert len(machines.leader.machine.replica.view().constraints()) == 2
+    assert len(machines.leader.machine.replica.database.view().constraints()) == 2
 
 
 def test_a_constraint_that_new_data_breaks_is_refused_at_commit(machines: Machines) -> None:
@@ -138,7 +139,7 @@ def test_a_constraint_that_new_data_breaks_is_refused_at_commit(machines: Machin
     status, code = commit(machines, changing)[0]
     assert status is Status.FAILED
     assert code == OUTDATED
-    assert len(machines.leader.machine.replica.view().constraints()) == 1
+    assert len(machines.leader.machine.replica.database.view().constraints()) == 1
 
 
 def test_data_and_schema_do_not_mix(machines: Machines) -> None:

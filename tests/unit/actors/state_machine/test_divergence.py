@@ -41,8 +41,8 @@ def corrupt(server: Server, value: int = 99) -> None:
     """Write past the log into the graph that the server has in memory."""
     write_set = WriteSet()
     write_set.set_node_property([3], "x", Vector.from_values([value]))
-    server.machine.replica.head.apply(write_set)
-    server.machine.replica._view = None
+    server.machine.replica.database.head.apply(write_set)
+    server.machine.replica.database._view = None
 
 
 def compared(cluster: LittleCluster) -> list[int]:
@@ -155,8 +155,8 @@ def test_what_cannot_be_applied_is_divergence_too() -> None:
     victim = next(s for s in cluster.servers.values() if s is not leader)
     write_set = WriteSet()
     write_set.create_nodes([12], (), {})  # the id that the leader gives next
-    victim.machine.replica.head.apply(write_set)
-    victim.machine.replica._view = None
+    victim.machine.replica.database.head.apply(write_set)
+    victim.machine.replica.database._view = None
     assert cluster.write("CREATE (:N)").status is Status.DONE
     cluster.pass_time(1.0)
     assert isinstance(victim.ended, Diverged)
@@ -427,14 +427,14 @@ def test_restart_is_not_divergence() -> None:
 def test_show_servers_tells_what_is_the_matter() -> None:
     cluster, victim = quarantined()
     leader = cluster.leader()
-    leader.machine._send_image = lambda peer, wanted: None  # it stays as it is
+    leader.assembly.send_image = lambda peer, wanted: None  # it stays as it is
     victim.start()
     cluster.pass_time(3.0)
-    assert "diverged" in leader.machine.ailing()[victim.id]
+    assert "diverged" in leader.machine.unhealthy()[victim.id]
     other = next(s for s in cluster.servers.values() if s is not victim and s is not leader)
     other.disk.free = 1 << 20
     cluster.pass_time(3.0)
-    assert "nearly full" in leader.machine.ailing()[other.id]
+    assert "nearly full" in leader.machine.unhealthy()[other.id]
     reply = cluster.ask(Administer, "SHOW SERVERS")
     (fields, rows), _ = unpack(reply.body, 0, RESULTS)
     notes = {row[fields.index("id")]: row[fields.index("note")] for row in rows}
@@ -442,7 +442,7 @@ def test_show_servers_tells_what_is_the_matter() -> None:
     other.disk.free = 1 << 40
     victim.die()
     cluster.pass_time(10.0)
-    assert leader.machine.ailing() == {}
+    assert leader.machine.unhealthy() == {}
 
 
 def test_a_snapshot_that_raft_sends_meanwhile_does_as_well() -> None:
@@ -454,7 +454,7 @@ def test_a_snapshot_that_raft_sends_meanwhile_does_as_well() -> None:
     assert write_until(cluster, lambda: not victim.alive)
     last = victim.core.last_index
     assert write_until(cluster, lambda: leader.core.status().first_index > last + 1)
-    leader.machine._send_image = lambda peer, wanted: None
+    leader.assembly.send_image = lambda peer, wanted: None
     victim.start()
     heal(cluster, victim)
     assert_equal(cluster)

@@ -8,7 +8,7 @@ import pytest
 from machines import Machines
 
 from rayft.actors import formats
-from rayft.actors.execution.backup import BackupResult
+from rayft.actors.execution.backup import LogPlace, backup_rows
 from rayft.actors.raft.messages import Entry, EntryKind
 from rayft.actors.rpc.replies import Status
 from rayft.actors.state_machine import log_commands
@@ -30,7 +30,7 @@ def told(replica: Replica, *payloads: bytes) -> Replica:
 def backup(database: str, cluster_id: str) -> bytes:
     root = Root.empty()
     root.database = database
-    parts = BackupResult(root, 1, 1, cluster_id, "2026-01-01T00:00:00Z").chunks()
+    parts = backup_rows(root, LogPlace(1, 1, cluster_id), "2026-01-01T00:00:00Z")
     return b"".join(part for _, ((part,),) in parts)
 
 
@@ -44,17 +44,19 @@ def restored(data: bytes) -> tuple[bytes, bytes]:
 @pytest.mark.parametrize("first_format", [1, 2])
 def test_a_cluster_of_an_older_version_gets_it_when_all_servers_read_it(first_format: int) -> None:
     replica = told(Replica(), log_commands.encode_cluster(HERE, first_format))
-    before = replica.view()
+    before = replica.database.view()
     assert before.database == ""
     told(replica, log_commands.encode_format(formats.ELEMENT_IDS))
-    assert replica.view().database == str(UUID(HERE))
+    assert replica.database.view().database == str(UUID(HERE))
     assert before.database == "", "a query that runs sees one form"
 
 
 def test_a_new_cluster_has_it_before_the_first_write() -> None:
     machines = Machines()
     machines.lead(1)
-    databases = {server.machine.replica.view().database for server in machines.servers.values()}
+    databases = {
+        server.machine.replica.database.view().database for server in machines.servers.values()
+    }
     assert databases == {str(UUID(HERE))}
     request = machines.write("CREATE (n) RETURN elementId(n)")
     machines.settle()
@@ -65,9 +67,9 @@ def test_a_new_cluster_has_it_before_the_first_write() -> None:
 def test_a_backup_brings_that_of_its_graph() -> None:
     begun = log_commands.encode_cluster(HERE, formats.NEWEST)
     replica = told(Replica(), begun, *restored(backup("", ELSEWHERE)))
-    assert replica.view().database == str(UUID(ELSEWHERE))
+    assert replica.database.view().database == str(UUID(ELSEWHERE))
     # Handed on once more, it is still the one that the graph began with.
-    again = backup(replica.view().database, HERE)
+    again = backup(replica.database.view().database, HERE)
     assert load_backup([again]).database == str(UUID(ELSEWHERE))
 
 
@@ -75,9 +77,9 @@ def test_a_backup_brings_none_while_an_older_server_may_run() -> None:
     replica = told(
         Replica(), log_commands.encode_cluster(HERE, 2), *restored(backup("", ELSEWHERE))
     )
-    assert replica.view().database == ""
+    assert replica.database.view().database == ""
     told(replica, log_commands.encode_format(formats.ELEMENT_IDS))
-    assert replica.view().database == str(UUID(HERE))
+    assert replica.database.view().database == str(UUID(HERE))
 
 
 def test_a_snapshot_keeps_it() -> None:
@@ -87,4 +89,4 @@ def test_a_snapshot_keeps_it() -> None:
     assert captured is not None
     later = Replica()
     later.restore(SnapshotMeta(**captured[0].fields()), Root.empty())
-    assert later.view().database == str(UUID(ELSEWHERE))
+    assert later.database.view().database == str(UUID(ELSEWHERE))

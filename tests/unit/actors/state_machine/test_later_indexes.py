@@ -4,7 +4,7 @@ from __future__ import annotations
 
 import pytest
 
-from rayft.actors.state_machine.writer import _effects
+from rayft.actors.state_machine.writer import _encode
 from rayft.graph.errors import GraphError
 from rayft.graph.storage.schema import IndexSpec
 from rayft.graph.storage.write_set import WriteSet
@@ -16,10 +16,9 @@ def test_they_wait_for_the_format_of_the_log(kind: str) -> None:
     write_set = WriteSet()
     write_set.create_index(IndexSpec("A", ("e",), kind, "i", more_labels=("B",)))
     with pytest.raises(GraphError, match="a server of this cluster runs an older version") as error:
-        _effects([write_set], 2)
+        _encode(write_set, 2)
     assert error.value.code == "Neo.TransientError.General.DatabaseUnavailable"
-    (effect,) = _effects([write_set], 3)
-    assert decode(effect.encoded) == write_set
+    assert decode(_encode(write_set, 3)) == write_set
     plain = WriteSet()
-    plain.create_index(IndexSpec("A", ("e",)))
-    assert len(_effects([plain], 1)) == 1
+    plain.create_index(IndexSpec("A", ("e",), name="p"))
+    assert decode(_encode(plain, 1)) == plain

@@ -80,7 +80,8 @@ def test_a_repeat_of_what_is_pending_is_answered_after_it(machines: Machines) ->
     machines.leader.machine.turn()
     (pending,) = machines.leader.proposals()
     second = machines.write(CREATE, idempotency_key=b"a")
-    machines.leader.machine._execute([machines.leader.machine._waiting.popleft()])
+    writer = machines.leader.machine.writer
+    writer._execute(writer._take(lambda _: True))
     assert machines.leader.take() == {}
     machines.append(*pending.payloads)
     machines.feed()
@@ -200,7 +201,7 @@ def test_followers_know_what_the_leader_knows(machines: Machines) -> None:
     ask(machines, b"c")
     one, two = (machines.servers[i].machine.replica for i in (1, 2))
     assert one.outcomes.encode() == two.outcomes.encode()
-    assert digest(one.view()) == digest(two.view())
+    assert digest(one.database.view()) == digest(two.database.view())
 
 
 # --- Forgetting -----------------------------------------------------------------------------------

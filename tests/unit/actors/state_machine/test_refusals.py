@@ -6,59 +6,28 @@ since. Taking that back would answer "not done" for a write that is in the log.
 
 from __future__ import annotations
 
-from collections.abc import Sequence
-from typing import Any
+from machines import OneMachine
 
-from rayft.actors.execution.query_service import Executed, PendingRequest
-from rayft.actors.execution.sessions import Sessions
-from rayft.actors.raft.messages import Applied, Entry, EntryKind
+from rayft.actors.execution.context import RequestContext
+from rayft.actors.raft.messages import Entry, EntryKind
 from rayft.actors.raft.ready import RefusalReason, Role, SoftState
-from rayft.actors.rpc.replies import Reply, Status
-from rayft.actors.rpc.requests import Commit
+from rayft.actors.rpc.replies import Status
+from rayft.actors.rpc.requests import Settle
 from rayft.actors.state_machine import log_commands
 from rayft.actors.state_machine.events import Proposal
-from rayft.actors.state_machine.log_commands import TransactionId
-from rayft.actors.state_machine.replica import Replica, Speculation
-from rayft.actors.state_machine.state_machine import StateMachine
+from rayft.actors.state_machine.replica import Speculation
+from rayft.actors.state_machine.writer import done
 from tests.make_request import Autocommit, make_request
 
 OVERLOADED, NOT_LEADER = RefusalReason.OVERLOADED, RefusalReason.NOT_LEADER
-
-
-class FakeService:
-    def __init__(self) -> None:
-        self.sessions = Sessions()
-        self.replies: list[Reply] = []
-
-    def know(self, functions, language) -> None:
-        pass
-
-    def learn(self, users: Any, index: int) -> None:
-        pass
-
-    def reply_all(self, pairs: Sequence[tuple[PendingRequest, Reply]]) -> None:
-        self.replies += [reply for _, reply in pairs]
-
-    def committed(self, executed: Executed, index: int) -> Reply:
-        return Reply(executed.item.request.id, Status.DONE, index)
 
 
 class Bench:
     """A machine that leads in term 1; entry 1 is its NOOP, entry 2 names the cluster."""
 
     def __init__(self) -> None:
-        self.service = FakeService()
-        self.posted: list[Any] = []
-        self.machine = StateMachine(
-            Replica(),
-            self.service,  # type: ignore[arg-type]
-            post=self.posted.append,
-            applied=lambda index: self.posted.append(Applied(index)),
-            run_reads=lambda task: task(),
-            new_cluster_id=lambda: "ab" * 16,
-            on_cluster=lambda name, log_format: None,
-            replication_timeout_ms=60_000,
-        )
+        self.server = OneMachine(1, lambda: 0.0)
+        self.posted, self.machine = self.server.posted, self.server.machine
         self.index = 0
         self.lead(1)
         self.commit(self.proposals()[-1])
@@ -77,10 +46,9 @@ class Bench:
 
     def execute(self, identity: int) -> Proposal:
         """A batch of one request that changes nothing, executed and proposed."""
-        item = PendingRequest(7, make_request(Autocommit, id=identity), 0.0, 0.0)
-        ids = (TransactionId(7, identity, 0),)
-        payload = log_commands.encode_transactions(ids, [])
-        self.machine._propose(payload, ids, [Executed(item)])
+        request = make_request(Autocommit, id=identity)
+        context = RequestContext(7, request, self.server.database, 0.0, 0.0)
+        self.machine.writer.propose(log_commands.encode_transactions([], []), [done(context)])
         return self.proposals()[-1]
 
     def proposals(self) -> list[Proposal]:
@@ -90,24 +58,24 @@ class Bench:
         return list(self.machine.replica.pending)
 
     def answers(self) -> list[tuple[int, Status]]:
-        replies, self.service.replies = self.service.replies, []
-        return [(reply.id, reply.status) for reply in replies]
+        return [(reply.id, reply.status) for reply in self.server.take().values()]
 
 
 def test_who_does_not_lead_keeps_no_write_waiting() -> None:
     bench = Bench()
     bench.machine.role_changed(SoftState(Role.FOLLOWER, 2, 3))
     bench.answers()
-    for request in (make_request(Autocommit, id=1, term=1), Commit(id=2, term=1, transaction=1)):
-        bench.machine.submit_writes([PendingRequest(7, request, 600.0, 0.0)])
+    write = make_request(Autocommit, "CREATE ()", id=1, term=1)
+    for request in (write, Settle(id=2, term=1, idempotency_key=b"a")):
+        bench.server.send(request)
+        bench.machine.turn()
         assert bench.answers() == [(request.id, Status.NOT_LEADER)]
     # A leader keeps them until it is ready.
     bench.machine.role_changed(SoftState(Role.LEADER, 3, 1))
-    bench.machine.submit_writes(
-        [PendingRequest(7, make_request(Autocommit, id=3, term=3), 600.0, 0.0)]
-    )
+    bench.server.send(make_request(Autocommit, "CREATE ()", id=3, term=3))
+    bench.machine.turn()
     assert bench.answers() == []
-    assert len(bench.machine._waiting) == 1
+    assert len(bench.machine.writer.waiting) == 1
 
 
 def test_a_refused_batch_takes_all_behind_it_along() -> None:

@@ -14,9 +14,9 @@ from hypothesis import strategies as st
 from rayft.actors.raft.messages import Entry, EntryKind
 from rayft.actors.state_machine import log_commands
 from rayft.actors.state_machine.log_commands import TransactionId
-from rayft.actors.state_machine.replica import Replica, Speculation, load_root
+from rayft.actors.state_machine.replica import Replica, Speculation
 from rayft.graph.storage.digest import digest
-from rayft.graph.storage.snapshot import write_snapshot
+from rayft.graph.storage.snapshot import read_snapshot, write_snapshot
 from rayft.graph.storage.store import Root
 from rayft.graph.storage.write_set import WriteSet
 from rayft.graph.storage.write_set_codec import encode as encode_write_set
@@ -52,23 +52,24 @@ class History:
                 done.append(speculation)
         return done
 
-    def write(self, leader: Replica, *names: str, on_commit: object = None) -> Speculation:
+    def write(self, leader: Replica, *names: str, answers: str = "") -> Speculation:
         """Create a node for each name and link them, in one batch of one transaction."""
-        assert leader.allocator is not None
+        assert leader.database.ids is not None
         count = len(names)
-        first = leader.allocator.nodes(count)
+        first = leader.database.ids.nodes(count)
         nodes = np.arange(first, first + count)
         write_set = WriteSet()
         write_set.create_nodes(nodes, ("Name",), {"text": Vector.from_values(list(names))})
         if count > 1:
-            start = leader.allocator.relationships(count - 1)
+            start = leader.database.ids.relationships(count - 1)
             links = np.arange(start, start + count - 1)
             write_set.create_relationships(links, "NEXT", nodes[:-1], nodes[1:], {})
-        leader.head.apply(write_set)
+        leader.database.head.apply(write_set)
         self.ids += 1
         ids = (TransactionId(7, self.ids, 0),)
         payload = log_commands.encode_transactions(ids, [encode_write_set(write_set)])
-        return leader.speculate(payload, ids, on_commit, 0.0)
+        leader.speculate(payload, 0.0, answers, ids)
+        return leader.pending[-1]
 
 
 def led(history: History, term: int = 1) -> Replica:
@@ -84,7 +85,7 @@ def count(root: Root) -> int:
 
 
 def same(*replicas: Replica) -> bool:
-    found = {(digest(r.view()), r.outcomes.encode(), r.cluster_id) for r in replicas}
+    found = {(digest(r.database.view()), r.outcomes.encode(), r.cluster_id) for r in replicas}
     return len(found) == 1
 
 
@@ -103,9 +104,9 @@ def test_a_follower_ends_where_the_leader_does() -> None:
         history.commit(history.write(leader, *names))
     assert len(history.feed(leader)) == 3
     assert history.feed(follower) == []
-    assert count(follower.view()) == 4
+    assert count(follower.database.view()) == 4
     assert same(leader, follower)
-    assert digest(leader.head) == digest(follower.head)
+    assert digest(leader.database.head) == digest(follower.database.head)
     assert follower.outcomes.find(7, 2) == 3
 
 
@@ -125,13 +126,13 @@ def test_a_view_never_changes_afterwards() -> None:
     leader, follower = led(history), Replica()
     history.commit(history.write(leader, "a"))
     history.feed(follower)
-    early = follower.view()
+    early = follower.database.view()
     before = digest(early)
     history.commit(history.write(leader, "b"))
     history.feed(follower)
     assert digest(early) == before
-    assert count(follower.view()) == 2
-    assert follower.view() is follower.view()
+    assert count(follower.database.view()) == 2
+    assert follower.database.view() is follower.database.view()
 
 
 def test_the_cluster_is_named_once_and_for_all() -> None:
@@ -140,7 +141,7 @@ def test_the_cluster_is_named_once_and_for_all() -> None:
     for name in (CLUSTER, "f" * 32):
         payload = log_commands.encode_cluster(name)
         history.append(log_commands.split(payload))
-        leader.speculate(payload, (), [], 0.0)
+        leader.speculate(payload, 0.0)
     history.feed(leader)
     history.feed(follower)
     assert leader.cluster_id == follower.cluster_id == CLUSTER
@@ -152,16 +153,16 @@ def test_the_cluster_is_named_once_and_for_all() -> None:
 def test_readers_see_a_write_only_when_it_is_committed() -> None:
     history = History()
     leader = led(history)
-    first = history.write(leader, "a", on_commit="first")
-    second = history.write(leader, "b", on_commit="second")
-    assert (count(leader.view()), count(leader.head)) == (0, 2)
+    first = history.write(leader, "a", answers="first")
+    second = history.write(leader, "b", answers="second")
+    assert (count(leader.database.view()), count(leader.database.head)) == (0, 2)
     history.commit(first)
-    assert [s.on_commit for s in history.feed(leader)] == ["first"]
-    assert count(leader.view()) == 1
-    assert leader.view_version == first.version
+    assert [s.answers for s in history.feed(leader)] == ["first"]
+    assert count(leader.database.view()) == 1
+    assert leader.database.view_version == first.version
     history.commit(second)
     assert history.feed(leader) == [second]
-    assert count(leader.view()) == 2
+    assert count(leader.database.view()) == 2
     assert not leader.pending
 
 
@@ -173,12 +174,12 @@ def test_what_was_taken_back_leaves_no_trace() -> None:
     history.write(leader, "d")
     leader.take_back(taken.version)
     assert [s.version for s in leader.pending] == [kept.version]
-    assert count(leader.head) == 1
+    assert count(leader.database.head) == 1
     history.commit(kept)
     history.commit(history.write(leader, "e"))
     history.feed(leader)
     history.feed(follower)
-    assert count(follower.view()) == 2
+    assert count(follower.database.view()) == 2
     assert same(leader, follower)
     assert leader.outcomes.find(7, 2) is None
 
@@ -188,10 +189,10 @@ def test_all_may_be_taken_back() -> None:
     leader = led(history)
     history.commit(history.write(leader, "a"))
     history.feed(leader)
-    before = digest(leader.view())
+    before = digest(leader.database.view())
     taken = history.write(leader, "b")
     leader.take_back(taken.version)
-    assert digest(leader.head) == digest(leader.view()) == before
+    assert digest(leader.database.head) == digest(leader.database.view()) == before
     assert not leader.pending
 
 
@@ -210,7 +211,8 @@ def test_a_batch_without_effect_is_an_entry_all_the_same() -> None:
     ids = (TransactionId(7, 1, 0),)
     for identities in (ids, ()):
         payload = log_commands.encode_transactions(identities, [])
-        history.commit(leader.speculate(payload, identities, [], 0.0))
+        leader.speculate(payload, 0.0, [], identities)
+        history.commit(leader.pending[-1])
     assert len(history.feed(leader)) == 2
     history.feed(follower)
     assert same(leader, follower)
@@ -227,13 +229,13 @@ def test_what_was_dropped_is_applied_from_the_log_if_it_was_committed() -> None:
     history.commit(done)
     history.feed(old)
     assert old.follow() == [first, second]
-    assert count(old.view()) == count(old.head) == 1
-    assert (old.leading_term, old.allocator, list(old.pending)) == (0, None, [])
+    assert count(old.database.view()) == count(old.database.head) == 1
+    assert (old.leading_term, old.database.ids, list(old.pending)) == (0, None, [])
     history.commit(first)  # it had reached a majority
     history.noop(2)
     assert history.feed(old) == []
     history.feed(follower)
-    assert count(old.view()) == 2
+    assert count(old.database.view()) == 2
     assert same(old, follower)
     assert old.outcomes.find(7, 2) == 3
     assert old.outcomes.find(7, 3) is None
@@ -262,7 +264,7 @@ def test_an_old_leader_may_lead_again() -> None:
     history.commit(kept)
     assert history.feed(server) == [kept]
     history.feed(follower)
-    assert count(follower.view()) == 1
+    assert count(follower.database.view()) == 1
     assert same(server, follower)
 
 
@@ -278,7 +280,7 @@ def test_a_new_leader_gives_no_id_twice() -> None:
     history.feed(new)
     old.follow()
     history.feed(old)
-    assert count(old.view()) == 5
+    assert count(old.database.view()) == 5
     assert same(old, new)
 
 
@@ -287,9 +289,9 @@ def test_follow_without_leadership_changes_nothing() -> None:
     led(history)
     follower = Replica()
     history.feed(follower)
-    head = follower.head
+    head = follower.database.head
     assert follower.follow() == []
-    assert follower.head is head
+    assert follower.database.head is head
 
 
 # --- Large commands -------------------------------------------------------------------------------
@@ -306,7 +308,7 @@ def test_fragments_are_one_command() -> None:
     history.commit(after)
     assert history.feed(leader) == [large, after]
     history.feed(follower)
-    assert count(follower.view()) == 5
+    assert count(follower.database.view()) == 5
     assert same(leader, follower)
 
 
@@ -325,7 +327,7 @@ def test_what_a_lost_leader_left_unfinished_is_forgotten() -> None:
     history.commit(history.write(leader, "small"))
     history.feed(leader)
     history.feed(follower)
-    assert count(follower.view()) == 1
+    assert count(follower.database.view()) == 1
     assert same(leader, follower)
 
 
@@ -342,7 +344,7 @@ def test_leadership_lost_in_the_middle_of_ones_own_large_command() -> None:
         leader.follow()
         history.feed(leader)
         history.feed(follower)
-        assert count(leader.view()) == len(NAMES)
+        assert count(leader.database.view()) == len(NAMES)
         assert same(leader, follower)
 
 
@@ -366,7 +368,7 @@ def restored(replica: Replica) -> Replica:
     assert captured is not None
     meta, root = captured
     twin = Replica()
-    twin.restore(meta, load_root(write_snapshot(root)))
+    twin.restore(meta, read_snapshot(write_snapshot(root)))
     return twin
 
 
@@ -375,7 +377,7 @@ def test_a_replica_restored_from_a_snapshot_goes_on_alike() -> None:
     leader = led(history)
     payload = log_commands.encode_cluster(CLUSTER)
     history.append(log_commands.split(payload))
-    leader.speculate(payload, (), [], 0.0)
+    leader.speculate(payload, 0.0)
     history.commit(history.write(leader, "a", "b"))
     history.write(leader, "not committed")
     history.feed(leader)
@@ -399,10 +401,10 @@ def test_restore_takes_the_place_of_everything() -> None:
     other.commit(other.write(behind, *"xyz"))
     other.feed(behind)
     behind.follow()
-    behind.view()
+    behind.database.view()
     captured = leader.capture()
     assert captured is not None
-    behind.restore(captured[0], load_root(write_snapshot(captured[1])))
+    behind.restore(captured[0], read_snapshot(write_snapshot(captured[1])))
     assert same(leader, behind)
 
 
@@ -459,4 +461,4 @@ def test_whatever_happens_all_replicas_agree(steps: list[str]) -> None:
         history.feed(fresh)
         assert same(leader, follower, fresh)
         leader.follow()
-        assert digest(leader.head) == digest(fresh.head)
+        assert digest(leader.database.head) == digest(fresh.database.head)

@@ -4,17 +4,19 @@ from __future__ import annotations
 
 from dataclasses import replace
 from typing import Any
+from unittest.mock import patch
 
 import pytest
 from machines import GATEWAY, Machines
 
 from rayft.actors import limits
-from rayft.actors.execution.backup import BackupResult
-from rayft.actors.execution.query_service import PendingRequest, QueryService
+from rayft.actors.execution.backup import LogPlace, backup_rows
 from rayft.actors.raft.messages import EntryKind
 from rayft.actors.raft.ready import RefusalReason
+from rayft.actors.rpc.dialects import DIALECTS
 from rayft.actors.rpc.replies import Reply, Status
-from rayft.actors.rpc.requests import Backup, Begin, Commit, Pull, Request, Restore, Run
+from rayft.actors.rpc.requests import Backup, Commit, Pull, Request, Restore
+from rayft.actors.state_machine import commands
 from rayft.actors.state_machine import restore as restore_module
 from rayft.actors.state_machine.log_commands import RestorePart, decode, encode_restore, join
 from rayft.actors.state_machine.restore_parts import RestoreParts
@@ -44,10 +46,10 @@ def backup_of(nodes: int, changes: ChangeLog | None = None) -> tuple[bytes, byte
     source.lead(1)
     source.done(source.write("CREATE INDEX FOR (n:Old) ON (n.x)"))
     source.done(source.write(f"UNWIND range(1, {nodes}) AS x CREATE (:Old {{x: x}})"))
-    root = source.leader.machine.replica.view()
+    root = source.leader.machine.replica.database.view()
     root.changes = changes or root.changes
-    result = BackupResult(root, 9, 2, CLUSTER, "2024-02-29T12:00:00Z")
-    data = b"".join(row for _, columns in result.chunks() for row in columns[0])
+    result = backup_rows(root, LogPlace(9, 2, CLUSTER), "2024-02-29T12:00:00Z")
+    data = b"".join(row for _, columns in result for row in columns[0])
     return data, digest(root)
 
 
@@ -60,9 +62,7 @@ class Client:
 
     def send(self, verb: str, **parameters: Any) -> Request:
         request = self.machines.request(Restore, f"RESTORE DATABASE {verb}", parameters=parameters)
-        item = PendingRequest(GATEWAY, request, self.machines.now + 600.0, self.machines.now)
-        QueryService.decode(item)
-        self.machines.leader.machine.submit_restore([item])
+        self.machines.submit(request)
         return request
 
     def ask(self, verb: str, **parameters: Any) -> Reply:
@@ -91,7 +91,7 @@ class Client:
 
 
 def digests(machines: Machines) -> set[bytes]:
-    return {digest(server.machine.replica.view()) for server in machines.servers.values()}
+    return {digest(server.machine.replica.database.view()) for server in machines.servers.values()}
 
 
 def said(reply: Reply) -> str:
@@ -160,12 +160,8 @@ def test_a_part_of_many_entries_is_answered_once(
 
 def test_an_open_transaction_conflicts(machines: Machines) -> None:
     machines.done(machines.write("CREATE (:Mine)"))
-    begin = machines.request(Begin)
-    machines.leader.machine.submit_local_reads(
-        [PendingRequest(GATEWAY, begin, machines.now + 60, 0.0)]
-    )
-    run = machines.request(Run, "CREATE (:Late)", transaction=begin.id)
-    machines.leader.service.run_inside(PendingRequest(GATEWAY, run, machines.now + 60, 0.0))
+    begin = machines.begin()
+    machines.run(begin, "CREATE (:Late)")
     data, found = backup_of(10)
     assert Client(machines).restore(data, replace=True).status is Status.DONE
     commit = machines.request(Commit, transaction=begin.id)
@@ -225,11 +221,11 @@ def test_a_damaged_backup(machines: Machines, place: float) -> None:
 
 def test_another_graph_than_the_head_says(machines: Machines) -> None:
     """Sound by its checksums: made by somebody with a bug, or a purpose."""
-    root = Machines(1).leader.machine.replica.view()
-    result = BackupResult(root, 9, 2, CLUSTER, "2024-02-29T12:00:00Z")
-    head = replace(result._head(), digest="00" * 16)
-    result._head = lambda: head  # type: ignore[method-assign]
-    data = b"".join(row for _, columns in result.chunks() for row in columns[0])
+    root = Machines(1).leader.machine.replica.database.view()
+    result = backup_rows(root, LogPlace(9, 2, CLUSTER), "2024-02-29T12:00:00Z")
+    with patch("rayft.actors.execution.backup.digest", return_value=bytes(16)):
+        result = list(result)
+    data = b"".join(row for _, columns in result for row in columns[0])
     assert "digests differ" in said(Client(machines).restore(data))
 
 
@@ -389,8 +385,7 @@ def test_a_request_of_another_term_is_not_the_leaders(machines: Machines) -> Non
         Restore, "RESTORE DATABASE BEGIN", parameters={"size": 9, "replace": False}
     )
     request.term = machines.term + 1
-    item = PendingRequest(GATEWAY, request, machines.now + 600.0, machines.now)
-    machines.leader.machine.submit_restore([item])
+    machines.submit(request)
     machines.settle()
     assert machines.leader.take()[request.id].status is Status.NOT_LEADER
     waiting = client.send("BEGIN", size=9, replace=False)
@@ -401,7 +396,7 @@ def test_a_request_of_another_term_is_not_the_leaders(machines: Machines) -> Non
 def test_no_more_requests_wait_than_a_few(
     machines: Machines, monkeypatch: pytest.MonkeyPatch
 ) -> None:
-    monkeypatch.setattr(restore_module, "WAITING_MAX", 2)
+    monkeypatch.setattr(commands, "WAITING_MAX", 2)
     client = Client(machines)
     requests = [client.send("BEGIN", size=9, replace=False) for _ in range(4)]
     statuses = {reply.id: reply.status for reply in machines.leader.take().values()}
@@ -426,20 +421,18 @@ def test_a_server_from_a_snapshot_gathers_what_comes_after(machines: Machines) -
 def test_a_backup_in_rows_is_a_file(machines: Machines) -> None:
     machines.done(machines.write("UNWIND range(1, 5000) AS x CREATE (:N {x: x, t: toString(x)})"))
     request = machines.request(Backup, read_only=True, rows=-1)
-    item = PendingRequest(GATEWAY, request, machines.now + 60, machines.now)
-    machines.leader.machine.submit_local_reads([item])
+    machines.submit(request)
     reply = machines.leader.take()[request.id]
     rows = reply.body
     while reply.status is Status.PARTIAL:
         more = machines.request(Pull, cursor=request.id, rows=-1)
-        pull = PendingRequest(GATEWAY, more, machines.now + 60, machines.now)
-        reply = machines.leader.service.pull(pull)
+        reply = machines.leader.ask(more)
         rows += reply.body
     assert reply.status is Status.DONE
-    parts = [row[0] for row in decode_records(rows, item.dialect)]
+    parts = [row[0] for row in decode_records(rows, DIALECTS[0])]
     read, size = read_parts(parts)
     head, root = read_backup(FileReader(read, size, MAGIC))
-    assert digest(root) == digest(machines.leader.machine.replica.view())
+    assert digest(root) == digest(machines.leader.machine.replica.database.view())
     replica = machines.leader.machine.replica
     assert (head.index, head.term) == (replica.applied_index, replica.applied_term)
     assert (head.cluster_id, head.nodes, head.relationships) == (CLUSTER, 5000, 0)

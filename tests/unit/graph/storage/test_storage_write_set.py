@@ -20,8 +20,9 @@ from rayft.graph.limits import NAME_BYTES_MAX
 from rayft.graph.storage import write_set as write_set_module
 from rayft.graph.storage import write_set_codec
 from rayft.graph.storage.schema import ConstraintSpec, IndexSpec
-from rayft.graph.storage.write_set import CreateNodes, Footprint, SetNodeProperty, WriteSet
+from rayft.graph.storage.write_set import CreateNodes, SetNodeProperty, WriteSet
 from rayft.graph.storage.write_set_codec import VERSION, Reader, decode, encode, write_vector
+from rayft.graph.storage.writes.conflict_keys import conflict_keys, opposite
 from rayft.graph.values.vector import Kind, Vector
 
 
@@ -166,24 +167,24 @@ def test_touched_entities_are_the_existing_ones() -> None:
     assert footprint.nodes.tolist() == [0, 5, 2**47]
     assert footprint.relationships.tolist() == [2**33]
     assert footprint.attached.tolist() == [2**40]
-    assert WriteSet().footprint().size == 0
+    assert not any(map(len, WriteSet().footprint()))
 
 
-def joined(source: int, target: int, *, merged: bool = False, new: int = 0) -> Footprint:
-    """Of a transaction that creates a relationship, and perhaps one of the nodes."""
+def joined(source: int, target: int, *, merged: bool = False, new: int = 0) -> WriteSet:
+    """A transaction that creates a relationship, and perhaps one of the nodes."""
     write_set = WriteSet()
     if new:
         write_set.create_nodes([new], (), {})
     write_set.create_relationships([1], "R", [source], [target], {})
     if merged:
         write_set.note_merged()
-    return write_set.footprint()
+    return write_set
 
 
-def deleted(node: int) -> Footprint:
+def deleted(node: int) -> WriteSet:
     write_set = WriteSet()
     write_set.delete_nodes([node])
-    return write_set.footprint()
+    return write_set
 
 
 @pytest.mark.parametrize("few", [0, 100])
@@ -202,10 +203,14 @@ def deleted(node: int) -> Footprint:
     ],
 )
 def test_what_only_one_of_two_transactions_may_do(
-    one: Footprint, other: Footprint, conflict: bool, few: int, monkeypatch: pytest.MonkeyPatch
+    one: WriteSet, other: WriteSet, conflict: bool, few: int, monkeypatch: pytest.MonkeyPatch
 ) -> None:
-    monkeypatch.setattr("rayft.graph.storage.write_set.FEW_IDS", few)
-    assert one.conflicts(other) is other.conflicts(one) is conflict
+    small = set(conflict_keys(one))
+    monkeypatch.setattr("rayft.graph.storage.writes.conflict_keys.SET_KEYS_MAX", few)
+    mine, theirs = ({int(key) for key in conflict_keys(both)} for both in (one, other))
+    assert mine == small, "arrays have the same keys as sets"
+    assert any(opposite(key) in theirs for key in mine) is conflict
+    assert any(opposite(key) in mine for key in theirs) is conflict
 
 
 def test_empty_operations_are_left_out() -> None:

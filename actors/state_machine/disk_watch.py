@@ -1,11 +1,6 @@
-"""What makes a server refuse writes before it is too late: too many of them, or too little disk.
+"""Room on the disks: the leader refuses writes before a majority runs out of it.
 
-*Backlog.* Writes that gateways have sent and that are not executed yet are bounded, by number and
-by bytes. Beyond it they are refused at once, with an error that drivers take for "try again", in
-the thread that takes them from gateways: neither the state machine nor the server loop, and so no
-heartbeat, has any work with them.
-
-*Disk.* A log that cannot be written ends the process; nothing acknowledged is lost, but a cluster
+A log that cannot be written ends the process; nothing acknowledged is lost, but a cluster
 whose disks all fill up would be down. So a leader refuses writes while its own disk has less than
 ``limits.DISK_FREE_BYTES_MIN`` left, or while so many voters have told it the same of theirs that
 those with room are no majority. Reads go on, and writes do as soon as there is room again. Every
@@ -15,68 +10,23 @@ soon as another one has said that it has some.
 
 from __future__ import annotations
 
-from collections.abc import Callable, Collection, Iterable
+from collections.abc import Callable, Collection
 from dataclasses import dataclass
 
 import structlog
 
 from rayft.actors import limits
-from rayft.actors.execution.query_service import PendingRequest
 from rayft.actors.rpc.peer_messages import DiskRoom
 
-__all__ = ["DISK_NEARLY_FULL", "Backlog", "DiskWatch", "full_text"]
+__all__ = ["DiskWatch", "full_text"]
 
 log = structlog.get_logger()
 
-# Of Neo4j's codes for exhausted resources; retryable.
-DISK_NEARLY_FULL = "Neo.TransientError.General.MemoryPoolOutOfMemoryError"
 # How long a server's word about its disk counts; it is said twice a second.
 HEARD_SECONDS = 6.0
 # Writes are taken again when this much more than the minimum is free, or they would come and go.
 ROOM_PART = 1.25
 _MIB = 2**20
-
-
-class Backlog:
-    """Writes between a gateway and their execution. Each counter has one thread that writes it."""
-
-    def __init__(self) -> None:
-        self._offered = self._offered_bytes = 0  # the dispatcher's
-        self._taken = self._taken_bytes = 0  # the state machine's
-
-    @property
-    def count(self) -> int:
-        return self._offered - self._taken
-
-    @property
-    def bytes(self) -> int:
-        return self._offered_bytes - self._taken_bytes
-
-    def offer(self, item: PendingRequest) -> bool:
-        """Count one more write; False if it must be refused."""
-        size = _size(item)
-        if self.count >= limits.WAITING_WRITES_MAX:
-            return False
-        if self.bytes and self.bytes + size > limits.WAITING_WRITES_BYTES_MAX:
-            return False
-        self._offered += 1
-        self._offered_bytes += size
-        return True
-
-    def take(self, items: Iterable[PendingRequest]) -> None:
-        """These are being executed, or have been refused."""
-        for item in items:
-            self._taken += 1
-            self._taken_bytes += _size(item)
-
-    def take_back(self, item: PendingRequest) -> None:
-        """It waits once more. In the thread that takes."""
-        self._taken -= 1
-        self._taken_bytes -= _size(item)
-
-
-def _size(item: PendingRequest) -> int:
-    return int(item.request.size)
 
 
 @dataclass(slots=True)

@@ -1,0 +1,84 @@
+"""What recent transactions have written, to find conflicts at COMMIT.
+
+``graph/storage/writes/conflict_keys.py`` defines which writes conflict. Each key of a small
+transaction is looked up in one dictionary, however many transactions were committed meanwhile.
+"""
+
+from __future__ import annotations
+
+from collections import deque
+from itertools import takewhile
+
+import numpy as np
+
+from rayft.actors import limits
+from rayft.graph.storage.distinct import among
+from rayft.graph.storage.writes.conflict_keys import ConflictKeys, opposite
+from rayft.graph.values.vector import IntArray
+
+__all__ = ["ConflictLog"]
+
+
+class ConflictLog:
+    """Conflict keys by the version of the database that wrote them.
+
+    The state machine's thread changes it. Other threads may call ``conflict`` with a set of keys.
+    """
+
+    def __init__(self) -> None:
+        self._recorded: deque[tuple[int, ConflictKeys]] = deque()  # by ascending version
+        self._size = 0
+        self._latest: dict[int, int] = {}  # the last version of each key that came in a set
+        self._arrays: tuple[tuple[int, IntArray], ...] = ()
+        self._horizon = 0  # what was written up to this version is forgotten
+
+    def record(self, version: int, keys: ConflictKeys) -> None:
+        """Note the keys of a write set that is part of ``version``."""
+        if not len(keys):
+            return
+        self._recorded.append((version, keys))
+        self._size += len(keys)
+        if isinstance(keys, set):
+            self._latest.update(dict.fromkeys(keys, version))
+        else:
+            self._arrays += ((version, keys),)
+        while self._size > limits.TOUCHED_IDS_MAX:
+            self.forget(self._recorded[0][0])
+
+    def forget(self, version: int) -> None:
+        """Forget versions up to this one. Transactions that began before it will conflict."""
+        self._horizon = max(self._horizon, version)
+        while self._recorded and self._recorded[0][0] <= version:
+            _, keys = self._recorded.popleft()
+            self._size -= len(keys)
+            if not isinstance(keys, set):
+                self._arrays = self._arrays[1:]
+                continue
+            for key in keys:
+                if self._latest.get(key, version + 1) <= version:
+                    del self._latest[key]
+
+    def reaches(self, since: int) -> bool:
+        """Whether all that was written after version ``since`` is known."""
+        return since >= self._horizon
+
+    def conflict(self, since: int, keys: ConflictKeys) -> bool:
+        """Whether a version after ``since`` conflicts with these keys, or may do so."""
+        if not self.reaches(since):
+            return True
+        if not isinstance(keys, set):
+            later = takewhile(lambda pair: pair[0] > since, reversed(self._recorded))
+            theirs = [_as_array(found) for _, found in later]
+            return bool(theirs) and _meet(np.concatenate(theirs), keys)
+        for key in keys:
+            if self._latest.get(opposite(key), 0) > since:
+                return True
+        return any(v > since and _meet(_as_array(keys), found) for v, found in self._arrays)
+
+
+def _as_array(keys: ConflictKeys) -> IntArray:
+    return np.fromiter(keys, np.int64, len(keys)) if isinstance(keys, set) else keys
+
+
+def _meet(keys: IntArray, ascending: IntArray) -> bool:
+    return bool(among(opposite(keys), ascending).any())

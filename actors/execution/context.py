@@ -1,0 +1,105 @@
+"""A request on its way through a server, and the transaction that it belongs to."""
+
+from __future__ import annotations
+
+import threading
+from collections.abc import Callable
+from dataclasses import dataclass, field
+from enum import Enum
+from typing import Any
+
+from rayft.actors.execution.database import Database, View
+from rayft.actors.execution.recording import Recording
+from rayft.actors.rpc.replies import Reply, Status
+from rayft.actors.rpc.requests import Request, Statement
+from rayft.graph.engine import Prepared, Result, Transaction
+from rayft.graph.errors import GraphError
+from rayft.graph.rights import Right
+
+__all__ = ["OpenTransaction", "RequestContext", "Stage"]
+
+
+class Stage(Enum):
+    """How far a transaction has come. The values are those of SHOW TRANSACTIONS."""
+
+    WAITING = "Blocked"  # for a majority, a log index, a lock, or its turn
+    RUNNING = "Running"
+    EXECUTED = "Closing"  # its changes are on their way to the other servers, or there
+
+
+@dataclass(slots=True, eq=False)
+class OpenTransaction:
+    """A client's transaction, from its first request until its end is answered.
+
+    An autocommit transaction has one statement, and ends with the last row of its result.
+    """
+
+    gateway: int
+    request: Request  # the one that began it, whose id is the transaction's
+    database: Database
+    began_at: float
+    deadline: float
+    used_at: float
+    autocommit: bool = True
+    may_write: bool = False  # it is explicit, and has write access
+    idempotency_key: bytes = b""
+    stage: Stage = Stage.WAITING
+    running: Request | None = None  # its request that is not answered yet
+    # Makes the error for its client once it is aborted. Any thread may set it.
+    aborted: Callable[[], GraphError] | None = None
+    view: View | None = None  # the state that it reads
+    work: Transaction | None = None  # runs its statements, and holds their writes
+    recording: Recording | None = None  # if it is serializable
+    statements: int = 0  # that were answered
+    locked_steps: int = 0  # of its write set, for which it has taken locks
+    unwritten: bool = False  # its gateway was told that there is nothing to commit
+    rights: set[Right] = field(default_factory=set)  # that it has used; COMMIT checks them again
+    cursors: set[int] = field(default_factory=set)
+    mutex: threading.Lock = field(default_factory=threading.Lock)  # held while a statement runs
+
+    def needs_log(self) -> bool:
+        """Whether committing it may take a log entry."""
+        if not self.may_write:
+            return self.autocommit
+        work = self.work
+        return work is None or bool(self.idempotency_key) or not work.write_set.empty
+
+    def is_aborted(self) -> bool:
+        """Whether it was aborted in time."""
+        return self.aborted is not None and self.stage is not Stage.EXECUTED
+
+    def check_not_aborted(self) -> None:
+        if self.aborted is not None and self.stage is not Stage.EXECUTED:
+            raise self.aborted()
+
+
+@dataclass(slots=True, eq=False)
+class RequestContext:
+    """Who asks (``gateway``, ``request.login``), for what, in which database, and until when.
+
+    Times are seconds of ``Runtime.clock``.
+    """
+
+    gateway: int
+    request: Any  # a ``Request``; the code that gets the context knows which kind
+    database: Database
+    received: float
+    deadline: float
+    transaction: OpenTransaction | None = None
+    prepared: Prepared | None = None
+    parameters: dict[str, Any] = field(default_factory=dict)
+    # Goes on with a request that has waited for a view (``reading.py``), in any thread.
+    on_view: Callable[[RequestContext, View], None] | None = None
+    # Of one batch of CALL { } IN TRANSACTIONS: gets the reply in place of the client, and then
+    # finds the batch's result in ``result``.
+    on_reply: Callable[[RequestContext, Reply], None] | None = None
+    result: Result | None = None
+
+    @property
+    def statement(self) -> Statement:
+        statement: Statement = self.request.statement
+        return statement
+
+    def reply(self, status: Status = Status.DONE, index: int = 0, body: bytes = b"") -> Reply:
+        """Make a reply to this request."""
+        return Reply(self.request.id, status, index, body=body)

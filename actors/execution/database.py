@@ -1,0 +1,85 @@
+"""A database: one graph, and all that belongs to it on a server.
+
+Writes are applied to the *head*. Readers get a *view*, which has committed entries only and never
+changes. On a follower both have the same contents, and a view is forked off when a reader asks. On
+the leader the head runs ahead: each batch of writes makes a new *version*, which becomes the view
+when its log entry is committed.
+"""
+
+from __future__ import annotations
+
+from dataclasses import dataclass
+
+from rayft.actors.execution.conflicts import ConflictLog
+from rayft.actors.execution.write_locks import WriteLocks
+from rayft.graph.engine import Engine
+from rayft.graph.storage.store import IdAllocator, Root
+from rayft.graph.storage.write_set import WriteSet
+
+__all__ = ["DEFAULT_DATABASE", "Database", "View"]
+
+DEFAULT_DATABASE = "neo4j"
+
+
+@dataclass(frozen=True, slots=True)
+class View:
+    """The committed graph as of log index ``index``. Any thread may read it."""
+
+    root: Root
+    index: int
+    # The other fields are set on a leader only.
+    term: int = 0
+    version: int = 0
+    ids: IdAllocator | None = None
+
+
+class Database:
+    """The state machine's thread changes a database.
+
+    Other threads use ``leader_view``, ``engine`` and ``locks``, and look up ``conflicts``.
+    """
+
+    engine: Engine  # holds the plans; ``Executor.set_functions`` makes it
+
+    def __init__(self, name: str = DEFAULT_DATABASE) -> None:
+        self.name = name
+        self.head = Root.empty()
+        self.version = 0  # of the head
+        self.view_version = 0
+        self.leader_view: View | None = None  # the newest view, while this server leads
+        self.ids: IdAllocator | None = None  # while this server leads
+        self.conflicts = ConflictLog()
+        self.locks = WriteLocks()
+        self._view: Root | None = None
+
+    def view(self) -> Root:
+        """The root of the committed graph."""
+        if self._view is None:
+            self._view = self.head.fork()
+        return self._view
+
+    def apply(self, write_set: WriteSet, encoded: bytes) -> None:
+        """Apply a write set to the head, and enter it into the change log."""
+        self.head.apply(write_set)
+        self.head.changes = self.head.changes.applied(write_set, encoded)
+
+    def show_head(self) -> None:
+        """Note that all of the head is committed."""
+        self._view = None
+
+    def show(self, root: Root, version: int) -> None:
+        """Note that a version which this leader has made is committed."""
+        self._view, self.view_version = root, version
+
+    def lead(self) -> None:
+        """Begin to execute writes. Transactions of an earlier leadership conflict with all."""
+        self.version += 1
+        self.conflicts.forget(self.version)
+        self.show(self.head.fork(), self.version)
+        self.ids = IdAllocator(self.head.next_node_id, self.head.next_relationship_id)
+
+    def follow(self) -> None:
+        """Stop executing writes, and drop those that are not committed."""
+        if self.version != self.view_version:
+            self.head, self.view_version = self.view().fork(), self.version
+        self.leader_view = self.ids = None

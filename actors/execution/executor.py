@@ -1,0 +1,404 @@
+"""Runs the statements of transactions, and sends the replies. It knows nothing of Raft.
+
+A transaction reads one view of its database. Its writes stay its own until COMMIT hands them to the
+state machine's writer. Every statement takes the same way (``_run``): it is tried in the short
+lane, and moves to a reader thread if the engine finds that it is not small.
+
+The client has seen nothing of a transaction before its first statement is answered. So that
+statement runs on the newest view, and may run again: if another open transaction has written the
+same entities, it waits for that one's locks, and then begins anew. Transactions of one statement,
+which is what drivers mostly send, queue in this way instead of failing at COMMIT.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Callable, Mapping, Sequence
+from dataclasses import replace
+from functools import partial
+from typing import Any
+
+from rayft.actors import limits
+from rayft.actors.auth.users import Users
+from rayft.actors.execution.context import OpenTransaction, RequestContext, Stage
+from rayft.actors.execution.database import Database, View
+from rayft.actors.execution.engine_factory import NewEngine, library_engine
+from rayft.actors.execution.failures import failure, for_client, rows_lost, terminated
+from rayft.actors.execution.open_transactions import OpenTransactions
+from rayft.actors.execution.query_settings import DEFAULT_QUERIES, QuerySettings
+from rayft.actors.execution.recording import Recording
+from rayft.actors.execution.results import Cursor
+from rayft.actors.execution.rights import Guard, rights_for
+from rayft.actors.execution.runtime import Runtime, Task
+from rayft.actors.execution.scheduler import Replies, Scheduler
+from rayft.actors.rpc.dialects import DIALECTS
+from rayft.actors.rpc.replies import Reply, Status
+from rayft.actors.rpc.requests import Begin, Commit, Discard, ReadPart, Rollback
+from rayft.bolt.records import decode_parameters
+from rayft.graph.cypher.runtime.budget import TERMINATED, QueryLimits
+from rayft.graph.engine import BatchOutcome, Engine, Prepared, Result, Transaction, run_batch
+from rayft.graph.errors import GraphError
+from rayft.graph.rights import Right
+from rayft.graph.storage.store import Root
+from rayft.graph.storage.write_set import WriteSet
+from rayft.graph.storage.writes.conflict_keys import conflict_keys, is_exclusive
+
+__all__ = ["Executor"]
+
+_SUCCESSES = (Status.DONE, Status.MORE, Status.PARTIAL)
+
+
+class Executor:
+    """Thread-safe, but ``set_functions``, ``set_users`` and ``run_on_head`` belong to one thread.
+
+    Args:
+        send: takes replies to a gateway.
+        run_short: queues a task in the short lane (``scheduler.py``).
+        new_engine: makes an engine, anew whenever users have registered functions.
+    """
+
+    def __init__(
+        self,
+        runtime: Runtime,
+        send: Callable[[int, list[Reply]], None],
+        run_short: Callable[[Task], None],
+        settings: QuerySettings = DEFAULT_QUERIES,
+        new_engine: NewEngine = Engine,
+    ) -> None:
+        self.runtime = runtime
+        self.settings = settings
+        self.guard = Guard()
+        self.transactions = OpenTransactions(send)
+        self.scheduler = Scheduler(run_short, runtime.run_reads, self.reply_all)
+        self._send = send
+        self._new_engine = new_engine
+
+    def set_functions(
+        self, database: Database, functions: Mapping[str, bytes], language: int
+    ) -> None:
+        """Give a database a new engine. Prepared statements keep the functions that they have."""
+        engine = library_engine(functions, self.settings, self.surroundings, self._new_engine)
+        # Under the default of 5, a query that names no version may use both.
+        engine.default_version = "" if language == 5 else str(language)
+        database.engine = engine
+
+    def set_users(self, users: Users, index: int) -> None:
+        """Take the users as of a log index, and abort the transactions of logins that are over."""
+        changed = users is not self.guard.users
+        self.guard.set_users(users, index)
+        for transaction in self.transactions.all() if changed else ():
+            if self.guard.is_over(transaction.request.login):
+                self.transactions.abort(transaction, terminated)
+
+    # ----------------------------------------------------------------- statements
+
+    def prepare(self, context: RequestContext) -> Prepared:
+        """Parse a request's statement, check its user's rights, and decode its parameters.
+
+        Raises ``GraphError`` or ``BoltError``.
+        """
+        statement = context.statement
+        prepared = context.database.engine.prepare(statement.query)
+        for right, procedure in rights_for(prepared).items():
+            self._authorize(context.transaction, context.request.login, right, procedure)
+        context.prepared, context.parameters = prepared, self.parameters(context)
+        return prepared
+
+    @staticmethod
+    def parameters(context: RequestContext) -> dict[str, Any]:
+        """The parameters of a request's statement. Raises ``BoltError``."""
+        statement = context.statement
+        if not statement.parameters:
+            return {}
+        return decode_parameters(statement.parameters, DIALECTS[statement.dialect])
+
+    def begin(self, context: RequestContext, view: View) -> None:
+        """Begin a request's transaction on a view, and run its statement if it has one."""
+        transaction = context.transaction
+        assert transaction is not None, "the dispatcher has opened it"
+        if transaction.may_write and (not view.term or view.term != context.request.term):
+            self.reply(context, context.reply(Status.NOT_LEADER, view.term))
+            return
+        transaction.view = view
+        self.run(context)
+
+    def run(self, context: RequestContext) -> None:
+        """Run a request's statement in its open transaction, and answer."""
+        self.scheduler.short(self._run_short, context)
+
+    def _run_short(self, context: RequestContext) -> Reply | None:
+        request = context.request
+        if request.size <= limits.SHORT_REQUEST_BYTES_MAX:
+            reply = self._run(context, short=True)
+            if reply is None or reply.status is not Status.DECLINED:
+                return reply
+        if type(request) is Begin and request.only_if_small:
+            return context.reply(Status.DECLINED)
+        self.scheduler.long(self._run, context)
+        return None
+
+    def _run(self, context: RequestContext, *, short: bool = False) -> Reply | None:
+        """The reply; DECLINED if the statement is not ``short``; None if it is to run again."""
+        transaction = context.transaction
+        assert transaction is not None, "the dispatcher has found it"
+        try:
+            with transaction.mutex:
+                work = transaction.work
+                if not transaction.statements and (work is None or transaction.may_write):
+                    work = self._start(transaction)
+                transaction.check_not_aborted()
+                assert work is not None and transaction.view is not None, "it is not closed"
+                transaction.stage = Stage.RUNNING
+                if context.statement is None:
+                    return context.reply(Status.DONE, transaction.view.index)
+                result = self._execute(context, transaction, work, short)
+                if result is None:
+                    return context.reply(Status.DECLINED)
+                if transaction.may_write and not self._lock(context, transaction, work.write_set):
+                    return None
+                transaction.statements += 1
+                by_row = partial(self._by_row, context) if transaction.autocommit else None
+                return self.answer(Cursor(context, result, transaction.view.index, by_row), context)
+        except Exception as error:
+            return _failed(context, error)
+
+    def _start(self, transaction: OpenTransaction) -> Transaction:
+        """Give a transaction that has shown its client nothing a fresh state to work on."""
+        database, view, runtime = transaction.database, transaction.view, self.runtime
+        assert view is not None, "the transaction has begun"
+        query_limits = self.limits_of(transaction)
+        if not transaction.may_write:
+            work = self.reader(
+                database, view.root, query_limits, explicit=not transaction.autocommit
+            )
+            transaction.work = work
+            return work
+        newest = database.leader_view
+        if newest is not None and newest.term == view.term:
+            view = transaction.view = newest
+        assert view.ids is not None and isinstance(transaction.request, Begin), "a leader's view"
+        if transaction.request.serializable:
+            recording = Recording(database.engine, view.ids, query_limits, runtime.now, runtime.rng)
+            transaction.recording, work = recording, recording.begin(view.root.fork())
+        else:
+            work = Transaction(
+                database.engine,
+                view.root.fork(),
+                view.ids,
+                now=runtime.now(),
+                random=runtime.rng,
+                limits=query_limits,
+                explicit=True,
+                clock=runtime.now,
+            )
+        transaction.work, transaction.locked_steps = work, 0
+        return work
+
+    def reader(
+        self, database: Database, root: Root, query_limits: QueryLimits, *, explicit: bool = False
+    ) -> Transaction:
+        """A transaction of the engine that only reads."""
+        runtime = self.runtime
+        return Transaction(
+            database.engine,
+            root,
+            None,
+            now=runtime.now(),
+            random=runtime.rng,
+            read_only=True,
+            limits=query_limits,
+            clock=runtime.now if explicit else None,
+        )
+
+    def _execute(
+        self, context: RequestContext, transaction: OpenTransaction, work: Transaction, short: bool
+    ) -> Result | None:
+        prepared, request = context.prepared or self.prepare(context), context.request
+        if not transaction.autocommit and prepared.in_transactions and not prepared.shape.unfold:
+            raise GraphError(
+                "A query with 'CALL { ... } IN TRANSACTIONS' can only be executed in an implicit "
+                "transaction, but tried to execute in an explicit transaction.",
+                code="Neo.DatabaseError.Transaction.TransactionStartFailed",
+            )
+        if (recording := transaction.recording) is not None:
+            return recording.run(work, context.statement, prepared, context.parameters, short)
+        if type(request) is ReadPart:
+            return None if short else work.run(prepared, context.parameters, _part(request))
+        return (work.run_small if short else work.run)(prepared, context.parameters)
+
+    def _by_row(self, context: RequestContext) -> Result:
+        transaction, prepared = context.transaction, context.prepared
+        assert transaction is not None and transaction.view is not None and prepared is not None
+        one_row = replace(self.limits_of(transaction), chunk_rows=1)
+        work = self.reader(context.database, transaction.view.root, one_row)
+        return work.run(prepared, context.parameters, _part(context.request))
+
+    def _lock(
+        self, context: RequestContext, transaction: OpenTransaction, write_set: WriteSet
+    ) -> bool:
+        """Lock what the last statement has written. False if the statement is to run again."""
+        database, view = context.database, transaction.view
+        assert view is not None
+        if transaction.locked_steps:
+            steps = write_set.steps[transaction.locked_steps :]
+            made = set(map(id, steps))
+            written = WriteSet(steps, [step for step in write_set.merged if id(step) in made])
+        else:
+            written = write_set
+        transaction.locked_steps = len(write_set.steps)
+        found = conflict_keys(written)
+        # A statement that writes very much takes no locks: who loses against it runs again.
+        keys = set(filter(is_exclusive, found)) if isinstance(found, set) else set()
+        acquired: set[int] | None = set()
+        if transaction.statements:
+            database.locks.acquire_free(transaction, keys)
+        else:
+            acquired = database.locks.acquire(transaction, keys, partial(self.run, context))
+        if transaction.aborted is not None:  # perhaps before it had the locks
+            database.locks.release(transaction)
+        if acquired is None:
+            transaction.stage = Stage.WAITING
+            return False
+        # The last holder may have committed while the statement ran.
+        outdated = database.leader_view is not view
+        if acquired and outdated and database.conflicts.conflict(view.version, acquired):
+            self.run(context)
+            return False
+        return True
+
+    def run_on_head(self, contexts: Sequence[RequestContext]) -> BatchOutcome:
+        """Run autocommit writes of one database on its head, as if one after the other."""
+        database = contexts[0].database
+        transactions: list[Any] = [context.transaction for context in contexts]
+        for transaction in transactions:
+            transaction.stage = Stage.RUNNING
+
+        def authorize(right: Right, procedure: str) -> None:
+            for transaction in transactions:
+                self.guard.authorize(transaction.request.login, right, procedure)
+
+        # Statements that share a run share these limits. If the run fails, each runs by itself.
+        shared = replace(
+            self.limits_of(min(transactions, key=lambda transaction: transaction.deadline)),
+            cancelled=lambda: any(transaction.aborted for transaction in transactions),
+            authorize=authorize,
+        )
+        statements: list[Any] = [(context.prepared, context.parameters) for context in contexts]
+        return run_batch(
+            database.engine,
+            database.head,
+            database.ids,
+            statements,
+            limits=shared,
+            limits_of=lambda position: self.limits_of(transactions[position]),
+            **self.surroundings(),
+        )
+
+    def limits_of(self, transaction: OpenTransaction) -> QueryLimits:
+        """What the statements of a transaction may use."""
+        return QueryLimits(
+            clock=self.runtime.clock,
+            deadline_s=transaction.deadline,
+            cancelled=transaction.is_aborted,
+            memory_bytes_max=self.settings.bytes_max,
+            authorize=partial(self._authorize, transaction, transaction.request.login),
+        )
+
+    def _authorize(
+        self, transaction: OpenTransaction | None, login: int, right: Right, procedure: str
+    ) -> None:
+        self.guard.authorize(login, right, procedure)
+        if transaction is not None:
+            transaction.rights.add(right)
+
+    def surroundings(self) -> dict[str, Any]:
+        """What a statement sees of the world: the time of day, and random numbers."""
+        return {"now": self.runtime.now(), "random": self.runtime.rng}
+
+    # ----------------------------------------------------------------- results
+
+    def answer(
+        self, cursor: Cursor, context: RequestContext, bytes_max: int = limits.FIRST_REPLY_BYTES_MAX
+    ) -> Reply:
+        """The first reply about a result. The cursor is kept if rows are left."""
+        reply = cursor.first_reply(context.request.id, bytes_max, self.runtime.clock)
+        if not cursor.finished:
+            self.transactions.add_cursor(context.request.id, cursor)
+        return reply
+
+    def answer_write(self, context: RequestContext, result: Result, index: int) -> Reply:
+        """The first reply about an autocommit write that is committed at a log index."""
+        if context.on_reply is not None:
+            context.result = result
+            return context.reply(Status.DONE, index)
+        try:
+            reply = self.answer(Cursor(context, result, index), context, limits.REPLY_BYTES_MAX)
+        except Exception as error:
+            return failure(context.request, rows_lost(for_client(error).message))
+        reply.committed = reply.status is not Status.DONE
+        return reply
+
+    def pull(self, context: RequestContext, cursor: Cursor) -> None:
+        """Answer Pull or Discard."""
+        at_hand = cursor.result.held is not None or type(context.request) is Discard
+        lane = self.scheduler.short if at_hand else self.scheduler.long
+        lane(partial(self._pull, cursor), context)
+
+    def _pull(self, cursor: Cursor, context: RequestContext) -> Reply:
+        request, transaction = context.request, cursor.transaction
+        try:
+            with transaction.mutex:
+                transaction.check_not_aborted()
+                cursor.finished = type(request) is Discard
+                rows = 0 if cursor.finished else request.rows
+                clock = self.runtime.clock
+                reply = cursor.next_reply(request.id, rows, limits.REPLY_BYTES_MAX, clock)
+        except Exception as error:
+            return _failed(context, error)
+        if cursor.finished:
+            self.transactions.remove_cursor(transaction, request.cursor)
+        return reply
+
+    # ----------------------------------------------------------------- replies
+
+    def reply(self, context: RequestContext, reply: Reply) -> None:
+        self.reply_all([(context, reply)])
+
+    def fail(self, context: RequestContext, error: BaseException) -> None:
+        self.reply(context, failure(context.request, error))
+
+    def reply_all(self, replies: Replies) -> None:
+        """Send replies, those to one gateway together, and close the transactions that they end."""
+        by_gateway: dict[int, list[Reply]] = {}
+        now = self.runtime.clock()
+        for context, reply in replies:
+            if context.on_reply is not None:
+                context.on_reply(context, reply)
+                continue
+            transaction = context.transaction
+            if transaction is not None and _ends(transaction, context, reply):
+                self.transactions.close(transaction)
+            elif transaction is not None:
+                transaction.running, transaction.used_at = None, now
+                # A gateway of an older format would not understand ABORTED.
+                transaction.unwritten = not (transaction.needs_log() or context.request.legacy)
+                reply.unwritten = transaction.unwritten and transaction.aborted is None
+            by_gateway.setdefault(context.gateway, []).append(reply.answering(context.request))
+        for gateway, batch in by_gateway.items():
+            self._send(gateway, batch)
+
+
+def _ends(transaction: OpenTransaction, context: RequestContext, reply: Reply) -> bool:
+    if reply.status is not Status.DONE:
+        return reply.status not in _SUCCESSES
+    return transaction.autocommit or type(context.request) in (Commit, Rollback)
+
+
+def _part(request: object) -> tuple[int, int]:
+    return (request.part, request.parts) if isinstance(request, ReadPart) else (0, 1)
+
+
+def _failed(context: RequestContext, error: Exception) -> Reply:
+    """The engine says "terminated" whatever has aborted a statement, but drivers must know why."""
+    reason = context.transaction and context.transaction.aborted
+    stopped = isinstance(error, GraphError) and error.code == TERMINATED
+    return failure(context.request, reason() if reason and stopped else error)

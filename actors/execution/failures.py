@@ -1,0 +1,84 @@
+"""The errors with which a server ends requests, and the reply that carries an error."""
+
+from __future__ import annotations
+
+import traceback
+import uuid
+
+import structlog
+
+from rayft.actors.rpc.replies import Reply, Status
+from rayft.actors.rpc.requests import Request
+from rayft.bolt import status as codes
+from rayft.bolt.errors import BoltError
+from rayft.graph.errors import CypherError, GraphError, LimitError
+
+__all__ = [
+    "failure",
+    "for_client",
+    "no_room",
+    "rows_lost",
+    "terminated",
+    "timed_out",
+    "transaction_gone",
+]
+
+log = structlog.get_logger()
+
+
+def failure(request: Request, error: BaseException) -> Reply:
+    """The reply that shows ``error``."""
+    shown = for_client(error)
+    detail = shown.detail if isinstance(shown, CypherError) else ""
+    code, message = shown.code.encode(), shown.message.encode()
+    return Reply(request.id, Status.FAILED, head=code, body=message, tail=detail.encode())
+
+
+def for_client(error: BaseException) -> GraphError | BoltError:
+    """The error itself, unless it is a defect: that is logged, and the client gets a number."""
+    if isinstance(error, (GraphError, BoltError)):
+        return error
+    identity = uuid.uuid4().hex[:12]
+    log.error("internal error", id=identity, trace="".join(traceback.format_exception(error)))
+    return GraphError(
+        f"An internal error occurred. The server's log has the details under {identity}.",
+        code="Neo.DatabaseError.General.UnknownError",
+    )
+
+
+def terminated() -> GraphError:
+    """For TERMINATE TRANSACTIONS, and for a client that went away. Drivers do not retry it."""
+    return LimitError(
+        "The transaction was terminated. Nothing of it was done.", code=codes.TRANSACTION_TERMINATED
+    )
+
+
+def timed_out() -> GraphError:
+    return LimitError(
+        "The transaction was open for longer than its timeout and was closed. Nothing of it was"
+        " done. Raise the timeout, or end the transaction sooner.",
+        code=codes.TRANSACTION_TIMED_OUT,
+    )
+
+
+def transaction_gone() -> GraphError:
+    """For a transaction that this server has dropped, or never knew. Drivers retry it."""
+    return GraphError(
+        "The transaction is not open on this server: its server lost the leadership, or it was "
+        "terminated, timed out or failed before. Nothing of it was done; begin it again.",
+        code=codes.LEADER_SWITCH,
+    )
+
+
+def no_room(message: str) -> GraphError:
+    """For a limit of the server that other clients have used up. Drivers retry it."""
+    return GraphError(message, code="Neo.TransientError.General.MemoryPoolOutOfMemoryError")
+
+
+def rows_lost(reason: str) -> GraphError:
+    """For a write that is committed, so nobody may retry it."""
+    return GraphError(
+        f"The write was committed, but its rows cannot be returned: {reason} Do not run it again; "
+        "read the data with another query.",
+        code=codes.COMMIT_OUTCOME_UNKNOWN,
+    )

@@ -1,0 +1,173 @@
+"""What a server remembers between two requests: open transactions and their cursors.
+
+Both are known by their gateway and the id of the request that made them. They belong to a client's
+connection and go with it, and they are closed when they are not used for a while.
+"""
+
+from __future__ import annotations
+
+import threading
+from collections import deque
+from collections.abc import Callable
+
+from rayft.actors import limits
+from rayft.actors.execution.context import OpenTransaction, RequestContext, Stage
+from rayft.actors.execution.failures import no_room, terminated, timed_out, transaction_gone
+from rayft.actors.execution.results import Cursor
+from rayft.actors.rpc.replies import Reply, Status
+from rayft.actors.rpc.requests import Begin
+from rayft.bolt import status as codes
+from rayft.graph.errors import GraphError
+
+__all__ = ["OpenTransactions"]
+
+# A request that was never answered is forgotten so long after its deadline.
+FORGET_SECONDS = 60.0
+
+Reason = Callable[[], GraphError]
+
+
+class OpenTransactions:
+    """The tables of transactions and cursors. Thread-safe. ``send`` takes replies to a gateway."""
+
+    def __init__(self, send: Callable[[int, list[Reply]], None]) -> None:
+        self._send = send
+        self._mutex = threading.Lock()
+        self._open: dict[tuple[int, int], OpenTransaction] = {}
+        self._explicit = 0
+        self._cursors: dict[tuple[int, int], Cursor] = {}
+        # The last ones that were closed because their time was up.
+        self._late: deque[tuple[int, int]] = deque(maxlen=limits.TRANSACTIONS_MAX)
+
+    def open(self, context: RequestContext) -> OpenTransaction:
+        """Open the transaction that a request begins. Raises ``GraphError`` if there is no room."""
+        request, now = context.request, context.received
+        transaction = OpenTransaction(
+            context.gateway, request, context.database, now, context.deadline, now, running=request
+        )
+        if type(request) is Begin:
+            transaction.autocommit = request.autocommit
+            transaction.may_write = not (request.autocommit or request.read_only)
+            transaction.idempotency_key = request.idempotency_key
+        key = context.gateway, request.id
+        if earlier := self._open.get(key):  # its gateway has given up on it, and sends it again
+            self.close(earlier)
+        with self._mutex:
+            if not transaction.autocommit and self._explicit >= limits.TRANSACTIONS_MAX:
+                raise no_room(
+                    f"This server has {limits.TRANSACTIONS_MAX} open transactions. Commit or roll "
+                    "back some."
+                )
+            self._explicit += not transaction.autocommit
+            self._open[key] = context.transaction = transaction
+        return transaction
+
+    def find(self, gateway: int, identity: int) -> OpenTransaction | None:
+        return self._open.get((gateway, identity))
+
+    def why_gone(self, gateway: int, identity: int) -> GraphError:
+        """The error for a transaction that is not found."""
+        with self._mutex:
+            return timed_out() if (gateway, identity) in self._late else transaction_gone()
+
+    def all(self) -> list[OpenTransaction]:
+        with self._mutex:
+            return list(self._open.values())
+
+    def oldest_write_version(self) -> int | None:
+        """The oldest version that a transaction reads which may still commit writes."""
+        views = [transaction.view for transaction in self.all() if transaction.may_write]
+        return min((view.version for view in views if view is not None), default=None)
+
+    # ----------------------------------------------------------------- cursors
+
+    def add_cursor(self, identity: int, cursor: Cursor) -> None:
+        """Keep a cursor until its transaction is closed. Raises ``GraphError`` without room."""
+        transaction = cursor.transaction
+        with self._mutex:
+            if len(self._cursors) >= limits.CURSORS_MAX:
+                raise no_room(
+                    f"This server holds {limits.CURSORS_MAX} open results. Read results to their "
+                    "end, or close them."
+                )
+            if self._open.get((transaction.gateway, transaction.request.id)) is transaction:
+                self._cursors[transaction.gateway, identity] = cursor
+                transaction.cursors.add(identity)
+
+    def cursor(self, gateway: int, identity: int) -> Cursor:
+        """Raises ``GraphError`` if the cursor is not open."""
+        cursor = self._cursors.get((gateway, identity))
+        if cursor is None:
+            raise GraphError(
+                "The result is no longer open: it was not read for too long, or its transaction "
+                "ended. Run the query again.",
+                code=codes.LEADER_SWITCH,
+            )
+        return cursor
+
+    def remove_cursor(self, transaction: OpenTransaction, identity: int) -> None:
+        with self._mutex:
+            self._cursors.pop((transaction.gateway, identity), None)
+            transaction.cursors.discard(identity)
+
+    # ----------------------------------------------------------------- ending
+
+    def abort(self, transaction: OpenTransaction, reason: Reason) -> None:
+        """Stop a transaction against its client's will, unless its writes are executed already.
+
+        The transaction stays open, so that its next request is told why.
+        """
+        if transaction.aborted is not None or transaction.stage is Stage.EXECUTED:
+            return
+        transaction.aborted = reason
+        if transaction.may_write:
+            transaction.database.locks.release(transaction)
+        if transaction.unwritten:  # or its gateway would answer COMMIT by itself
+            self._send(transaction.gateway, [Reply(transaction.request.id, Status.ABORTED)])
+
+    def close(self, transaction: OpenTransaction, reason: Reason = transaction_gone) -> None:
+        """Forget a transaction with its cursors and locks, and stop what it is running."""
+        transaction.aborted = transaction.aborted or reason
+        key = transaction.gateway, transaction.request.id
+        with self._mutex:
+            if self._open.get(key) is transaction:
+                del self._open[key]
+                self._explicit -= not transaction.autocommit
+                for identity in transaction.cursors:
+                    self._cursors.pop((transaction.gateway, identity), None)
+        # Their limits refer to the transaction, and a cycle would keep the root for longer.
+        transaction.work = transaction.recording = None
+        if transaction.may_write:
+            transaction.database.locks.release(transaction)
+
+    def close_clients(self, gateway: int, connection: int | None = None) -> None:
+        """Close the transactions of a connection that is gone, or those of a whole gateway."""
+        for transaction in self.all():
+            of_connection = connection in (None, transaction.request.connection)
+            if transaction.gateway == gateway and of_connection:
+                self.close(transaction, terminated)
+
+    def close_writers(self) -> None:
+        """Close the transactions that may write, since this server no longer leads."""
+        for transaction in self.all():
+            if transaction.may_write and transaction.view is not None:
+                self.abort(transaction, transaction_gone)
+                self.close(transaction)
+
+    def sweep(self, now: float) -> None:
+        """Close the transactions whose time is up, or that were not used for too long."""
+        for transaction in self.all():
+            if transaction.autocommit:
+                idle_max, late = limits.CURSOR_IDLE_SECONDS_MAX, False
+            else:
+                idle_max = limits.TRANSACTION_IDLE_SECONDS_MAX
+                late = transaction.deadline < now and transaction.stage is not Stage.EXECUTED
+            idle_since = transaction.used_at
+            if transaction.running is not None:
+                idle_since, idle_max = max(idle_since, transaction.deadline), FORGET_SECONDS
+            if late:
+                with self._mutex:
+                    self._late.append((transaction.gateway, transaction.request.id))
+            if late or idle_since + idle_max < now:
+                self.abort(transaction, timed_out if late else transaction_gone)
+                self.close(transaction)

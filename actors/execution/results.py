@@ -1,0 +1,240 @@
+"""Results as replies: a statement's rows and summaries, already encoded as Bolt messages.
+
+A *cursor* is a result that its client has not read to the end. It holds the root that it was made
+from, so it shows one state of the graph however late it is read.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Callable, Sequence
+from dataclasses import fields as fields_of
+from functools import lru_cache
+from operator import attrgetter
+from typing import Any, NamedTuple
+
+from rayft.actors import limits
+from rayft.actors.bookmarks import bookmark_of
+from rayft.actors.execution.context import RequestContext
+from rayft.actors.rpc.dialects import DIALECTS
+from rayft.actors.rpc.replies import Reply, Status
+from rayft.bolt.columns import encode_columns
+from rayft.bolt.hydration import unreadable
+from rayft.bolt.messages import Success
+from rayft.bolt.notifications import NO_ROWS, OMITTED, ROWS, ending, wanted
+from rayft.bolt.records import encode_message, encode_records
+from rayft.graph.engine import Result
+from rayft.graph.errors import CypherArgumentError, CypherTypeError, GraphError
+from rayft.graph.notifications import UNKNOWN_TYPE, Notification
+from rayft.graph.result import statistics_map
+from rayft.graph.storage.write_set import Counters
+from rayft.graph.values.vector import Vector
+
+__all__ = ["Cursor", "reply_without_rows"]
+
+# Errors that a query meets at some row: the rows before it are results.
+_ROW_ERRORS = (CypherTypeError, CypherArgumentError)
+# Rows encoded in one go: bounds what a reply can exceed its size by.
+ENCODED_ROWS_MAX = 256
+# A client that takes columns gets them behind so many rows: a small result costs less as rows.
+ROWS_BEFORE_COLUMNS = 256
+# In one message. A program that reads records gets them by as many.
+COLUMNS_ROWS_MAX = 4_096
+
+
+class Cursor:
+    """A result being read, by one thread at a time.
+
+    Args:
+        context: of the request that ran the statement.
+        index: the log index of the state that the result shows.
+        by_row: runs the same read again, row by row. An error among the first rows then comes
+            behind the rows before it, as later errors do.
+    """
+
+    def __init__(
+        self,
+        context: RequestContext,
+        result: Result,
+        index: int,
+        by_row: Callable[[], Result] | None = None,
+    ) -> None:
+        assert context.transaction is not None, "every statement runs in a transaction"
+        self.transaction = context.transaction
+        self.result = result
+        self.finished = False
+        self._statement = context.statement
+        self._dialect = DIALECTS[self._statement.dialect]
+        self._started = context.received
+        self._index = index
+        self._by_row = by_row
+        self._count = self._position = 0  # of the rows in ``_columns``
+        self._columns: Sequence[Any] = ()  # lists, or vectors for ``encode_columns``
+        self._given = 0  # rows, of the whole result
+        self._by_columns = False
+        self._columns_rows = ENCODED_ROWS_MAX  # for one COLUMNS message
+        self._has_rows = False
+        self._unreadable = False  # the client does not know the type of some value
+        self._failure: GraphError | None = None  # met behind the rows that were given
+
+    def first_reply(self, request: int, bytes_max: int, clock: Callable[[], float]) -> Reply:
+        """Answer RUN, and the PULL behind it if the statement asks for rows already."""
+        statement = self._statement
+        try:
+            reply = self.next_reply(request, statement.rows, bytes_max, clock)
+        except _ROW_ERRORS as error:
+            if self.result.query_type != "r":
+                raise
+            self._failure = error  # it belongs to the PULL
+            reply = Reply(request, Status.PARTIAL, self._index)
+        milliseconds = int((clock() - self._started) * 1000)
+        database = self.transaction.database.name
+        fields = tuple(self.result.fields)
+        reply.head = _head(fields, statement.qid, milliseconds, database, statement.dialect)
+        return reply
+
+    def next_reply(
+        self, request: int, rows: int, bytes_max: int, clock: Callable[[], float]
+    ) -> Reply:
+        """At most ``rows`` rows (-1: all), in about ``bytes_max``, and the summary after the last.
+
+        Raises ``GraphError`` where the query does, but not before the rows in front of that.
+        """
+        parts: list[bytes] = []
+        given, size = self._given, 0
+        while rows and not self.finished:
+            taken = self._given - given
+            if size >= bytes_max and taken != rows:
+                break
+            if (self._position == self._count and not self._advance(taken)) or taken == rows:
+                break
+            parts.append(self._encode(rows - taken if rows > 0 else COLUMNS_ROWS_MAX))
+            size += len(parts[-1])
+        taken = self._given - given
+        status = Status.DONE if self.finished else Status.MORE if taken == rows else Status.PARTIAL
+        tail = self._summary(int((clock() - self._started) * 1000)) if self.finished else b""
+        return Reply(request, status, self._index, taken, b"", b"".join(parts), tail)
+
+    def _advance(self, taken: int) -> bool:
+        """Take the next chunk that has rows. An error waits if the reply has ``taken`` rows."""
+        self._count = self._position = 0
+        self._columns = ()
+        try:
+            if self._failure is not None:
+                raise self._failure
+            while not self._count:
+                if self._by_columns:
+                    self._count, self._columns = self.result.next_vectors(self._columns_rows)
+                else:
+                    self._count, self._columns = next(self.result.chunks())
+        except StopIteration:
+            self.finished = True
+            return False
+        except GraphError as error:
+            if self._by_row is not None and not self._given and isinstance(error, _ROW_ERRORS):
+                self.result, self._by_row = self._by_row(), None
+                return self._advance(taken)
+            if not taken:
+                raise
+            self._failure = error
+            return False
+        self._has_rows = True
+        return True
+
+    def _encode(self, rows: int) -> bytes:
+        start, dialect = self._position, self._dialect
+        rows = min(rows, self._count - start)
+        rows = min(rows, self._columns_rows if self._by_columns else ENCODED_ROWS_MAX)
+        columns = self._columns
+        if rows < self._count:
+            columns = [_cut(column, start, start + rows) for column in columns]
+        if self._by_columns:
+            data = encode_columns(columns, rows, dialect)
+            # The next message is to have a reply's size, if its rows are like these.
+            fitting = rows * limits.REPLY_BYTES_MAX // len(data)
+            self._columns_rows = min(max(fitting, 1), 4 * self._columns_rows, COLUMNS_ROWS_MAX)
+        else:
+            data = encode_records(columns, rows, dialect)
+            self._unreadable = self._unreadable or unreadable(data, dialect)
+        self._position += rows
+        self._given += rows
+        self._by_columns = dialect.columns and self._given >= ROWS_BEFORE_COLUMNS
+        return data
+
+    def _summary(self, milliseconds: int) -> bytes:
+        result, statement, plan = self.result, self._statement, self.result.plan
+        explained = plan is not None and not result.profiled  # it asked for no rows
+        rows = ROWS if self._has_rows else NO_ROWS if result.fields and not explained else OMITTED
+        notes = (*result.notifications, UNKNOWN_TYPE) if self._unreadable else result.notifications
+        summary = _Summary(
+            result.query_type,
+            milliseconds,
+            self.transaction.database.name,
+            self._index if self.transaction.autocommit else None,
+            None if result.counters is None else _counts(result.counters),
+            rows,
+            wanted(notes, statement.notifications) if notes else (),
+            statement.dialect,
+        )
+        if plan is None:
+            return _cached_summary(summary)
+        return _encode_summary(summary, {"profile" if result.profiled else "plan": plan})
+
+
+def reply_without_rows(context: RequestContext, index: int, **marks: bool) -> Reply:
+    """The whole answer to a write that was committed earlier, and whose rows are gone."""
+    assert context.prepared is not None, "the statement has been prepared"
+    fields, dialect = context.prepared.fields, context.statement.dialect
+    database, rows = context.database.name, NO_ROWS if fields else OMITTED
+    reply = context.reply(Status.DONE, index)
+    reply.head = _head(fields, -1, 0, database, dialect)
+    reply.tail = _encode_summary(_Summary("w", 0, database, index, None, rows, (), dialect), marks)
+    return reply
+
+
+def _cut(column: list[Any] | Vector, start: int, stop: int) -> Any:
+    return column.slice(start, stop) if isinstance(column, Vector) else column[start:stop]
+
+
+@lru_cache(maxsize=1_024)
+def _head(
+    fields: tuple[str, ...], qid: int, milliseconds: int, database: str, dialect: int
+) -> bytes:
+    metadata: dict[str, Any] = {"fields": list(fields), "t_first": milliseconds}
+    if qid >= 0:
+        metadata["qid"] = qid
+    elif DIALECTS[dialect].home_database:
+        metadata["db"] = database
+    return encode_message(Success(metadata), DIALECTS[dialect])
+
+
+class _Summary(NamedTuple):
+    """All that a summary says, but for a plan. Most results have the same as one before them."""
+
+    query_type: str
+    milliseconds: int
+    database: str
+    bookmark: int | None
+    counts: tuple[int, ...] | None
+    rows: int  # as for ``bolt.notifications.ending``
+    notifications: tuple[Notification, ...]
+    dialect: int
+
+
+def _encode_summary(summary: _Summary, more: dict[str, Any] | None = None) -> bytes:
+    metadata: dict[str, Any] = {
+        "type": summary.query_type,
+        "t_last": summary.milliseconds,
+        "db": summary.database,
+        "has_more": False,  # Memgraph's C client reads it without looking whether it is there
+    }
+    if summary.bookmark is not None:
+        metadata["bookmark"] = bookmark_of(summary.bookmark)
+    if summary.counts is not None and any(summary.counts):
+        metadata["stats"] = statistics_map(Counters(*summary.counts))
+    dialect = DIALECTS[summary.dialect]
+    metadata |= (more or {}) | ending(dialect, summary.rows, summary.notifications)
+    return encode_message(Success(metadata), dialect)
+
+
+_cached_summary = lru_cache(maxsize=1_024)(_encode_summary)
+_counts = attrgetter(*(counter.name for counter in fields_of(Counters)))

@@ -1,0 +1,24 @@
+"""The clocks, random numbers and threads that a server's parts use. The simulator has its own."""
+
+from __future__ import annotations
+
+import random
+import time
+from collections.abc import Callable
+from dataclasses import dataclass, field
+
+from rayft.actors.clock import server_clock
+from rayft.graph.cypher.temporal.values import Moment
+
+__all__ = ["Runtime", "Task"]
+
+Task = Callable[[], None]
+
+
+@dataclass(frozen=True, kw_only=True)
+class Runtime:
+    run_reads: Callable[[Task], None]  # runs a task in a reader thread
+    clock: Callable[[], float] = server_clock  # seconds that only grow
+    now: Callable[[], Moment] = time.time_ns  # the time of day, for queries
+    time_of_day: Callable[[], float] = time.time  # the same in seconds since 1970, for the log
+    rng: random.Random = field(default_factory=random.Random)  # for queries

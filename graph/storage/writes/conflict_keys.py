@@ -1,0 +1,122 @@
+"""Conflict keys: numbers for what a write set does to entities that existed before it.
+
+Two transactions that run side by side conflict if one of them could not have come second: both
+change a node or a relationship, one deletes a node to which the other attaches a relationship, or
+both MERGE a relationship at one place. New relationships of one node do not conflict.
+
+Each of these acts is a key: its kind in the high bits, and an id in the low ones. Two write sets
+conflict if one has the ``opposite`` of a key of the other.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Sequence
+from typing import Any, TypeVar
+
+import numpy as np
+
+from rayft.graph.storage.distinct import among, distinct
+from rayft.graph.storage.write_set import CreateNodes, CreateRelationships, WriteSet
+from rayft.graph.storage.writes.entity_changes import (
+    EntityChange,
+    NewNode,
+    NewRelationship,
+    NodeDeleted,
+    RelationshipDeleted,
+    RelationshipValue,
+)
+from rayft.graph.values.vector import IntArray
+
+__all__ = ["ConflictKeys", "conflict_keys", "is_exclusive", "opposite"]
+
+# A set, or an ascending array if there are more than SET_KEYS_MAX. A set of a million keys would be
+# made in one go, during which no other thread of the process runs.
+ConflictKeys = set[int] | IntArray
+SET_KEYS_MAX = 1_000
+
+_ID_BITS = 56
+# The last two kinds are each other's opposite; each of the others is its own.
+_NODE, _RELATIONSHIP, _MERGED_AT, _MERGED_BETWEEN, _ATTACHED, _DELETED = (
+    kind << _ID_BITS for kind in range(6)
+)
+_ID_MASK = (1 << _ID_BITS) - 1
+_MIXER = 0x9E3779B97F4A7C15
+
+Keys = TypeVar("Keys", int, IntArray)
+
+
+def opposite(key: Keys) -> Keys:
+    """The key, or each of the keys, that another write set must not have."""
+    return key ^ ((key & _ATTACHED) >> 2)
+
+
+def is_exclusive(key: int) -> bool:
+    """Whether two write sets that both have this key conflict."""
+    return key < _ATTACHED
+
+
+def conflict_keys(write_set: WriteSet) -> ConflictKeys:
+    """The keys of a write set."""
+    changes = write_set.entity_changes
+    if changes is not None and 2 * len(changes) <= SET_KEYS_MAX:
+        return _keys_of_changes(changes, write_set.merged)
+    keys = _keys_of_columns(write_set)
+    return keys if len(keys) > SET_KEYS_MAX else set(keys.tolist())
+
+
+def _keys_of_changes(changes: Sequence[EntityChange], merged: Sequence[Any]) -> set[int]:
+    keys: set[int] = set()
+    new_nodes: set[int] = set()
+    new_relationships: set[int] = set()
+    for change in changes:
+        if type(change) is NewNode:
+            new_nodes.add(change.id)
+        elif type(change) is NewRelationship:
+            new_relationships.add(change.id)
+            for end in (change.source, change.target):
+                if end not in new_nodes:
+                    keys.add(_ATTACHED | end)
+        elif type(change) is RelationshipValue or type(change) is RelationshipDeleted:
+            if change.id not in new_relationships:
+                keys.add(_RELATIONSHIP | change.id)
+        elif change.id not in new_nodes:
+            keys.add(_NODE | change.id)
+            if type(change) is NodeDeleted:
+                keys.add(_DELETED | change.id)
+    for change in merged:
+        old = [end for end in (change.source, change.target) if end not in new_nodes]
+        if len(old) == 2:
+            keys.add(_MERGED_BETWEEN | (min(old) * _MIXER ^ max(old)) & _ID_MASK)
+        elif old:
+            keys.add(_MERGED_AT | old[0])
+    return keys
+
+
+def _keys_of_columns(write_set: WriteSet) -> IntArray:
+    touched = write_set.footprint()
+    parts = [
+        _NODE | touched.nodes,
+        _RELATIONSHIP | touched.relationships,
+        *([_merged_keys(write_set)] if write_set.merged else []),
+        _ATTACHED | touched.attached,
+        _DELETED | touched.deleted,
+    ]
+    return np.concatenate(parts)
+
+
+def _merged_keys(write_set: WriteSet) -> IntArray:
+    new = [op.ids for op in write_set.operations if isinstance(op, CreateNodes)]
+    created = distinct(np.concatenate(new)) if new else np.empty(0, dtype=np.int64)
+    keys: list[IntArray] = []
+    for op in WriteSet(write_set.merged).operations:
+        assert isinstance(op, CreateRelationships), "MERGE notes nothing else"
+        sources, targets = op.sources, op.targets
+        old_sources, old_targets = ~among(sources, created), ~among(targets, created)
+        both = old_sources & old_targets
+        low = np.minimum(sources[both], targets[both]).astype(np.uint64)
+        high = np.maximum(sources[both], targets[both]).astype(np.uint64)
+        pairs = (low * np.uint64(_MIXER) ^ high) & np.uint64(_ID_MASK)
+        keys.append(_MERGED_BETWEEN | pairs.astype(np.int64))
+        keys.append(_MERGED_AT | sources[old_sources & ~both])
+        keys.append(_MERGED_AT | targets[old_targets & ~both])
+    return distinct(np.concatenate(keys))
