@@ -97,10 +97,9 @@ class PeerPorts:
             with suppress(OSError, ValueError, TypeError, AttributeError):  # it is only a hint
                 self._ports = {int(k): int(v) for k, v in json.loads(file.read_bytes()).items()}
 
-    def candidates(self, server_id: int, rpc_port: int) -> set[int]:
+    def candidates(self, rpc_port: int) -> set[int]:
         """Where a server may listen. Operators tend to give all hosts the same flags."""
-        known = [self._ports[server_id]] if server_id in self._ports else self._ports.values()
-        return {*known, self._chosen, channel_port(rpc_port)} - {0}
+        return {*self._ports.values(), self._chosen, channel_port(rpc_port)} - {0}
 
     def remember(self, server_id: int, endpoints: Sequence[str]) -> None:
         """Take the port out of what a server's introduction says."""

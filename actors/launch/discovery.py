@@ -97,7 +97,7 @@ class Discovery:
         asked = {}
         for server_id in set(members) - there:
             host, rpc_port = parse_address(members[server_id])
-            for port in self._ports.candidates(server_id, rpc_port):
+            for port in self._ports.candidates(rpc_port):
                 endpoint = "tcp:" + write_host_port(host, port)
                 asked[RemoteActor(endpoint).introductions.remote().future()] = server_id, endpoint
         # Whoever does not answer stays known: it may be a broken cable.

@@ -117,4 +117,4 @@ def test_a_damaged_file_of_ports_leaves_the_flag_and_the_default(
     content: str, tmp_path: Path
 ) -> None:
     (tmp_path / "ports").write_text(content)
-    assert PeerPorts(tmp_path / "ports", chosen=9001).candidates(2, 7001) == {9001, 17001}
+    assert PeerPorts(tmp_path / "ports", chosen=9001).candidates(7001) == {9001, 17001}
