@@ -171,7 +171,8 @@ def read_show_clause(parser: Parser, position: int) -> CallProcedure:
     if not parser.accept("YIELD") or parser.kinds[parser.at] == "*":
         _refuse_unnamed(parser, what, parser.kinds[parser.at] == "*")
     yields = parser.yield_items()
-    where = _aliased(parser.expression(), yields) if parser.accept("WHERE") else None
+    # Here only the aliases count: a column's own name may be a variable of an earlier clause.
+    where = parser.expression() if parser.accept("WHERE") else None
     command = ShowCommand(what, Mode.RUN, yields, False, None, where, None, types, names)
     call = shown_rows(command, yields or (), position)
     if what not in CHOSEN_BY:

@@ -79,12 +79,14 @@ def test_what_the_jdbc_driver_relies_on() -> None:
         asked = f"SHOW {what} YIELD name AS N ORDER BY N WHERE name = $name RETURN DISTINCT N"
         assert graph.run(asked, name=name) == [(name,)]
     for asked, rows in (
-        ("YIELD name AS n WHERE name = 'db.ping' WITH n RETURN n", [("db.ping",)]),
+        ("YIELD name AS n WHERE name = 'db.ping' RETURN n", [("db.ping",)]),
         ("YIELD name AS n ORDER BY name LIMIT 1 RETURN n STARTS WITH 'algo.'", [(True,)]),
         ("YIELD name AS n WHERE any(name IN [1] WHERE name = 1) AND n = 'db.ping'", [("db.ping",)]),
         ("YIELD name AS mode, mode AS name WHERE mode = 'db.ping' RETURN name", [("READ",)]),
     ):
         assert graph.run(f"SHOW PROCEDURES {asked}") == rows
+    earlier = "WITH 'db.ping' AS name SHOW PROCEDURES YIELD name AS n WHERE n = name RETURN n"
+    assert graph.run(earlier) == [("db.ping",)]
     after = answer_to(graph, "SHOW PROCEDURES YIELD name AS n WHERE name = 'db.ping' RETURN name")
     assert after == "! Neo.ClientError.Statement.SyntaxError"
 
