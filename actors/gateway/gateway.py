@@ -24,7 +24,12 @@ from rayft.actors.compat.first_handle import FirstHandleEndpoint
 from rayft.actors.config import ConfigurationError, is_loopback
 from rayft.actors.execution.query_settings import QuerySettings
 from rayft.actors.gateway.bolt_settings import BoltSettings
-from rayft.actors.gateway.cluster.client import addresses_of, metadata_of
+from rayft.actors.gateway.cluster.client import (
+    addresses_of,
+    close_clients,
+    connections_of,
+    metadata_of,
+)
 from rayft.actors.gateway.cluster.router import Router
 from rayft.actors.gateway.cluster.server_channel import ServerChannel
 from rayft.actors.gateway.connections.admission import Admission, Visitor, descriptors_for
@@ -257,6 +262,14 @@ class Gateway:
     def metadata(self) -> dict[int, bytes]:
         """What Bolt clients say of their newest transactions, by the numbers of connections."""
         return metadata_of(self._router.clients)
+
+    def connections(self) -> list[dict[str, Any]]:
+        """What ``dbms.listConnections`` shows of this gateway's clients."""
+        return connections_of(self._router.clients)
+
+    async def close_connections(self, numbers: list[int]) -> None:
+        """End the connections of some clients at once."""
+        close_clients(self._router.clients, numbers)
 
     # ----------------------------------------------------------------- inside
 

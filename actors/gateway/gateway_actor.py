@@ -92,6 +92,17 @@ class GatewayActor:
         return self._gateway.metadata()
 
     @ray.method(concurrency_group="control")
+    def connections(self) -> list[dict[str, Any]]:
+        """See ``Gateway.connections``."""
+        return self._gateway.connections()
+
+    @ray.method(concurrency_group="control")
+    def close_connections(self, numbers: list[int]) -> bool:
+        """End the connections of some clients. True tells the caller that the call has arrived."""
+        self._wait(self._gateway.close_connections(numbers))
+        return True
+
+    @ray.method(concurrency_group="control")
     def stop(self, drain: bool = False) -> None:
         """See ``Gateway.stop``."""
         self._wait(self._gateway.stop(drain))

@@ -67,6 +67,7 @@ _DEFERRED: Final = _change(Executor.LEADER, Right.ADMINISTER, InTransaction.DEFE
 _FOR_ADMINISTRATORS: Final = Rule(Executor.LEADER, Right.ADMINISTER)
 _ABOUT_ONESELF: Final = Rule(Executor.ONE_SERVER, Whoever.USER)
 _FOR_EVERYBODY: Final = Rule(Executor.GATEWAY, Whoever.USER)
+_KILLS: Final = Rule(Executor.GATEWAY, Right.READ, audited=True, event="KILL CONNECTIONS")
 
 RULES: Final[Mapping[type[c.Action], Rule]] = {
     c.ShowServers: _FOR_ADMINISTRATORS,
@@ -119,6 +120,10 @@ PROCEDURE_RULES: Final[Mapping[str, Rule]] = {
     "dbms.routing.getroutingtable": _FOR_EVERYBODY,
     "dbms.cluster.routing.getroutingtable": _FOR_EVERYBODY,
     "dbms.showcurrentuser": _ABOUT_ONESELF,
+    # Of other users' connections, only administrators see and close any.
+    "dbms.listconnections": Rule(Executor.GATEWAY, Right.READ),
+    "dbms.killconnection": _KILLS,
+    "dbms.killconnections": _KILLS,
     "tx.getmetadata": _FOR_EVERYBODY,
     "tx.setmetadata": _FOR_EVERYBODY,
     "rayft.follow.begin": replace(_ALONE, event="BEGIN FOLLOWING"),

@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-__all__ = ["ENDED", "NOT_FOUND", "ROW", "transaction_name"]
+__all__ = ["ENDED", "NOT_FOUND", "ROW", "connection_name", "transaction_name"]
 
 ENDED = "Transaction terminated."
 NOT_FOUND = "Transaction not found."
@@ -26,3 +26,8 @@ ROW = (
 def transaction_name(gateway: int, identity: int) -> str:
     """The id that clients see. Gateways draw their keys, so their low bits tell them apart."""
     return f"neo4j-transaction-{gateway & 0xFFFFFF:x}-{identity}"
+
+
+def connection_name(gateway: int, number: int) -> str:
+    """The id of a client's connection, which is unique in the cluster as a transaction's is."""
+    return f"bolt-{gateway & 0xFFFFFF:x}-{number}"

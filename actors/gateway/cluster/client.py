@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+from collections.abc import Callable, Iterable
 from dataclasses import dataclass
 from typing import Any
 
@@ -9,7 +10,17 @@ from rayft.actors import limits
 from rayft.actors.auth import users
 from rayft.bolt.packer import Packer
 
-__all__ = ["CLUSTER", "NOBODY", "TRUSTED", "Client", "Login", "addresses_of", "metadata_of"]
+__all__ = [
+    "CLUSTER",
+    "NOBODY",
+    "TRUSTED",
+    "Client",
+    "Login",
+    "addresses_of",
+    "close_clients",
+    "connections_of",
+    "metadata_of",
+]
 
 _PACKER = Packer()
 
@@ -38,6 +49,10 @@ class Client:
     routed: bool = False  # its driver has a routing table, and so can turn to another gateway
     metadata: bytes = b""  # of its newest transaction, as a PackStream map
     gateway_address: str = ""  # host:port at which it has reached the gateway
+    connector: str = "bolt"  # or "http", for the Query API
+    agent: str = ""  # what its driver calls itself
+    connected: float = 0.0  # seconds since 1970
+    close: Callable[[], None] | None = None  # ends the connection at once
 
     def set_metadata(self, metadata: dict[str, Any] | None) -> None:
         """Keep a transaction's metadata for SHOW TRANSACTIONS, unless it is too large."""
@@ -53,3 +68,27 @@ def addresses_of(clients: dict[int, Client]) -> dict[int, str]:
 def metadata_of(clients: dict[int, Client]) -> dict[int, bytes]:
     """The metadata of those clients that have some, in the same form."""
     return {number: one.metadata for number, one in clients.copy().items() if one.metadata}
+
+
+def connections_of(clients: dict[int, Client]) -> list[dict[str, Any]]:
+    """What ``dbms.listConnections`` shows of the clients, as gateways exchange it."""
+    return [
+        {
+            "number": number,
+            "connected": client.connected,
+            "connector": client.connector,
+            "user": client.login.name,
+            "agent": client.agent,
+            "gateway_address": client.gateway_address,
+            "address": client.address,
+        }
+        for number, client in clients.copy().items()
+    ]
+
+
+def close_clients(clients: dict[int, Client], numbers: Iterable[int]) -> None:
+    """End those of the connections that are still open. Call this in the event loop."""
+    for number in numbers:
+        client = clients.get(number)
+        if client is not None and client.close is not None:
+            client.close()

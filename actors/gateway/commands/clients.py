@@ -20,10 +20,10 @@ class BoltClient(NamedTuple):
     metadata: dict[str, Any]  # of the transaction that it began last
 
 
-async def call_actor(process: Introduction, method: str) -> Any:
+async def call_actor(process: Introduction, method: str, *arguments: Any) -> Any:
     """What a method of a server or gateway returns; None if it is gone, silent, or too old."""
     try:
-        call = getattr(process.handle, method).remote()
+        call = getattr(process.handle, method).remote(*arguments)
         return await asyncio.wait_for(call, limits.INFORMATION_SECONDS_MAX)
     except Exception:
         return None

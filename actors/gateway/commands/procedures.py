@@ -15,6 +15,7 @@ from functools import partial
 from typing import TYPE_CHECKING, Any, Final, TypeAlias
 
 from rayft.actors.gateway.cluster.routing_table import routing_table
+from rayft.actors.gateway.commands import connections
 from rayft.actors.gateway.commands.clients import call_actor, client_addresses
 from rayft.actors.gateway.commands.context import Context
 from rayft.actors.gateway.commands.databases import change_log
@@ -184,7 +185,20 @@ async def _statuses(context: Context) -> Rows:
 _ROUTING: Final = _Procedure(
     _routing_table, {"context": "map", "database": "string"}, ("ttl", "servers"), optional=1
 )
+_CONNECTION: Final = (
+    "connectionId",
+    "connectTime",
+    "connector",
+    "username",
+    "userAgent",
+    "serverAddress",
+    "clientAddress",
+)
+_KILLED: Final = ("connectionId", "username", "message")
 PROCEDURES: Final[Mapping[str, _Procedure]] = {
+    "dbms.listconnections": _Procedure(connections.list_connections, {}, _CONNECTION),
+    "dbms.killconnection": _Procedure(connections.kill_connection, {"id": "string"}, _KILLED),
+    "dbms.killconnections": _Procedure(connections.kill_connections, {"ids": "list"}, _KILLED),
     "dbms.routing.getroutingtable": _ROUTING,
     "dbms.cluster.routing.getroutingtable": _ROUTING,
     "dbms.showcurrentuser": _Procedure(_current_user, {}, ("username", "roles", "flags")),

@@ -22,7 +22,13 @@ from rayft.actors.gateway.commands.tables import Table, select
 from rayft.actors.gateway.session.options import bookmark_index, checked_key
 from rayft.actors.rpc import requests
 from rayft.actors.rpc.replies import Status
-from rayft.actors.statements.transaction_rows import ENDED, NOT_FOUND, ROW, transaction_name
+from rayft.actors.statements.transaction_rows import (
+    ENDED,
+    NOT_FOUND,
+    ROW,
+    connection_name,
+    transaction_name,
+)
 from rayft.bolt import status as codes
 from rayft.graph.cypher.syntax import Mode, Variable
 from rayft.graph.cypher.syntax import commands as c
@@ -164,7 +170,7 @@ def _shown(row: dict[str, Any], server: int, client: BoltClient | None, version:
         "neo4j",
         row["transaction"],
         f"query-{row['query_id']}" if row["query_id"] else "",
-        "" if client is None else f"bolt-{row['connection']}",
+        "" if client is None else connection_name(row["gateway"], row["connection"]),
         "" if client is None else client.address,
         row.get("username", ""),
         row["query"],

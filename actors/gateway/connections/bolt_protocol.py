@@ -8,6 +8,7 @@ reply is read. Only logins and commands run in a task.
 from __future__ import annotations
 
 import asyncio
+import time
 from collections.abc import Awaitable, Callable
 from dataclasses import dataclass
 from typing import Any, cast
@@ -79,6 +80,8 @@ class BoltProtocol(asyncio.Protocol):
         client = self.session.client
         client.address = _address(transport.get_extra_info("peername"))
         client.gateway_address = _address(transport.get_extra_info("sockname"))
+        client.connector = transport.get_extra_info("connector", client.connector)
+        client.connected, client.close = time.time(), transport.abort
         self._router.clients[client.number] = client
         if self._services.audit is not None:
             self._trail = Trail(self._services.audit, client.address)

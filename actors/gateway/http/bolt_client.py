@@ -50,7 +50,7 @@ class BoltClient(asyncio.Transport):
     def __init__(self, session: asyncio.Protocol, ends: Mapping[str, Any]) -> None:
         super().__init__()
         self._session = session
-        self._ends = ends
+        self._extra_info = {**ends, "connector": "http"}
         self._greeted = False
         self._deframer = Deframer(RESULTS.message_bytes_max)
         self._answers: deque[bytes] = deque()
@@ -160,7 +160,7 @@ class BoltClient(asyncio.Transport):
         return self._closing
 
     def get_extra_info(self, name: str, default: Any = None) -> Any:
-        return self._ends.get(name, default)
+        return self._extra_info.get(name, default)
 
     def set_write_buffer_limits(self, high: int | None = None, low: int | None = None) -> None:
         """There is one limit, that of sockets."""

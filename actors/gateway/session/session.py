@@ -44,6 +44,7 @@ from rayft.actors.rpc.dialects import DIALECTS, dialect_number
 from rayft.actors.rpc.replies import Reply, Status
 from rayft.actors.rpc.requests import Cancel, Request, Statement
 from rayft.actors.statements.classification import classify, runs_on_system
+from rayft.actors.statements.transaction_rows import connection_name
 from rayft.bolt import messages as bolt
 from rayft.bolt import status as codes
 from rayft.bolt.connection import ServerConnection
@@ -64,6 +65,8 @@ AGENT = f"Neo4j/{NEO4J_VERSION} (Rayft)"
 # Of pipelined requests that need no server, so many are answered before other clients have a turn.
 ANSWERS_AT_ONCE_MAX = 64
 _DONE, _PARTIAL = Status.DONE, Status.PARTIAL  # members of an enumeration are slow to look up
+# Of a driver's name for itself, which a gateway keeps for each connection.
+AGENT_CHARS_MAX = 256
 
 
 class Session:
@@ -211,13 +214,15 @@ class Session:
     def _hello(self, request: bolt.Hello) -> Steps[None]:
         connection, self._greeting = self.connection, request.extra
         self.client.routed = request.extra.get("routing") is not None
+        self.client.agent = str(request.extra.get("user_agent", ""))[:AGENT_CHARS_MAX]
         self._default_notifications = chosen(request.extra)
         # Any gateway takes writes to the leader, so drivers need not ask which database is theirs
         # before each session (Bolt 5.8).
         hints: dict[str, Any] = {"telemetry.enabled": False, "ssr.enabled": True}
         if connection.keeps_alive:
             hints["connection.recv_timeout_seconds"] = limits.SILENCE_SECONDS_MAX
-        metadata = {"server": AGENT, "connection_id": f"bolt-{self.client.number}", "hints": hints}
+        name = connection_name(self._delivery.view.key, self.client.number)
+        metadata = {"server": AGENT, "connection_id": name, "hints": hints}
         if connection.dialect.gql_failures:  # from 5.7 on, as in Neo4j
             metadata["protocol_version"] = "{}.{}".format(*connection.version or ())
         if request.auth is not None:  # before Bolt 5.1 there is no LOGON

@@ -22,6 +22,7 @@ from rayft.graph.values.vector import Chunk, Kind, Vector
 __all__ = ["CONFIGURATION", "TOOL_PROCEDURES", "schema_info"]
 
 Row = tuple[Any, ...]
+Columns = tuple[tuple[str, str], ...]
 
 # Name, value, description: settings of Neo4j that hold here. None can be changed while it runs.
 CONFIGURATION = (
@@ -59,12 +60,18 @@ def _checked_name(root: Root, arguments: Row) -> list[Row]:
     return []
 
 
-def _alone(root: Root, arguments: Row) -> list[Row]:
-    """Servers answer the call where it is a whole statement; the engine knows no clients."""
-    raise CypherArgumentError(
-        "CALL tx.setMetaData(...) or tx.getMetaData() must be a statement by itself, sent over "
-        "Bolt."
-    )
+def _of_gateways(
+    name: str, inputs: Columns, outputs: Columns, text: str, defaults: Row = ()
+) -> Procedure:
+    """A procedure that gateways answer. The engine only lists it: it knows no clients."""
+
+    def refuse(root: Root, arguments: Row) -> list[Row]:
+        raise CypherArgumentError(
+            f"CALL {name}(...) must be a statement by itself, sent over Bolt. YIELD, WHERE and "
+            "RETURN may follow, but no clause that uses the graph."
+        )
+
+    return Procedure(name, inputs, outputs, refuse, defaults=defaults, description=text)
 
 
 def _query_jmx(root: Root, arguments: Row) -> list[Row]:
@@ -253,6 +260,7 @@ _RELATIONSHIP_TYPES = (
     ("targetNodeLabels", "list of string"),
     *_TYPED,
 )
+_KILLED = _text("connectionId", "username", "message")
 _INFO = _text("id", "name", "creationDate")
 _SECTION = (("section", "string"),)
 _CONFIG = (("config", "map"),)
@@ -340,19 +348,35 @@ _ALL = (
         )
         for verb in ("collect", "stop", "clear")
     ),
-    Procedure(
+    _of_gateways(
         "tx.setMetaData",
         (("data", "map"),),
         (),
-        _alone,
-        description="What SHOW TRANSACTIONS shows as metaData of the client's transaction.",
+        "What SHOW TRANSACTIONS shows as metaData of the client's transaction.",
     ),
-    Procedure(
-        "tx.getMetaData",
+    _of_gateways(
+        "tx.getMetaData", (), (("metadata", "map"),), "The metadata of the client's transaction."
+    ),
+    _of_gateways(
+        "dbms.listConnections",
         (),
-        (("metadata", "map"),),
-        _alone,
-        description="The metadata of the client's transaction.",
+        _text("connectionId", "connectTime", "connector", "username", "userAgent")
+        + _text("serverAddress", "clientAddress"),
+        "The user's connections to all servers; for administrators, those of all users.",
+    ),
+    _of_gateways("dbms.killConnection", _text("id"), _KILLED, "Closes a connection."),
+    _of_gateways(
+        "dbms.killConnections", (("ids", "list of string"),), _KILLED, "Closes connections."
+    ),
+    *(
+        _of_gateways(
+            f"dbms.{prefix}routing.getRoutingTable",
+            (("context", "map"), ("database", "string")),
+            (("ttl", "integer"), ("servers", "list of map")),
+            "The addresses of writers, readers and routers.",
+            defaults=(None,),
+        )
+        for prefix in ("", "cluster.")
     ),
     Procedure(
         "schema.node_type_properties",

@@ -66,6 +66,23 @@ def test_the_first_administrator_is_there_on_every_server(cluster: BoltCluster) 
         assert ask(cluster, ADMIN, "SHOW CURRENT ROLE", server) == [["admin"]]
 
 
+def test_users_list_and_close_their_own_connections_only(cluster: BoltCluster) -> None:
+    owner, other = new_user(cluster, "owner", "reader"), new_user(cluster, "other", "reader")
+    listed = "CALL dbms.listConnections() YIELD connectionId, username, userAgent AS agent"
+    held = f"{listed} WHERE agent = 'held/1' RETURN connectionId, username"
+    kill = "CALL dbms.killConnection($id)"
+    for killer in (owner, ADMIN):
+        with cluster.driver(1, auth=owner, user_agent="held/1") as driver:
+            driver.verify_connectivity()
+            ((name, user),) = ask(cluster, killer, held)
+            assert user == "owner"
+            assert ask(cluster, other, f"{listed} RETURN DISTINCT username") == [["other"]]
+            assert ask(cluster, other, kill, id=name)[0][1] == "n/a"
+            assert ask(cluster, killer, kill, id=name) == [[name, "owner", "Connection found"]]
+            assert ask(cluster, ADMIN, held) == []
+    assert code(cluster, ADMIN, "CALL dbms.killConnections([1])") == "Statement.TypeError"
+
+
 @pytest.mark.parametrize(
     ("credentials", "open_metrics", "status"),
     [("", False, 401), ("watcher:secret", False, 200), ("", True, 200)],
