@@ -307,6 +307,12 @@ def _value(value: Any) -> str:
         return shown(value)
     if isinstance(value, tuple):
         return "[" + ", ".join(_value(v) for v in value) + "]"
+    if isinstance(value, p.CreateNode):
+        labels = "".join(f":{label}" for label in value.labels)
+        return f"({f'{value.variable}{labels} {shown(value.properties)}'.rstrip()})"
+    if isinstance(value, p.CreateRelationship):
+        inside = f"{value.variable}:{value.type} {shown(value.properties)}".rstrip()
+        return f"({value.source})-[{inside}]->({value.target})"
     if isinstance(value, p.UpdateItem):
         right = "" if value.value is None else f" = {shown(value.value)}"
         key = f".{value.key}" if value.key else "".join(f":{label}" for label in value.labels)

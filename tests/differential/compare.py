@@ -21,6 +21,7 @@ from neo4j.time import DateTime
 
 from rayft.graph.cypher import prepared
 from rayft.graph.cypher.codegen import ALWAYS, NEVER
+from rayft.graph.cypher.operators.paths import reach
 from rayft.graph.cypher.planner import context, patterns, planner, unions, writes
 from rayft.graph.cypher.planner.context import Statistics, conjuncts
 from rayft.graph.cypher.planner.statistics import statistics_of
@@ -90,6 +91,7 @@ _LITERAL: tuple[tuple[object, str, Callable[..., object]], ...] = (
     (patterns, "factors", conjuncts),
     (patterns, "move_into_steps", lambda *_: None),
     (patterns, "length_bound", lambda *_: None),
+    (patterns, "named_types", lambda *_: None),
     (patterns, "through_pattern", lambda *_: None),
     (unions, "with_disjunctions", lambda variable, best, *_: best),
     (patterns.PatternSolver, "_lookup_first", lambda self: None),
@@ -127,6 +129,8 @@ def _engine_of(way: Way, seed: int) -> Iterator[Engine]:
             stack.enter_context(patch.object(owner, name, plain))
         if way.staged:
             stack.enter_context(patch.multiple(stages, _UNCUT_DEPTH_MAX=0, _STAGE_STEPS=3))
+        if way.chunk_rows < 10:  # the few trails of a small graph are searched like many
+            stack.enter_context(patch.object(reach, "_FEW_TRAILS", 0))
         if way.invented is not None:
             chance = seed * 1_000 + way.invented
             stack.enter_context(

@@ -197,6 +197,8 @@ class Maker:
             f"MERGE (:Kind {{k: coalesce({node}.k, 9)}})",
             f"MERGE (made{self._name('')}:Kind {{k: coalesce({node}.i, 9)}}) "
             f"ON CREATE SET made{self._names}.c = coalesce({node}.i, 9)",
+            f"MERGE (made{self._name('')}:Kind {{k: coalesce({node}.k, 9)}}) ON CREATE SET "
+            f"made{self._names}.c = 1 ON MATCH SET made{self._names}.c = made{self._names}.c + 1",
             "FOREACH (x IN [1, 2] | CREATE (:New {k: x}) MERGE (:Kind {k: x}))",
             f"WITH * CALL ({node}) {{ CREATE (:New {{k: {node}.i}}) }}",
             f"WITH * CALL ({node}) {{ MERGE (kind:Kind {{k: coalesce({node}.k, 9)}}) "

@@ -32,7 +32,7 @@ _TEXTS: dict[str, tuple[str, ...]] = {
         ),
     ),
     "b?": ("b.<k> = <n>", "b.i = <n>", "b.<k> >= <n>", "b.i IN <list>", "(b.i = <n> OR b.k = <n>)"),
-    "r?": ("r.w = <n>", "r.w > <n>", "id(r) = <n>"),
+    "r?": ("r.w = <n>", "r.w > <n>", "id(r) = <n>", "type(r) = 'R'", "type(r) IN ['S', '', <n>]"),
     "guard": ("$x > 3", "null IS NULL", "$x IS NULL", "$x = null"),
     "link": (
         *("a.<k> = b.<k>", "a.k = b.k AND a.i < b.i", "b.<k> IN [a.i, a.k, 1]", "a = b"),
@@ -77,6 +77,11 @@ _TEXTS: dict[str, tuple[str, ...]] = {
         "MATCH p = (a<L>)<steps>(b<L>) WHERE <path?> RETURN <ends>",
         "MATCH p = (a<L>)<step>()<steps>(b) WHERE <path?> RETURN <ends>",
         "MATCH (a<L>), (b<L>) WITH * MATCH p = (a)<steps>(b) WHERE <path?> RETURN <ends>",
+        "MATCH (a<L>) OPTIONAL MATCH p = (a)<steps>(b<L>) WHERE <path?> RETURN <ends>",
+        "MATCH (a<L>)<step>(c) MATCH (c)<step>(b) RETURN count(DISTINCT b)",
+        "MATCH (a<L>) RETURN 'a' AS name, count(*), count(a)",
+        "MATCH (a<L>) RETURN a, EXISTS { (a)<step>() }, COUNT { (<L>) }, COUNT { ()<step>() }",
+        "MATCH (a<L>) WITH count(a) AS c MATCH (b<L>) WHERE <b?> RETURN c, b",
         "MATCH (a<L>), (b<L>) RETURN a, b, EXISTS { (a)<steps>(b) }",
     ),
 }

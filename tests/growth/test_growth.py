@@ -22,7 +22,7 @@ _LINEAR_GROWTH = 1.8 * _LARGER
 _INDEX_COST = 2
 # Work that makes no difference to anybody. A scan of the users in the larger graph is far more.
 _LITTLE = 1_500
-_WORK_MAX = 2_000_000
+_WORK_MAX = 1_000_000
 
 _STATEMENTS = [
     pytest.param(line, path.stem.startswith("local"), id=f"{path.stem}:{number}")

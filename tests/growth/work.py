@@ -17,6 +17,7 @@ from unittest.mock import patch
 import numpy as np
 from neo4j.time import DateTime
 
+from rayft.graph.cypher.codegen import NEVER
 from rayft.graph.cypher.operators import expand
 from rayft.graph.cypher.operators.profile import Profile
 from rayft.graph.engine import Engine, QueryLimits, Result, Transaction
@@ -96,6 +97,7 @@ class Database:
 
     def __init__(self) -> None:
         self._engine = Engine()
+        self._engine.code_generation = NEVER  # generated code has no operators to count
         self._root = Root.empty()
         self._allocator = IdAllocator(0, 0)
 

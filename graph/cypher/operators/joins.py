@@ -15,6 +15,7 @@ from rayft.graph.cypher.operators.writer import consume
 from rayft.graph.cypher.runtime.evaluation import Compiled
 from rayft.graph.cypher.runtime.references import boxed
 from rayft.graph.cypher.runtime.semantics import equals, group_key
+from rayft.graph.storage.store import Root
 from rayft.graph.values.vector import Chunk, IntArray, Kind, Vector
 
 __all__ = ["CartesianOperator", "HashJoinOperator", "UnionOperator"]
@@ -48,7 +49,8 @@ def _hold(right: Operator, execution: Execution) -> _Held:
     before = budget.used_bytes
     chunks = consume(right, execution.alone().limited(0))
     held = _Held(concat_chunks(chunks) if chunks else None, budget.used_bytes - before, writes)
-    if execution.partition is not None:
+    # Generated code writes to an overlay in place of a root, and its writes are not counted here.
+    if execution.partition is not None and isinstance(execution.context.root, Root):
         cache[right, "held"] = held
     return held
 

@@ -16,17 +16,22 @@ from rayft.graph.cypher.planner.context import (
     rewrite,
 )
 from rayft.graph.cypher.planner.labels import label_test
+from rayft.graph.cypher.planner.predicates import members_of
 from rayft.graph.cypher.syntax import (
     Binary,
     Direction,
     DynamicLabels,
     Expression,
+    FunctionCall,
     HasLabels,
     Lambda,
+    ListComprehension,
+    ListLiteral,
     Literal,
     MapLiteral,
     MatchesLabels,
     NodePattern,
+    Parameter,
     PathMode,
     PathPattern,
     PathSearch,
@@ -46,6 +51,7 @@ __all__ = [
     "flipped",
     "join_key",
     "judged_by_steps",
+    "named_types",
     "narrows",
     "step_test",
 ]
@@ -250,6 +256,22 @@ def narrows(predicate: Expression, edges: list[Edge]) -> bool:
     types = tuple(name for name in allowed if not edge.types or name in edge.types)
     edge.types = types or edge.types
     return exact and bool(types)
+
+
+def named_types(edge: Edge, graph: PatternGraph) -> DynamicLabels | None:
+    """The types that ``type(r) = $type`` or ``type(r) IN $types`` allows, if the edge has none."""
+    subject, name = FunctionCall("type", (Variable(edge.variable),)), Variable(EDGE)
+    for test in () if edge.types else graph.about(edge.variable):
+        if not isinstance(test, Binary) or test.left != subject or test.operator not in ("=", "IN"):
+            continue
+        given = test.right.items if isinstance(test.right, ListLiteral) else (test.right,)
+        if all(isinstance(each, (Literal, Parameter)) for each in given):
+            # Any other value is the type of no relationship, and no name either.
+            named = Binary(">", name, Literal(""))
+            return DynamicLabels(
+                ListComprehension(EDGE, members_of(test.right), named, None), False
+            )
+    return None
 
 
 def join_key(

@@ -20,6 +20,7 @@ from dataclasses import replace
 from rayft.graph.cypher.plan import (
     EDGE,
     AccessUnion,
+    Aggregation,
     AllNodesScan,
     Argument,
     AsEntity,
@@ -27,12 +28,14 @@ from rayft.graph.cypher.plan import (
     BuildPath,
     Cartesian,
     Expand,
+    Extend,
     Filter,
     HashJoin,
     IdSeek,
     IndexSeek,
     NodeLabelScan,
     Plan,
+    Project,
     RelationshipScan,
     StepNodes,
     Unwind,
@@ -66,6 +69,7 @@ from rayft.graph.cypher.planner.pattern_graph import (
     flipped,
     join_key,
     judged_by_steps,
+    named_types,
     narrows,
     step_test,
 )
@@ -564,7 +568,7 @@ class PatternSolver:
                 direction,
                 into,
                 distinct,
-                edge.names,
+                edge.names or (None if into else named_types(edge, self.graph)),
                 rows=rows,
             )
         self._bind(edge.variable, Kind.OBJECT if edge.many else Kind.RELATIONSHIP)
@@ -740,16 +744,18 @@ class PatternSolver:
         alone = {start.variable}
         if start.needs(self.bound):
             return alone if self._cheaper_joined(start) else set()
+        if self._is_one_row():
+            return set()
         whole = self.graph.component(alone)
         own_keys = start.kind is Kind.NODE and self.graph.join_keys(self.bound, alone)
         if not own_keys and self._joins_whole(whole):
             return whole
         if not start.seek:
-            return alone
+            return alone if own_keys or not _is_total(self.plan) else set()
         if start.kind is not Kind.NODE or start.rows <= _SINGLE_ROWS:
             return set()
         if own_keys:
-            return alone if self._varies(own_keys) else set()
+            return alone
         # A product tests the other predicates of the node once, and not for each row.
         return alone if self.plan.rows > 1 and self._kept(start) < start.rows else set()
 
@@ -774,12 +780,20 @@ class PatternSolver:
         if not names.isdisjoint(self.bound) or any(e.many or e.searched for e in edges):
             return False
         keys = self.graph.join_keys(self.bound, names)
-        return self._varies(keys) and not any(way.needs(self.bound) for way in self._starts(names))
+        return bool(keys) and not any(way.needs(self.bound) for way in self._starts(names))
 
-    def _varies(self, keys: list[Predicate]) -> bool:
-        """Whether the rows so far may have several values for the keys of a join."""
-        varying = self.bound - _constants(self.plan)
-        return any(key.variables & varying for key in keys)
+    def _is_one_row(self) -> bool:
+        """Whether the rows so far are certainly one at most: all was found by unique keys."""
+        found: set[str] = set()
+        plan = self.plan
+        while isinstance(plan, (Filter, IndexSeek, IdSeek)):
+            if not isinstance(plan, Filter):
+                if not (plan.unique if isinstance(plan, IndexSeek) else not plan.many):
+                    return False
+                found.add(plan.variable)
+            plan = plan.input
+        # Any other variable comes from the rows around an inner plan, which may be many.
+        return isinstance(plan, Argument) and self.bound <= found
 
     def _join(self, names: set[str]) -> None:
         """Plan nodes and edges with the predicates on these alone, and join them to the rows."""
@@ -820,16 +834,11 @@ class PatternSolver:
                 return
 
 
-def _constants(plan: Plan) -> set[str]:
-    """Variables that the last steps of a plan have bound to one entity for all rows."""
-    found: set[str] = set()
-    while isinstance(plan, (Filter, IndexSeek, IdSeek)):
-        if isinstance(plan, IndexSeek) and plan.unique and not free_variables(plan.values):
-            found.add(plan.variable)
-        if isinstance(plan, IdSeek) and not plan.many and not free_variables(plan.value):
-            found.add(plan.variable)
+def _is_total(plan: Plan) -> bool:
+    """Whether a plan ends with an aggregation without keys, which gives one row."""
+    while isinstance(plan, (Extend, Project)):
         plan = plan.input
-    return found
+    return isinstance(plan, Aggregation) and not plan.keys
 
 
 def plan_pattern(

@@ -297,9 +297,9 @@ def _fast_way(
     keys = set() if properties is None else {key for key, _ in properties.items}
     entities = {name for name, kind in scope.items() if kind is not PLAIN}
     items = on_create + on_match
-    if not on_match:
-        # Only what is new changes, so the properties of what the rows hold stay as they are.
-        entities &= _not_only_properties((properties, items))
+    if all(item.action not in ("merge", "replace") for item in on_match):
+        # Of what the rows hold, only the properties that ON MATCH names can change.
+        entities &= _may_change((properties, items), {item.key for item in on_match})
     for item in items:
         if not _harmless(item, target.variable, keys, labels, entities):
             return ""
@@ -322,12 +322,13 @@ def _named_apart(created: _Created, items: tuple[p.UpdateItem, ...], scope: Scop
     return all(scope.get(name) is PLAIN for name in free_variables(tuple(names)))
 
 
-def _not_only_properties(tree: object) -> frozenset[str]:
-    """The variables of which a tree reads more than single properties."""
+def _may_change(tree: object, keys: set[str]) -> frozenset[str]:
+    """The variables of which a tree reads one of ``keys``, or more than single properties."""
 
     def visit(node: object) -> Literal | None:
-        read = isinstance(node, Property) and isinstance(node.subject, Variable)
-        return Literal(None) if read else None
+        if isinstance(node, Property) and isinstance(node.subject, Variable):
+            return None if node.key in keys else Literal(None)
+        return None
 
     return free_variables(rewrite(tree, visit))
 

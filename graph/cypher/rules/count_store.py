@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+from dataclasses import replace
 from typing import Any
 
 from rayft.graph.cypher.plan import (
@@ -11,39 +12,63 @@ from rayft.graph.cypher.plan import (
     Argument,
     CountStore,
     Expand,
+    Filter,
     NodeLabelScan,
     Plan,
+    Project,
     RelationshipScan,
+    RollUp,
 )
-from rayft.graph.cypher.syntax import Direction, Property, Variable
+from rayft.graph.cypher.planner.context import free_variables, is_random
+from rayft.graph.cypher.syntax import Binary, Direction, Literal, Property, Variable
 
 __all__ = ["count_store"]
 
 
 def count_store(plan: Plan) -> Plan:
-    """``Aggregation(count(*), Scan(Argument))`` becomes ``CountStore``, one for each count."""
-    if not isinstance(plan, Aggregation) or plan.keys or not plan.aggregates:
+    """``Aggregation(count(*), Scan(Argument))`` becomes ``CountStore``, one for each count.
+
+    So does ``COUNT { (:Label) }``, and a count beside constants: ``RETURN 'users', count(n)``.
+    """
+    if isinstance(plan, RollUp) and plan.mode == "count":
+        rows = AggregateItem(plan.name, "count", (), False)
+        stored = _stored(Aggregation(plan.inner, (), (rows,)))
+        return replace(stored, input=plan.input, rows=plan.rows) if stored else plan
+    if not isinstance(plan, Aggregation) or free_variables(plan.keys) or is_random(plan.keys):
         return plan
+    stored = _stored(plan)
+    if stored is None or not plan.keys:
+        return stored or plan
+    if stored.what == "property":
+        return plan
+    # With a key there is no row if nothing is counted.
+    some = Filter(stored, Binary(">", Variable(stored.name), Literal(0)))
+    counts = tuple((item.name, Variable(item.name)) for item in plan.aggregates)
+    return Project(some, (*plan.keys, *counts))
+
+
+def _stored(plan: Aggregation) -> CountStore | None:
+    """The counts of an aggregation, if the store keeps all of them."""
     scan = plan.input
     if isinstance(scan, Expand):
         # All relationships, found from the nodes at one end.
         if scan.into or scan.names is not None or not isinstance(scan.input, AllNodesScan):
-            return plan
+            return None
         argument = scan.input.input
     elif isinstance(scan, (AllNodesScan, NodeLabelScan, RelationshipScan)):
         argument = scan.input
     else:
-        return plan
+        return None
     if not isinstance(argument, Argument):
-        return plan
+        return None
     counted: Plan = argument
     for item in plan.aggregates:
         what = _nodes if isinstance(scan, (AllNodesScan, NodeLabelScan)) else _relationships
         found = what(scan, item) if item.function == "count" else None
         if found is None:
-            return plan
+            return None
         counted = CountStore(counted, item.name, *found)
-    return counted
+    return counted if isinstance(counted, CountStore) else None
 
 
 def _nodes(scan: Any, item: AggregateItem) -> tuple[str, str | None] | None:

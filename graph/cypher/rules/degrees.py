@@ -24,6 +24,10 @@ def degrees(plan: p.Plan) -> p.Plan:
     """``Degree`` in place of an ``Expand`` whose rows are counted, or of which one must exist."""
     if isinstance(plan, p.RollUp) and plan.mode == "count":
         return _of_rows(plan, plan.name, every=True)
+    if isinstance(plan, p.RollUp) and plan.mode == "exists":
+        found = _of_rows(plan, _DEGREE, every=True)
+        some = ((plan.name, Binary(">", Variable(_DEGREE), Literal(0))),)
+        return plan if found is plan else p.Extend(found, some, rows=plan.rows)
     if isinstance(plan, p.SemiApply):
         found = _of_rows(plan, _DEGREE, every=plan.negated)
         if not plan.negated or found is plan:

@@ -58,7 +58,23 @@ def _below(plan: p.Plan, needed: Names) -> p.Plan:
         return replace(plan, input=_below(plan.input, needed | _asked(plan)))
     if isinstance(plan, p.VariableExpand) and _may_pool(plan, needed):
         return replace(plan, pooled=True)
-    return _chain(plan, needed) if isinstance(plan, p.Expand) else plan
+    if not isinstance(plan, p.Expand):
+        return plan
+    chain = _chain(plan, needed)
+    return _sources_once(plan) if chain is plan else chain
+
+
+def _sources_once(step: p.Expand) -> p.Plan:
+    """Expand each node once, if the rows have nothing else and an earlier step may repeat it."""
+    rows = step.input
+    if not isinstance(rows, p.Prune) or rows.names != (step.source,):
+        return step
+    found = rows.input
+    while isinstance(found, p.Filter):
+        found = found.input
+    if not isinstance(found, (p.Expand, p.RelationshipScan)) or step.rows < _WALKS_MIN:
+        return step
+    return replace(step, input=p.Distinct(rows, rows.names, rows=rows.rows))
 
 
 def _may_pool(step: p.VariableExpand, needed: Names) -> bool:

@@ -14,6 +14,7 @@ from rayft.graph.cypher import plan as p
 from rayft.graph.cypher.planner.context import free_variables
 from rayft.graph.cypher.rules.reach import ignores_duplicates
 from rayft.graph.cypher.syntax import Binary, Expression, FunctionCall, Variable
+from rayft.graph.values.vector import Kind
 
 __all__ = ["least_lengths"]
 
@@ -23,9 +24,9 @@ def least_lengths(plan: p.Plan) -> p.Plan:
     if not ignores_duplicates(plan):
         return plan
     chain: list[Any] = [plan]
-    while isinstance(chain[-1].input, (p.Filter, p.Project, p.BuildPath)):
-        chain.append(chain[-1].input)
-    expand = chain[-1].input
+    while isinstance(_below(chain[-1]), (p.Filter, p.Project, p.BuildPath, p.Optional)):
+        chain.append(_below(chain[-1]))
+    expand = _below(chain[-1])
     if not isinstance(expand, p.VariableExpand) or expand.relationship is None or expand.length:
         return plan
     path = _Path(expand.relationship)
@@ -34,8 +35,12 @@ def least_lengths(plan: p.Plan) -> p.Plan:
         changed = path.without(step)
         if changed is None:
             return plan
-        below = replace(changed, input=below)
+        below = replace(changed, **{"inner" if isinstance(step, p.Optional) else "input": below})
     return below if path.measured else plan
+
+
+def _below(step: Any) -> Any:
+    return step.inner if isinstance(step, p.Optional) else step.input
 
 
 class _Path:
@@ -55,6 +60,8 @@ class _Path:
             return self._filtered(step)
         if isinstance(step, p.Project):
             return self._projected(step)
+        if isinstance(step, p.Optional):
+            return replace(step, nulls=(*step.nulls, (self.column, int(Kind.INT))))
         if isinstance(step, p.Distinct):
             return None if self.names.intersection(step.names) else step
         assert isinstance(step, p.Aggregation)

@@ -70,3 +70,17 @@ MATCH (s:Shop) MATCH (t:Tag) MERGE (s)-[:OFFERS]->(:Product {id: -1 - t.id})
 MATCH (o:Order {status: 'new'}) SET o.total = 0
 MATCH (t:Tag) CALL (t) { MATCH (g:Group) WHERE g.name = 'group ' + t.id SET g.tagged = true }
 MATCH (:Shop)-[r:SELLS]->() DELETE r
+// Through hubs, and in other spellings
+MATCH (u:User) OPTIONAL MATCH (u)-[:FOLLOWS]->(f) RETURN u.id, count(DISTINCT f)
+MATCH (a:User)-[:LIVES_IN]->(c) MATCH (c)<-[:LIVES_IN]-(b) RETURN count(DISTINCT b)
+MATCH (a:User)-[:LIVES_IN]->(c) RETURN a.id, COUNT { (c)<-[:LIVES_IN]-() }
+MATCH (a:User)-[:LIKES]->(p)<-[:POSTED]-(b)<-[:FOLLOWS]-(a) RETURN count(*)
+MATCH (a:User)-[:MEMBER_OF]->(g)<-[:MEMBER_OF]-(b)-[:FRIEND]->(a) RETURN count(*)
+MATCH (a:User)-[:FOLLOWS]->(b)<-[:FOLLOWS]-(c)-[:FRIEND]->(a) RETURN count(*)
+MATCH (u:User) WHERE NOT u.phone IN COLLECT { MATCH (o:Order) RETURN o.buyer + 5001 } RETURN count(u)
+MATCH (f:Folder) MATCH (f)-[:INSIDE*0..]->(top) WHERE NOT (top)-[:INSIDE]->() RETURN top.id, count(f)
+MATCH (u:User) WITH u ORDER BY u.age WITH collect(u) AS all UNWIND range(0, size(all) - 2) AS i WITH all[i] AS a, all[i + 1] AS b MERGE (a)-[:BEFORE]->(b)
+MATCH (u:User) MERGE (a:Account {phone: u.phone}) ON CREATE SET a.n = 1 ON MATCH SET a.n = a.n + 1
+MATCH (u:User) MERGE (a:Account {phone: u.phone}) SET a.name = u.name
+MATCH (u:User) MATCH (c:Country {id: 0}) MERGE (u)-[:VISITED]->(c)
+MATCH (u:User) FOREACH (x IN CASE WHEN u.active THEN [1] ELSE [] END | MERGE (s:State {name: 'on'}) MERGE (u)-[:IS]->(s))

@@ -15,6 +15,7 @@ lower bound, the start itself among them: they are results only if a longer trai
 Step 2 ends when no node is undecided. In a graph with many cycles the first few searches decide all
 of them, and in a graph with few cycles the searches see different parts of it. At worst it makes a
 search for each trail up to the lower bound, and no search costs more than the trails that it saves.
+Each search takes dozens of NumPy calls, though, so trails that turn out to be few are enumerated.
 """
 
 from __future__ import annotations
@@ -42,6 +43,9 @@ __all__ = ["ReachOperator"]
 _PAIRS_MAX = 1 << 22
 # For so few nodes, a search from both ends for each is cheaper than one search for all of them.
 _TARGETS_MAX = 4
+# So few trails for a row, of so few relationships, are enumerated in the time of a few searches.
+_FEW_TRAILS = 1 << 15
+_FEW_HOPS = 8
 _UNBOUNDED = 1 << 62
 
 Reached = tuple[IntArray, IntArray, IntArray]  # rows of the chunk, nodes, lengths of the trails
@@ -50,8 +54,8 @@ Reached = tuple[IntArray, IntArray, IntArray]  # rows of the chunk, nodes, lengt
 class ReachOperator(Operator):
     """Input rows with the nodes that a trail leads to; with ``into``, those that have a trail.
 
-    A row and a node come once. With ``length`` they may come again with a shorter length, and the
-    last one is the least. ``walks``: each walk's end is also a trail's end, or walks are wanted.
+    A row and a node may come a few times, once with the least ``length``. ``walks``: each walk's
+    end is also a trail's end, or walks are wanted.
     ``pooled``: nobody asks which input row a node was reached from.
     """
 
@@ -121,7 +125,8 @@ class ReachOperator(Operator):
                 detours = _Detours(stepper, origins.rows, targets[origins.rows], self.length)
                 yield from detours.search(origins, each, each, each)
             else:
-                yield from self._everywhere(stepper, origins)
+                few = None if self.walks else _ends_of_few(stepper, origins)
+                yield from self._everywhere(stepper, origins) if few is None else few
 
     def _everywhere(
         self, stepper: Stepper, origins: Origins, pool: IntArray | None = None
@@ -154,6 +159,25 @@ class ReachOperator(Operator):
             searches, nodes = np.divmod(np.concatenate(undecided), stepper.width)
             detours = _Detours(stepper, origins.rows[searches], nodes, self.length)
             yield from detours.step_aside(origins, searches, arange(len(nodes)))
+
+
+def _ends_of_few(stepper: Stepper, trails: Origins) -> list[Reached] | None:
+    """The ends of all trails, by enumeration; ``None`` if that would take longer than searches."""
+    steps, rows = stepper.steps, len(trails.rows)
+    if steps.maximum is None or steps.maximum > _FEW_HOPS:
+        return None
+    left = min(_FEW_TRAILS * rows, _PAIRS_MAX // _FEW_HOPS)
+    found: list[Reached] = []
+    while trails.length < steps.maximum and len(trails.rows):
+        left -= stepper.degree(trails.nodes, backwards=False)
+        if left < 0:
+            return None
+        pieces = stepper.follow(trails, arange(len(trails.rows)), trails.nodes)
+        trails = trails.longer(*map(np.concatenate, zip(*pieces, strict=True)))
+        if trails.length >= steps.minimum:
+            ends = np.divmod(distinct(trails.rows * stepper.width + trails.nodes), stepper.width)
+            found.append((*ends, np.full(len(ends[0]), trails.length)))
+    return found
 
 
 class _Detours:

@@ -62,7 +62,9 @@ def test_ends_and_least_lengths_are_those_of_the_trails(
     seed: int, monkeypatch: pytest.MonkeyPatch
 ) -> None:
     random = Random(seed)
-    if seed % 2:  # small graphs take the ways of large ones
+    if seed:  # small graphs take the ways of large ones
+        monkeypatch.setattr(reach, "_FEW_TRAILS", 0)
+    if seed % 2:
         monkeypatch.setattr(reach, "_PAIRS_MAX", 16)
         monkeypatch.setattr(reach, "_TARGETS_MAX", 1)
         monkeypatch.setattr(frontiers, "_RECENT_PAIRS_MAX", 3)
