@@ -32,7 +32,14 @@ _TEXTS: dict[str, tuple[str, ...]] = {
         ),
     ),
     "b?": ("b.<k> = <n>", "b.i = <n>", "b.<k> >= <n>", "b.i IN <list>", "(b.i = <n> OR b.k = <n>)"),
-    "r?": ("r.w = <n>", "r.w > <n>", "id(r) = <n>", "type(r) = 'R'", "type(r) IN ['S', '', <n>]"),
+    "r?": (
+        "r.w = <n>",
+        "r.w > <n>",
+        "id(r) = <n>",
+        "type(r) = 'R'",
+        "type(r) = <n>",
+        "type(r) IN ['S', '', <n>]",
+    ),
     "guard": ("$x > 3", "null IS NULL", "$x IS NULL", "$x = null"),
     "link": (
         *("a.<k> = b.<k>", "a.k = b.k AND a.i < b.i", "b.<k> IN [a.i, a.k, 1]", "a = b"),

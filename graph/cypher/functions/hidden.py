@@ -13,6 +13,7 @@ from rayft.graph.cypher.runtime.references import NodeRef, PathRef, Relationship
 from rayft.graph.cypher.runtime.semantics import (
     LOCAL_TIME,
     ZONED_DATETIME,
+    as_list,
     equals,
     instant,
     rank_of,
@@ -32,6 +33,12 @@ def interpolate(*parts: Any) -> str:
     if len(text) > STRING_CHARS_MAX:
         raise too_large(f"A string may hold at most {STRING_CHARS_MAX} characters.")
     return text
+
+
+@FAMILY.add("@names", 1)
+def names_among(values: list[Any]) -> list[str]:
+    """The possible names of types among values and lists. The planner writes this call."""
+    return [name for value in values for name in as_list(value) if type(name) is str and name]
 
 
 @FAMILY.add("@entries", 1)

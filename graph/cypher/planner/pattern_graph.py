@@ -16,7 +16,6 @@ from rayft.graph.cypher.planner.context import (
     rewrite,
 )
 from rayft.graph.cypher.planner.labels import label_test
-from rayft.graph.cypher.planner.predicates import members_of
 from rayft.graph.cypher.syntax import (
     Binary,
     Direction,
@@ -25,7 +24,6 @@ from rayft.graph.cypher.syntax import (
     FunctionCall,
     HasLabels,
     Lambda,
-    ListComprehension,
     ListLiteral,
     Literal,
     MapLiteral,
@@ -260,17 +258,13 @@ def narrows(predicate: Expression, edges: list[Edge]) -> bool:
 
 def named_types(edge: Edge, graph: PatternGraph) -> DynamicLabels | None:
     """The types that ``type(r) = $type`` or ``type(r) IN $types`` allows, if the edge has none."""
-    subject, name = FunctionCall("type", (Variable(edge.variable),)), Variable(EDGE)
+    subject = FunctionCall("type", (Variable(edge.variable),))
     for test in () if edge.types else graph.about(edge.variable):
         if not isinstance(test, Binary) or test.left != subject or test.operator not in ("=", "IN"):
             continue
         given = test.right.items if isinstance(test.right, ListLiteral) else (test.right,)
         if all(isinstance(each, (Literal, Parameter)) for each in given):
-            # Any other value is the type of no relationship, and no name either.
-            named = Binary(">", name, Literal(""))
-            return DynamicLabels(
-                ListComprehension(EDGE, members_of(test.right), named, None), False
-            )
+            return DynamicLabels(FunctionCall("@names", (ListLiteral(given),)), False)
     return None
 
 

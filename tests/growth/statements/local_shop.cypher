@@ -23,6 +23,12 @@ MATCH ()-[r:CONTAINS]->() RETURN count(r)
 MATCH (p:Product) RETURN p LIMIT 10
 MATCH (p:Product) WHERE p.price > 0 RETURN p.id LIMIT 10
 MATCH (o:Order {status: 'new'}) RETURN o.id LIMIT 10
+MATCH (p:Product) WHERE p.price > 50 RETURN p.id ORDER BY p.price LIMIT 10
+MATCH (o:Order) WHERE o.status = 'paid' AND o.placed > 100 RETURN o.id ORDER BY o.placed LIMIT 10
+MATCH (p:Product) WHERE p.price IS NOT NULL RETURN max(p.price)
+MATCH (:Shop {id: 0})-[:SELLS]->(p:Product) WHERE p.price > 50 RETURN p.id ORDER BY p.price LIMIT 10
+MATCH (n:User) RETURN n ORDER BY n.id SKIP 20 LIMIT 10
+MATCH (u:User)-[:POSTED]->(p:Post) WHERE p.created > 10 RETURN u.name, p.text ORDER BY p.created DESC LIMIT 10
 // Around one node
 MATCH (u:User {id: $id})-[:PLACED]->(o)-[c:CONTAINS]->(p) RETURN o.id, sum(c.quantity * p.price) AS total ORDER BY total DESC
 MATCH (u:User {id: $id})-[:PLACED]->(o:Order {status: 'new'}) RETURN o.id

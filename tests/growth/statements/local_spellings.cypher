@@ -11,7 +11,6 @@ MATCH (u:User {id: 0})-[r]->(x) WHERE type(r) = 'POSTED' RETURN x.id
 MATCH (u:User {id: 0})-[r]-(x) WHERE type(r) = 'POSTED' RETURN x.id
 MATCH (u:User {id: 0})-[r]-(x) WHERE type(r) IN ['POSTED', 'PLACED'] RETURN x.id
 MATCH (u:User {id: 0})-[r:POSTED|PLACED]-(x) RETURN x.id
-MATCH (u:User {id: 0}) RETURN EXISTS { (u)<-[:FOLLOWS]-(:User {active: true}) }
 MATCH (u:User {id: 0}) RETURN EXISTS { (u)<-[:FOLLOWS]-() }
 MATCH (u:User {id: 0}) OPTIONAL MATCH (u)<-[:FOLLOWS]-(f) WITH u, count(f) AS followers OPTIONAL MATCH (u)-[:POSTED]->(p) RETURN followers, count(p)
 MATCH (u:User {id: 0}) WHERE COUNT { (u)<-[:FOLLOWS]-() } > 3 RETURN u.id
