@@ -53,6 +53,7 @@ _INDEXES = (
     "CREATE INDEX FOR ()-[r:S]-() ON (r.w)",
 )
 _QUERIES_OF_A_GRAPH = 8
+_SHAPED_QUERIES = 2
 _ORDERED_QUERIES = 6
 
 
@@ -191,13 +192,15 @@ def check_seed(seed: int) -> int:
     root, ids = random_graph(random)
     roots = {False: root, True: _with_indexes(root)}
     with_rows = 0
-    for number in range(_QUERIES_OF_A_GRAPH + _ORDERED_QUERIES):
+    for number in range(_QUERIES_OF_A_GRAPH + _ORDERED_QUERIES + _SHAPED_QUERIES):
         x = random.randint(0, 6)
         writes = number % 4 == 3 and number < _QUERIES_OF_A_GRAPH
         maker = Maker(random)
-        text = maker.write() if writes else maker.read() if number % 2 else shaped(random)
+        text = maker.write() if writes else maker.read()
         ways: tuple[Way, ...] = _WAYS
-        if number >= _QUERIES_OF_A_GRAPH:
+        if number >= _QUERIES_OF_A_GRAPH + _ORDERED_QUERIES:
+            text = shaped(random)
+        elif number >= _QUERIES_OF_A_GRAPH:
             text, ways = ordered_read(random), (_PLAIN, *[way for way in _WAYS if way.indexes])
         answers = []
         for way in ways:

@@ -36,8 +36,8 @@ def _access_union(
 ) -> tuple[Operator, Columns]:
     source, columns = compiler.compile(plan.input, outer)
     parts = tuple(compiler.inner(part, columns, plan.row)[0] for part in plan.parts)
-    operator = AccessUnionOperator(source, plan.variable, parts, plan.row)
     kind = Kind.NODE if plan.entity == "node" else Kind.RELATIONSHIP
+    operator = AccessUnionOperator(source, plan.variable, kind, parts, plan.row)
     return operator, {**columns, plan.variable: kind}
 
 

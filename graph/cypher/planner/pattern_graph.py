@@ -131,12 +131,14 @@ class Edge:
         """What must be bound before this edge is followed, beside an end."""
         if self.group is not None:
             return free_variables(self.group) - frozenset(self.lists)
+        if self.test is None and self.search is None:
+            return frozenset()
         return free_variables((self.test, self.weight)) - frozenset(STEP_COLUMNS)
 
     @property
     def forwards(self) -> bool:
         """Whether it must be walked from left to right: a test looks at the way so far."""
-        return bool(free_variables(self.test) & {WALKED, WEIGHT})
+        return self.test is not None and bool(free_variables(self.test) & {WALKED, WEIGHT})
 
     @property
     def searched(self) -> bool:
@@ -306,15 +308,22 @@ class PatternGraph:
 
     def component(self, names: Iterable[str]) -> set[str]:
         """The nodes and edges that are connected with one of ``names``, and these themselves."""
-        found, edges = set(names), self.edges
-        while touching := [e for e in edges if not found.isdisjoint(e.parts)]:
-            edges = [e for e in edges if found.isdisjoint(e.parts)]
-            found.update(*(edge.parts for edge in touching))
+        touching: dict[str, list[str]] = {}
+        for edge in self.edges:
+            for name in edge.parts:
+                touching.setdefault(name, []).extend(edge.parts)
+        found: set[str] = set()
+        stack = list(names)
+        while stack:
+            name = stack.pop()
+            found.add(name)
+            stack += touching.pop(name, ())
         return found
 
     def join_keys(self, bound: set[str], names: set[str]) -> list[Predicate]:
         """The equalities between what is bound and ``names``."""
-        return [p for p in self.predicates if join_key(p.expression, bound, names) is not None]
+        linking = [p for p in self.predicates if len(p.variables) > 1 and p.variables & names]
+        return [p for p in linking if join_key(p.expression, bound, names) is not None]
 
     def split_off(self, names: set[str]) -> PatternGraph:
         """Remove the edges among ``names`` and the predicates on these alone, as a graph.

@@ -151,8 +151,8 @@ class PatternSolver:
         self.reached: dict[str, tuple[str | None, tuple[str, ...], str]] = {}
         self.order: list[Edge] = []  # to follow next
         self.clauses = 0
-        # What ``through_pattern`` gave for a predicate and a node.
-        self.semi_joins: dict[tuple[int, str], tuple[AccessPath, float] | None] = {}
+        # The best ways to unbound variables, until something is bound that may give better ones.
+        self.ways: dict[str, list[AccessPath]] = {}
 
     # ----------------------------------------------------------------- building the graph
 
@@ -344,14 +344,11 @@ class PatternSolver:
         self._filter_bound()
 
     def _filter_bound(self) -> None:
-        waiting: list[Predicate] = []
+        ready = [each.expression for each in self.graph.predicates if each.variables <= self.bound]
+        self.graph.discard(ready)
         # Cheap tests first: those with a pattern inside run a plan of their own.
-        for predicate in sorted(self.graph.predicates, key=lambda p: has_pattern(p.expression)):
-            if predicate.variables <= self.bound:
-                self._filter(predicate.expression)
-            else:
-                waiting.append(predicate)
-        self.graph.predicates = waiting
+        for predicate in sorted(ready, key=has_pattern):
+            self._filter(predicate)
 
     def _filter(self, expression: Expression) -> None:
         self.plan, lifted = self.context.lift(self.plan, expression, self.scope)
@@ -381,6 +378,10 @@ class PatternSolver:
     def _bind(self, name: str, kind: Kind) -> None:
         self.bound.add(name)
         self.scope[name] = kind
+        related = [each.variables for each in self.graph.predicates if name in each.variables]
+        ends = frozenset((name,)).union(*related)
+        for other in (*ends, *(e.variable for e in self.graph.edges if ends & {*e.parts})):
+            self.ways.pop(other, None)
 
     # ----------------------------------------------------------------- edges
 
@@ -594,10 +595,8 @@ class PatternSolver:
         return best if _CLEARLY * self._cost_from(best) < self._cost_of(self.bound) else None
 
     def _next_start(self) -> AccessPath | None:
-        paths = sorted(self._starts(self.names), key=self._rows_of)
-        few = [
-            p for p in paths[:_STARTS_MAX] if self._rows_of(p) <= _ALIKE * self._rows_of(paths[0])
-        ]
+        best = sorted(self._starts(self.names), key=self._rows_of)[:_STARTS_MAX]
+        few = [path for path in best if self._rows_of(path) <= _ALIKE * self._rows_of(best[0])]
         return min(few, key=self._cost_from) if len(few) > 1 else next(iter(few), None)
 
     def _rows_of(self, start: AccessPath) -> float:
@@ -613,31 +612,30 @@ class PatternSolver:
 
     def _starts(self, names: Collection[str]) -> list[AccessPath]:
         """The best way to each of the unbound nodes, and relationships, among ``names``."""
-        nodes = [name for name in self.graph.nodes if name in names and name not in self.bound]
-        paths = [self._or_through_pattern(self._access(name)) for name in nodes]
-        for edge in self.graph.edges:
-            if edge.variable in names and edge.variable not in self.bound:
+        unbound = {*names} - self.bound
+        nodes = [name for name in self.graph.nodes if name in unbound]
+        edges = [edge for edge in self.graph.edges if edge.variable in unbound]
+        for name in nodes:
+            if name not in self.ways:
+                self.ways[name] = [self._or_through_pattern(self._access(name))]
+        for edge in edges:
+            if edge.variable not in self.ways:
                 predicates, statistics = self.graph.about(edge.variable), self.context.statistics
                 own = best_relationship_start(edge, predicates, self.bound, statistics)
                 ways = (own, either_end(edge, self.graph, self.bound, statistics))
-                paths += [way for way in ways if way is not None]
-        return paths
+                self.ways[edge.variable] = [way for way in ways if way is not None]
+        return [way for name in (*nodes, *(e.variable for e in edges)) for way in self.ways[name]]
 
     def _or_through_pattern(self, best: AccessPath) -> AccessPath:
         """A way to the same node through a pattern that it must be in, if that is far better."""
         name = best.variable
+        labels = self.graph.labels.get(name, set())
         for predicate in self.graph.predicates:
-            if predicate.variables - self.bound != {name} or best.rows < _SEMI_JOIN_GAIN:
-                continue
-            key = id(predicate.expression), name
-            if key not in self.semi_joins:
+            if best.rows > _SEMI_JOIN_GAIN and predicate.variables - self.bound == {name}:
                 scope = {each: self.scope[each] for each in sorted(predicate.variables - {name})}
-                labels = self.graph.labels.get(name, set())
-                way = through_pattern(self.context, name, labels, predicate.expression, scope)
-                self.semi_joins[key] = way
-            found = self.semi_joins[key]
-            if found is not None and found[1] * _SEMI_JOIN_GAIN < best.rows:
-                best = found[0]
+                found = through_pattern(self.context, name, labels, predicate.expression, scope)
+                if found is not None and found[1] * _SEMI_JOIN_GAIN < best.rows:
+                    best = found[0]
         return best
 
     def _cost_from(self, start: AccessPath) -> float:
