@@ -15,7 +15,7 @@ same transactions in the same order, decides alike.
 from __future__ import annotations
 
 from collections.abc import Iterator, Sequence
-from typing import Any
+from typing import Any, cast
 
 import numpy as np
 
@@ -26,6 +26,7 @@ from rayft.graph.storage.index.ranges import complete
 from rayft.graph.storage.index.reads import IndexReads
 from rayft.graph.storage.index.upkeep import created_keys
 from rayft.graph.storage.keys import Key
+from rayft.graph.storage.layers import SLICE_KEYS
 from rayft.graph.storage.property_types import first_of_other_type, shown_value, type_of
 from rayft.graph.storage.schema import NODE, TYPE, ConstraintInfo, IndexInfo
 from rayft.graph.storage.write_set import (
@@ -62,17 +63,17 @@ def _check_creations(root: IndexReads, index: Index, write_set: WriteSet) -> Non
     """Every key must be new, here and in the root."""
     claims: dict[Key, int] = {}
     for op in _creations(write_set, index.info):
-        keys = created_keys(index, op)
-        if keys is not None:
-            _claim(root, index, write_set, claims, keys, op.ids.tolist())
+        for keys, ids in created_keys(index, op):
+            _claim(root, index, write_set, claims, keys, ids.tolist())
     for other in _holders(root, index, claims)[:1].tolist():
         raise _taken(index, other, _present(root, index, other))
 
 
 def _holders(root: IndexReads, index: Index, claims: dict[Key, int]) -> IntArray:
     """The entities of the root that have a key which is claimed, in the order of the claims."""
-    keys: list[Any] = list(claims)
-    return root.ranges[index.info.name].lookup(keys, unique=True)[1]
+    entries, keys = root.ranges[index.info.name], cast(list[bytes], list(claims))
+    starts = range(0, len(keys) or 1, SLICE_KEYS)
+    return np.concatenate([entries.lookup(keys[at : at + SLICE_KEYS], True)[1] for at in starts])
 
 
 def _creations(
@@ -95,6 +96,10 @@ def _claim(
     keys: Sequence[Key | None],
     owners: list[int],
 ) -> None:
+    new = dict(zip(keys, owners, strict=True))
+    if len(new) == len(keys) and all(map(complete, new)) and claims.keys().isdisjoint(new):
+        claims.update(new)
+        return
     for key, owner in zip(keys, owners, strict=True):
         if complete(key) and claims.setdefault(key, owner) != owner:
             first = claims[key]
@@ -109,8 +114,10 @@ def _check_outcome(root: IndexReads, index: Index, write_set: WriteSet) -> None:
     if found is None:
         return
     claims: dict[Key, int] = {}
-    keys = index.keys(found.vectors())
-    _claim(root, index, write_set, claims, keys, found.ids[found.members].tolist())
+    columns, owners = found.vectors(), found.ids[found.members]
+    for start in range(0, len(owners), SLICE_KEYS):
+        keys = index.keys([column.slice(start, start + SLICE_KEYS) for column in columns])
+        _claim(root, index, write_set, claims, keys, owners[start : start + SLICE_KEYS].tolist())
     holders = _holders(root, index, claims)
     if not len(holders):
         return

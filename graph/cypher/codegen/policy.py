@@ -156,7 +156,9 @@ def _most_rows(plan: p.Plan) -> float:
         node, may_stop = stack.pop()
         if not may_stop:
             most = max(most, node.rows)
-        if (isinstance(node, p.Limit) and node.limit is not None) or getattr(node, "presorted", 0):
+        if (isinstance(node, p.Limit) and node.limit is not None) or (
+            isinstance(node, p.Top) and node.presorted > 0
+        ):
             may_stop = True
         elif isinstance(node, (p.Sort, p.Top, p.Aggregation, *_WRITES)):
             may_stop = False

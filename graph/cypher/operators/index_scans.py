@@ -98,7 +98,7 @@ class _RowsOperator(Operator):
 
     def run(self, execution: Execution) -> Iterator[Chunk]:
         index = self.members.index(execution.context.root)
-        for chunk in self.input.stream(execution):
+        for chunk in growing(self.input.stream(execution), execution, FEW_ROWS):
             yield from self._row_by_row(execution, index, chunk)
 
     def _row_by_row(self, execution: Execution, index: IndexInfo, chunk: Chunk) -> Iterator[Chunk]:

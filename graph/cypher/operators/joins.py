@@ -69,22 +69,24 @@ class CartesianOperator(Operator):
 
     def run(self, execution: Execution) -> Iterator[Chunk]:
         held: _Held | None = None
-        first = execution.soon > 0 and execution.partition is None
-        for whole in self.input.stream(execution):
-            chunk = whole
-            if first:
-                for part in self.right.stream(execution.alone()):
-                    yield from cross(whole.slice(0, 1), part, execution.chunk_rows)
-                first, chunk = False, whole.slice(1, whole.length)
-            if not chunk.length:
-                continue
-            held = held or _hold(self.right, execution)
-            if held.rows is None:
-                break
-            for found in cross(chunk, held.rows, execution.chunk_rows):
-                execution.budget.check()
-                yield found
-        execution.budget.release(0 if held is None else held.size_bytes)
+        first = execution.soon > 0 and (self.right, "held") not in execution.context.cache
+        try:
+            for whole in self.input.stream(execution):
+                chunk = whole
+                if first:
+                    for part in self.right.stream(execution.alone()):
+                        yield from cross(whole.slice(0, 1), part, execution.chunk_rows)
+                    first, chunk = False, whole.slice(1, whole.length)
+                if not chunk.length and execution.partition is None:
+                    continue
+                held = held or _hold(self.right, execution)
+                if held.rows is None:
+                    break
+                for found in cross(chunk, held.rows, execution.chunk_rows):
+                    execution.budget.check()
+                    yield found
+        finally:  # a LIMIT or EXISTS may leave this run, and begin another
+            execution.budget.release(0 if held is None else held.size_bytes)
 
 
 class HashJoinOperator(Operator):

@@ -45,6 +45,7 @@ _STREAMS = (
     p.AsEntity,
     p.BoundRelationship,
     p.BuildPath,
+    p.Cartesian,
     p.Expand,
     p.Extend,
     p.Filter,

@@ -35,6 +35,7 @@ __all__ = ["RangeIndex", "RangeShape", "complete"]
 _ONLY_EQUAL = (semantics.POINT, semantics.DURATION, semantics.IDENTIFIER)
 # Bounds with no key between them, which widen no span.
 _NOTHING = END, b""
+_NULL = sort_key(None)
 # The estimate of distinct keys is renewed when this share of the entries has changed.
 _CHANGED_SHARE = 0.125
 
@@ -67,11 +68,18 @@ class RangeIndex(Index):
         return equality_key(values) or _Incomplete(b"".join(map(sort_key, values)))
 
     def keys(self, columns: Sequence[Vector]) -> list[Any]:
-        keys = equality_keys(columns)
-        if all(keys):
-            return keys
-        rows = zip(*[column.to_list() for column in columns], strict=True)
-        return [key or self.key(row) for key, row in zip(keys, rows, strict=True)]
+        parts: list[list[Any]] = [equality_keys([column]) for column in columns]
+        if all(map(all, parts)):
+            return parts[0] if self.single else list(map(b"".join, zip(*parts, strict=True)))
+        whole = [
+            [key or sort_key(value) for key, value in zip(part, column.to_list(), strict=True)]
+            for part, column in zip(parts, columns, strict=True)
+        ]
+        rows = zip(map(all, zip(*parts, strict=True)), zip(*whole, strict=True), strict=True)
+        return [
+            b"".join(row) if equals else None if row[0] == _NULL else _Incomplete(b"".join(row))
+            for equals, row in rows
+        ]
 
     def distinct_keys(self, entries: SortedEntries) -> int:
         """An estimate of the number of different keys in a root's entries of this index."""

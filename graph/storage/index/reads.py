@@ -35,6 +35,8 @@ from rayft.graph.values.vector import CHUNK_ROWS, BoolArray, IntArray, Vector
 __all__ = ["IndexReads"]
 
 _EMPTY: IntArray = np.empty(0, dtype=np.int64)
+# From here on, the keys of probes are sooner made column by column.
+_VECTOR_ROWS_MIN = 64
 
 
 class IndexReads(Reads):
@@ -82,6 +84,9 @@ class IndexReads(Reads):
 
         Pairs are ordered by probe, then by id. A probe with a null (or NaN) finds nothing.
         """
+        if len(values) >= _VECTOR_ROWS_MIN:
+            columns = [Vector.from_values(column) for column in zip(*values, strict=True)]
+            return self.index_lookup_rows(index, columns)
         keys = list(map(equality_key, values))
         return self.range_entries(index).lookup(keys, index.constraint is not None)
 

@@ -37,6 +37,7 @@ __all__ = [
     "entry_of",
     "id_of",
     "merged_ids",
+    "rough_order",
     "sorted_runs",
     "with_end",
 ]
@@ -376,10 +377,21 @@ def with_end(keys: ByteArray) -> ByteArray:
     return ends
 
 
+def rough_order(items: ByteArray) -> IntArray:
+    """An order by the first eight bytes in which ``items`` differ, which sort fast as integers."""
+    cells = items.view(np.uint8).reshape(len(items), -1)
+    first = int((cells != cells[0]).any(axis=0).argmax())
+    heads = np.zeros((len(items), 8), dtype=np.uint8)
+    heads[:, : cells.shape[1] - first] = cells[:, first : first + 8]
+    numbers = heads.view(">u8").ravel().astype(np.uint64)
+    return np.arange(len(items)) if (numbers[1:] >= numbers[:-1]).all() else np.argsort(numbers)
+
+
 def sorted_runs(entries: Sequence[bytes], owners: IntArray) -> Iterator[Run]:
     """A run for each width class among some entries, which may be in any order."""
     for _, rows, array in by_width_class(entries):
-        order = np.argsort(array, kind="stable")
+        order = rough_order(array)
+        order = order[np.argsort(array[order], kind="stable")]  # which is fast on sorted stretches
         yield Run(array[order], owners[rows[order]])
 
 

@@ -62,7 +62,7 @@ _TEMPORAL_BYTES = {
     semantics.DURATION: (16, 9, 9),
 }
 _NEVER_STORED = (semantics.MAP, semantics.NODE, semantics.RELATIONSHIP, semantics.PATH)
-# Fewer numbers are sooner encoded one by one.
+# Fewer values are sooner encoded one by one.
 _VECTOR_ROWS_MIN = 32
 
 
@@ -73,10 +73,12 @@ def sort_key(value: Any) -> bytes:
         return _pack_float(_POSITIVE, value, _NO_REST)
     if kind is str:
         return _STRING + value.encode("utf-8", "surrogatepass").translate(_SHIFTED) + _STOP  # type: ignore[no-any-return]
+    if value is None:
+        return _TAGS[semantics.NULL]
     rank = rank_of(value)
     if rank == semantics.NUMBER:
         return _number_key(value)
-    return _TAGS[rank] if value is None else _TAGS[rank] + _body(rank, value) + _STOP
+    return _TAGS[rank] + _body(rank, value) + _STOP
 
 
 def _number_key(value: float) -> bytes:
@@ -176,6 +178,17 @@ def _number_keys(vector: Vector) -> list[bytes | None]:
     return keys
 
 
+def _string_keys(texts: list[Any]) -> list[bytes | None]:
+    """The ``equality_key`` of each string or null, made for all at once where possible."""
+    if len(texts) >= _VECTOR_ROWS_MIN and None not in texts:
+        joined = "\0".join(texts)
+        if joined.count("\0") == len(texts) - 1:
+            separator = _SHIFTED[:1]
+            whole = string_prefix(joined).replace(separator, _STOP + separator + _STRING) + _STOP
+            return list(whole.split(separator))
+    return [None if text is None else sort_key(text) for text in texts]
+
+
 def equality_keys(columns: Sequence[Vector]) -> list[bytes | None]:
     """The ``equality_key`` of each row; one column for each property."""
     parts = [_equality_column(column) for column in columns]
@@ -191,5 +204,5 @@ def _equality_column(vector: Vector) -> list[bytes | None]:
     if (kind is Kind.INT or kind is Kind.FLOAT) and len(vector) >= _VECTOR_ROWS_MIN:
         return _number_keys(vector)
     if kind is Kind.STRING:
-        return [None if text is None else sort_key(text) for text in vector.to_list()]
-    return [equality_key((value,)) for value in vector.to_list()]
+        return _string_keys(vector.to_list())
+    return [None if value is None else equality_key((value,)) for value in vector.to_list()]

@@ -30,6 +30,7 @@ from rayft.graph.storage.index.runs import (
     entry_of,
     id_of,
     merged_ids,
+    rough_order,
     sorted_runs,
     with_end,
 )
@@ -154,7 +155,10 @@ class SortedEntries:
         probes = [key or END for key in keys]
         parts = [*self.parts, *[(run, None) for run in _runs_of(self.recent)]]
         pairs = [(_NO_IDS, _NO_IDS)]
-        for width_class, asked, array in by_width_class(probes, ID_BYTES):
+        for width_class, places, unsorted in by_width_class(probes, ID_BYTES):
+            # Probes that ascend find most of their way through a run in the processor's cache.
+            order = rough_order(unsorted)
+            asked, array = places[order], unsorted[order]
             ends = with_end(array)
             for run, live in parts:
                 if run.width_class == width_class and len(asked):

@@ -26,6 +26,7 @@ from rayft.graph.storage.index.sorted_entries import NO_ENTRIES, SortedEntries
 from rayft.graph.storage.index.vectors import VectorIndex
 from rayft.graph.storage.index.words import FulltextIndex, all_texts
 from rayft.graph.storage.keys import Key
+from rayft.graph.storage.layers import SLICE_KEYS
 from rayft.graph.storage.schema import FULLTEXT, RANGE, UNIQUE, VECTOR, IndexInfo, Schema
 from rayft.graph.storage.write_set import CreateNodes, CreateRelationships
 from rayft.graph.values.vector import IntArray, Kind, Vector
@@ -135,17 +136,30 @@ def members_of(root: IndexReads, info: IndexInfo) -> Iterator[IntArray]:
                 yield ids
 
 
-def created_keys(index: Index, op: CreateNodes | CreateRelationships) -> list[Key | None] | None:
-    """The keys of what an operation creates with the index's label or type; None: it has none."""
-    if index.info.whole:
-        held = op.properties.items()
-        texts = [(name, column.to_list()) for name, column in held if column.kind >= Kind.STRING]
-        return index.keys([all_texts(texts, len(op.ids))])
-    columns = [op.properties.get(name) for name in index.info.properties]
-    if all(column is None for column in (columns if index.partial else columns[:1])):
-        return None
-    rows = len(op.ids)
-    return index.keys([Vector.nulls(Kind.OBJECT, rows) if c is None else c for c in columns])
+def created_keys(
+    index: Index, op: CreateNodes | CreateRelationships
+) -> Iterator[tuple[list[Key | None], IntArray]]:
+    """The keys and ids of what an operation creates with the index's label or type, in slices.
+
+    Other threads run between the slices.
+    """
+    names = op.properties if index.info.whole else index.info.properties
+    needed = names if index.partial else index.info.properties[:1]
+    if not any(name in op.properties for name in needed):
+        return
+    for start in range(0, len(op.ids), SLICE_KEYS):
+        ids = op.ids[start : start + SLICE_KEYS]
+        columns = [
+            Vector.nulls(Kind.OBJECT, len(ids))
+            if name not in op.properties
+            else op.properties[name].slice(start, start + SLICE_KEYS)
+            for name in names
+        ]
+        if index.info.whole:
+            held = zip(names, columns, strict=True)
+            texts = [(name, one.to_list()) for name, one in held if one.kind >= Kind.STRING]
+            columns = [all_texts(texts, len(ids))]
+        yield index.keys(columns), ids
 
 
 def entries_of_one(indexes: Sequence[Index], values: Mapping[str, Any]) -> list[tuple[Index, Key]]:
@@ -173,14 +187,12 @@ def enter_one(root: IndexReads, index: Index, key: Any, owner: int) -> None:
 
 def index_created(root: IndexReads, index: Index, op: CreateNodes | CreateRelationships) -> None:
     """Enter what an operation has created."""
-    keys = created_keys(index, op)
-    if keys is None:
-        return
-    if index.ordered:
-        name = index.info.name
-        root.ranges[name] = root.ranges[name].with_many(*_present(keys, op.ids))
-    else:
-        index.add(keys, op.ids.tolist())
+    name = index.info.name
+    for keys, ids in created_keys(index, op):
+        if index.ordered:
+            root.ranges[name] = root.ranges[name].with_many(*_present(keys, ids))
+        else:
+            index.add(keys, ids.tolist())
 
 
 # For each index: the id or the ids that change, and of a range index the key or keys that they had.
@@ -192,8 +204,13 @@ def entries_before(root: IndexReads, indexes: Iterable[Index], ids: int | IntArr
 
     One entity is handled without NumPy.
     """
-    read: Any = _member_key if isinstance(ids, int) else _member_keys
-    return [(index, ids, read(root, index, ids) if index.ordered else None) for index in indexes]
+    if isinstance(ids, int):
+        return [(i, ids, _member_key(root, i, ids) if i.ordered else None) for i in indexes]
+    return [
+        (index, some, _member_keys(root, index, some) if index.ordered else None)
+        for index in indexes
+        for some in np.split(ids, range(SLICE_KEYS, len(ids), SLICE_KEYS))
+    ]
 
 
 def update_entries(root: IndexReads, before: Before) -> None:

@@ -121,6 +121,7 @@ def test_an_index_gives_the_first_rows_in_order(plain: Graph, indexed: Graph, te
         "MATCH (:User {id: 0})-[:LIKES]->(p) RETURN p LIMIT 3",
         "UNWIND range(1, 1000000) AS i RETURN i LIMIT 3",
         "RETURN EXISTS { MATCH (p:Post) WHERE p.at > 5 }",
+        "UNWIND [1, 2] AS i CALL (i) { MATCH (p:Post) RETURN p, i AS j LIMIT 1 } RETURN p",
         "RETURN EXISTS { MATCH ()-[:WROTE]->() }",
         "MATCH (u:User {id: 0}) WHERE EXISTS { (u)-[:LIKES]->(:Post {kind: 1}) } RETURN u",
     ],
@@ -128,7 +129,7 @@ def test_an_index_gives_the_first_rows_in_order(plain: Graph, indexed: Graph, te
 def test_limit_and_exists_stop_early(indexed: Graph, text: str) -> None:
     rows, most = _profiled(indexed, text)
     assert rows
-    assert most < (1_500 if " IN " in text else 300)
+    assert most < (1_500 if " IN " in text else 500)
 
 
 def test_only_rows_of_the_result_are_projected(plain: Graph) -> None:

@@ -20,7 +20,7 @@ from rayft.graph.cypher.runtime.semantics import compare, equals, order_key
 from rayft.graph.cypher.temporal.values import named_zone
 from rayft.graph.cypher.temporal.wide_dates import make_date
 from rayft.graph.errors import ConstraintError
-from rayft.graph.storage.index import runs, sorted_entries
+from rayft.graph.storage.index import reads, runs, sorted_entries, upkeep
 from rayft.graph.storage.index.ranges import RangeShape
 from rayft.graph.storage.index.sort_keys import END, equality_key, equality_keys, sort_key
 from rayft.graph.storage.index.sorted_entries import NO_ENTRIES
@@ -75,9 +75,9 @@ def test_keys_are_equal_where_values_are() -> None:
 
 @pytest.mark.parametrize("values", [INTEGERS, FLOATS, STRINGS], ids=["int", "float", "string"])
 def test_keys_of_typed_vectors_are_those_of_single_values(values: list[Any]) -> None:
-    values = [*values, None] * 4
-    found = equality_keys([Vector.from_values(values)])
-    assert found == [equality_key((value,)) for value in values]
+    for some in (values, [*values, None], [value for value in values if value != "a\0"]):
+        found = equality_keys([Vector.from_values(some * 4)])
+        assert found == [equality_key((value,)) for value in some * 4]
 
 
 def _apply(root: Root, method: str, *arguments: Any) -> None:
@@ -182,6 +182,8 @@ def test_random_histories_with_forks(seed: int, monkeypatch: pytest.MonkeyPatch)
     monkeypatch.setattr(sorted_entries, "_RECENT_MAX", 5)
     monkeypatch.setattr(sorted_entries, "_SIZE_RATIO", 2)
     monkeypatch.setattr(sorted_entries, "_FEW_ENTRIES", 2)
+    monkeypatch.setattr(reads, "_VECTOR_ROWS_MIN", 10)
+    monkeypatch.setattr(upkeep, "SLICE_KEYS", 30)
     monkeypatch.setattr(runs, "_PAGE_BITS", 2)
     monkeypatch.setattr(runs, "_MARK_COST", 8)
     rng, ids = random.Random(seed), count()
@@ -248,7 +250,10 @@ def test_one_long_string_does_not_widen_the_others() -> None:
 
 @pytest.mark.parametrize("rows", [2, 600])
 @pytest.mark.parametrize("twice", [math.nan, [math.nan], None, 1.0, "x" * 100], ids=repr)
-def test_uniqueness_concerns_only_values_that_equal_themselves(twice: Any, rows: int) -> None:
+def test_uniqueness_concerns_only_values_that_equal_themselves(
+    twice: Any, rows: int, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    monkeypatch.setattr(upkeep, "SLICE_KEYS", 400)
     second = Vector.from_values([twice, *range(2, rows), twice])
     properties = {"a": Vector.from_values([0] * rows), "b": second}
     steps = [
