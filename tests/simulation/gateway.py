@@ -132,7 +132,7 @@ class SimulatedGateway:
     def kill(self) -> None:
         self.alive = False
         for client in (*self._idle, *self._in_use):
-            client.close()
+            self.world.loop.call_soon(client.close)
 
 
 async def rows_of(
