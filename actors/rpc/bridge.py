@@ -46,7 +46,8 @@ METHODS = frozenset(
     {
         *("introductions", "describe", "introduce", "watch"),
         *("refused", "status", "submit"),  # of a server
-        *("announce", "announce_readers", "clients", "metadata"),  # of a gateway
+        *("announce", "announce_readers", "announce_unheard"),  # of a gateway
+        *("clients", "close_connections", "connections", "metadata"),
         "deliver",
     }
 )

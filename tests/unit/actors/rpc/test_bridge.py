@@ -10,11 +10,19 @@ from concurrent.futures import Future
 import pytest
 from ray.exceptions import ActorDiedError, ActorUnavailableError, RayError
 
-from rayft.actors.rpc.bridge import RemoteActor, Switchboard, as_seen_from_afar, bridge_secret
+from rayft.actors.gateway.gateway_actor import GatewayActor
+from rayft.actors.rpc.bridge import (
+    METHODS,
+    RemoteActor,
+    Switchboard,
+    as_seen_from_afar,
+    bridge_secret,
+)
 from rayft.actors.rpc.channels import Channels
 from rayft.actors.rpc.dial import dial
 from rayft.actors.rpc.frames import Caller, Greeting, Kind, encode_frame
 from rayft.actors.rpc.introduction import Introduction
+from rayft.actors.server.server_actor import ServerActor
 
 GATEWAY = 77
 DESCRIBED = {"kind": "server", "server_id": 1, "incarnation": 3, "address": "10.0.0.1:7001"}
@@ -123,3 +131,12 @@ def test_a_token_in_a_file(monkeypatch, tmp_path):
     (tmp_path / "token").write_text(token + "\n")
     monkeypatch.setenv("RAY_AUTH_TOKEN_PATH", str(tmp_path / "token"))
     assert bridge_secret() == expected
+
+
+def test_every_method_that_another_host_calls_passes_the_bridge() -> None:
+    """A server that called one that is missing would die, and only while Ray's head is lost."""
+    of_the_own_command = {"leadership", "notice", "restart_wanted", "start", "stop"}
+    of_programs_in_the_same_ray = {"ask"}
+    methods = {name for actor in (ServerActor, GatewayActor) for name in vars(actor)}
+    public = {name for name in methods if not name.startswith("_")}
+    assert public - METHODS == of_the_own_command | of_programs_in_the_same_ray
