@@ -10,7 +10,7 @@ from typing import Any
 
 import pytest
 from engine_support import NOW, Graph, plain
-from shop import parameters, shop, statements
+from small_shop import parameters, shop, statements
 
 from rayft.graph.cypher import plan as p
 from rayft.graph.cypher.codegen import ADAPTIVE, ALWAYS, NEVER, Generated, Policy, program
