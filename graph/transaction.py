@@ -17,6 +17,7 @@ from functools import partial
 from typing import TYPE_CHECKING, Any
 
 from rayft.graph.cypher.analysis.remarks import notifications_of
+from rayft.graph.cypher.codegen import Policy
 from rayft.graph.cypher.explain import describe
 from rayft.graph.cypher.operators.base import ONE_ROW, Execution
 from rayft.graph.cypher.operators.parts import divisible_scan
@@ -71,6 +72,7 @@ class Transaction:
         "_overlay",
         "_pending",
         "base",
+        "code_generation",
         "counters",
         "failed",
         "random",
@@ -113,6 +115,8 @@ class Transaction:
         self._overlay: Overlay | None = None
         # The statement for which ``run_small`` has just tried the generated function in vain.
         self._declined: Prepared | None = None
+        # Which statements run as generated functions; None: as the engine says.
+        self.code_generation: Policy | None = None
         self.read_only = read_only
         self.write_set = WriteSet()
         self.counters = Counters()
@@ -245,7 +249,7 @@ class Transaction:
             return None
         if generated is None:
             return None
-        policy = self._engine.code_generation
+        policy = self.code_generation or self._engine.code_generation
         program = generated.program(policy)
         if program is not None and program.may_wait and not may_wait:
             return None

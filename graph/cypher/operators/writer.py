@@ -149,8 +149,6 @@ def fresh_ids(first: int, rows: int, step: int, offset: int) -> IntArray:
 
     Row-major, so that ids do not depend on how rows were put together into one run.
     """
-    if rows == 1:
-        return np.array((first + offset,), dtype=np.int64)
     return np.arange(first + offset, first + offset + rows * step, step, dtype=np.int64)
 
 
