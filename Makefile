@@ -43,10 +43,12 @@ libraries:
 differential:
 	$(PYTHON) -m tests.differential --seeds 1000
 
-# The whole TCK by the operators and by generated functions, and the engine's tests by the latter.
+# The TCK and the referee's statements by the operators and by generated functions, and the engine's
+# tests by the latter.
 both-ways:
 	$(PYTHON) -m tests.tck
 	$(PYTHON) -m tests.tck --generated
+	$(PYTHON) -m tests.referee.both_ways --seed $(SEED) --statements $(STATEMENTS)
 	$(PYTHON) -m pytest -q --generated tests/unit/graph/engine tests/unit/graph/algorithms
 
 # The same statements on Rayft and on Neo4j. NEO4J: the address of one whose graph may be replaced.

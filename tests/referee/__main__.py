@@ -71,7 +71,7 @@ def _answers(options: argparse.Namespace) -> Iterator[tuple[str, Any, Answer]]:
     theirs, memory = Server(options.neo4j), Memory(options.answers)
     end = time.monotonic() + options.seconds
     with ThreadPoolExecutor(_CONNECTIONS) as pool:
-        for graph, queries in _corpora(options):
+        for graph, queries in corpora_of(options):
             rayft.load(graph)
             theirs.load(graph)
             yield "", tuple(graph), Answer()
@@ -126,7 +126,7 @@ def _options() -> argparse.Namespace:
     return options
 
 
-def _corpora(options: argparse.Namespace) -> Iterator[tuple[Sequence[str], Iterator[str]]]:
+def corpora_of(options: argparse.Namespace) -> Iterator[tuple[Sequence[str], Iterator[str]]]:
     """Statements, with the graph that they need."""
     if options.file or not options.corpus:
         yield from _listed(options.file or _EVERYDAY)

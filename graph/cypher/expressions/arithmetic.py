@@ -3,8 +3,8 @@
 A kernel gives ``None`` where it sees that an integer might overflow or a divisor is zero, in a
 null's place or not: then the whole chunk goes through the scalar operators of ``arithmetic``, which
 know about nulls and raise the error if there is one. So the fast path needs no exact test, only one
-that never misses. Chunks of a few rows take the scalar path at once: below ``SMALL_ROWS`` the fixed
-cost of NumPy calls is larger.
+that never misses. Chunks of a few rows take the scalar path at once, because the fixed cost of
+NumPy calls is larger: ``reduce`` computes one row at a time, however long its list is.
 """
 
 from __future__ import annotations
@@ -28,7 +28,6 @@ from rayft.graph.errors import CypherTypeError
 from rayft.graph.values.vector import BoolArray, Chunk, Kind, Vector
 
 __all__ = [
-    "SMALL_ROWS",
     "ArithmeticNode",
     "LongArithmeticNode",
     "NegateNode",
@@ -37,7 +36,7 @@ __all__ = [
 ]
 
 # Rows up to which a loop over Python values beats NumPy (measured: the break-even is near 6).
-SMALL_ROWS = 4
+_SMALL_ROWS = 4
 INT_MIN = -(2**63)
 # Products whose float estimate stays below this cannot overflow, whatever the rounding.
 SAFE_PRODUCT = 2.0**62
@@ -109,7 +108,7 @@ def _calculated(
     operator: str, left: Vector, right: Vector, length: int, context: Context
 ) -> Vector:
     """``left operator right``; either may be a constant of length 1."""
-    if length > SMALL_ROWS and left.kind in _NUMERIC and right.kind in _NUMERIC:
+    if length > _SMALL_ROWS and left.kind in _NUMERIC and right.kind in _NUMERIC:
         vector = _typed(operator, left, right, length)
         if vector is not None:
             return vector

@@ -16,7 +16,7 @@ import numpy.typing as npt
 from neo4j.spatial import Point
 from neo4j.time import Duration
 
-from rayft.graph.cypher.expressions.arithmetic import SMALL_ROWS, both_valid
+from rayft.graph.cypher.expressions.arithmetic import both_valid
 from rayft.graph.cypher.runtime.evaluation import (
     BinaryNode,
     Compiled,
@@ -120,14 +120,10 @@ def compare_vectors(
         if a_kind is Kind.STRING:
             return _strings(operator, left, right, length)
         if a_kind is not Kind.OBJECT and (a_kind not in _IDENTITIES or operator in ("=", "<>")):
-            if length <= SMALL_ROWS:
-                return _few(operator, left, right, length)
             return _numpy(operator, left, right, length)
     elif (a_kind is Kind.INT and b_kind is Kind.FLOAT) or (
         a_kind is Kind.FLOAT and b_kind is Kind.INT
     ):
-        if length <= SMALL_ROWS:
-            return _few(operator, left, right, length)
         integers = left.data if a_kind is Kind.INT else right.data
         exact = (integers <= EXACT_FLOAT_INT) & (integers >= -EXACT_FLOAT_INT)
         if exact.all():
@@ -135,20 +131,6 @@ def compare_vectors(
     scalar = SCALAR_COMPARISONS[operator]
     pairs = zip(boxed(left, length), boxed(right, length), strict=True)
     return bool_vector([scalar(a, b) for piece in in_pieces(pairs, context) for a, b in piece])
-
-
-def _few(operator: str, left: Vector, right: Vector, length: int) -> Vector:
-    """A few rows of one typed kind, or of numbers: Python's own comparison is Cypher's here."""
-    python = _PYTHON[operator]
-    if length == 1 and left.valid is None and right.valid is None:
-        return bool_vector((python(left.data.item(), right.data.item()),))
-    pairs = zip(_plain(left, length), _plain(right, length), strict=True)
-    return bool_vector([None if a is None or b is None else python(a, b) for a, b in pairs])
-
-
-def _plain(vector: Vector, length: int) -> list[Any]:
-    values = vector.to_list()
-    return values if len(values) == length else values * length
 
 
 def _numpy(operator: str, left: Vector, right: Vector, length: int) -> Vector:
@@ -168,7 +150,7 @@ def not_null(left: Vector, right: Vector, length: int) -> BoolArray | None:
 
 def _strings(operator: str, left: Vector, right: Vector, length: int) -> Vector:
     python = _PYTHON[operator]
-    if length > SMALL_ROWS and operator in ("=", "<>"):
+    if operator in ("=", "<>"):
         # On object arrays NumPy compares with Python's own operator, in C.
         data: Array = python(left.data, right.data)
         present = not_null(left, right, length)

@@ -86,8 +86,6 @@ class JunctionNode(Compiled):
 
     def evaluate(self, chunk: Chunk, context: Context) -> Vector:
         length = chunk.length
-        if length == 1:
-            return self._one_row(chunk, context)
         decided = np.zeros(length, dtype=np.bool_)
         unknown: BoolArray | None = None
         rows: IntArray | None = None  # the undecided rows, once there are decided ones
@@ -108,16 +106,6 @@ class JunctionNode(Compiled):
         if unknown is None:
             return Vector(Kind.BOOL, data)
         return Vector(Kind.BOOL, data, decided | ~unknown)
-
-    def _one_row(self, chunk: Chunk, context: Context) -> Vector:
-        result: bool | None = self.conjunction
-        for operand in self.operands:
-            true, valid = as_bools(operand.evaluate(chunk, context))
-            if valid is not None and not valid[0]:
-                result = None
-            elif true[0] != self.conjunction:
-                return bool_vector((not self.conjunction,))
-        return bool_vector((result,))
 
 
 class ChainNode(Compiled):
