@@ -25,6 +25,7 @@ from rayft.actors.rpc.requests import Statement
 from rayft.bolt.errors import BoltError
 from rayft.bolt.records import decode_parameters, encode_records
 from rayft.bolt.versions import Dialect
+from rayft.graph.cypher.codegen import ALWAYS, NEVER
 from rayft.graph.cypher.runtime.budget import QueryLimits
 from rayft.graph.cypher.temporal.values import Moment
 from rayft.graph.engine import Engine, Prepared, Result, Transaction
@@ -87,6 +88,8 @@ class _Statement:
     # What it was given for new nodes and relationships: (first id, how many).
     nodes: list[tuple[int, int]] = field(default_factory=list)
     relationships: list[tuple[int, int]] = field(default_factory=list)
+    # Which way it ran. The other one may take ids and order rows differently: a needless conflict.
+    generated: bool = False
     counters: Counters | None = None
     rows: _Rows = field(default_factory=_Rows)
 
@@ -185,9 +188,11 @@ class Recording:
         dialect = DIALECTS[sent.dialect]
         statement = _Statement(prepared, sent.parameters, dialect, self._now(), seed)
         self._set_up(transaction, statement)
+        transaction.code_generation = None if only_if_small else NEVER
         result = (transaction.run_small if only_if_small else transaction.run)(prepared, parameters)
         if result is None:
             return None
+        statement.generated = only_if_small
         self._bytes += size
         statement.counters = result.counters
         result.pass_through(statement.rows.note)
@@ -207,6 +212,7 @@ class Recording:
             try:
                 parameters = decode_parameters(raw, statement.dialect) if raw else {}
                 self._set_up(transaction, statement)
+                transaction.code_generation = ALWAYS if statement.generated else NEVER
                 result = transaction.run(statement.prepared, parameters)
                 if result.counters != statement.counters:
                     raise _conflict(number, statement, "make another number of changes")

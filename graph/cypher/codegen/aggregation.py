@@ -14,7 +14,14 @@ from typing import Any
 from rayft.graph.cypher import plan as p
 from rayft.graph.cypher.codegen.embedded import embedded
 from rayft.graph.cypher.codegen.expressions import evaluate
-from rayft.graph.cypher.codegen.generator import Enclosing, Generator, Row, Value
+from rayft.graph.cypher.codegen.generator import (
+    ENTITIES,
+    REFERENCES,
+    Enclosing,
+    Generator,
+    Row,
+    Value,
+)
 from rayft.graph.cypher.codegen.rows import grouping_key
 from rayft.graph.cypher.codegen.run import Run
 from rayft.graph.cypher.codegen.source import tuple_of
@@ -25,6 +32,7 @@ from rayft.graph.cypher.functions.aggregates import (
     make_aggregate,
 )
 from rayft.graph.cypher.runtime.semantics import group_key
+from rayft.graph.values.vector import Kind
 
 __all__ = ["PRODUCERS"]
 
@@ -43,8 +51,8 @@ def _aggregation(
 def _total(g: Generator, plan: p.Aggregation, enclosing: Enclosing) -> Iterator[Row]:
     states = [g.assign(_empty(item)) for item in plan.aggregates]
     with g.rows(plan.input, enclosing.to_the_end) as row:
-        _add(g, plan, row, states)
-    yield _results(g, plan, states)
+        kinds = _add(g, plan, row, states)
+    yield _results(g, plan, states, kinds)
 
 
 @contextmanager
@@ -56,12 +64,12 @@ def _grouped(g: Generator, plan: p.Aggregation, enclosing: Enclosing) -> Iterato
         group = g.assign(f"{groups}.get({key})")
         fresh = [value.code for value in keys.values()] + list(map(_empty, plan.aggregates))
         g.line(f"if {group} is None: {group} = {groups}[{key}] = [{', '.join(fresh)}]")
-        _add(g, plan, row, [f"{group}[{place}]" for place in range(len(keys), len(fresh))])
+        kinds = _add(g, plan, row, [f"{group}[{place}]" for place in range(len(keys), len(fresh))])
     found = {name: replace(value, code=g.local()) for name, value in keys.items()}
     states = [g.local() for _ in plan.aggregates]
     targets = tuple_of([*(value.code for value in found.values()), *states])
     with g.loop(targets, f"{groups}.values()", enclosing.stops):
-        yield {**found, **_results(g, plan, states)}
+        yield {**found, **_results(g, plan, states, kinds)}
 
 
 def _counts(item: p.AggregateItem) -> bool:
@@ -72,26 +80,35 @@ def _empty(item: p.AggregateItem) -> str:
     return "0" if _counts(item) else "[]"
 
 
-def _add(g: Generator, plan: p.Aggregation, row: Row, states: list[str]) -> None:
+def _add(g: Generator, plan: p.Aggregation, row: Row, states: list[str]) -> list[Kind]:
+    """Write the code that adds a row to its group; returns the kind of each list's values."""
+    kinds: list[Kind] = []
     for item, state in zip(plan.aggregates, states, strict=True):
         values = [evaluate(g, argument, row) for argument in item.arguments]
+        kinds.append(values[0].kind if values else Kind.OBJECT)
         with g.where_present(*values):
-            if _counts(item):
-                g.line(f"{state} += 1")
-            else:
-                g.line(f"{state}.append({g.boxed(replace(values[0], nullable=False))})")
+            g.line(f"{state} += 1" if _counts(item) else f"{state}.append({values[0].code})")
+    return kinds
 
 
-def _results(g: Generator, plan: p.Aggregation, states: list[str]) -> Row:
+def _results(g: Generator, plan: p.Aggregation, states: list[str], kinds: list[Kind]) -> Row:
     results: Row = {}
-    for item, state in zip(plan.aggregates, states, strict=True):
+    for item, state, kind in zip(plan.aggregates, states, kinds, strict=True):
         aggregate = make_aggregate(item.function, item.distinct)
+        if kind in ENTITIES and not _counts(item):
+            # Bare ids are told apart faster than references, and a count needs no references.
+            if item.distinct:
+                state = g.assign(f"[*dict.fromkeys({state})]")
+                aggregate = make_aggregate(item.function)
+            if isinstance(aggregate, CountAggregate):
+                state = g.assign(f"len({state})")
+            else:
+                state = g.assign(f"[*map({REFERENCES[kind]}, {state})]")
         if isinstance(aggregate, (CountAggregate, CollectAggregate)):
             results[item.name] = Value(state, nullable=False)
         else:
-            results[item.name] = Value(
-                g.assign(g.call(_of_values, "run", g.constant(aggregate), state))
-            )
+            code = g.call(_of_values, "run", g.constant(aggregate), state)
+            results[item.name] = Value(g.assign(code))
     return results
 
 

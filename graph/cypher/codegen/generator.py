@@ -22,10 +22,10 @@ from rayft.graph.cypher.procedures.procedures import Procedures
 from rayft.graph.cypher.runtime.references import NodeRef, RelationshipRef
 from rayft.graph.values.vector import Kind
 
-__all__ = ["ENTITIES", "Buffer", "Enclosing", "Generator", "Producer", "Row", "Value"]
+__all__ = ["ENTITIES", "REFERENCES", "Buffer", "Enclosing", "Generator", "Producer", "Row", "Value"]
 
 ENTITIES = (Kind.NODE, Kind.RELATIONSHIP)
-_REFERENCES = {Kind.NODE: "NodeRef", Kind.RELATIONSHIP: "RelationshipRef"}
+REFERENCES = {Kind.NODE: "NodeRef", Kind.RELATIONSHIP: "RelationshipRef"}
 # A shorter loop is begun without a look at the steps that are left.
 _SHORT_LOOP = 32
 
@@ -155,13 +155,13 @@ class Generator(Source):
         """The code of a value as an OBJECT."""
         if value.kind not in ENTITIES:
             return value.code
-        return self.unless_null(f"{_REFERENCES[value.kind]}({value.code})", value)
+        return self.unless_null(f"{REFERENCES[value.kind]}({value.code})", value)
 
     def entity(self, value: Value, kind: Kind) -> Value:
         """A value that must be a node or a relationship (or null), as a bare id."""
         if value.kind is kind:
             return value
-        code = self.call(_bare_id, self.boxed(value), _REFERENCES[kind])
+        code = self.call(_bare_id, self.boxed(value), REFERENCES[kind])
         return Value(self.assign(code), kind)
 
 

@@ -25,7 +25,9 @@ _LINES_MAX = 3_000
 _SAFE_LINE = re.compile(r"[\w ()\[\]{}.,:=<>!+*-]*", re.ASCII)
 _NOT_COMPUTED = object()
 _GLOBALS: dict[str, Any] = {
-    "__builtins__": {item.__name__: item for item in (dict, int, len, set, sorted, str, type, zip)},
+    "__builtins__": {
+        item.__name__: item for item in (dict, int, len, map, set, sorted, str, type, zip)
+    },
     "NodeRef": NodeRef,
     "RelationshipRef": RelationshipRef,
 }

@@ -218,8 +218,12 @@ class AverageAggregate(SumAggregate):
     def of_values(self, values: list[Any]) -> Any:
         if not values:
             return None
-        if set(map(type, values)) == {int}:
+        types = set(map(type, values))
+        if types == {int}:
             return sum(values) / len(values)
+        if types == {float}:
+            with np.errstate(all="ignore"):
+                return float(np.add.reduce(values, dtype=np.longdouble) / len(values))
         return Aggregate.of_values(self, values)
 
 

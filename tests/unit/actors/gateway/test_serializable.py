@@ -131,6 +131,21 @@ def test_ids_times_and_random_values_that_the_client_has_seen_are_committed(driv
     assert len({properties["id"] for _, _, properties in seen}) == 6
 
 
+@pytest.mark.parametrize("earlier_runs", [0, 1])
+def test_a_statement_that_gets_a_generated_function_before_commit_is_no_conflict(
+    driver, earlier_runs
+):
+    """Operators take the ids of all rows at once, and generated functions take them one by one."""
+    create = f"UNWIND [1, 2] AS x CREATE (n:Hot{earlier_runs}) RETURN elementId(n)"
+    for _ in range(earlier_runs):
+        driver.execute_query(create)
+    for _ in range(12):
+        with driver.session() as session, session.begin_transaction(metadata=SERIALIZABLE) as tx:
+            tx.run(create).values()
+            driver.execute_query("CREATE ()")
+    assert value(driver, f"MATCH (n:Hot{earlier_runs}) RETURN count(n)") == 24 + 2 * earlier_runs
+
+
 def test_results_that_are_read_by_turns_or_in_part_are_no_conflict(driver):
     many = "UNWIND range(1, 100000) AS x RETURN rand()"
     with (

@@ -30,6 +30,7 @@ MATCH (u:User {id: $u}) OPTIONAL CALL (u) { MATCH (u)-[:PLACED]->(o) WHERE o.tot
 MATCH (u:User {id: $u}) RETURN CASE WHEN u.age < 25 THEN 'young' WHEN u.age IS NULL THEN null ELSE 'old' END, CASE u.age % 3 WHEN 0, 1 THEN 1 ELSE 2 END, 20 < u.age <= 30;
 MATCH (u:User {id: $u}) RETURN toUpper(u.name) + '!', split(u.email, '@')[0], u.name =~ '(?i)u.*', u.tags[..1], coalesce(u.nick, u.name), u.name CONTAINS '1' XOR u.age > 3, -u.age, round(u.age / 7.0, 2);
 MATCH (u:User {id: $u}) RETURN reduce(s = 0, t IN u.tags | s + size(t)), [k IN keys(u) WHERE u[k] IS :: STRING], all(t IN u.tags WHERE t <> 'x'), apoc.coll.toSet(u.tags + ['a']);
+MATCH (:User {id: $u})-[:FOLLOWS]->()-[r:FOLLOWS]->(x) RETURN count(DISTINCT x), count(DISTINCT r), size(collect(DISTINCT x)), max(x), count(x);
 MATCH (:Category {id: $c})-[:IN*0..]->(a) RETURN a.name;
 MATCH (:Category {id: 1})<-[:IN*1..2]-(d:Category) RETURN DISTINCT d.id;
 MATCH path = (:Category {id: $c})-[:IN*]->(top) WHERE NOT (top)-[:IN]->() RETURN path, length(path), [n IN nodes(path) | n.name];
