@@ -90,12 +90,6 @@ def prepare(bench: Bench) -> None:
 def points(bench: Bench) -> None:
     read = "MATCH (n:User {id: $id}) RETURN n.name"
     bench.measure("point read, one", lambda i: bench.read(read, id=i % 10_000 + 1), 3000)
-    bench.measure(
-        "point read, batch of 64, each",
-        lambda i: bench.batch(read, [{"id": (i * 64 + k) % 10_000 + 1} for k in range(64)]),
-        300,
-        64,
-    )
     whole = "MATCH (n:User {id: $id}) RETURN n"
     bench.measure("point read of a whole node", lambda i: bench.read(whole, id=i % 9_999 + 1), 3000)
     literal = "MATCH (n:User {{id: {}}}) RETURN n.name"

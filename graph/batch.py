@@ -1,9 +1,10 @@
-"""Same plan, one run: many requests that wait together, run together.
+"""Runs autocommit writes that wait together. Those with one plan may share a run.
 
-Requests with one plan become the rows of one input table; the hidden column ``@request`` says which
-request a row belongs to and parameters are columns (``Context.parameter_columns``). Rows are handed
-back by that column. Which plans allow it is decided in ``cypher/rules/batching.py``; the result is
-that of running the requests one after the other, and a differential test holds us to that.
+The changes of a shared run are columns, which are cheaper to encode and to apply on followers, too.
+Its requests become the rows of one input table; the hidden column ``@request`` says which request a
+row belongs to, and parameters are columns (``Context.parameter_columns``). Rows are handed back by
+that column. ``cypher/rules/batching.py`` decides which plans allow it. The result is that of
+running the requests one after the other, which a differential test checks.
 
 When anything in a shared run fails, its members run one by one, so that only the guilty fail. A
 shared run writes in one step or is given a fork to fall back to, so a failure leaves no trace.
@@ -42,6 +43,8 @@ Request = tuple[Prepared, Mapping[str, Any]]
 _DEFAULT_LIMITS = QueryLimits()
 # Requests in one run: more gain nothing, and a failure repeats all of them.
 _REQUESTS_MAX = 1024
+# Fewer requests take less time one by one, in generated functions.
+SHARED_REQUESTS_MIN = 8
 
 
 @dataclass
@@ -69,7 +72,7 @@ def run_batch(
     random: Random,
     limits: QueryLimits = _DEFAULT_LIMITS,
     limits_of: Callable[[int], QueryLimits] | None = None,
-    read_only: bool = False,
+    shared_min: int = SHARED_REQUESTS_MIN,
 ) -> BatchOutcome:
     """Run requests, each a transaction of its own, as if one after the other.
 
@@ -77,13 +80,13 @@ def run_batch(
         root: the head; changed in place by writes unless ``BatchOutcome.root`` says otherwise.
         limits: for each request; a shared run has the deadline of one and the memory of one.
         limits_of: gives those of the request at a position when it runs alone, if they differ.
-        read_only: refuse writes; results of reads are then lazy and ``root`` is not touched.
+        shared_min: how many requests with one plan it takes to share a run.
     """
-    run = _Run(engine, allocator, now, limits, random, read_only, root)
+    run = _Run(engine, allocator, now, limits, random, root)
     run.limits_of = limits_of
     run.results = [None] * len(requests)
     for positions in _groups(requests):
-        if len(positions) > 1 and run.together(requests, positions):
+        if len(positions) >= shared_min and run.together(requests, positions):
             continue
         for position in positions:
             run.alone(requests[position], position)
@@ -94,16 +97,6 @@ def run_batch(
 
 def _groups(requests: Sequence[Request]) -> Iterator[list[int]]:
     """Positions that may run together, in an order that keeps every write in its place."""
-    if all(prepared.kind == "read" for prepared, _ in requests):
-        # Reads see one state whatever their order, so equal plans need not stand side by side.
-        by_plan: dict[Any, list[int]] = {}
-        for position, (prepared, _) in enumerate(requests):
-            key = prepared.plan_key if prepared.batchable else position
-            by_plan.setdefault(key, []).append(position)
-        for positions in by_plan.values():
-            for start in range(0, len(positions), _REQUESTS_MAX):
-                yield positions[start : start + _REQUESTS_MAX]
-        return
     group: list[int] = []
     for position, (prepared, _) in enumerate(requests):
         if group:
@@ -127,7 +120,6 @@ class _Run:
         now: Moment,
         limits: QueryLimits,
         random: Random,
-        read_only: bool,
         root: Root,
     ) -> None:
         self.engine = engine
@@ -135,7 +127,6 @@ class _Run:
         self.now = now
         self.limits = limits
         self.random = random
-        self.read_only = read_only
         self.root = root
         self.limits_of: Callable[[int], QueryLimits] | None = None
         self.results: list[Result | GraphError | None] = []
@@ -153,7 +144,7 @@ class _Run:
             self.allocator,
             now=self.now,
             # Nobody holds a cursor over this root from before: reads need no watching.
-            read_only=self.read_only or prepared.kind in ("read", "show"),
+            read_only=prepared.kind in ("read", "show"),
             limits=self.limits if self.limits_of is None else self.limits_of(position),
             random=self.random,
         )
@@ -162,7 +153,7 @@ class _Run:
             if result is None:
                 fallback = self._fallback(prepared)
                 result = transaction.run(prepared, parameters)
-            if prepared.kind in ("read", "show") and not self.read_only:
+            if prepared.kind in ("read", "show"):
                 result = self._held(result)
         except GraphError as error:
             self.results[position] = error
@@ -197,7 +188,7 @@ class _Run:
 
     def _fallback(self, prepared: Prepared) -> Root | None:
         """A fork to return to, where a failure might leave half a statement behind."""
-        if prepared.kind != "write" or self.read_only or prepared.mode is Mode.EXPLAIN:
+        if prepared.kind != "write" or prepared.mode is Mode.EXPLAIN:
             return None
         if prepared.shape.executable(self.root).one_step:
             return None
@@ -217,8 +208,6 @@ class _Run:
     def together(self, requests: Sequence[Request], positions: list[int]) -> bool:
         """Run requests with one plan in one run; False if they have to run one by one."""
         prepared = requests[positions[0]][0]
-        if prepared.kind == "write" and self.read_only:
-            return False
         try:
             executable = prepared.shape.executable(self.root)
             if not executable.batchable:
@@ -226,9 +215,7 @@ class _Run:
             columns = self._parameter_columns(prepared, requests, positions)
         except Exception:  # a parameter is missing or cannot be a column
             return False
-        fallback = None
-        if prepared.kind == "write" and not executable.one_step:
-            fallback = self.root.fork()
+        fallback = None if executable.one_step else self.root.fork()
         numbers = Vector(Kind.INT, np.arange(len(positions), dtype=np.int64))
         argument = Chunk({REQUEST: numbers}, len(positions))
         execution = new_execution(self.root, {}, self.now, self.random, self.limits, argument)
@@ -243,10 +230,7 @@ class _Run:
         except Exception:  # whatever it was, the requests run one by one and each tells
             self._undo(writer.write_set.empty, fallback)
             return False
-        counters: Sequence[Counters | None] = [None] * len(positions)
-        if prepared.kind == "write":
-            assert writer.shared is not None
-            counters = _counters(writer.shared, len(positions))
+        counters = _counters(writer.shared, len(positions))
         for place, position in enumerate(positions):
             one = requests[position][0]
             held = rows[place]

@@ -1,10 +1,6 @@
-"""Which plans may serve many requests in one run (design decision "same plan, one run").
+"""Which plans may serve many requests in one run (``graph/batch.py``).
 
-A read may if every operator keeps rows of different requests apart: those that look at one row do,
-and those that look at several work within ``Execution.partition``. Scans do not qualify: crossing
-all requests with all nodes would multiply work instead of sharing it.
-
-A write may if no request can notice another's effects, so that running them together equals
+Only writes do, and only if no request can notice another's effects, so that a shared run equals
 running them one after the other:
 
 * what is created is never found: nodes are found by index under a label that no created node
@@ -36,38 +32,6 @@ from rayft.graph.cypher.temporal.field_names import field_names
 
 __all__ = ["batchable"]
 
-_READS = (
-    p.Argument,
-    p.IndexSeek,
-    p.IndexIn,
-    p.AccessUnion,
-    p.IdSeek,
-    p.Degree,
-    p.Expand,
-    p.ExpandEnds,
-    p.VariableExpand,
-    p.BoundRelationship,
-    p.BuildPath,
-    p.AsEntity,
-    p.ShortestPath,
-    p.Filter,
-    p.Extend,
-    p.Project,
-    p.Prune,
-    p.Aggregation,
-    p.Distinct,
-    p.Sort,
-    p.Top,
-    p.Limit,
-    p.Unwind,
-    p.Optional,
-    p.SemiApply,
-    p.RollUp,
-    p.Union,
-    p.Apply,
-    p.RowOrder,
-    p.CountStore,
-)
 _WRITES = (p.Create, p.Update, p.Merge, p.Delete)
 # Functions that look at relationships, or remember earlier calls: requests could notice each other.
 _UNSHARED = frozenset(("counter", "degree", "indegree", "outdegree"))
@@ -77,9 +41,7 @@ def batchable(plan: p.Plan, *, returns: bool) -> bool:
     """Whether one run may serve many requests; ``returns``: the statement gives rows."""
     nodes = list(_walk(plan))
     writes = [node for node in nodes if isinstance(node, _WRITES)]
-    if writes and not _writes_apart(plan, writes, returns):
-        return False
-    if not writes and not all(isinstance(node, _READS) for node in nodes):
+    if not writes or not _writes_apart(plan, writes, returns):
         return False
     return not any(_is_unshared(part) for node in nodes for part in _expressions(node))
 

@@ -70,7 +70,7 @@ class Graph:
         return rows[0][0]
 
     def batch(
-        self, requests: Sequence[tuple[str, Mapping[str, Any]]], **options: Any
+        self, requests: Sequence[tuple[str, Mapping[str, Any]]], shared_min: int = 2, **options: Any
     ) -> BatchOutcome:
         prepared = [(self.engine.prepare(text), parameters) for text, parameters in requests]
         outcome = run_batch(
@@ -81,6 +81,7 @@ class Graph:
             now=NOW,
             limits=self.limits,
             random=Random(3),
+            shared_min=shared_min,
             **options,
         )
         self.root = outcome.root

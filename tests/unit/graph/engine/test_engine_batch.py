@@ -2,16 +2,15 @@
 
 from __future__ import annotations
 
-from random import Random
 from typing import Any
 
 import pytest
-from engine_support import NOW, Graph, plain
+from engine_support import Graph, plain
 from hypothesis import given, settings
 from hypothesis import strategies as st
 
 from rayft.graph.cypher.procedures.user_functions import describe_function, user_function
-from rayft.graph.engine import Engine, QueryLimits, Result, run_batch
+from rayft.graph.engine import Engine, QueryLimits, Result
 from rayft.graph.errors import ConstraintError, GraphError
 from rayft.graph.storage.digest import digest
 
@@ -183,11 +182,7 @@ def _shares(text: str) -> bool:
 @pytest.mark.parametrize(
     ("text", "expected"),
     [
-        (_READS[0], True),
-        (_READS[3], True),
-        (_READS[5], True),
-        ("MATCH (n:User) RETURN n.name", False),
-        ("MATCH (n:User) RETURN count(n)", True),
+        (_READS[0], False),
         (_WRITES[0], True),
         (_WRITES[3], True),
         ("MATCH (a:User {id: $id}) CREATE (:User {id: $k})", False),
@@ -207,8 +202,6 @@ def _shares(text: str) -> bool:
         ("MATCH (a:User {id: $id}) CREATE (a)-[:T]->(:$($name))", False),
         ("MATCH (a:User {id: $id})-[:T]->(b) CREATE (b)-[:$($name)]->(:Temp)", False),
         ("MATCH (n:User {id: $id}) SET n[$name] = $k", False),
-        ("MATCH (n:User|Tag {id: $id, name: $name}) RETURN n.name", True),
-        ("MATCH (n:User|Tag {id: $id}) RETURN n.name", False),
     ],
 )
 def test_which_plans_share_a_run(text: str, expected: bool) -> None:
@@ -278,30 +271,9 @@ def test_schema_and_data_in_one_batch() -> None:
     assert [positions for positions, _ in outcome.writes] == [(0,), (1,)]
 
 
-def test_read_only_batches_refuse_writes_and_leave_the_root_alone() -> None:
-    graph = Graph(*_SCHEMA, *_DATA)
-    before = graph.digest()
-    requests = [
-        (_READS[0], {"id": 1}),
-        (_WRITES[0], {"id": 77, "name": "n"}),
-        (_READS[0], {"id": 2}),
-    ]
-    prepared = [(graph.engine.prepare(text), values) for text, values in requests]
-    outcome = run_batch(
-        graph.engine,
-        graph.root,
-        graph.allocator,
-        prepared,
-        now=NOW,
-        random=Random(1),
-        read_only=True,
-    )
-    assert outcome.root is graph.root
-    error = outcome.results[1]
-    assert isinstance(error, GraphError)
-    assert error.code == "Neo.ClientError.Statement.AccessMode"
-    assert _outcome(outcome.results[2])[1] == [["user 2"]]
-    assert graph.digest() == before
+def test_few_requests_run_one_by_one() -> None:
+    requests: Requests = [(_WRITES[0], {"id": i, "name": "n"}) for i in range(5)]
+    assert [len(Graph().batch(requests, least).writes) for least in (5, 6)] == [1, 5]
 
 
 @pytest.mark.parametrize(

@@ -152,7 +152,6 @@ def test_requests_of_a_batch_keep_their_ends() -> None:
     graph.run("MATCH (a:P), (b:P) WHERE b.id IN [a.id + 1, a.id * 2] CREATE (a)-[:K]->(b)")
     text = "MATCH (a:P {id: $id})-->()-->()-->(b) RETURN DISTINCT b.id"
     assert "Expand(Ends)" in _operators(graph, text)
-    assert graph.engine.prepare(text).shape.executable(graph.root).batchable
     outcome = graph.batch([(text, {"id": number}) for number in (1, 3, 1, 77, 0)])
     for number, result in zip((1, 3, 1, 77, 0), outcome.results, strict=True):
         assert isinstance(result, Result)
