@@ -98,6 +98,6 @@ class Backups:
                 self._open.add(rows)
             cursor = Cursor(context, Result(("part",), rows, "r"), place.index)
             cursor.transaction.stage = Stage.RUNNING
-            return executor.answer(cursor, context)
+            return executor.answer(cursor)
         except Exception as error:
             return failure(context.request, error)

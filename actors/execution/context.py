@@ -6,7 +6,7 @@ import threading
 from collections.abc import Callable
 from dataclasses import dataclass, field
 from enum import Enum
-from typing import Any
+from typing import Any, TypeVar
 
 from rayft.actors.execution.database import Database, View
 from rayft.actors.execution.recording import Recording
@@ -17,6 +17,8 @@ from rayft.graph.errors import GraphError
 from rayft.graph.rights import Right
 
 __all__ = ["OpenTransaction", "RequestContext", "Stage"]
+
+Kind = TypeVar("Kind", bound=Request)
 
 
 class Stage(Enum):
@@ -81,10 +83,11 @@ class RequestContext:
     """
 
     gateway: int
-    request: Any  # a ``Request``; the code that gets the context knows which kind
+    request: Request
     database: Database
     received: float
     deadline: float
+    statement: Statement | None = None
     transaction: OpenTransaction | None = None
     prepared: Prepared | None = None
     parameters: dict[str, Any] = field(default_factory=dict)
@@ -95,10 +98,10 @@ class RequestContext:
     on_reply: Callable[[RequestContext, Reply], None] | None = None
     result: Result | None = None
 
-    @property
-    def statement(self) -> Statement:
-        statement: Statement = self.request.statement
-        return statement
+    def request_as(self, kind: type[Kind]) -> Kind:
+        """The request, for code that only gets requests of one kind."""
+        assert isinstance(self.request, kind), "the dispatcher sorts requests by their kinds"
+        return self.request
 
     def reply(self, status: Status = Status.DONE, index: int = 0, body: bytes = b"") -> Reply:
         """Make a reply to this request."""

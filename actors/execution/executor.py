@@ -32,7 +32,7 @@ from rayft.actors.execution.runtime import Runtime, Task
 from rayft.actors.execution.scheduler import Replies, Scheduler
 from rayft.actors.rpc.dialects import DIALECTS
 from rayft.actors.rpc.replies import Reply, Status
-from rayft.actors.rpc.requests import Begin, Commit, Discard, ReadPart, Rollback
+from rayft.actors.rpc.requests import Begin, Commit, Discard, Pull, ReadPart, Rollback
 from rayft.bolt.records import decode_parameters
 from rayft.graph.cypher.runtime.budget import TERMINATED, QueryLimits
 from rayft.graph.engine import BatchOutcome, Engine, Prepared, Result, Transaction, run_batch
@@ -96,8 +96,8 @@ class Executor:
 
         Raises ``GraphError`` or ``BoltError``.
         """
-        statement = context.statement
-        prepared = context.database.engine.prepare(statement.query)
+        assert context.statement is not None, "only requests with a statement are prepared"
+        prepared = context.database.engine.prepare(context.statement.query)
         for right, procedure in rights_for(prepared).items():
             self._authorize(context.transaction, context.request.login, right, procedure)
         context.prepared, context.parameters = prepared, self.parameters(context)
@@ -107,7 +107,7 @@ class Executor:
     def parameters(context: RequestContext) -> dict[str, Any]:
         """The parameters of a request's statement. Raises ``BoltError``."""
         statement = context.statement
-        if not statement.parameters:
+        if statement is None or not statement.parameters:
             return {}
         return decode_parameters(statement.parameters, DIALECTS[statement.dialect])
 
@@ -157,7 +157,7 @@ class Executor:
                     return None
                 transaction.statements += 1
                 by_row = partial(self._by_row, context) if transaction.autocommit else None
-                return self.answer(Cursor(context, result, transaction.view.index, by_row), context)
+                return self.answer(Cursor(context, result, transaction.view.index, by_row))
         except Exception as error:
             return _failed(context, error)
 
@@ -219,7 +219,7 @@ class Executor:
                 "transaction, but tried to execute in an explicit transaction.",
                 code="Neo.DatabaseError.Transaction.TransactionStartFailed",
             )
-        if (recording := transaction.recording) is not None:
+        if (recording := transaction.recording) is not None and context.statement is not None:
             return recording.run(work, context.statement, prepared, context.parameters, short)
         if type(request) is ReadPart:
             return None if short else work.run(prepared, context.parameters, _part(request))
@@ -316,13 +316,11 @@ class Executor:
 
     # ----------------------------------------------------------------- results
 
-    def answer(
-        self, cursor: Cursor, context: RequestContext, bytes_max: int = limits.FIRST_REPLY_BYTES_MAX
-    ) -> Reply:
+    def answer(self, cursor: Cursor, bytes_max: int = limits.FIRST_REPLY_BYTES_MAX) -> Reply:
         """The first reply about a result. The cursor is kept if rows are left."""
-        reply = cursor.first_reply(context.request.id, bytes_max, self.runtime.clock)
+        reply = cursor.first_reply(bytes_max, self.runtime.clock)
         if not cursor.finished:
-            self.transactions.add_cursor(context.request.id, cursor)
+            self.transactions.add_cursor(cursor)
         return reply
 
     def answer_write(self, context: RequestContext, result: Result, index: int) -> Reply:
@@ -331,7 +329,7 @@ class Executor:
             context.result = result
             return context.reply(Status.DONE, index)
         try:
-            reply = self.answer(Cursor(context, result, index), context, limits.REPLY_BYTES_MAX)
+            reply = self.answer(Cursor(context, result, index), limits.REPLY_BYTES_MAX)
         except Exception as error:
             return failure(context.request, rows_lost(for_client(error).message))
         reply.committed = reply.status is not Status.DONE
@@ -349,13 +347,13 @@ class Executor:
             with transaction.mutex:
                 transaction.check_not_aborted()
                 cursor.finished = type(request) is Discard
-                rows = 0 if cursor.finished else request.rows
+                rows = request.rows if type(request) is Pull else 0
                 clock = self.runtime.clock
                 reply = cursor.next_reply(request.id, rows, limits.REPLY_BYTES_MAX, clock)
         except Exception as error:
             return _failed(context, error)
         if cursor.finished:
-            self.transactions.remove_cursor(transaction, request.cursor)
+            self.transactions.remove_cursor(cursor)
         return reply
 
     # ----------------------------------------------------------------- replies

@@ -81,7 +81,7 @@ class OpenTransactions:
 
     # ----------------------------------------------------------------- cursors
 
-    def add_cursor(self, identity: int, cursor: Cursor) -> None:
+    def add_cursor(self, cursor: Cursor) -> None:
         """Keep a cursor until its transaction is closed. Raises ``GraphError`` without room."""
         transaction = cursor.transaction
         with self._mutex:
@@ -91,8 +91,8 @@ class OpenTransactions:
                     "end, or close them."
                 )
             if self._open.get((transaction.gateway, transaction.request.id)) is transaction:
-                self._cursors[transaction.gateway, identity] = cursor
-                transaction.cursors.add(identity)
+                self._cursors[transaction.gateway, cursor.id] = cursor
+                transaction.cursors.add(cursor.id)
 
     def cursor(self, gateway: int, identity: int) -> Cursor:
         """Raises ``GraphError`` if the cursor is not open."""
@@ -105,10 +105,10 @@ class OpenTransactions:
             )
         return cursor
 
-    def remove_cursor(self, transaction: OpenTransaction, identity: int) -> None:
+    def remove_cursor(self, cursor: Cursor) -> None:
         with self._mutex:
-            self._cursors.pop((transaction.gateway, identity), None)
-            transaction.cursors.discard(identity)
+            self._cursors.pop((cursor.transaction.gateway, cursor.id), None)
+            cursor.transaction.cursors.discard(cursor.id)
 
     # ----------------------------------------------------------------- ending
 

@@ -58,7 +58,8 @@ class Cursor:
         index: int,
         by_row: Callable[[], Result] | None = None,
     ) -> None:
-        assert context.transaction is not None, "every statement runs in a transaction"
+        assert context.transaction is not None and context.statement is not None
+        self.id = context.request.id
         self.transaction = context.transaction
         self.result = result
         self.finished = False
@@ -76,16 +77,16 @@ class Cursor:
         self._unreadable = False  # the client does not know the type of some value
         self._failure: GraphError | None = None  # met behind the rows that were given
 
-    def first_reply(self, request: int, bytes_max: int, clock: Callable[[], float]) -> Reply:
+    def first_reply(self, bytes_max: int, clock: Callable[[], float]) -> Reply:
         """Answer RUN, and the PULL behind it if the statement asks for rows already."""
         statement = self._statement
         try:
-            reply = self.next_reply(request, statement.rows, bytes_max, clock)
+            reply = self.next_reply(self.id, statement.rows, bytes_max, clock)
         except _ROW_ERRORS as error:
             if self.result.query_type != "r":
                 raise
             self._failure = error  # it belongs to the PULL
-            reply = Reply(request, Status.PARTIAL, self._index)
+            reply = Reply(self.id, Status.PARTIAL, self._index)
         milliseconds = int((clock() - self._started) * 1000)
         database = self.transaction.database.name
         fields = tuple(self.result.fields)
@@ -182,7 +183,7 @@ class Cursor:
 
 def reply_without_rows(context: RequestContext, index: int, **marks: bool) -> Reply:
     """The whole answer to a write that was committed earlier, and whose rows are gone."""
-    assert context.prepared is not None, "the statement has been prepared"
+    assert context.prepared is not None and context.statement is not None
     fields, dialect = context.prepared.fields, context.statement.dialect
     database, rows = context.database.name, NO_ROWS if fields else OMITTED
     reply = context.reply(Status.DONE, index)

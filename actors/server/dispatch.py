@@ -70,7 +70,8 @@ class Dispatcher:
         replies = []
         for request in batch:
             deadline = now + executor.settings.seconds(request.timeout_ms)
-            context = RequestContext(gateway, request, database, now, deadline)
+            statement = getattr(request, "statement", None)
+            context = RequestContext(gateway, request, database, now, deadline, statement)
             if (reply := self._dispatch(context)) is not None:
                 replies.append((context, reply))
         reads, writes, self._reads, self._writes = self._reads, self._writes, [], []
@@ -83,12 +84,11 @@ class Dispatcher:
 
     def _dispatch(self, context: RequestContext) -> Reply | None:
         request = context.request
-        kind = type(request)
         try:
-            if kind in _IN_TRANSACTION:  # first, so that a refusal closes the transaction, too
+            if isinstance(request, _IN_TRANSACTION):  # first, so that a refusal closes it, too
                 context.transaction = self._transactions.find(context.gateway, request.transaction)
             self._executor.guard.check(request)
-            return _HANDLERS[kind](self, context)
+            return _HANDLERS[type(request)](self, context)
         except NotLeader:
             return context.reply(Status.NOT_LEADER, self._machine.replica.soft_state.term)
         except Exception as error:
@@ -110,7 +110,7 @@ class Dispatcher:
     # ----------------------------------------------------------------- transactions
 
     def _begin(self, context: RequestContext) -> None:
-        request = context.request
+        request = context.request_as(requests.Begin)
         self._transactions.open(context)
         if not (request.autocommit and self._prepare_writes(context)):
             self._read(context, self._executor.begin)
@@ -132,21 +132,21 @@ class Dispatcher:
         prepared = self._executor.prepare(context)
         return prepared.kind in ("write", "schema") and prepared.mode is not Mode.EXPLAIN
 
-    def _resume(self, context: RequestContext) -> OpenTransaction:
+    def _resume(self, context: RequestContext, identity: int) -> OpenTransaction:
         """The open transaction that a request goes on with. Raises ``GraphError`` if it cannot."""
         transaction = context.transaction
         if transaction is None or transaction.view is None:
-            raise self._transactions.why_gone(context.gateway, context.request.transaction)
+            raise self._transactions.why_gone(context.gateway, identity)
         transaction.check_not_aborted()
         transaction.running = context.request
         return transaction
 
     def _run(self, context: RequestContext) -> None:
-        self._resume(context)
+        self._resume(context, context.request_as(requests.Run).transaction)
         self._executor.run(context)
 
     def _commit(self, context: RequestContext) -> Reply | None:
-        transaction = self._resume(context)
+        transaction = self._resume(context, context.request_as(requests.Commit).transaction)
         self._executor.guard.check_rights(context.request, tuple(transaction.rights))
         if transaction.view is not None and not transaction.needs_log():
             return context.reply(Status.DONE, transaction.view.index)
@@ -161,6 +161,7 @@ class Dispatcher:
         self._transactions.close_clients(context.gateway, context.request.connection)
 
     def _pull(self, context: RequestContext) -> None:
+        assert isinstance(context.request, (requests.Pull, requests.Discard))
         cursor = self._transactions.cursor(context.gateway, context.request.cursor)
         context.transaction, cursor.transaction.running = cursor.transaction, context.request
         cursor.transaction.used_at = context.received
@@ -168,7 +169,7 @@ class Dispatcher:
 
     def _read_part(self, context: RequestContext) -> None:
         """Read in the view of another transaction, which may belong to another gateway."""
-        request = context.request
+        request = context.request_as(requests.ReadPart)
         self._transactions.open(context)
         if self._prepare_writes(context):
             raise GraphError(_READ_ACCESS, code=ACCESS_MODE)
@@ -202,7 +203,7 @@ class Dispatcher:
         return _packed(context, rows)
 
     def _terminate(self, context: RequestContext) -> None:
-        request = context.request
+        request = context.request_as(requests.Terminate)
         found = running_transactions.terminate(self._executor, request, request.names)
 
         def answer() -> None:
@@ -221,7 +222,6 @@ class Dispatcher:
             self._backups.begin(context, replica.database.view(), place)
 
         self._transactions.open(context)
-        context.request.read_only, context.request.linearizable = True, False
         self._read(context, lambda *_: self._machine.host.submit(begin))
 
     def _command(self, context: RequestContext) -> None:
@@ -234,6 +234,7 @@ class Dispatcher:
 
     def _show_users(self, context: RequestContext) -> None:
         def answer(context: RequestContext, view: View) -> None:
+            assert isinstance(context.request, (requests.ShowUsers, requests.ShowMyself))
             users = shown_users(self._executor.guard.users, context.request)
             self._executor.reply(context, _packed(context, users, view.index))
 
@@ -241,18 +242,20 @@ class Dispatcher:
 
     def _identify(self, context: RequestContext) -> Reply | None:
         """Answer at once if the gateway allows it: logging on waits for no query and no leader."""
-        machine, name = self._machine, context.request.name
+        machine, request = self._machine, context.request_as(requests.Identify)
 
         def reply(current: bool) -> Reply:
-            return _packed(context, identity(self._executor.guard.users, name, current=current))
+            users = self._executor.guard.users
+            return _packed(context, identity(users, request.name, current=current))
 
-        if context.request.read_only:
+        if request.read_only:
             return reply(machine.has_graph and machine.reading.is_current())
         self._read(context, lambda *_: self._executor.reply(context, reply(True)))
         return None
 
     def _administer(self, context: RequestContext) -> None:
-        self._machine.host.post(AdminRequest(context.gateway, context.request, context.deadline))
+        request = context.request_as(requests.Administer)
+        self._machine.host.post(AdminRequest(context.gateway, request, context.deadline))
 
     def _unknown(self, context: RequestContext) -> None:
         raise GraphError(OLDER, code=codes.DATABASE_UNAVAILABLE)
@@ -262,7 +265,7 @@ def _packed(context: RequestContext, value: Any, index: int = 0) -> Reply:
     return context.reply(Status.DONE, index, _PACKER.pack(value))
 
 
-_IN_TRANSACTION = frozenset([requests.Run, requests.Commit, requests.Rollback, requests.Release])
+_IN_TRANSACTION = (requests.Run, requests.Commit, requests.Rollback, requests.Release)
 # A handler returns the reply, or None if the request is answered later or not at all.
 _HANDLERS: dict[type[Request], Callable[[Dispatcher, RequestContext], Reply | None]] = {
     requests.Begin: Dispatcher._begin,

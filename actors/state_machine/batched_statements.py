@@ -79,7 +79,7 @@ class BatchedRun:
                 statement.done(reader.run(step.prepared, statement.parameters), self._batch_name)
             result = statement.result()
             result.notifications = statement.notifications(self._root)
-            reply = executor.answer(Cursor(context, result, self._index), context)
+            reply = executor.answer(Cursor(context, result, self._index))
         except Exception as error:
             shown = for_client(error)
             executor.fail(context, statement.ended(GraphError(shown.message, code=shown.code)))

@@ -19,7 +19,7 @@ from rayft.actors import formats
 from rayft.actors.execution.context import OpenTransaction, RequestContext
 from rayft.actors.execution.executor import Executor
 from rayft.actors.rpc.dialects import DIALECTS, HANDLE_DIALECT
-from rayft.actors.rpc.requests import Begin
+from rayft.actors.rpc.requests import Begin, ChangeLog
 from rayft.actors.state_machine.replica import Replica
 from rayft.bolt.errors import BoltError
 from rayft.bolt.records import decode_parameters
@@ -101,7 +101,7 @@ class ChangeStream:
         Raises ``GraphError``; the caller then undoes what the head has taken.
         """
         formats.require(formats.CHANGE_LOG, self._replica.format, "A change log")
-        wanted = decode_parameters(context.request.change, DIALECTS[0])
+        wanted = decode_parameters(context.request_as(ChangeLog).change, DIALECTS[0])
         if "records" in wanted:
             return self._follow(str(wanted["from"]), list(wanted["records"]))
         log = self._database.head.changes

@@ -33,6 +33,7 @@ def engine_change(context: RequestContext, replica: Replica, settings: QuerySett
     if isinstance(request, requests.SetLanguage):
         formats.require(formats.DEFAULT_LANGUAGE, replica.format, "A default language")
         return log_commands.encode_language(LanguageChanged(request.version, identity))
+    request = context.request_as(requests.Register)
     if not settings.user_functions:
         raise GraphError(f"{FORBIDDEN} Nothing was done.", code=codes.FORBIDDEN)
     try:

@@ -11,6 +11,7 @@ from rayft.actors.execution.executor import Executor
 from rayft.actors.execution.failures import failure
 from rayft.actors.execution.results import reply_without_rows
 from rayft.actors.rpc.replies import Reply, Status
+from rayft.actors.rpc.requests import Outcome
 from rayft.actors.state_machine.replica import Replica
 from rayft.bolt import status as codes
 from rayft.graph.errors import GraphError
@@ -20,7 +21,7 @@ __all__ = ["outcome_reply"]
 
 def outcome_reply(executor: Executor, replica: Replica, context: RequestContext) -> Reply:
     """Say whether the write was committed. Only the state machine's thread may call it."""
-    request = context.request
+    request = context.request_as(Outcome)
     index = replica.outcomes.find(context.gateway, request.write)
     if index is None or index is False:
         return context.reply(Status.ABSENT if index is None else Status.FORGOTTEN)

@@ -66,17 +66,18 @@ class Reading:
         local: list[RequestContext] = []
         on_leader: list[RequestContext] = []
         for context in contexts:
-            (local if self._is_local(context.request) else on_leader).append(context)
+            (local if self._is_local(context) else on_leader).append(context)
         if local:
             self._host.submit(partial(self._submit_local, local))
         if on_leader:
             self._confirm(on_leader)
 
-    def _is_local(self, request: StateRequest) -> bool:
+    def _is_local(self, context: RequestContext) -> bool:
         """Whether this server's graph may answer it without a majority, if it is new enough."""
+        request = context.request_as(StateRequest)
         if not request.read_only or request.linearizable:
-            return False
-        return _staleness_ms_max(request) != 0 or not self._replica.leading_term
+            return type(request) is Backup
+        return _staleness_ms_max(context) != 0 or not self._replica.leading_term
 
     # ----------------------------------------------------------------- on the leader
 
@@ -107,7 +108,7 @@ class Reading:
         replica, next_question = self._replica, self.freshness.next_number
         for context in contexts:
             self._too_old.append((next_question, context))
-            if context.request.bookmark > replica.applied_index and not replica.leading_term:
+            if _bookmark(context) > replica.applied_index and not replica.leading_term:
                 self.freshness.ask(context.received)  # so that the commit index does not wait there
         self.serve()
 
@@ -167,7 +168,7 @@ class Reading:
                 self._too_old.append((number, context))
                 since, question = max(since, not_before), number if linearizable else question
         with self._mutex:
-            self._unapplied += [(context.request.bookmark, context) for context in fresh]
+            self._unapplied += [(_bookmark(context), context) for context in fresh]
         if to_confirm:
             self._confirm(to_confirm)
         if self._too_old and not freshness.ask(since, question):
@@ -175,7 +176,7 @@ class Reading:
 
     def _not_before(self, context: RequestContext) -> float:
         """The graph must show all that was acknowledged by this time."""
-        allowed = _staleness_ms_max(context.request)
+        allowed = _staleness_ms_max(context)
         if allowed == ANY_STALENESS:
             return -inf
         return context.received - (self._seconds_max() if allowed < 0 else allowed / 1000)
@@ -196,8 +197,7 @@ class Reading:
         with self._mutex:
             view = self._replica.database.leader_view
             for context in contexts:
-                request = context.request
-                needed = max(index, request.bookmark) if request.read_only else index
+                needed = max(index, _bookmark(context))
                 if view is not None and needed <= view.index:
                     ready.append(context)
                 else:
@@ -261,13 +261,20 @@ def _hand_out(view: View, contexts: list[RequestContext]) -> None:
         context.on_view(context, view)
 
 
-def _staleness_ms_max(request: StateRequest) -> int:
+def _bookmark(context: RequestContext) -> int:
+    """A request that only the leader answers is shown all that is committed anyway."""
+    request = context.request_as(StateRequest)
+    return request.bookmark if request.read_only or type(request) is Backup else 0
+
+
+def _staleness_ms_max(context: RequestContext) -> int:
+    request = context.request_as(StateRequest)
     # A backup says of which log index it is, and is wanted most when a majority is lost.
     return ANY_STALENESS if type(request) is Backup else request.staleness_ms_max
 
 
 def _is_linearizable(context: RequestContext) -> bool:
-    return _staleness_ms_max(context.request) == 0
+    return _staleness_ms_max(context) == 0
 
 
 def _is_late(context: RequestContext, now: float) -> bool:

@@ -31,6 +31,7 @@ from rayft.actors.execution.executor import Executor
 from rayft.actors.execution.failures import no_room
 from rayft.actors.formats import CHANGE_LOG, SEARCHED_INDEXES, require
 from rayft.actors.rpc.replies import Status
+from rayft.actors.rpc.requests import Restore
 from rayft.actors.state_machine import log_commands
 from rayft.actors.state_machine.host import Host
 from rayft.actors.state_machine.log_commands import (
@@ -106,7 +107,8 @@ class Restorer:
         """Take one step, now that the earlier ones are committed. Raises ``GraphError``."""
         if self._writer.disk_refusal:
             raise no_room(self._writer.disk_refusal)
-        statement = parse_restore(context.statement.query, self._executor.parameters(context))
+        query = context.request_as(Restore).statement.query
+        statement = parse_restore(query, self._executor.parameters(context))
         if isinstance(statement, BeginRestore):
             self._begin(context, statement)
             return

@@ -28,6 +28,7 @@ _USERS_SINCE = 2  # the format (``formats.py``) that users came with
 def users_change(context: RequestContext, replica: Replica) -> bytes | None:
     """The log's command for a change of users; None if it changes nothing."""
     request, users = context.request, replica.users
+    assert isinstance(request, (requests.ChangeUsers, requests.ChangeOwnPassword))
     change = change_from(decode_parameters(request.change, DIALECTS[0]))
     if isinstance(change, OwnPassword) is not isinstance(request, requests.ChangeOwnPassword):
         raise ValueError("a change of users came by the wrong way")

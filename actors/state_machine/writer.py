@@ -200,11 +200,12 @@ class Writer:
             return
         key = transaction.idempotency_key if transaction is not None else b""
         if type(request) is not Begin or (
-            key and any(key == other.request.idempotency_key for other in batch.statements)
+            key
+            and any(key == other.request_as(Begin).idempotency_key for other in batch.statements)
         ):
             self._run_statements(batch)  # what comes now may depend on their outcome
         if type(request) is Settle:  # it is answered on a full disk, too, since it is small
-            self._settle(context, batch)
+            self._settle(context, request, batch)
             return
         if self.disk_refusal:
             raise no_room(self.disk_refusal)
@@ -351,15 +352,15 @@ class Writer:
             batch.succeed((context, reply), repeated=True)
         return True
 
-    def _settle(self, context: RequestContext, batch: _Batch) -> None:
+    def _settle(self, context: RequestContext, request: Settle, batch: _Batch) -> None:
         """Answer what became of a key. If nothing has, make sure that nothing will."""
-        key, table = context.request.idempotency_key, self._replica.outcomes.names
+        key, table = request.idempotency_key, self._replica.outcomes.names
         if (found := table.find(key)) is not None:
             status = Status.DONE if found[1] else Status.ABSENT
             batch.at_once.append((context, context.reply(status, found[0])))
             return
         committed = self._key_outcome(key, batch)
-        if committed is None and table.may_be_forgotten(context.request.since):
+        if committed is None and table.may_be_forgotten(request.since):
             batch.at_once.append((context, context.reply(Status.FORGOTTEN)))
             return
         if committed is None:

@@ -262,10 +262,10 @@ def test_nothing_is_captured_unless_it_is_wanted() -> None:
     machines = Machines()
     machines.lead(1)
     before = len(machines.log)
-    run(machines, *["CREATE (:A)"] * 3)
+    run(machines, *["CREATE (:A)"] * 8)
     (entry,) = machines.log[before:]
     command = log_commands.decode(log_commands.join([entry.data])[0])
     assert isinstance(command, log_commands.Transactions)
-    (write_set,) = map(decode, command.write_sets)  # one for all three
+    (write_set,) = map(decode, command.write_sets)  # one for all of them
     assert not write_set.capture
     assert machines.leader.machine.replica.database.head.changes == ChangeLog()
