@@ -234,7 +234,7 @@ class Column(Chunked):
         if tag == NULL:
             return None
         if tag == FLOAT:
-            return _read_float(cells, 8 * offset)[0]
+            return _read_float(cells.data, 8 * offset)[0]
         return cells.item(offset) != 0
 
     def vector(self, ids: IntArray) -> Vector:

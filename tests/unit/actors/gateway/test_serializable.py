@@ -10,6 +10,8 @@ from neo4j.exceptions import ClientError, Neo4jError, TransientError
 
 from rayft.actors import limits
 from rayft.actors.execution.query_settings import QuerySettings
+from rayft.graph.cypher.codegen import ALWAYS, NEVER
+from rayft.graph.engine import Engine
 
 SERIALIZABLE = {"rayft.isolation": "serializable"}
 SNAPSHOT = {"rayft.isolation": "snapshot"}
@@ -131,19 +133,17 @@ def test_ids_times_and_random_values_that_the_client_has_seen_are_committed(driv
     assert len({properties["id"] for _, _, properties in seen}) == 6
 
 
-@pytest.mark.parametrize("earlier_runs", [0, 1])
-def test_a_statement_that_gets_a_generated_function_before_commit_is_no_conflict(
-    driver, earlier_runs
+@pytest.mark.parametrize(("first", "then"), [(NEVER, ALWAYS), (ALWAYS, NEVER)])
+def test_a_statement_that_changes_ways_before_commit_is_no_conflict(
+    driver, monkeypatch, first, then
 ):
     """Operators take the ids of all rows at once, and generated functions take them one by one."""
-    create = f"UNWIND [1, 2] AS x CREATE (n:Hot{earlier_runs}) RETURN elementId(n)"
-    for _ in range(earlier_runs):
-        driver.execute_query(create)
-    for _ in range(12):
-        with driver.session() as session, session.begin_transaction(metadata=SERIALIZABLE) as tx:
-            tx.run(create).values()
-            driver.execute_query("CREATE ()")
-    assert value(driver, f"MATCH (n:Hot{earlier_runs}) RETURN count(n)") == 24 + 2 * earlier_runs
+    monkeypatch.setattr(Engine, "code_generation", first)
+    with driver.session() as session, session.begin_transaction(metadata=SERIALIZABLE) as tx:
+        seen = tx.run("UNWIND [1, 2] AS x CREATE (n:New) RETURN elementId(n)").value()
+        driver.execute_query("CREATE ()")
+        monkeypatch.setattr(Engine, "code_generation", then)
+    assert value(driver, "MATCH (n:New) RETURN collect(elementId(n))") == seen
 
 
 def test_results_that_are_read_by_turns_or_in_part_are_no_conflict(driver):
