@@ -71,7 +71,7 @@ class Generated:
     Threads share it without a lock: a lost update of a counter only shifts the choice a little.
     """
 
-    __slots__ = ("_balance", "_break_even", "_plan", "_program", "_runs", "_tried", "fallbacks")
+    __slots__ = ("_balance", "_break_even", "_plan", "_program", "_runs", "_tried")
 
     def __init__(
         self, plan: p.Plan, columns: tuple[str, ...], procedures: Procedures, functions: Functions
@@ -82,7 +82,6 @@ class Generated:
         self._runs = 0
         self._break_even = 0
         self._balance = 0.0
-        self.fallbacks = 0
 
     def program(self, policy: Policy) -> Program | None:
         """Count a run; the function to try it with, or None if it is left to the operators."""
@@ -134,7 +133,6 @@ class Generated:
             run.check_limits()
             columns = self._program.function(run, graph, parameters)
         except (FallbackError, NeedsRootError, GraphError, OverflowError):
-            self.fallbacks += 1
             self._balance = max(self._balance - run.steps, -_BALANCE_RUNS * steps_max)
             return None
         saved = self._break_even - run.steps

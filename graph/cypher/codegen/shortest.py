@@ -31,7 +31,7 @@ def shortest_path(
         fresh: list[int] = []
         for node in frontiers[side]:
             neighbours = expand(node)[1]
-            run.spend(2 + (len(neighbours) >> 3))
+            run.spend(3 + (len(neighbours) >> 2))
             meets = not far.isdisjoint(neighbours)
             for neighbour in neighbours:
                 if neighbour not in near:

@@ -145,13 +145,14 @@ def sign(value: Any) -> int:
 @FAMILY.add("ceil", 1, vector=_exact(np.ceil, Kind.FLOAT))
 def ceil(value: Any) -> float:
     number = float(expect_number("ceil", value))
-    return float(math.ceil(number)) if math.isfinite(number) else number
+    # A zero keeps the sign of the number, as in Java and NumPy.
+    return math.copysign(math.ceil(number), number) if math.isfinite(number) else number
 
 
 @FAMILY.add("floor", 1, vector=_exact(np.floor, Kind.FLOAT))
 def floor(value: Any) -> float:
     number = float(expect_number("floor", value))
-    return float(math.floor(number)) if math.isfinite(number) else number
+    return math.copysign(math.floor(number), number) if math.isfinite(number) else number
 
 
 _MODES = {

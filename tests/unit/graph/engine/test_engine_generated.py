@@ -192,6 +192,21 @@ def test_no_text_of_a_user_is_in_the_source() -> None:
 # which way a statement takes
 
 
+@pytest.fixture
+def finished(monkeypatch: pytest.MonkeyPatch) -> list[bool]:
+    """For each run that a generated function began, whether it also finished it."""
+    outcomes: list[bool] = []
+    run = Generated.run
+
+    def watched(*arguments: Any) -> Any:
+        columns = run(*arguments)
+        outcomes.append(columns is not None)
+        return columns
+
+    monkeypatch.setattr(Generated, "run", watched)
+    return outcomes
+
+
 def _small(graph: Graph, text: str, **values: Any) -> bool:
     return graph.transaction().run_small(graph.engine.prepare(text), values) is not None
 
@@ -202,15 +217,15 @@ def test_a_function_is_made_when_the_plan_has_run_often() -> None:
     assert ways == [False] * 10 + [True] * 2
 
 
-def test_no_function_is_made_where_many_rows_are_expected() -> None:
+def test_no_function_is_made_where_many_rows_are_expected(finished: list[bool]) -> None:
     graph = _graph(_engine(replace(ADAPTIVE, runs_before=0)))
     product = "MATCH (a:Order), (b:Order), (c:Order) RETURN a.id + b.id + c.id AS x"
     assert not _small(graph, f"{product} ORDER BY x LIMIT 1")
-    assert _generated(graph, f"{product} ORDER BY x LIMIT 1").fallbacks == 0
+    assert not finished
     assert _small(graph, f"{product} LIMIT 1")
 
 
-def test_a_large_run_changes_over_and_writes_once() -> None:
+def test_a_large_run_changes_over_and_writes_once(finished: list[bool]) -> None:
     graph = _graph(_engine(replace(ADAPTIVE, runs_before=0)))
     text = (
         "MATCH (u:User {id: 1}) SET u.runs = coalesce(u.runs, 0) + 1"
@@ -219,7 +234,7 @@ def test_a_large_run_changes_over_and_writes_once() -> None:
     assert graph.run(text, n=3) == [(1, 6)]
     assert graph.run(text, n=100_000) == [(2, 5_000_050_000)]
     assert graph.run(text, n=3) == [(3, 6)]
-    assert _generated(graph, text).fallbacks == 1
+    assert finished == [True, False, True]
 
 
 def test_earlier_statements_outlast_a_run_that_changes_over() -> None:
@@ -232,11 +247,11 @@ def test_earlier_statements_outlast_a_run_that_changes_over() -> None:
     assert transaction.root.label_count("Mark") == transaction.counters.nodes_created == 2
 
 
-def test_a_statement_that_stays_large_is_seldom_tried() -> None:
+def test_a_statement_that_stays_large_is_seldom_tried(finished: list[bool]) -> None:
     graph = _graph(_engine(replace(ADAPTIVE, runs_before=0)))
     text = "UNWIND range(1, $n) AS i UNWIND range(1, 20) AS j RETURN count(*)"
     assert not any(_small(graph, text, n=200) for _ in range(300))
-    assert _generated(graph, text).fallbacks <= 6
+    assert len(finished) <= 6
     assert [_small(graph, text, n=1) for _ in range(100)][-10:] == [True] * 10
 
 
