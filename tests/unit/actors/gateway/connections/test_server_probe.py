@@ -36,7 +36,7 @@ def verdicts(monkeypatch: pytest.MonkeyPatch, *tables: Any, callers: int = 1) ->
         return await asyncio.gather(*(probe.why_not_caught_up() for _ in range(callers)))
 
     monkeypatch.setattr(server_probe, "Caller", lambda _: SimpleNamespace(ask=answers))
-    monkeypatch.setattr(server_probe, "gather_administration", show_servers)
+    monkeypatch.setattr(server_probe, "administer", show_servers)
     monkeypatch.setattr(server_probe, "POLL_SECONDS", 0)
     return asyncio.run(ask())
 
