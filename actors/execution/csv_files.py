@@ -36,7 +36,10 @@ csv.field_size_limit(FIELD_CHARS_MAX)
 
 
 class ImportFolder:
-    """See the module. ``lines`` is a ``rayft.graph.cypher.procedures.load_csv.CsvSource``."""
+    """The folder in which LOAD CSV finds files.
+
+    ``lines`` is a ``rayft.graph.cypher.procedures.load_csv.CsvSource``.
+    """
 
     def __init__(self, folder: str) -> None:
         self._folder = folder

@@ -46,7 +46,7 @@ class _Watched:
 
 
 class Watchdog:
-    """See the module. Thread-safe."""
+    """Watches running calls of users' functions. Thread-safe."""
 
     def __init__(self) -> None:
         self._lock = threading.Lock()

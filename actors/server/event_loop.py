@@ -154,7 +154,7 @@ class Network(Protocol):
 
 
 class RaftServer:
-    """See the module. ``advance`` is called by one thread.
+    """The Raft core, and what carries out its decisions. ``advance`` is called by one thread.
 
     Args:
         administrator: executes statements about the cluster; without one there are none.

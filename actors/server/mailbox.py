@@ -25,7 +25,7 @@ log = structlog.get_logger()
 
 
 class ServerMailbox:
-    """See the module. For any thread.
+    """Takes the messages of servers and gateways. For any thread.
 
     Args:
         fail: ends the process.

@@ -29,7 +29,7 @@ FORGET_SECONDS = 6 * 3_600.0
 
 
 class PreferredLeader:
-    """See the module. Belongs to the server loop.
+    """Decides to which server the leadership is handed. Belongs to the server loop.
 
     Args:
         order: server ids, the most preferred first; empty: the operator does not mind.

@@ -20,7 +20,7 @@ TURNS_MAX = 4
 
 
 class ServerLoop:
-    """See the module.
+    """Lets one thread at a time run the server loop.
 
     Args:
         advance: takes all events that wait, of which there is at least one.

@@ -69,7 +69,9 @@ LAST_SNAPSHOT_SECONDS_MAX = 20.0
 
 
 class ServerProcess:
-    """See the module. ``start`` opens the server's directory and must be called first.
+    """One server with its threads and channels.
+
+    ``start`` opens the server's directory and must be called first.
 
     The public methods are those of ``ServerActor``.
     """

@@ -16,7 +16,7 @@ __all__ = ["Timer"]
 
 
 class Timer:
-    """See the module.
+    """A deadline, and the thread that waits for it.
 
     Args:
         tick: puts the message into the actor's mailbox.

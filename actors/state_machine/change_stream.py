@@ -43,7 +43,7 @@ _ARGUMENT_ERROR = "Neo.ClientError.Statement.ArgumentError"
 
 
 class ChangeStream:
-    """See the module. Called by the state machine's thread alone."""
+    """Captures changes, and applies followed ones. For the state machine's thread."""
 
     def __init__(self, replica: Replica, executor: Executor, server_id: int) -> None:
         self._replica = replica

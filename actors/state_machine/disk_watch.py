@@ -78,7 +78,7 @@ class DiskWatch:
         elif before and not self.nearly_full:
             log.info("the disk has room again", free_bytes=self.free)
 
-    def heard(self, peer: int, note: DiskRoom) -> None:
+    def on_report(self, peer: int, note: DiskRoom) -> None:
         """What another server says of its disk."""
         self._others.setdefault(peer, _Disk()).update(note.free_bytes, self._clock())
 

@@ -42,7 +42,7 @@ class _Answer(NamedTuple):
 
 
 class Freshness:
-    """See the module. Belongs to the state machine's thread.
+    """What the leader has told of this graph's age. Belongs to the state machine's thread.
 
     Args:
         ask: sends the leader a question; False if there is none.
@@ -86,7 +86,7 @@ class Freshness:
         """There is another leader: what the last one was asked may never be answered."""
         self._quiet_until = -inf
 
-    def told(self, note: FreshnessTold, applied_index: int) -> None:
+    def on_answer(self, note: FreshnessTold, applied_index: int) -> None:
         """The leader's answer."""
         question = self._asked.pop(note.question, None)
         if question is None:

@@ -139,7 +139,7 @@ class Reading:
 
     def on_leader_index(self, note: FreshnessTold) -> None:
         """Take the leader's answer to a question."""
-        self.freshness.told(note, self._replica.applied_index)
+        self.freshness.on_answer(note, self._replica.applied_index)
         if note.unconfirmed:  # a leader of an older version has asked no majority
             self._refuse_stale([pair for pair in self._too_old if _is_linearizable(pair[1])])
         self.serve()

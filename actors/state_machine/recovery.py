@@ -70,7 +70,7 @@ class _Plan:
 
 
 class Recovery:
-    """See the module. Holds the directory's lock until ``close``.
+    """The recovery of one directory. It holds the directory's lock until ``close``.
 
     Raises:
         DirectoryRefused: in use, none of ours, damaged, or of a server whose state was found wrong.

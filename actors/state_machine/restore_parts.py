@@ -9,7 +9,10 @@ __all__ = ["RestoreParts"]
 
 
 class RestoreParts:
-    """See the module. ``parts`` may be read by another thread once no more come."""
+    """The parts of a backup so far.
+
+    ``parts`` may be read by another thread once no more come.
+    """
 
     def __init__(self) -> None:
         self.name = ""  # of the restore; empty for none

@@ -239,7 +239,7 @@ class StateMachine:
                 self._unhealthy[peer] = (self._clock(), text)
             self.host.send_image(peer, note)
         elif isinstance(note, DiskRoom):
-            self.disk.heard(peer, note)
+            self.disk.on_report(peer, note)
         elif isinstance(note, FreshnessTold):
             self.reading.on_leader_index(note)
 

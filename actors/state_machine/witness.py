@@ -61,7 +61,7 @@ class WitnessReplica(LogOnlyReplica):
 
 
 class WitnessMachine(LogOnlyMachine):
-    """See the module. ``witness`` must be called before anything else."""
+    """The state machine of a witness. ``witness`` must be called before anything else."""
 
     def witness(self, disk: Disk, snapshots: SnapshotStore) -> None:
         """Begin. ``snapshots``: where those that were fetched belong."""
@@ -97,7 +97,7 @@ class WitnessMachine(LogOnlyMachine):
         elif isinstance(note, ImageWanted):
             self.host.send_image(peer, note)
         elif isinstance(note, DiskRoom):
-            self.disk.heard(peer, note)
+            self.disk.on_report(peer, note)
 
     def sweep(self, now: float) -> None:
         self.disk.look()

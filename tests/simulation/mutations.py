@@ -236,12 +236,12 @@ def follower_reads_without_round(patch: Patch) -> None:
 
 
 def follower_reads_too_early(patch: Patch) -> None:
-    told = Freshness.told
+    told = Freshness.on_answer
 
     def told_(self: Freshness, note: Any, applied_index: int) -> None:
         told(self, replace(note, index=0), applied_index)
 
-    patch.setattr(Freshness, "told", told_)
+    patch.setattr(Freshness, "on_answer", told_)
 
 
 # ----------------------------------------------------------------- membership
