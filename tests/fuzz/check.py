@@ -83,8 +83,6 @@ class Fuzzer:
             if "(line " not in error.message or "^" not in error.message:
                 raise Finding(text, f"An error without a place: {error.message}") from None
             return
-        if not prepared.local:
-            return
         try:
             self._timed(text, lambda: self._run(self.root.fork(), text))
             self.outcomes["done"] += 1
