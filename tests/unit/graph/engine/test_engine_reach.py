@@ -121,6 +121,7 @@ def dense() -> Graph:
         ("MATCH (:P {id: 0})-[rs*]-(b) WHERE all(r IN rs WHERE r.w > 9) RETURN count(*)", 0),
     ],
 )
+@pytest.mark.usefixtures("operators_only")
 def test_a_dense_graph_takes_few_steps(dense: Graph, text: str, expected: object) -> None:
     checks = count()
     dense.limits = QueryLimits(cancelled=lambda: next(checks) > 300)
