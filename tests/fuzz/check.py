@@ -77,7 +77,7 @@ class Fuzzer:
             Finding: something else came out than a result or an error that says what is wrong.
         """
         try:
-            prepared = self._timed(text, lambda: self.engine.prepare(text))
+            self._timed(text, lambda: self.engine.prepare(text))
         except CypherError as error:
             self.outcomes["refused"] += 1
             if "(line " not in error.message or "^" not in error.message:
