@@ -155,7 +155,8 @@ class _Transport:
 
     def set_write_buffer_limits(self, high: int) -> None: ...
 
-    def get_extra_info(self, name: str) -> None: ...
+    def get_extra_info(self, name: str, default: Any = None) -> Any:
+        return default
 
     def __init__(self) -> None:
         self.written = 0
@@ -172,6 +173,8 @@ class _Transport:
     def resume_reading(self) -> None: ...
 
     def close(self) -> None: ...
+
+    abort = close
 
 
 class _Server:
