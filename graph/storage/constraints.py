@@ -14,15 +14,15 @@ same transactions in the same order, decides alike.
 
 from __future__ import annotations
 
-from collections.abc import Iterator, Sequence
-from typing import Any, cast
+from collections.abc import Iterator
+from typing import Any
 
 import numpy as np
 
 from rayft.graph.errors import ConstraintError, RequiredPropertyError
 from rayft.graph.storage.distinct import among, distinct
 from rayft.graph.storage.index.entries import Index
-from rayft.graph.storage.index.ranges import complete
+from rayft.graph.storage.index.ranges import complete, complete_keys
 from rayft.graph.storage.index.reads import IndexReads
 from rayft.graph.storage.index.upkeep import created_keys
 from rayft.graph.storage.keys import Key
@@ -61,19 +61,11 @@ def check_unique(root: IndexReads, write_set: WriteSet, changed: set[str]) -> No
 
 def _check_creations(root: IndexReads, index: Index, write_set: WriteSet) -> None:
     """Every key must be new, here and in the root."""
-    claims: dict[Key, int] = {}
-    for op in _creations(write_set, index.info):
-        for keys, ids in created_keys(index, op):
-            _claim(root, index, write_set, claims, keys, ids.tolist())
-    for other in _holders(root, index, claims)[:1].tolist():
+    claims = [
+        keys for op in _creations(write_set, index.info) for keys, _ in created_keys(index, op)
+    ]
+    for other in _holders(root, index, write_set, claims)[:1].tolist():
         raise _taken(index, other, _present(root, index, other))
-
-
-def _holders(root: IndexReads, index: Index, claims: dict[Key, int]) -> IntArray:
-    """The entities of the root that have a key which is claimed, in the order of the claims."""
-    entries, keys = root.ranges[index.info.name], cast(list[bytes], list(claims))
-    starts = range(0, len(keys) or 1, SLICE_KEYS)
-    return np.concatenate([entries.lookup(keys[at : at + SLICE_KEYS], True)[1] for at in starts])
 
 
 def _creations(
@@ -88,24 +80,34 @@ def _creations(
             yield op
 
 
-def _claim(
-    root: IndexReads,
-    index: Index,
-    write_set: WriteSet,
-    claims: dict[Key, int],
-    keys: Sequence[Key | None],
-    owners: list[int],
-) -> None:
-    new = dict(zip(keys, owners, strict=True))
-    if len(new) == len(keys) and all(map(complete, new)) and claims.keys().isdisjoint(new):
-        claims.update(new)
-        return
-    for key, owner in zip(keys, owners, strict=True):
-        if complete(key) and claims.setdefault(key, owner) != owner:
-            first = claims[key]
-            found = outcome(root, write_set, index.info)
-            assert found is not None, "what claims a key is in the write set"
-            raise _taken(index, first, found.values_of(first))
+def _holders(
+    root: IndexReads, index: Index, write_set: WriteSet, claims: list[list[Any]]
+) -> IntArray:
+    """The entities of the root that have a key which the write set claims, in the claims' order.
+
+    Raises ``ConstraintError`` if a key is claimed twice. The claims come in slices, between which
+    other threads run.
+    """
+    entries, seen = root.ranges[index.info.name], set[bytes]()
+    holders = [np.empty(0, dtype=np.int64)]
+    for claimed in claims:
+        keys, before = complete_keys(claimed), len(seen)
+        seen.update(keys)
+        if len(seen) < before + len(keys):
+            raise _claimed_twice(root, index, write_set)
+        holders.append(entries.lookup(keys, unique=True)[1])
+    return np.concatenate(holders)
+
+
+def _claimed_twice(root: IndexReads, index: Index, write_set: WriteSet) -> ConstraintError:
+    found = outcome(root, write_set, index.info)
+    assert found is not None, "what claims a key is in the write set"
+    claims: dict[Key, int] = {}
+    pairs = zip(index.keys(found.vectors()), found.ids[found.members].tolist(), strict=True)
+    first = next(
+        claims[k] for k, owner in pairs if complete(k) and claims.setdefault(k, owner) != owner
+    )
+    return _taken(index, first, found.values_of(first))
 
 
 def _check_outcome(root: IndexReads, index: Index, write_set: WriteSet) -> None:
@@ -113,12 +115,12 @@ def _check_outcome(root: IndexReads, index: Index, write_set: WriteSet) -> None:
     found = outcome(root, write_set, index.info)
     if found is None:
         return
-    claims: dict[Key, int] = {}
-    columns, owners = found.vectors(), found.ids[found.members]
-    for start in range(0, len(owners), SLICE_KEYS):
-        keys = index.keys([column.slice(start, start + SLICE_KEYS) for column in columns])
-        _claim(root, index, write_set, claims, keys, owners[start : start + SLICE_KEYS].tolist())
-    holders = _holders(root, index, claims)
+    columns = found.vectors()
+    claims = [
+        index.keys([column.slice(start, start + SLICE_KEYS) for column in columns])
+        for start in range(0, len(columns[0]), SLICE_KEYS)
+    ]
+    holders = _holders(root, index, write_set, claims)
     if not len(holders):
         return
     kind = DeleteNodes if index.info.entity == NODE else DeleteRelationships

@@ -29,7 +29,7 @@ from rayft.graph.storage.keys import Key
 from rayft.graph.storage.schema import IndexInfo
 from rayft.graph.values.vector import Vector
 
-__all__ = ["RangeIndex", "RangeShape", "complete"]
+__all__ = ["RangeIndex", "RangeShape", "complete", "complete_keys"]
 
 # ``<`` holds between no two values of these types, and ``<=`` only between equal ones.
 _ONLY_EQUAL = (semantics.POINT, semantics.DURATION, semantics.IDENTIFIER)
@@ -49,6 +49,11 @@ class _Incomplete(bytes):
 def complete(key: Key | None) -> bool:
     """Whether a key of a range index can equal another, so that uniqueness concerns it."""
     return type(key) is bytes
+
+
+def complete_keys(keys: list[Any]) -> list[bytes]:
+    """Those of ``keys`` that are ``complete``."""
+    return keys if set(map(type, keys)) == {bytes} else list(filter(complete, keys))
 
 
 class RangeIndex(Index):

@@ -19,6 +19,7 @@ import struct
 from bisect import bisect_left
 from collections.abc import Iterator, Sequence
 from itertools import chain
+from operator import add
 from typing import Any
 
 import numpy as np
@@ -66,7 +67,7 @@ def entry_of(key: bytes, owner: int) -> bytes:
 def entries_of(keys: Sequence[bytes], owners: IntArray) -> list[bytes]:
     """The ``entry_of`` each pair."""
     ids = (2 * owners + 1).astype(">u8").view("S8").tolist()
-    return [key + owner for key, owner in zip(keys, ids, strict=True)]
+    return list(map(add, keys, ids))
 
 
 def id_of(entry: bytes) -> int:

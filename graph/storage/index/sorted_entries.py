@@ -17,6 +17,7 @@ from bisect import bisect_left, insort
 from collections.abc import Iterable, Iterator, Sequence
 from itertools import islice
 from operator import itemgetter
+from typing import Any
 
 import numpy as np
 
@@ -152,7 +153,7 @@ class SortedEntries:
                     rows += [row] * (len(ids) - len(rows))
             return np.array(rows, dtype=np.int64), np.array(ids, dtype=np.int64)
         # No entry begins with END.
-        probes = [key or END for key in keys]
+        probes: Any = keys if all(keys) else [key or END for key in keys]
         parts = [*self.parts, *[(run, None) for run in _runs_of(self.recent)]]
         pairs = [(_NO_IDS, _NO_IDS)]
         for width_class, places, unsorted in by_width_class(probes, ID_BYTES):
