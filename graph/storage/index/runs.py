@@ -10,7 +10,7 @@ A removed entry stays in its array and is marked in a ``Liveness``, which finds 
 without looking at the dead ones between.
 
 Single entries are found without NumPy, whose calls cost more and release the interpreter lock: by
-bisecting a list of every 16th entry, and then the block of 16.
+bisecting a list of every 16th entry, and then searching the block of 16.
 """
 
 from __future__ import annotations
@@ -232,41 +232,31 @@ class Run:
 
     # single entries
 
-    def _block_of(self, bound: bytes) -> tuple[int, tuple[bytes, ...]]:
-        """The position and the padded entries of the block in which ``bound`` would stand."""
-        number = bisect_left(self._fences, bound)
-        unpack = self._unpack_block if number < len(self._fences) else self._unpack_last
-        start = number << _BLOCK_BITS
-        return start, unpack(self._bytes, start * self.width)
-
     def position(self, bound: bytes) -> int:
         """How many entries are less than ``bound``."""
         if bound <= self.first:
             return 0
         if bound > self.last:
             return self.size
-        start, block = self._block_of(bound)
-        return start + bisect_left(block, bound)
+        number = bisect_left(self._fences, bound)
+        unpack = self._unpack_block if number < len(self._fences) else self._unpack_last
+        start = number << _BLOCK_BITS
+        return start + bisect_left(unpack(self._bytes, start * self.width), bound)
 
-    def position_of(self, entry: bytes) -> int | None:
-        """Where an entry stands, live or dead; None if it is not here."""
-        if not self.first <= entry <= self.last:
-            return None
-        start, block = self._block_of(entry)
-        offset = bisect_left(block, entry)
-        return start + offset if block[offset].startswith(entry) else None
+    def position_of(self, begin: bytes) -> int | None:
+        """Where the first entry stands, live or dead, that begins with a key or equals an entry."""
+        width, start = self.width, bisect_left(self._fences, begin) << _BLOCK_BITS
+        block = self._bytes[start * width : (start + _BLOCK_ENTRIES) * width].tobytes()
+        offset = block.find(begin)
+        while offset > 0 and offset % width:  # a match inside an entry
+            offset = block.find(begin, offset + width - offset % width)
+        return None if offset < 0 else start + offset // width
 
-    def ids_with(self, key: bytes, end: bytes, live: Liveness | None) -> list[int]:
-        """The ids of the entries that begin with ``key``; ``end`` is ``key + END``."""
-        if key > self.last or end < self.first:
-            return []
-        base, block = self._block_of(key)
-        first = bisect_left(block, key)
-        last = bisect_left(block, end, first)
-        if first == last:
-            return []
-        start = base + first
-        stop = base + last if last < len(block) else self.position(end)
+    def ids_from(self, start: int, key: bytes, live: Liveness | None) -> list[int]:
+        """The ids of the entries that begin with ``key``, of which the first is at ``start``."""
+        following = (start + 1) * self.width
+        several = self._bytes[following : following + len(key)].tobytes() == key
+        stop = self.position(key + END) if several else start + 1
         if live is None:
             return self._ids[start:stop].tolist()
         if stop - start == 1:

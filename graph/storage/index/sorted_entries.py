@@ -132,9 +132,10 @@ class SortedEntries:
         end = key + END
         found: list[int] = []
         for run, live in self.parts:
-            found += run.ids_with(key, end, live)
-            if unique and found:
-                return found
+            if (start := run.position_of(key)) is not None:
+                found += run.ids_from(start, key, live)
+                if unique and found:
+                    return found
         recent = self.recent
         place = bisect_left(recent, key)
         if place < len(recent) and recent[place] < end:

@@ -240,6 +240,13 @@ def test_runs_stay_few_and_hold_little_garbage() -> None:
     assert sum(run.size for run, _ in entries.parts) <= 2 * entries.size == 2_000
 
 
+def test_a_key_is_not_found_inside_another_entry() -> None:
+    root, index = _numbered(300)
+    _apply(root, "set_node_property", np.arange(300), "a", Vector.from_values([[7]] * 299 + [8]))
+    assert root.index_lookup_one(index, [7]) == []
+    assert root.index_lookup_one(index, [8]) == [299]
+
+
 def test_one_long_string_does_not_widen_the_others() -> None:
     root, index = _numbered(10_000)
     texts = Vector.from_values([*map(str, range(999)), "x" * 100_000])
