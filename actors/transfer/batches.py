@@ -2,8 +2,11 @@
 
 from __future__ import annotations
 
+import math
 from collections.abc import Collection, Iterable, Iterator, Sequence
 from dataclasses import dataclass, field, replace
+from decimal import Decimal
+from enum import Enum, auto
 from itertools import islice
 from typing import Any, Final, Protocol
 
@@ -11,12 +14,41 @@ import numpy as np
 import numpy.typing as npt
 
 from rayft.actors.transfer.entities import NodeRow, Origin, RelationshipRow, Skipped
+from rayft.actors.transfer.typed_text import text_of
 from rayft.graph.storage.write_set import CreateNodes, CreateRelationships, Operation, WriteSet
 from rayft.graph.values.vector import IntArray, Vector
 
-__all__ = ["Batch", "Keys", "Source", "batches_of"]
+__all__ = [
+    "KEY_SEPARATOR",
+    "Batch",
+    "Identity",
+    "Keys",
+    "Matching",
+    "Source",
+    "batches_of",
+    "id_text",
+]
 
+KEY_SEPARATOR: Final = "\x1f"  # between the parts of an id that has several columns
 _ROWS: Final = 10_000
+
+
+class Matching(Enum):
+    """What becomes of a row whose node or relationship the graph has already."""
+
+    NEVER = auto()  # nobody looks: each row is new
+    UPDATE = auto()  # it gets the row's values
+    KEEP = auto()  # it stays as it is, and rows may repeat: they only make sure that it exists
+    REMOVE = auto()  # rows of an empty foreign key: they only replace what their node has
+
+
+@dataclass(frozen=True, slots=True)
+class Identity:
+    """What identifies nodes in the graph: a label, and the properties of their key."""
+
+    label: str  # empty: the first label of each row
+    properties: tuple[str, ...]
+    types: tuple[str, ...] = ()  # of the properties, as far as they are known
 
 
 @dataclass(frozen=True, slots=True)
@@ -25,6 +57,11 @@ class Keys:
 
     space: str
     texts: Sequence[Any]  # all are text where a row is kept
+    identity: Identity | None = None  # how these nodes are found if the import has not made them
+
+    def take(self, rows: Iterable[int]) -> Keys:
+        """The ids of some rows."""
+        return replace(self, texts=[self.texts[row] for row in rows])
 
 
 @dataclass(frozen=True, slots=True)
@@ -41,31 +78,35 @@ class Batch:
     keys: Sequence[Keys] = ()
     ends: Sequence[IntArray] = ()  # of relationships, once the ids in the graph are known
     skipped: Sequence[Skipped] = field(default=())
+    # The properties by which a row finds its node, or with its ends its relationship, in the graph.
+    # None: by all of them.
+    match_by: tuple[str, ...] | None = None
+    matching: Matching = Matching.NEVER
+    # Of a foreign key: the end (0 or 1) that has no other such relationship, and the label at the
+    # other end.
+    single: tuple[int, str] | None = None
 
     def __len__(self) -> int:
         return len(self.lines)
 
     def take(self, rows: npt.NDArray[Any]) -> Batch:
-        """Some rows, without their keys: indices, or a mask."""
+        """Some rows: indices, or a mask."""
+        numbers = np.arange(len(self))[rows].tolist() if self.keys else []
         return replace(
             self,
             lines=self.lines[rows],
             kinds=self.kinds[rows],
             properties={name: vector.take(rows) for name, vector in self.properties.items()},
-            keys=(),
+            keys=[key.take(numbers) for key in self.keys],
             ends=[ids[rows] for ids in self.ends],
             skipped=(),
         )
 
     def without(self, rows: Collection[int]) -> Batch:
-        """All but some rows, with their keys."""
+        """All but some rows."""
         kept = np.ones(len(self), np.bool_)
         kept[list(rows)] = False
-        keys = [
-            Keys(key.space, [text for text, stays in zip(key.texts, kept, strict=True) if stays])
-            for key in self.keys
-        ]
-        return replace(self.take(kept), keys=keys, skipped=self.skipped)
+        return replace(self.take(kept), skipped=self.skipped)
 
     def origin(self, row: int) -> Origin:
         """Where a row stands."""
@@ -73,6 +114,7 @@ class Batch:
 
     def write_set(self) -> WriteSet:
         """What creates the rows, for ``rayft.import.create``: new nodes are numbered from 0 on."""
+        filled = {name: v for name, v in self.properties.items() if not v.null_mask().all()}
         order = np.argsort(self.kinds, kind="stable")
         bounds = np.searchsorted(self.kinds[order], np.arange(len(self.names) + 1)).tolist()
         operations: list[Operation] = []
@@ -82,8 +124,7 @@ class Batch:
             rows = order[start:stop]
             whole = len(rows) == len(self)
             columns = {
-                name: vector if whole else vector.take(rows)
-                for name, vector in self.properties.items()
+                name: vector if whole else vector.take(rows) for name, vector in filled.items()
             }
             if self.ends:
                 sources, targets = (ids[rows] for ids in self.ends)
@@ -100,6 +141,13 @@ class Source(Protocol):
     def nodes(self) -> Iterator[Batch]: ...
 
     def relationships(self) -> Iterator[Batch]: ...
+
+
+def id_text(cell: Any) -> str:
+    """An id as text: ids are equal if their texts are, whatever types their files gave them."""
+    if isinstance(cell, (float, Decimal)) and math.isfinite(cell) and cell == int(cell):
+        cell = int(cell)  # as pandas writes whole numbers of a column with gaps
+    return cell.hex() if isinstance(cell, (bytes, bytearray)) else text_of(cell).strip()
 
 
 def batches_of(rows: Iterable[NodeRow | RelationshipRow | Skipped]) -> Iterator[Batch]:

@@ -4,14 +4,14 @@ from __future__ import annotations
 
 import time
 from collections.abc import Callable
-from typing import Any, Final, TypeVar
+from typing import Any, Final, Protocol, TypeVar
 
 import neo4j
 from neo4j.exceptions import DriverError, Neo4jError
 
 from rayft.bolt import status as codes
 
-__all__ = ["Cluster", "ImportStopped"]
+__all__ = ["Cluster", "Database", "ImportStopped"]
 
 # Without an answer for so long, an import stops. It can be started again.
 PATIENCE_SECONDS: Final = 120.0
@@ -22,6 +22,12 @@ T = TypeVar("T")
 
 class ImportStopped(Exception):
     """It stopped early; what was imported stays, and the same command goes on from there."""
+
+
+class Database(Protocol):
+    """What an import of rows needs of a ``Cluster``."""
+
+    def run(self, text: str, parameters: dict[str, Any], name: str = "") -> list[list[Any]]: ...
 
 
 class Cluster:

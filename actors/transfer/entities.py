@@ -3,14 +3,13 @@
 from __future__ import annotations
 
 from collections.abc import Mapping, Sequence
-from dataclasses import dataclass, field
+from dataclasses import dataclass
 from typing import Any, Protocol
 
 __all__ = [
     "FileProblem",
     "GraphWriter",
     "NodeRow",
-    "Notes",
     "Origin",
     "RelationshipRow",
     "Skipped",
@@ -76,13 +75,3 @@ class GraphWriter(Protocol):
     def finish(self) -> Sequence[str]:
         """Complete the files; what else their user should know."""
         ...
-
-
-@dataclass
-class Notes:
-    """Remarks for whoever runs a command, each said once."""
-
-    lines: dict[str, None] = field(default_factory=dict)
-
-    def add(self, line: str) -> None:
-        self.lines.setdefault(line)

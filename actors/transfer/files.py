@@ -1,51 +1,102 @@
-"""Which files an import has, and which source reads each of them."""
+"""Which files an import has, and which reader takes each of them.
+
+The first bytes of a file say what it is. Its name only decides where text can be several things.
+"""
 
 from __future__ import annotations
 
 import glob
 import hashlib
 from collections.abc import Iterable, Sequence
+from dataclasses import dataclass, field
 from pathlib import Path
 from typing import Final
 
-from rayft.actors.transfer.entities import FileProblem, Notes
+from rayft.actors.transfer.entities import FileProblem
 from rayft.actors.transfer.graphml import GraphMLSource
-from rayft.actors.transfer.json_lines import JsonLinesSource
-from rayft.actors.transfer.tables.csv_source import CsvSource, Mapping
+from rayft.actors.transfer.json_lines import JsonLinesSource, is_graph_record
+from rayft.actors.transfer.mapping.options import NODES, RELATIONSHIPS, NamedTable, Options
+from rayft.actors.transfer.tables.arrow_tables import ParquetTable
+from rayft.actors.transfer.tables.csv_tables import CsvTable
 from rayft.actors.transfer.tables.csv_writer import HEADER_END, SCHEMA_FILE
-from rayft.actors.transfer.tables.parquet_files import ParquetSource
+from rayft.actors.transfer.tables.json_tables import first_object, json_tables
+from rayft.actors.transfer.tables.sqlite_tables import sqlite_tables
+from rayft.actors.transfer.tables.table import Table, table_name
+from rayft.actors.transfer.tables.workbook_tables import workbook_tables
+from rayft.actors.transfer.text_files import TextFile, open_bytes
 
 __all__ = ["Files", "find_files", "name_of"]
 
-_TABLES: Final = (".csv", ".tsv", ".txt")
-_JSON: Final = (".jsonl", ".ndjson", ".json")
-SCRIPTS: Final = (".cypher", ".cypherl", ".cql")
-PARQUET: Final = ".parquet"
-GRAPHML: Final = ".graphml"
-_ALL: Final = (*_TABLES, *_JSON, *SCRIPTS, PARQUET, GRAPHML)
+_FORMATS: Final = {
+    **dict.fromkeys((".csv", ".tsv", ".txt"), "CSV"),
+    **dict.fromkeys((".jsonl", ".ndjson", ".json"), "JSON"),
+    **dict.fromkeys((".cypher", ".cypherl", ".cql"), "Cypher"),
+    **dict.fromkeys((".xlsx", ".xlsm", ".xlsb", ".xls", ".ods"), "workbook"),
+    **dict.fromkeys((".sqlite", ".sqlite3", ".db"), "SQLite"),
+    ".parquet": "Parquet",
+    ".graphml": "GraphML",
+}
+_BEGINNINGS: Final = {
+    b"PAR1": "Parquet",
+    b"SQLite format 3\0": "SQLite",
+    b"PK\3\4": "workbook",
+    b"\xd0\xcf\x11\xe0": "workbook",
+    b"<?xml": "GraphML",
+    b"<graphml": "GraphML",
+    b'{"': "JSON",
+    b"[{": "JSON",
+}
+_NO_DATA: Final = ("readme", "license", "licence")
 _DIGEST_BYTES: Final = 1 << 20
 
 
+@dataclass
 class Files:
-    """Sources of nodes and relationships, and scripts."""
+    """Tables, files of whole graphs, and scripts."""
 
-    def __init__(self) -> None:
-        self.sources: list[CsvSource | JsonLinesSource | ParquetSource | GraphMLSource] = []
-        self.scripts: list[Path] = []
-        self.paths: list[Path] = []
+    tables: list[NamedTable] = field(default_factory=list)
+    graphs: list[JsonLinesSource | GraphMLSource] = field(default_factory=list)
+    scripts: list[Path] = field(default_factory=list)
+    paths: list[Path] = field(default_factory=list)
+    notes: list[str] = field(default_factory=list)
 
-    @property
-    def lines(self) -> int:
-        """Of all sources, for the progress."""
-        return sum(source.lines for source in self.sources)
+    def add(
+        self, group: Sequence[Path], options: Options, kind: str = "", names: Sequence[str] = ()
+    ) -> None:
+        """Open files that belong together. ``kind`` and ``names`` are what a flag says of them."""
+        self.paths += group
+        form = _format(group[-1], is_named=bool(kind))
+        if form == "CSV":
+            table = CsvTable(group, options.delimiter, options.encoding)
+            self.tables.append(NamedTable(table, kind, tuple(names)))
+            return
+        for path in group:
+            tables = _chosen(self._open(path, form, options), path, options, is_named=bool(kind))
+            if kind and not tables:
+                raise FileProblem(f"{path} is a whole graph, not a table: name it without --{kind}")
+            self.tables += [NamedTable(table, kind, tuple(names)) for table in tables]
+
+    def _open(self, path: Path, form: str, options: Options) -> list[Table]:
+        if form == "Parquet":
+            return [ParquetTable(path)]
+        if form == "SQLite":
+            return sqlite_tables(path)
+        if form == "workbook":
+            return workbook_tables(path)
+        if form == "Cypher":
+            self.scripts.append(path)
+        elif form == "GraphML":
+            self.graphs.append(GraphMLSource(path))
+        else:
+            file = TextFile(path, options.encoding)
+            if not is_graph_record(first_object(file)) and path.stat().st_size:
+                return json_tables(file)
+            self.graphs.append(JsonLinesSource(file))
+        return []
 
 
 def find_files(
-    paths: Iterable[Path],
-    nodes: Iterable[str],
-    relationships: Iterable[str],
-    mapping: Mapping,
-    notes: Notes,
+    paths: Iterable[Path], nodes: Iterable[str], relationships: Iterable[str], options: Options
 ) -> Files:
     """Open all files that a command names.
 
@@ -58,37 +109,49 @@ def find_files(
         FileProblem: one of them cannot be read, or its form is unknown.
     """
     files = Files()
-    for kind, given in (("nodes", nodes), ("relationships", relationships)):
+    for kind, given in ((NODES, nodes), (RELATIONSHIPS, relationships)):
         for text in given:
             names, group = _group(text)
-            files.paths += group
-            labels = names.split(":") if kind == "nodes" else [names]
-            labels = [label for label in labels if label]
-            if _form(group[-1]) == PARQUET:
-                for path in group:
-                    files.sources.append(ParquetSource(path, mapping, names=labels, kind=kind))
-            else:
-                files.sources.append(CsvSource(group, mapping, notes, names=labels, kind=kind))
+            labels = names.split(":") if kind == NODES else [names]
+            files.add(group, options, kind, [label for label in labels if label])
     for path in paths:
-        for group in _groups_in(path):
-            files.paths += group
-            form = _form(group[-1])
-            if form in SCRIPTS:
-                files.scripts += group
-            elif form == PARQUET:
-                files.sources.append(ParquetSource(group[0], mapping))
-            elif form == GRAPHML:
-                files.sources.append(GraphMLSource(group[0]))
-            elif form in _JSON:
-                files.sources.append(JsonLinesSource(group[0], mapping.encoding))
-            elif form in _TABLES:
-                files.sources.append(CsvSource(group, mapping, notes))
-            else:
-                raise FileProblem(
-                    f"{group[0]}: files that end in {form or 'nothing'} are not known; known are "
-                    f"{' '.join(_ALL)}, also packed as .gz"
-                )
+        for group in _groups_in(path, files.notes):
+            files.add(group, options)
+    parts = [named.table.part.lower() for named in files.tables]
+    for name in options.table:
+        if name.lower() not in parts:
+            raise FileProblem(f"--table: no file has a sheet or table {name!r}")
     return files
+
+
+def _chosen(tables: list[Table], path: Path, options: Options, *, is_named: bool) -> list[Table]:
+    """The sheets or tables of a file that ``--table`` names, or all."""
+    if not tables or not tables[0].part:
+        return tables
+    wanted = {name.lower() for name in options.table}
+    chosen = [table for table in tables if not wanted or table.part.lower() in wanted]
+    if is_named and len(chosen) > 1 and not wanted:
+        chosen = [table for table in chosen if table.part.lower() == table_name(path).lower()]
+    if not chosen or (is_named and len(chosen) > 1):
+        parts = ", ".join(table.part for table in tables)
+        raise FileProblem(f"{path} has the tables {parts}: choose with --table NAME")
+    return chosen
+
+
+def _format(path: Path, *, is_named: bool) -> str:
+    try:
+        with open_bytes(path) as file:
+            beginning = file.read(64).removeprefix(b"\xef\xbb\xbf").lstrip()
+    except (OSError, EOFError) as error:
+        raise FileProblem(f"{path} cannot be read: {error}") from None
+    found = next((form for mark, form in _BEGINNINGS.items() if beginning.startswith(mark)), "")
+    found = found or _FORMATS.get(_form(path), "CSV" if is_named else "")
+    if not found:
+        raise FileProblem(
+            f"{path}: files that end in {_form(path) or 'nothing'} are not known; known are "
+            f"{' '.join(_FORMATS)}, and text packed as .gz"
+        )
+    return found
 
 
 def _form(path: Path) -> str:
@@ -107,13 +170,16 @@ def _group(text: str) -> tuple[str, list[Path]]:
     return names, paths
 
 
-def _groups_in(path: Path) -> list[list[Path]]:
+def _groups_in(path: Path, notes: list[str]) -> list[list[Path]]:
     """A file, or those of a folder; a header of its own is the first of its group."""
     if not path.is_dir():
         return [[path]]
     groups: list[list[Path]] = []
     for file in sorted(path.iterdir()):
-        if file.name.endswith(HEADER_END) or _form(file) not in _ALL:
+        if file.name.endswith((HEADER_END, ".args")) or file.name.startswith((".", "~$")):
+            continue
+        if file.is_dir() or _form(file) not in _FORMATS or file.stem.lower() in _NO_DATA:
+            notes.append(f"{file} is no file of data, and was left out")
             continue
         header = file.with_name(file.name.removesuffix(".gz").removesuffix(".csv") + HEADER_END)
         groups.append([header, file] if header.exists() else [file])

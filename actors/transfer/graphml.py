@@ -2,7 +2,8 @@
 
 GraphML has five types of values. Others are text, and the description of their key names the type.
 Labels are in the attribute ``labels`` (``:Person:Writer``), types of relationships in ``label``.
-Labels with a colon are also in a key of their own.
+Labels with a colon are also in a key of their own. TinkerPop has both in the keys ``labelV`` and
+``labelE``.
 """
 
 from __future__ import annotations
@@ -24,6 +25,7 @@ from rayft.actors.transfer.entities import (
     RelationshipRow,
     Skipped,
 )
+from rayft.actors.transfer.tables.csv_columns import is_type
 from rayft.actors.transfer.text_files import open_bytes
 from rayft.actors.transfer.typed_lists import list_text
 from rayft.actors.transfer.typed_text import (
@@ -122,6 +124,8 @@ class _Key:
 
     name: str
     type: str
+    element: str = "all"  # "node", "edge" or "all"
+    default: str | None = None  # for elements without such data
 
 
 @dataclass(slots=True)
@@ -143,6 +147,7 @@ class _Parser:
         self.found: list[_Element] = []
         self._element: _Element | None = None
         self._key = ""
+        self._has_root = False
         self._text: list[str] = []
         self._parser = parser = expat.ParserCreate(namespace_separator="}")
         parser.buffer_text = True
@@ -166,13 +171,19 @@ class _Parser:
     def _start(self, tag: str, attributes: dict[str, str]) -> None:
         name = tag.rpartition("}")[2]
         self._text.clear()
+        if name != "graphml" and not self._has_root:
+            raise FileProblem(f"{self._file} is XML, but not GraphML: it begins with <{name}>")
+        self._has_root = True
         if name == "key":
             kind = attributes.get("attr.type", "string")
             listed = attributes.get("attr.list")
             kind = f"{_READ.get(listed, listed)}[]" if listed else _READ.get(kind, kind)
             self._key = attributes["id"]
             self.keys[self._key] = _Key(attributes.get("attr.name", self._key), kind)
+            self.keys[self._key].element = attributes.get("for", "all")
         elif name in ("node", "edge"):
+            if self._element is not None:  # a node with a graph in it, as yEd writes groups
+                self.found.append(self._element)
             self._element = _Element(name, self._parser.CurrentLineNumber, attributes)
         elif name == "data":
             self._key = attributes.get("key", "")
@@ -182,7 +193,11 @@ class _Parser:
         if name == "data" and self._element is not None:
             self._element.data.append((self._key, "".join(self._text)))
         elif name == "desc" and self._element is None and self._key in self.keys:
-            self.keys[self._key].type = "".join(self._text)
+            text = "".join(self._text)
+            if text == _LABELS or is_type(text) or text == "[]":
+                self.keys[self._key].type = text
+        elif name == "default" and self._key in self.keys:
+            self.keys[self._key].default = "".join(self._text)
         elif name in ("node", "edge") and self._element is not None:
             self.found.append(self._element)
             self._element = None
@@ -209,10 +224,15 @@ class GraphMLSource:
                 yield Skipped(origin, properties)
                 continue
             labels = properties.pop(_LABELS, None)
+            key = element.attributes.get("id", "")
+            # Exports of Rayft and APOC number their nodes; other programs' ids are data.
+            if "labels" not in element.attributes and properties.setdefault("id", key) != key:
+                properties.setdefault("graphml_id", key)
             if labels is None:
                 names = element.attributes.get("labels") or properties.pop("labels", "")
+                names = names or properties.pop("labelV", "")
                 labels = [name for name in str(names).split(":") if name]
-            yield NodeRow(element.attributes.get("id", ""), labels, properties, origin)
+            yield NodeRow(key, labels, properties, origin)
 
     def _relationships(self) -> Iterator[RelationshipRow | Skipped]:
         for origin, element, properties in self._elements("edge"):
@@ -220,7 +240,8 @@ class GraphMLSource:
                 yield Skipped(origin, properties)
                 continue
             attributes = element.attributes
-            kind = attributes.get("label") or properties.pop("label", _UNNAMED)
+            kind = attributes.get("label") or properties.pop("labelE", "")
+            kind = kind or properties.pop("label", _UNNAMED)
             start, end = attributes.get("source", ""), attributes.get("target", "")
             yield RelationshipRow(start, end, str(kind), properties, origin)
 
@@ -240,7 +261,12 @@ class GraphMLSource:
 
 def _properties(element: _Element, keys: Mapping[str, _Key]) -> dict[str, Any] | str:
     found: dict[str, Any] = {}
-    for identity, text in element.data:
+    defaults = {
+        identity: key.default
+        for identity, key in keys.items()
+        if key.default is not None and key.element in (element.kind, "all")
+    }
+    for identity, text in (defaults | dict(element.data)).items():
         key = keys.get(identity) or _Key(identity, "string")
         try:
             if key.type == _LABELS:

@@ -3,7 +3,7 @@
 There may be any number of ids. So the table is a file that is mapped into memory, and the operating
 system decides how much of it stays there. It is a hash table with open addressing. A row has three
 numbers: 128 bits that stand for an id, and the number of its node among those that were accepted.
-The ids in the graph are consecutive, batch by batch.
+The ids in the graph are kept as runs of consecutive ones, of which a batch of new nodes is one.
 
 The 128 bits of a short id are its own bytes. Those of a longer one are two names, which two ids
 never have in common. Hashes and places depend on secrets, so nobody can choose ids that meet.
@@ -43,7 +43,7 @@ class IdTable:
         self._rows = self._new_file(_FIRST_SIZE)
         self._count = 0  # of keys
         # Of each run of consecutive ids: number of the first node, and its id.
-        self._runs: list[tuple[int, int]] = []
+        self._runs = np.empty((0, 2), np.int64)
         self.known = 0  # nodes whose ids are known
 
     def __enter__(self) -> IdTable:
@@ -85,20 +85,18 @@ class IdTable:
             left, names, places = left[more], names[more], (places[more] + 1) & mask
         return self._ids(numbers)
 
-    def learn(self, first: int, count: int) -> None:
-        """The next ``count`` nodes have consecutive ids from ``first`` on, or are ``NOWHERE``."""
-        expected = None
-        if self._runs:
-            number, identity = self._runs[-1]
-            expected = NOWHERE if identity == NOWHERE else identity + self.known - number
-        if first != expected:
-            self._runs.append((self.known, first))
-        self.known += count
+    def learn(self, ids: IntArray) -> None:
+        """Note the ids in the graph of the next nodes; ``NOWHERE`` for those that were refused."""
+        steps = np.diff(ids, prepend=NOWHERE - 2)
+        starts = np.flatnonzero((steps != 1) | (ids == 0))
+        runs = np.column_stack((starts + self.known, ids[starts]))
+        self._runs = np.concatenate((self._runs, runs))
+        self.known += len(ids)
 
     def _ids(self, numbers: IntArray) -> IntArray:
-        if not self._runs:
+        if not len(self._runs):
             return np.full(len(numbers), NOWHERE, np.int64)
-        starts, firsts = np.array(self._runs, np.int64).T
+        starts, firsts = self._runs.T
         runs = np.searchsorted(starts, numbers, "right") - 1
         first = firsts[runs]
         found: IntArray = np.where(

@@ -19,48 +19,49 @@ from collections.abc import Callable, Iterable, Iterator, Sequence
 from concurrent.futures import ThreadPoolExecutor
 from dataclasses import dataclass, field, replace
 from itertools import chain
-from typing import Final, TypeVar
+from typing import Any, Final, TypeVar
 from uuid import uuid4
 
 import numpy as np
 from neo4j.exceptions import Neo4jError
 
-from rayft.actors.transfer.batches import Batch, Keys, Source
-from rayft.actors.transfer.cluster import Cluster, ImportStopped
+from rayft.actors.transfer.batches import KEY_SEPARATOR, Batch, Keys, Matching, Source
+from rayft.actors.transfer.cluster import Database, ImportStopped
 from rayft.actors.transfer.entities import Skipped
+from rayft.actors.transfer.existing import SEVERAL, Existing, Matches
 from rayft.actors.transfer.id_table import NOWHERE, IdTable
 from rayft.actors.transfer.unfinished import forget
-from rayft.graph.cypher.procedures.bulk_procedures import CREATE_ROWS
+from rayft.graph.cypher.procedures.bulk_procedures import CREATE_ROWS, MERGE_ROWS
 from rayft.graph.errors import GraphError
+from rayft.graph.storage.write_set import WriteSet
 from rayft.graph.storage.write_set_codec import encode
+from rayft.graph.values.vector import IntArray
 
-__all__ = ["Importer", "Report"]
+__all__ = ["Importer", "Report", "check"]
 
 # Larger batches are halved: other clients wait while one is written.
 BATCH_BYTES: Final = 4 * 2**20
 SKIPPED_KEPT: Final = 1_000  # of which the lines are shown
+_NODES: Final = 1  # the phases, as the records name them
+_RELATIONSHIPS: Final = 2
 
 T = TypeVar("T")
 
-# Creates the rows of a batch, and its record.
-_CREATE: Final = f"""
-CALL {CREATE_ROWS}($rows) YIELD first
-CREATE (p:RayftImport {{import: $import, phase: $phase, place: $place, count: $count}})
-SET p.first = first
+# Writes the rows of a batch, and its record. ``first`` is the first id of what the batch created:
+# of relationships only if the record says ``merged``.
+_WRITE: Final = """
+CALL {procedure}($rows) YIELD first
+CREATE (p:RayftImport) SET p = $record, p.first = first
 RETURN first
 """
-# A row that was left out.
-_LEFT_OUT: Final = """
-CREATE (p:RayftImport {import: $import, phase: $phase, place: $place, count: 1, reason: $reason})
-"""
+_LEFT_OUT: Final = "CREATE (p:RayftImport) SET p = $record"
 _BEGIN: Final = """
 MERGE (p:RayftImport {import: $import, phase: 0})
 ON CREATE SET p.token = $token, p.files = $files
 RETURN p.token
 """
 _RECORDS: Final = """
-MATCH (p:RayftImport {import: $import, phase: $phase})
-RETURN p.place, p.count, p.first, p.reason ORDER BY p.place
+MATCH (p:RayftImport {import: $import, phase: $phase}) RETURN properties(p) ORDER BY p.place
 """
 _RECORD: Final = """
 MATCH (p:RayftImport {import: $import, phase: $phase, place: $place}) RETURN p.first
@@ -73,11 +74,28 @@ _OF_ROWS: Final = ("Neo.ClientError.Schema.", "Neo.ClientError.Statement.")
 class Report:
     """What became of the rows, in this run and in earlier ones of the same import."""
 
-    nodes: int = 0
+    nodes: int = 0  # that were created
     relationships: int = 0
+    existing: int = 0  # rows that found their node or relationship in the graph
+    replaced: int = 0  # relationships that were deleted because a foreign key has changed
     resumed: int = 0  # rows that earlier runs had dealt with
     skipped_count: int = 0
     skipped: list[Skipped] = field(default_factory=list)  # the first ones
+
+    def skip(self, row: Skipped) -> None:
+        self.skipped_count += 1
+        if len(self.skipped) < SKIPPED_KEPT:
+            self.skipped.append(row)
+
+
+@dataclass(slots=True)
+class _Work:
+    """A batch, and what is known of its rows."""
+
+    batch: Batch
+    matches: Matches  # ``ids`` also takes those of the nodes that are created
+    lost: dict[int, str]  # rows that are left out, and why
+    ends_were_there: bool = False  # whether deleting the import's nodes would leave relationships
 
 
 class Importer:
@@ -89,7 +107,7 @@ class Importer:
 
     def __init__(
         self,
-        cluster: Cluster,
+        cluster: Database,
         name: str,
         files: str,
         *,
@@ -101,6 +119,8 @@ class Importer:
         self._files = files
         self._skipped_max = skipped_max
         self._progress = progress
+        self._existing = Existing(cluster)
+        self._has_old_nodes = False  # whether rows have found nodes that were there
         self.report = Report()
 
     def run(self, sources: Sequence[Source]) -> Report:
@@ -113,133 +133,212 @@ class Importer:
         ((self._token,),) = self._cluster.run(_BEGIN, start)
         with IdTable() as table:
             nodes = chain.from_iterable(source.nodes() for source in sources)
-            self._phase(1, self._accepted_nodes(nodes, table), table)
+            self._phase(_NODES, _distinct_nodes(nodes, table), table)
             rows = chain.from_iterable(source.relationships() for source in sources)
-            self._phase(2, self._accepted_relationships(rows, table), table)
+            self._phase(_RELATIONSHIPS, _with_ends(rows, table), table)
         return self.report
 
     @property
     def is_empty(self) -> bool:
         """Whether nothing was imported so far."""
-        return not (self.report.nodes or self.report.relationships or self.report.resumed)
+        report = self.report
+        return not (report.nodes or report.relationships or report.existing or report.resumed)
 
     def forget(self) -> None:
-        """Remove the records. After that, the same files would be imported once more."""
+        """Remove the records. After that, the same command is a new import."""
         forget(self._cluster, self._name)
 
-    # ----------------------------------------------------------------- rows
-
-    def _accepted_nodes(self, batches: Iterable[Batch], table: IdTable) -> Iterator[Batch]:
-        number = 0
-        for batch in batches:
-            skipped = list(batch.skipped)
-            if batch.keys:
-                (keys,) = batch.keys
-                fresh = table.add(keys, number)
-                for row in np.flatnonzero(~fresh).tolist():
-                    reason = f"another node has the id {keys.texts[row]!r}"
-                    skipped.append(Skipped(batch.origin(row), reason))
-                if not fresh.all():
-                    batch = batch.take(fresh)
-            number += len(batch)
-            yield replace(batch, keys=(), skipped=skipped)
-
-    def _accepted_relationships(self, batches: Iterable[Batch], table: IdTable) -> Iterator[Batch]:
-        for batch in batches:
-            skipped = list(batch.skipped)
-            ends = [table.find(keys) for keys in batch.keys]
-            found = replace(batch, ends=ends)
-            if ends:
-                lost = (ends[0] == NOWHERE) | (ends[1] == NOWHERE)
-                for row in np.flatnonzero(lost).tolist():
-                    keys = batch.keys[0 if ends[0][row] == NOWHERE else 1]
-                    skipped.append(Skipped(batch.origin(row), _unknown(keys, row)))
-                if lost.any():
-                    found = found.take(~lost)
-            yield replace(found, keys=(), skipped=skipped)
-
     def _skip(self, row: Skipped) -> None:
-        report = self.report
-        report.skipped_count += 1
-        if len(report.skipped) < SKIPPED_KEPT:
-            report.skipped.append(row)
-        if report.skipped_count > self._skipped_max:
+        self.report.skip(row)
+        if self.report.skipped_count > self._skipped_max:
             raise ImportStopped(
-                f"{row}. That is the {report.skipped_count}. row that cannot be imported, and "
+                f"{row}. That is the {self.report.skipped_count}. row that cannot be imported, and "
                 "--bad-tolerance allows fewer"
             )
 
-    # ----------------------------------------------------------------- batches
-
     def _phase(self, phase: int, batches: Iterator[Batch], table: IdTable) -> None:
-        """Send all rows but those that the records speak of. 1: nodes, 2: relationships."""
-        done, refused = 0, {}
-        records = self._cluster.run(_RECORDS, {"import": self._name, "phase": phase})
-        for place, count, first, reason in records:
-            assert place == done, "batches are done one after another"
-            done += count
-            if phase == 1:
-                table.learn(NOWHERE if reason else first, count)
-            if reason:
-                refused[place] = reason
-        self._count(phase, done - len(refused))
-        self.report.resumed += done
+        """Send all rows but those that the records speak of."""
+        found = self._cluster.run(_RECORDS, {"import": self._name, "phase": phase})
+        records = [record for (record,) in reversed(found)]
         place = 0
         for batch in _ahead(batches):
             self._progress(len(batch) + len(batch.skipped))
-            for row in batch.skipped:
+            work = _looked_up(batch, self._existing)
+            lost = [Skipped(batch.origin(row), reason) for row, reason in work.lost.items()]
+            for row in (*batch.skipped, *lost):
                 self._skip(row)
-            while refused and min(refused) < place + len(batch):
-                at = min(refused)
-                self._skip(Skipped(batch.origin(at - place), refused.pop(at)))
-            left = np.arange(max(done - place, 0), len(batch))
-            if len(left):
-                self._send(phase, place + left.item(0), batch.take(left), table)
+            done = 0
+            while records and records[-1]["place"] < place + len(batch):
+                assert records[-1]["place"] == place + done, "batches are done one after another"
+                done += self._resume(records.pop(), work, done)
+            if done < len(batch):
+                self._send(phase, place, work, done, len(batch))
+            if phase == _NODES:
+                table.learn(np.maximum(work.matches.ids, NOWHERE))
             place += len(batch)
 
-    def _send(self, phase: int, place: int, batch: Batch, table: IdTable) -> None:
-        count = len(batch)
-        of_batch = {"import": self._name, "phase": phase, "place": place, "count": count}
-        name = f"{self._token}/{phase}/{place}+{count}"
+    def _resume(self, record: dict[str, Any], work: _Work, start: int) -> int:
+        """Take over what an earlier run did with the rows from ``start`` on; how many they are."""
+        count: int = record["count"]
+        if "reason" in record:
+            work.matches.ids[start] = NOWHERE
+            self._skip(Skipped(work.batch.origin(start), record["reason"]))
+        else:
+            self._count(record)
+            if record["made"] == count:  # otherwise the rows have found their nodes again
+                work.matches.ids[start : start + count] = record["first"] + np.arange(count)
+        self.report.resumed += count
+        return count
+
+    def _send(self, phase: int, place: int, work: _Work, start: int, stop: int) -> None:
+        """Write some rows of the batch that begins at ``place``."""
+        rows = np.arange(start, stop)
+        if work.batch.matching is Matching.REMOVE:
+            rows = rows[:0]
+        elif work.lost:
+            rows = np.setdiff1d(rows, list(work.lost))
+        is_new = work.matches.ids[rows] == NOWHERE
+        new, old = rows[is_new], rows[~is_new]
+        stale = [
+            one for row, ids in work.matches.stale.items() if start <= row < stop for one in ids
+        ]
+        key = {"import": self._name, "phase": phase, "place": place + start}
+        name = f"{self._token}/{phase}/{place + start}+{stop - start}"
+        undone_by_id = phase == _RELATIONSHIPS and (work.ends_were_there or self._has_old_nodes)
+        merged = bool(len(old) or stale or undone_by_id)
+        record: dict[str, Any] = {**key, "count": stop - start, "made": len(new)}
+        record.update(found=len(old), replaced=len(stale), merged=merged)
         try:
-            rows = encode(batch.write_set())
-            if len(rows) > BATCH_BYTES and count > 1:
-                self._send_halves(phase, place, batch, table)
+            data = encode(_write_set(work, new, old, stale))
+            if len(data) > BATCH_BYTES and stop - start > 1:
+                self._send_halves(phase, place, work, start, stop)
                 return
-            found = self._cluster.run(_CREATE, {**of_batch, "rows": rows}, name)
+            statement = _WRITE.format(procedure=MERGE_ROWS if merged else CREATE_ROWS)
+            answer = self._cluster.run(statement, {"record": record, "rows": data}, name)
         except (Neo4jError, GraphError) as error:  # the latter: a value that cannot be written
             if isinstance(error, Neo4jError) and not (error.code or "").startswith(_OF_ROWS):
                 raise
-            if count > 1:
-                self._send_halves(phase, place, batch, table)
+            if stop - start > 1:
+                self._send_halves(phase, place, work, start, stop)
                 return
             reason = str(getattr(error, "message", None) or error).partition("\n")[0]
-            self._cluster.run(_LEFT_OUT, {**of_batch, "reason": reason}, f"{name}/left out")
-            if phase == 1:
-                table.learn(NOWHERE, 1)
-            self._skip(Skipped(batch.origin(0), reason))
+            record = {**key, "count": 1, "reason": reason}
+            self._cluster.run(_LEFT_OUT, {"record": record}, f"{name}/left out")
+            work.matches.ids[start] = NOWHERE
+            self._skip(Skipped(work.batch.origin(start), reason))
             return
-        if phase == 1:
-            # No row: it had been done before.
-            ((first,),) = found or self._cluster.run(_RECORD, of_batch)
-            table.learn(first, count)
-        self._count(phase, count)
+        if phase == _NODES:
+            ((first,),) = answer or self._cluster.run(_RECORD, key)  # no row: it was done before
+            work.matches.ids[new] = first + np.arange(len(new))
+        self._count(record)
 
-    def _send_halves(self, phase: int, place: int, batch: Batch, table: IdTable) -> None:
-        half = len(batch) // 2
-        self._send(phase, place, batch.take(np.arange(half)), table)
-        self._send(phase, place + half, batch.take(np.arange(half, len(batch))), table)
+    def _send_halves(self, phase: int, place: int, work: _Work, start: int, stop: int) -> None:
+        middle = (start + stop) // 2
+        self._send(phase, place, work, start, middle)
+        self._send(phase, place, work, middle, stop)
 
-    def _count(self, phase: int, count: int) -> None:
-        if phase == 1:
-            self.report.nodes += count
+    def _count(self, record: dict[str, Any]) -> None:
+        if record["phase"] == _NODES:
+            self.report.nodes += record["made"]
+            self._has_old_nodes |= record["found"] > 0
         else:
-            self.report.relationships += count
+            self.report.relationships += record["made"]
+        self.report.existing += record["found"]
+        self.report.replaced += record["replaced"]
 
 
-def _unknown(keys: Keys, row: int) -> str:
+def check(sources: Sequence[Source], database: Database | None) -> Report:
+    """What an import would do, but for the constraints of the database. Nothing is written."""
+    report = Report()
+    existing = Existing(database) if database else None
+
+    def counted(batch: Batch) -> tuple[IntArray, int]:
+        work = _looked_up(batch, existing)
+        lost = [Skipped(batch.origin(row), reason) for row, reason in work.lost.items()]
+        for row in (*batch.skipped, *lost):
+            report.skip(row)
+        old = int(np.count_nonzero(work.matches.ids >= 0))
+        report.existing += old
+        return work.matches.ids, len(batch) - len(lost) - old
+
+    with IdTable() as table:
+        for batch in _distinct_nodes(chain.from_iterable(s.nodes() for s in sources), table):
+            ids, new = counted(batch)
+            report.nodes += new
+            # New nodes get ids that no node of a graph has.
+            table.learn(np.where(ids < 0, 2**48 + table.known + np.arange(len(ids)), ids))
+        for batch in _with_ends(chain.from_iterable(s.relationships() for s in sources), table):
+            if batch.matching is not Matching.REMOVE:
+                report.relationships += counted(batch)[1]
+    return report
+
+
+def _distinct_nodes(batches: Iterable[Batch], table: IdTable) -> Iterator[Batch]:
+    """The rows whose ids are new to this import."""
+    number = 0
+    for batch in batches:
+        skipped = list(batch.skipped)
+        if batch.keys:
+            (keys,) = batch.keys
+            fresh = table.add(keys, number)
+            if batch.matching is not Matching.KEEP:
+                for row in np.flatnonzero(~fresh).tolist():
+                    reason = f"another node has the id {_shown(keys, row)}"
+                    skipped.append(Skipped(batch.origin(row), reason))
+            if not fresh.all():
+                batch = batch.take(fresh)
+        number += len(batch)
+        yield replace(batch, skipped=skipped)
+
+
+def _with_ends(batches: Iterable[Batch], table: IdTable) -> Iterator[Batch]:
+    for batch in batches:
+        yield replace(batch, ends=[table.find(keys) for keys in batch.keys])
+
+
+def _looked_up(batch: Batch, existing: Existing | None) -> _Work:
+    """Find in the graph the ends that the import has not made, and then the rows themselves."""
+    work = _Work(batch, Matches(np.full(len(batch), NOWHERE, np.int64)), {})
+    for keys, ids in zip(batch.keys, batch.ends, strict=False):
+        missing = np.flatnonzero(ids == NOWHERE)
+        if len(missing) and existing and keys.identity and keys.identity.label:
+            ids[missing] = existing.nodes_with(keys.take(missing.tolist()))
+            work.ends_were_there |= bool((ids[missing] >= 0).any())
+        for row in np.flatnonzero(ids < 0).tolist():
+            work.lost.setdefault(row, _not_found(keys, row, ids[row] == SEVERAL))
+    work.lost = {} if batch.matching is Matching.REMOVE else dict(sorted(work.lost.items()))
+    if existing and len(batch):
+        work.matches = existing.matches(batch)
+    for row in np.flatnonzero(work.matches.ids == SEVERAL).tolist():
+        work.lost[row] = _not_found(batch.keys[0], row, True)
+    work.batch = replace(batch, keys=())
+    return work
+
+
+def _write_set(work: _Work, new: IntArray, old: IntArray, stale: Sequence[int]) -> WriteSet:
+    batch = work.batch
+    changes = (batch if len(new) == len(batch) else batch.take(new)).write_set()
+    if len(old) and batch.matching is Matching.UPDATE and batch.match_by is not None:
+        ids, rows = work.matches.ids[old], batch.take(old)
+        update = changes.set_relationship_property if batch.ends else changes.set_node_property
+        for name, values in rows.properties.items():
+            if name not in batch.match_by:
+                update(ids, name, values)
+        for kind, labels in enumerate(() if batch.ends else batch.names):
+            for label in labels[1:]:
+                changes.add_label(ids[rows.kinds == kind], label)
+    if stale:
+        changes.delete_relationships(stale)
+    return changes
+
+
+def _shown(keys: Keys, row: int) -> str:
+    return ", ".join(map(repr, keys.texts[row].split(KEY_SEPARATOR)))
+
+
+def _not_found(keys: Keys, row: int, several: bool) -> str:
     where = f" in the id space {keys.space}" if keys.space else ""
-    return f"no node has the id {keys.texts[row]!r}{where}"
+    return f"{'several nodes have' if several else 'no node has'} the id {_shown(keys, row)}{where}"
 
 
 def _ahead(items: Iterator[T]) -> Iterator[T]:

@@ -9,7 +9,6 @@ from __future__ import annotations
 import json
 import math
 from collections.abc import Iterator, Mapping, Sequence
-from pathlib import Path
 from typing import IO, Any, Final
 
 from rayft.actors.transfer.batches import Batch, batches_of
@@ -30,8 +29,9 @@ from rayft.actors.transfer.typed_text import (
     type_of,
 )
 
-__all__ = ["JsonLinesSource", "JsonLinesWriter"]
+__all__ = ["JsonLinesSource", "JsonLinesWriter", "is_graph_record"]
 
+_NODE_MEMBERS: Final = {"type", "id", "labels", "properties", "types"}
 _NATIVE: Final = {"string", "long", "double", "boolean"}
 _NATIVE_LISTS: Final = {"[]", *(f"{name}[]" for name in _NATIVE)}
 
@@ -79,6 +79,13 @@ def _is_native(value: Any, kind: str) -> bool:
     return kind in _NATIVE or kind in _NATIVE_LISTS
 
 
+def is_graph_record(record: Mapping[str, Any]) -> bool:
+    """Whether an object is a node or relationship of such a file, and not a row of a table."""
+    if record.get("type") == "relationship":
+        return isinstance(record.get("start"), dict)
+    return record.get("type") == "node" and record.keys() <= _NODE_MEMBERS
+
+
 class JsonLinesSource:
     """Files of ``JsonLinesWriter`` and of APOC.
 
@@ -86,8 +93,8 @@ class JsonLinesSource:
         FileProblem: the file cannot be read.
     """
 
-    def __init__(self, path: Path, encoding: str = "") -> None:
-        self._file = TextFile(path, encoding)
+    def __init__(self, file: TextFile) -> None:
+        self._file = file
         self.lines = 2 * self._file.lines  # it is read twice
 
     def nodes(self) -> Iterator[Batch]:

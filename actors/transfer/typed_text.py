@@ -28,6 +28,7 @@ from rayft.graph.values.number_vectors import COORDINATE_TYPES, NumberVector
 
 __all__ = [
     "DEFAULT_READING",
+    "MONTH_NAMES",
     "TYPES",
     "Reading",
     "parse_list",
@@ -96,6 +97,7 @@ class Reading:
     dates: str = ""  # "dmy" or "mdy": the order in 01/02/2024
     decimal: str = ""  # "," or ".": what 1,234 and 1.234 mean
     timezone: str = "Z"  # of times without one
+    nulls: frozenset[str] = frozenset()  # cells that stand for a missing value
 
 
 DEFAULT_READING: Final = Reading()
@@ -107,6 +109,15 @@ _NUMBER: Final = re.compile(r"[+-]?(?:\d+\.?\d*|\.\d+)(?:[eE][+-]?\d+)?")
 _GROUPED: Final = re.compile(r"[+-]?\d{1,3}(?:[.,]\d{3})+")
 _WRITTEN_DATE: Final = re.compile(r"(\d{1,2})([./-])(\d{1,2})\2(\d{4})(?:[ T]+(\S.*))?")
 _YEAR_FIRST: Final = re.compile(r"(\d{4})[./](\d{1,2})[./](\d{1,2})(?:[ T]+(\S.*))?")
+_MONTHS: Final = (
+    "january february march april may june july august september october november december"
+)
+MONTH_NAMES: Final = {
+    spelled: number
+    for number, name in enumerate(_MONTHS.split(), 1)
+    for spelled in (name, name[:3])
+}
+_NAMED_MONTH: Final = re.compile(r"(\d{1,2})[ -]([A-Za-z]+)[ -](\d{4})")
 _PAIR: Final = re.compile(
     r"""\s*["']?(\w+)["']?\s*:\s*(?:"([^"]*)"|'([^']*)'|([^,}]*))\s*(?:,|$)"""
 )
@@ -115,12 +126,12 @@ _FALSE: Final = ("false", "no", "0", "f", "n")
 
 
 def _integer(text: str, reading: Reading) -> int:
-    text = _GROUPS.sub("", text.strip())
+    text = _GROUPS.sub("", text.strip()).replace("\u2212", "-")
     if not _INTEGER.fullmatch(text):
         whole = _WHOLE.fullmatch(text)  # as spreadsheets and pandas write columns with gaps
         if whole is None or _GROUPED.fullmatch(text):
             if _GROUPED.fullmatch(text):
-                return int(_float(text, reading))
+                return _grouped_integer(text, reading)
             raise ValueError(f"{text!r} is no whole number")
         text = whole[1]
     number = int(text)
@@ -129,8 +140,15 @@ def _integer(text: str, reading: Reading) -> int:
     return number
 
 
+def _grouped_integer(text: str, reading: Reading) -> int:
+    number = _float(text, reading)
+    if not number.is_integer():
+        raise ValueError(f"{text!r} is no whole number; --decimal says what parts fractions")
+    return int(number)
+
+
 def _float(text: str, reading: Reading) -> float:
-    text = _GROUPS.sub("", text.strip())
+    text = _GROUPS.sub("", text.strip()).replace("\u2212", "-")
     if _NUMBER.fullmatch(text) and not (reading.decimal == "," and "." in text):
         return float(text)
     if text.lower().lstrip("+-") in ("nan", "inf", "infinity"):
@@ -142,6 +160,8 @@ def _float(text: str, reading: Reading) -> float:
             f"{text!r} may be a fraction or have separators of thousands: say which with "
             "--decimal , or --decimal ."
         )
+    if other in text and not _GROUPED.fullmatch(text.partition(decimal)[0]):
+        raise ValueError(f"{text!r} is no number with {decimal!r} before its fraction")
     plain = text.replace(other, "").replace(decimal, ".")
     if not _NUMBER.fullmatch(plain):
         raise ValueError(f"{text!r} is no number")
@@ -158,6 +178,10 @@ def _boolean(text: str, reading: Reading) -> bool:
 def _iso_date(text: str, reading: Reading) -> str:
     """A date as people write it, in ISO 8601."""
     text = text.strip()
+    named = _NAMED_MONTH.fullmatch(text)
+    if named and named[2].lower() in MONTH_NAMES:
+        return f"{named[3]}-{MONTH_NAMES[named[2].lower()]:02}-{int(named[1]):02}"
+    text = re.sub(r"(?<=\d) (?=\d:\d\d)", " 0", text)  # an hour with one digit
     found = _YEAR_FIRST.fullmatch(text)
     if found:
         year, month, day, rest = found[1], int(found[2]), int(found[3]), found[4]

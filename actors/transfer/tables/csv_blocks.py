@@ -31,6 +31,7 @@ class Block:
     lines: IntArray  # on which each begins
     columns: Sequence[Sequence[Any]]
     broken: Sequence[tuple[int, str]] = field(default=())  # lines that cannot be read, and why
+    file: str = ""  # if the table has several
 
 
 def read_blocks(file: IO[str], delimiter: str, width: int) -> Iterator[Block]:
@@ -134,7 +135,7 @@ def take_records(block: Block, kept: Sequence[bool]) -> Block:
         [cell for cell, stays in zip(column, kept, strict=True) if stays]
         for column in block.columns
     ]
-    return Block(block.lines[np.array(kept, np.bool_)], columns, block.broken)
+    return Block(block.lines[np.array(kept, np.bool_)], columns, block.broken, block.file)
 
 
 class _Counted(Iterator[str]):

@@ -1,8 +1,8 @@
 """Columns of CSV and Parquet files: ``name:type``, as ``neo4j-admin database import`` names them.
 
 ``:ID(Person)``, ``:LABEL``, ``:START_ID``, ``:END_ID``, ``:TYPE`` and ``:IGNORE`` say what a column
-is; other types are those of a property. Columns of plain files have no types. Theirs are guessed
-from all cells, and a column that could be read in two ways stays text.
+is; other types are those of a property. Columns of plain files have no types: ``type_guess.py``
+finds theirs.
 """
 
 from __future__ import annotations
@@ -10,7 +10,6 @@ from __future__ import annotations
 import re
 from collections.abc import Sequence
 from dataclasses import dataclass, replace
-from decimal import Decimal
 from types import NoneType
 from typing import Any, Final
 
@@ -18,6 +17,7 @@ import numpy as np
 
 from rayft.actors.transfer.entities import FileProblem
 from rayft.actors.transfer.tables.csv_blocks import joined
+from rayft.actors.transfer.tables.native_values import native_value
 from rayft.actors.transfer.tables.spreadsheets import unguarded
 from rayft.actors.transfer.typed_text import (
     DEFAULT_READING,
@@ -26,11 +26,14 @@ from rayft.actors.transfer.typed_text import (
     parse_list,
     parse_scalar,
     split_list,
+    text_of,
+    type_of,
 )
-from rayft.graph.values.vector import IntArray, Kind, Vector
+from rayft.graph.values.vector import Kind, Vector
 
-__all__ = ["ESCAPED", "Column", "TypeGuess", "parse_header"]
+__all__ = ["ESCAPED", "NATIVE", "Column", "is_type", "parse_header"]
 
+NATIVE: Final = "native"  # in place of a type: each cell stays what its file says it is
 ROLES: Final = frozenset({"ID", "LABEL", "START_ID", "END_ID", "TYPE", "IGNORE"})
 # A column without cells. It says that text in the file may have an apostrophe or backslashes more.
 ESCAPED: Final = "rayft_escaped:IGNORE"
@@ -52,16 +55,33 @@ class Column:
     reading: Reading = DEFAULT_READING
     escaped: bool = False
     exact: bool = False  # blanks around names belong to them
+    trimmed: bool = False  # blanks around a cell are dropped, and an empty cell is a missing value
+    declared: bool = False  # whether the header has named the type
 
     @property
     def is_list(self) -> bool:
         """Whether a cell has several values."""
         return self.type.endswith("[]") or self.type.startswith("vector")
 
+    def cleaned(self, cells: Sequence[Any]) -> Sequence[Any]:
+        """The cells with ``None`` for each missing value."""
+        if self.trimmed:
+            if joined(cells) is None:
+                cells = [c.strip() or None if type(c) is str else c for c in cells]
+            elif "" in (cells := list(map(str.strip, cells))):
+                cells = [cell or None for cell in cells]
+        if nulls := self.reading.nulls:
+            return [None if type(cell) is str and cell in nulls else cell for cell in cells]
+        return cells
+
     def vector(self, cells: Sequence[Any]) -> tuple[Vector, dict[int, str]]:
         """What cells mean, and what is wrong with those that are nothing of this type, by row."""
-        if joined(cells) is not None or set(map(type, cells)) <= {str, NoneType}:
-            if self.type == "string" and not self.escaped:
+        kinds = {str} if joined(cells) is not None else set(map(type, cells)) - {NoneType}
+        values: Sequence[Any]
+        if len(kinds) == 1 and self.type in _AS_THEY_ARE.get(next(iter(kinds)), ()):
+            values = cells
+        elif kinds <= {str}:
+            if self.type in ("string", NATIVE) and not self.escaped:
                 return Vector(Kind.STRING, np.array(cells, dtype=object)), {}
             found = _plain_numbers(cells, self.type, self.reading)
             if found is not None:
@@ -95,7 +115,7 @@ class Column:
                 cell = unguarded(cell)
             texts = split_list(cell, self.reading.array_delimiter, self.escaped)
             return parse_list(texts, self.type, self.reading)
-        if self.type == "string":
+        if self.type in ("string", NATIVE):
             return unguarded(cell) if self.escaped else cell
         if cell == "":
             return None
@@ -107,9 +127,15 @@ class Column:
             texts = [member if isinstance(member, str) else str(member) for member in cell]
             native = self.type in ("string[]", "long[]", "double[]", "boolean[]")
             return cell if native else parse_list(texts, self.type, self.reading)
-        return float(cell) if isinstance(cell, Decimal) else cell
+        value = native_value(cell)
+        if self.type == NATIVE or self.is_list or type_of(value) == self.type:
+            return value
+        if isinstance(value, (list, bytes)):
+            raise ValueError(f"a list or byte array is no {self.type}")
+        return parse_scalar(text_of(value), self.type, replace(self.reading, decimal="."))
 
 
+_AS_THEY_ARE: Final = {int: (NATIVE, "long"), float: (NATIVE, "double"), bool: (NATIVE, "boolean")}
 _NUMBERS: Final[dict[str, tuple[type, Kind]]] = {
     **dict.fromkeys(("int", "long", "short", "byte", "integer"), (int, Kind.INT)),
     **dict.fromkeys(("float", "double"), (float, Kind.FLOAT)),
@@ -138,7 +164,6 @@ def parse_header(
     cells: Sequence[str | None],
     file: str,
     reading: Reading,
-    renamed: dict[str, str],
     *,
     exact: bool = False,
 ) -> list[Column]:
@@ -155,7 +180,7 @@ def parse_header(
     exact = exact or escaped
     for cell in cells:
         text = (cell or "") if exact else (cell or "").strip()
-        text = renamed.get(text, unguarded(text) if escaped else text)
+        text = unguarded(text) if escaped else text
         column = _column(text, file, reading)
         columns.append(replace(column, escaped=escaped, exact=exact))
     names = [column.name for column in columns if column.name and column.role != "IGNORE"]
@@ -173,7 +198,8 @@ def _column(text: str, file: str, reading: Reading) -> Column:
         return Column(text, "" if text else "IGNORE", "string", reading=reading)
     if kind.upper() in ROLES:
         role = kind.upper()
-        return Column(name, role, _option(options, "id-type") or "string", space or "", reading)
+        id_type = _option(options, "id-type").lower()
+        return Column(name, role, id_type or "string", space or "", reading, declared=bool(id_type))
     base = kind.removesuffix("[]")
     known = next((one for one in TYPES if one.lower() == base.lower()), None)
     if known is None:
@@ -188,102 +214,14 @@ def _column(text: str, file: str, reading: Reading) -> Column:
         reading = replace(reading, timezone=zone)
     suffix = kind[len(base) :]
     kind = known + suffix + (options or "" if known == "vector" else "")
-    return Column(name, "", kind, reading=reading)
+    return Column(name, "", kind, reading=reading, declared=True)
+
+
+def is_type(text: str) -> bool:
+    """Whether a column can have this type."""
+    return text == NATIVE or text.partition("{")[0].removesuffix("[]") in TYPES
 
 
 def _option(options: str | None, name: str) -> str:
     match = re.search(rf"{name}\s*:\s*([^,}}]+)", options or "")
     return match[1].strip() if match else ""
-
-
-# --- Types of plain files -------------------------------------------------------------------------
-
-_DAY: Final = r"(?:0?[1-9]|[12]\d|3[01])"
-_MONTH: Final = r"(?:0?[1-9]|1[0-2])"
-_CLOCK: Final = r"[T ]\d\d:\d\d(?::\d\d(?:\.\d+)?)?"
-
-
-def _decimal(point: str, comma: str) -> str:
-    whole = rf"(?:0|[1-9]\d*|[1-9]\d{{0,2}}(?:{comma}\d{{3}})+)"
-    return rf"-?{whole}(?:{point}\d+)?(?:[eE][+-]?\d+)?"
-
-
-# (type, changes to the reading): what all cells look like; the first one that fits is taken.
-_FORMS: Final = {
-    ("long", ""): r"-?(?:0|[1-9]\d{0,17})",
-    ("double", "."): _decimal(r"\.", ","),
-    ("double", ","): _decimal(",", r"\."),
-    ("boolean", ""): r"(?i:true|false)",
-    ("date", ""): r"\d{4}([-/.])\d\d\1\d\d",
-    ("localdatetime", ""): rf"\d{{4}}-\d\d-\d\d{_CLOCK}",
-    ("datetime", ""): rf"\d{{4}}-\d\d-\d\d{_CLOCK}(?:Z|[+-]\d\d:?\d\d)",
-    ("date", "dmy"): rf"{_DAY}([./-]){_MONTH}\1\d{{4}}",
-    ("date", "mdy"): rf"{_MONTH}([./-]){_DAY}\1\d{{4}}",
-}
-_SAMPLE: Final = 1_000
-_PATTERNS: Final = {form: re.compile(text) for form, text in _FORMS.items()}
-
-
-class TypeGuess:
-    """The type of a plain column: ``see`` all its cells, then ask ``column``."""
-
-    def __init__(self) -> None:
-        self._forms = list(_PATTERNS)
-        self._seen = 0
-        self._commas = False
-        # Of the first cells: how many have each form, and the first one that has not.
-        self._fitting = dict.fromkeys(_PATTERNS, 0)
-        self._misfits: dict[tuple[str, str], tuple[int, str]] = {}
-
-    def see(self, lines: IntArray, cells: Sequence[str | None]) -> None:
-        """Look at some cells."""
-        some = [(row, cell) for row, cell in enumerate(cells) if cell is not None]
-        for row, cell in some[: max(_SAMPLE - self._seen, 0)]:
-            for form, pattern in _PATTERNS.items():
-                if pattern.fullmatch(cell):
-                    self._fitting[form] += 1
-                else:
-                    self._misfits.setdefault(form, (lines.item(row), cell))
-        self._seen += len(some)
-        texts = [cell for _, cell in some]
-        for form in list(self._forms):
-            fits = _PATTERNS[form].fullmatch
-            if not all(map(fits, texts)):
-                row, cell = next(pair for pair in some if not fits(pair[1]))
-                self._forms.remove(form)
-                self._misfits.setdefault(form, (lines.item(row), cell))
-        self._commas = self._commas or "," in "".join(texts)
-
-    def _misfit(self, name: str) -> str:
-        """What to say of a column that would have a type but for a few cells."""
-        form = max(self._fitting, key=lambda one: self._fitting[one])
-        if 2 * self._fitting[form] <= min(self._seen, _SAMPLE):
-            return ""
-        line, cell = self._misfits[form]
-        return f"{name!r} stays text, because line {line} has {cell[:40]!r} there"
-
-    def column(self, column: Column) -> tuple[Column, str]:
-        """The column with its type, and what its user should know."""
-        forms = self._forms
-        if not self._seen:
-            return column, ""
-        if not forms:
-            return column, self._misfit(column.name)
-        (kind, how), given = forms[0], column.reading
-        reading = given
-        if ("date", "dmy") in forms and ("date", "mdy") in forms and not given.dates:
-            return column, (
-                f"{column.name!r} stays text, because its dates have the day first or the month: "
-                "--dates dmy or --dates mdy says which"
-            )
-        if how in (".", ","):
-            both = ("double", ".") in forms and ("double", ",") in forms
-            if both and self._commas and not given.decimal:
-                return column, (
-                    f"{column.name!r} stays text, because the commas in its numbers part fractions "
-                    "or thousands: --decimal , or --decimal . says which"
-                )
-            reading = replace(given, decimal=given.decimal or how)
-        elif how:
-            reading = replace(given, dates=given.dates or how)
-        return replace(column, type=kind, reading=reading), ""

@@ -1,4 +1,4 @@
-"""Parquet files: whole graphs, and tables of other programs.
+"""Whole graphs as Parquet files. ``arrow_tables.py`` reads them.
 
 Columns have the names that CSV files for ``neo4j-admin`` have, ``born:date``. Text, numbers, truth
 values and lists of these are as Parquet has them. Other values of a graph are text, so they come
@@ -10,27 +10,20 @@ All of this needs the package ``pyarrow``, which is imported when it is used.
 from __future__ import annotations
 
 import json
-from collections.abc import Iterator, Mapping, Sequence
+from collections.abc import Mapping, Sequence
 from pathlib import Path
 from types import ModuleType
 from typing import Any, Final
 
-import numpy as np
-
-from rayft.actors.transfer.batches import Batch
 from rayft.actors.transfer.driver_values import is_vector
 from rayft.actors.transfer.entities import FileProblem
-from rayft.actors.transfer.tables.csv_blocks import Block
-from rayft.actors.transfer.tables.csv_source import Mapping as FileMapping
-from rayft.actors.transfer.tables.csv_source import interpret_header
 from rayft.actors.transfer.tables.csv_writer import new_path
-from rayft.actors.transfer.tables.table_batches import node_batches, relationship_batches
 from rayft.actors.transfer.typed_lists import member_texts
 from rayft.actors.transfer.typed_text import text_of, type_of
 
-__all__ = ["ROWS", "ParquetSource", "ParquetWriter", "import_arrow"]
+__all__ = ["ROWS", "ParquetWriter", "import_arrow"]
 
-ROWS: Final = 10_000  # written or read together
+ROWS: Final = 10_000  # written together
 WAITING_MAX: Final = 100_000  # rows of all files that wait for that
 _IDS: Final = (":ID", ":LABEL", ":START_ID", ":END_ID", ":TYPE")
 _NATIVE: Final = ("string", "long", "double", "boolean", "")
@@ -48,49 +41,6 @@ def import_arrow() -> tuple[ModuleType, ModuleType]:
             "pyarrow"
         ) from None
     return pyarrow, pyarrow.parquet
-
-
-# --- Reading --------------------------------------------------------------------------------------
-
-
-class ParquetSource:
-    """A file as a source of nodes or relationships. ``names``: their labels, or their type."""
-
-    def __init__(
-        self, path: Path, mapping: FileMapping, *, names: Sequence[str] = (), kind: str = ""
-    ) -> None:
-        pyarrow, self._parquet = import_arrow()
-        self._path, self._names = path, names
-        try:
-            with self._parquet.ParquetFile(path) as file:
-                header = file.schema_arrow.names
-                self.lines = file.metadata.num_rows
-        except (OSError, pyarrow.ArrowException) as error:
-            raise FileProblem(f"{path} cannot be read: {error}") from None
-        self._table = interpret_header(header, str(path), mapping, names, kind, exact=True)
-
-    def nodes(self) -> Iterator[Batch]:
-        if self._table.kind == "nodes":
-            columns = self._table.columns
-            yield from node_batches(str(self._path), columns, self._blocks(), self._names)
-
-    def relationships(self) -> Iterator[Batch]:
-        if self._table.kind == "relationships":
-            kind = "".join(self._names[:1])
-            columns = self._table.columns
-            yield from relationship_batches(str(self._path), columns, self._blocks(), kind)
-
-    def _blocks(self) -> Iterator[Block]:
-        """Rows are counted as lines."""
-        line = 1
-        with self._parquet.ParquetFile(self._path) as file:
-            for batch in file.iter_batches(batch_size=ROWS):
-                lines = np.arange(line, line + batch.num_rows)
-                yield Block(lines, [column.to_pylist() for column in batch.columns])
-                line += batch.num_rows
-
-
-# --- Writing graphs -------------------------------------------------------------------------------
 
 
 class _File:

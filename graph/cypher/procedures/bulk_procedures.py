@@ -2,7 +2,8 @@
 
 They come as the bytes of a write set (``write_set_codec.py``), so columns stay columns from the
 files to the graph. What is new there has no ids yet: nodes are numbered from 0 on, and get ids here
-in that order.
+in that order. ``rayft.import.merge`` also changes what exists, and gives the first id of its new
+relationships if it has any.
 """
 
 from __future__ import annotations
@@ -14,57 +15,110 @@ import numpy as np
 
 from rayft.graph.cypher.procedures.procedures import Call, Procedure, Procedures
 from rayft.graph.errors import CorruptionError, CypherArgumentError
-from rayft.graph.storage.write_set import CreateNodes, CreateRelationships, WriteSet
+from rayft.graph.storage.write_set import (
+    AddLabel,
+    CreateNodes,
+    CreateRelationships,
+    DeleteRelationships,
+    SetNodeProperty,
+    SetRelationshipProperty,
+    WriteSet,
+)
 from rayft.graph.storage.write_set_codec import decode
 from rayft.graph.values.vector import Chunk, IntArray, Kind, Vector
 
-__all__ = ["BULK_PROCEDURES", "CREATE_ROWS"]
+__all__ = ["BULK_PROCEDURES", "CREATE_ROWS", "MERGE_ROWS"]
 
 CREATE_ROWS: Final = "rayft.import.create"
+MERGE_ROWS: Final = "rayft.import.merge"
+
+_CREATIONS: Final = (CreateNodes, CreateRelationships)
+_UPDATES: Final = (SetNodeProperty, AddLabel, SetRelationshipProperty, DeleteRelationships)
 
 
 def _create(call: Call, arguments: tuple[Any, ...]) -> Iterator[Chunk]:
-    given = _decoded(arguments[0])
+    given = _decoded(CREATE_ROWS, arguments[0], _CREATIONS)
+    step = WriteSet()  # made by its own methods, because they check names and values
+    first = _add_nodes(call, given, step)
+    _add_relationships(call, given, step)
+    yield _applied(call, step, first)
+
+
+def _merge(call: Call, arguments: tuple[Any, ...]) -> Iterator[Chunk]:
+    given = _decoded(MERGE_ROWS, arguments[0], _CREATIONS + _UPDATES)
+    step = WriteSet()
+    first = _add_nodes(call, given, step)
+    first_relationship = _add_relationships(call, given, step)
+    for op in given:
+        if isinstance(op, SetNodeProperty):
+            _check_alive(call, op.ids)
+            step.set_node_property(op.ids, op.key, op.values)
+        elif isinstance(op, AddLabel):
+            _check_alive(call, op.ids)
+            step.add_label(op.ids, op.label)
+        elif isinstance(op, (SetRelationshipProperty, DeleteRelationships)):
+            if not call.root.relationships_alive(op.ids).all():
+                raise CypherArgumentError("A relationship that should be changed is not there.")
+            if isinstance(op, DeleteRelationships):
+                step.delete_relationships(op.ids)
+            else:
+                step.set_relationship_property(op.ids, op.key, op.values)
+    yield _applied(call, step, first if first_relationship is None else first_relationship)
+
+
+def _add_nodes(call: Call, given: WriteSet, step: WriteSet) -> int:
+    """Add the new nodes to ``step``; the id of the first one."""
     nodes = [op for op in given if isinstance(op, CreateNodes)]
-    relationships = [op for op in given if isinstance(op, CreateRelationships)]
-    others = len(given.operations) - len(nodes) - len(relationships)
-    if others or given.capture or given.log_settings:
-        raise CypherArgumentError(f"{CREATE_ROWS} creates nodes and relationships, and no more.")
     count = sum(len(op.ids) for op in nodes)
-    allocator = call.changes.allocator
     numbers = np.concatenate([op.ids for op in nodes]) if nodes else np.arange(0)
     if not np.array_equal(np.sort(numbers), np.arange(count)):
         raise CypherArgumentError(f"The nodes must have the numbers 0 to {count - 1}, each once.")
-    first = allocator.nodes(count)
-    step = WriteSet()  # made by its own methods, because they check names and values
+    first: int = call.changes.allocator.nodes(count)
     for op in nodes:
         step.create_nodes(op.ids + first, op.labels, op.properties)
-    for relation in relationships:
-        _check_alive(call, relation.sources)
-        _check_alive(call, relation.targets)
-        start = allocator.relationships(len(relation.ids))
-        ids = np.arange(start, start + len(relation.ids), dtype=np.int64)
-        ends = (relation.sources, relation.targets)
-        step.create_relationships(ids, relation.type, *ends, relation.properties)
+    return first
+
+
+def _add_relationships(call: Call, given: WriteSet, step: WriteSet) -> int | None:
+    """Add the new relationships to ``step``; the first of their consecutive ids."""
+    relationships = [op for op in given if isinstance(op, CreateRelationships)]
+    if not relationships:
+        return None
+    first: int = call.changes.allocator.relationships(sum(len(op.ids) for op in relationships))
+    start = first
+    for op in relationships:
+        _check_alive(call, op.sources)
+        _check_alive(call, op.targets)
+        ids = np.arange(start, start + len(op.ids), dtype=np.int64)
+        step.create_relationships(ids, op.type, op.sources, op.targets, op.properties)
+        start += len(ids)
+    return first
+
+
+def _applied(call: Call, step: WriteSet, first: int) -> Chunk:
     call.budget.check()
     call.changes.apply(step)
-    yield Chunk({"first": Vector.of(Kind.INT, [first])}, 1)
+    return Chunk({"first": Vector.of(Kind.INT, [first])}, 1)
 
 
-def _decoded(data: Any) -> WriteSet:
+def _decoded(procedure: str, data: Any, allowed: tuple[type, ...]) -> WriteSet:
     if not isinstance(data, bytes):
-        raise CypherArgumentError(f"{CREATE_ROWS} takes a byte array.")
+        raise CypherArgumentError(f"{procedure} takes a byte array.")
     try:
-        return decode(data)
+        given = decode(data)
     except CorruptionError as error:
-        raise CypherArgumentError(f"{CREATE_ROWS} cannot read these rows: {error}") from None
+        raise CypherArgumentError(f"{procedure} cannot read these rows: {error}") from None
+    if given.capture or given.log_settings or not all(isinstance(op, allowed) for op in given):
+        does = "creates" if allowed == _CREATIONS else "creates and updates"
+        raise CypherArgumentError(f"{procedure} {does} nodes and relationships, and no more.")
+    return given
 
 
 def _check_alive(call: Call, ids: IntArray) -> None:
     alive = call.root.nodes_alive(ids)
     if not alive.all():
         gone = ids[~alive].item(0)
-        raise CypherArgumentError(f"Node {gone}, at which a relationship should be, is not there.")
+        raise CypherArgumentError(f"Node {gone}, which a row refers to, is not there.")
 
 
 BULK_PROCEDURES: Procedures = {
@@ -75,5 +129,13 @@ BULK_PROCEDURES: Procedures = {
         compute=_create,
         description="Creates the nodes and relationships that 'memgraph_ha import' has read.",
         writes=True,
-    )
+    ),
+    MERGE_ROWS: Procedure(
+        MERGE_ROWS,
+        (("rows", "any"),),
+        (("first", "integer"),),
+        compute=_merge,
+        description="Creates and updates what 'memgraph_ha import' has read.",
+        writes=True,
+    ),
 }

@@ -2,6 +2,8 @@
 
 from __future__ import annotations
 
+from collections.abc import Iterable
+from pathlib import Path
 from random import Random
 from types import SimpleNamespace
 from typing import Any
@@ -9,11 +11,29 @@ from typing import Any
 from neo4j.exceptions import ClientError
 from neo4j.time import DateTime
 
+from rayft.actors.transfer.batches import Source
+from rayft.actors.transfer.files import find_files
+from rayft.actors.transfer.mapping.mapped_table import MappedTable
+from rayft.actors.transfer.mapping.options import Options
+from rayft.actors.transfer.mapping.proposal import propose
 from rayft.graph.engine import Engine, Transaction
 from rayft.graph.errors import GraphError
 from rayft.graph.storage.store import IdAllocator, Root
 
 ENGINE = Engine()
+
+
+def sources_in(
+    paths: Iterable[Path] = (),
+    nodes: Iterable[str] = (),
+    relationships: Iterable[str] = (),
+    **options: Any,
+) -> list[Source]:
+    """What an import with these flags would read."""
+    files = find_files(paths, nodes, relationships, Options(**options))
+    proposal = propose(files.tables, Options(**options))
+    assert not proposal.questions
+    return [*(MappedTable(*pair) for pair in proposal.tables), *files.graphs]
 
 
 class Crash(BaseException):

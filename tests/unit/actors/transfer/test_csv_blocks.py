@@ -6,6 +6,7 @@ import io
 from random import Random
 from typing import Any
 
+import numpy as np
 import pytest
 
 from rayft.actors.transfer.batches import Keys
@@ -77,7 +78,7 @@ def test_ids_are_found_again() -> None:
             ]
             # The ids of the graph: with gaps, and a batch that was refused.
             first = NOWHERE if batch == 3 else table.known + 7 * (batch // 2)
-            table.learn(first, int(fresh.sum()))
+            table.learn(first + np.arange(fresh.sum()) * (first != NOWHERE))
             if batch == 3:
                 refused = range(before, table.known)
         for space in ("", "A", "B"):

@@ -12,18 +12,17 @@ from typing import Any, NamedTuple
 from uuid import UUID
 
 import pytest
+from graph_stand_in import sources_in
 from neo4j.spatial import WGS84Point
 from neo4j.time import Date, DateTime, Duration, Time
 
 from rayft.actors.transfer.batches import Batch
 from rayft.actors.transfer.cypher_writer import CypherWriter
-from rayft.actors.transfer.entities import FileProblem, GraphWriter, Notes
-from rayft.actors.transfer.files import Files, find_files
+from rayft.actors.transfer.entities import FileProblem, GraphWriter
 from rayft.actors.transfer.graphml import GraphMLWriter
 from rayft.actors.transfer.json_lines import JsonLinesWriter
 from rayft.actors.transfer.row_files import write_rows
 from rayft.actors.transfer.tables import parquet_rows
-from rayft.actors.transfer.tables.csv_source import CsvSource, Mapping
 from rayft.actors.transfer.tables.csv_writer import CsvWriter
 from rayft.actors.transfer.tables.parquet_files import ParquetWriter
 
@@ -87,10 +86,6 @@ def write_parquet(path: Path) -> Path:
     return path
 
 
-def read(*paths: Path, **mapping: Any) -> Files:
-    return find_files(paths, [], [], Mapping(**mapping), Notes())
-
-
 class Row(NamedTuple):
     """One row of a batch."""
 
@@ -112,7 +107,7 @@ def rows_of(batches: Iterable[Batch]) -> list[Row]:
 
 @pytest.mark.parametrize("form", [write_csv, write_json, write_graphml, write_parquet])
 def test_a_graph_comes_back(form: Callable[[Path], Path], tmp_path: Path) -> None:
-    sources = read(form(tmp_path / "graph")).sources
+    sources = sources_in([form(tmp_path / "graph")])
     nodes = [row for source in sources for row in rows_of(source.nodes())]
     found = {int(row.keys[0][1].strip("n")): (set(row.names), row.properties) for row in nodes}
     assert found == {key: (set(labels), properties) for key, labels, properties in NODES}
@@ -162,7 +157,7 @@ EXPECTED = [
 def test_plain_files_as_people_save_them(data: bytes, tmp_path: Path) -> None:
     file = tmp_path / "people.csv"
     file.write_bytes(data)
-    source = CsvSource([file], Mapping(id_column="id"), Notes(), names=["Person"])
+    (source,) = sources_in(nodes=[f"Person={file}"], id=("id",))
     assert [row.properties for row in rows_of(source.nodes())] == EXPECTED
 
 
@@ -179,7 +174,7 @@ def test_what_cannot_be_read_is_named(data: bytes, said: str, tmp_path: Path) ->
     file = tmp_path / "people.csv"
     file.write_bytes(data)
     with pytest.raises(FileProblem, match=said):
-        CsvSource([file], Mapping(), Notes(), names=["Person"])
+        sources_in(nodes=[f"Person={file}"])
 
 
 def test_files_of_neo4j_admin(tmp_path: Path) -> None:
@@ -188,20 +183,18 @@ def test_files_of_neo4j_admin(tmp_path: Path) -> None:
     )
     (tmp_path / "a.csv").write_text('1,"The ""M""",a;b,1999,Film;Old,x\n2,,,x,Film,x\n')
     (tmp_path / "roles.csv").write_text(":START_ID(Actor),role,:END_ID(Movie)\n5,Neo,1\n5,,\n")
-    files = find_files(
+    sources = sources_in(
         [],
         [f"Movie={tmp_path}/header.csv,{tmp_path}/a.csv"],
         [f"ACTED_IN={tmp_path}/roles.csv"],
-        Mapping(),
-        Notes(),
     )
-    (nodes,) = files.sources[0].nodes()
+    (nodes,) = sources[0].nodes()
     ((keys, labels, properties),) = rows_of([nodes])
     assert (keys, labels) == ([("Movie", "1")], ("Movie", "Film", "Old"))
     assert properties == {"id": 1, "title": 'The "M"', "tags": ["a", "b"], "year": 1999}
     (broken,) = nodes.skipped
     assert (broken.origin.line, "'year'" in broken.reason) == (2, True)
-    (roles,) = files.sources[1].relationships()
+    (roles,) = sources[1].relationships()
     assert rows_of([roles])[0][:2] == ([("Actor", "5"), ("Movie", "1")], ("ACTED_IN",))
     assert "no end" in roles.skipped[0].reason
 

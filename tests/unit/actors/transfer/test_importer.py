@@ -5,34 +5,33 @@ from __future__ import annotations
 from pathlib import Path
 
 import pytest
-from graph_stand_in import Crash, Graph
+from graph_stand_in import Crash, Graph, sources_in
 
+from rayft.actors.transfer.batches import Source
 from rayft.actors.transfer.cluster import ImportStopped
-from rayft.actors.transfer.entities import Notes
 from rayft.actors.transfer.importer import Importer, Report
 from rayft.actors.transfer.script_runner import ScriptRunner
-from rayft.actors.transfer.tables.csv_source import CsvSource, Mapping
 from rayft.actors.transfer.unfinished import undo_all, unfinished
 
 
 @pytest.fixture
-def sources(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> list[CsvSource]:
+def sources(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> list[Source]:
     monkeypatch.setattr("rayft.actors.transfer.tables.csv_blocks.BLOCK_CHARS", 12)
     nodes, relationships = tmp_path / "nodes.csv", tmp_path / "relationships.csv"
     nodes.write_text("i:ID,x:int,:LABEL\n" + "".join(f"{i},{i % 9},A\n" for i in [*range(10), 3]))
     ends = "".join(f"{i},{i + 1},{i},NEXT\n" for i in range(11))
     relationships.write_text(f":START_ID,:END_ID,i:int,:TYPE\n{ends}")
-    return [CsvSource([path], Mapping(), Notes()) for path in (nodes, relationships)]
+    return sources_in([nodes, relationships])
 
 
-def imported(graph: Graph, sources: list[CsvSource], skipped_max: int = 9) -> Report:
+def imported(graph: Graph, sources: list[Source], skipped_max: int = 9) -> Report:
     importer = Importer(graph, "name", "files", skipped_max=skipped_max)
     report = importer.run(sources)
     importer.forget()
     return report
 
 
-def test_it_is_killed_after_any_of_its_writes(sources: list[CsvSource]) -> None:
+def test_it_is_killed_after_any_of_its_writes(sources: list[Source]) -> None:
     for crash in range(1, 30):
         graph = Graph()
         graph.crash = crash
@@ -48,7 +47,7 @@ def test_it_is_killed_after_any_of_its_writes(sources: list[CsvSource]) -> None:
     assert crash > 8, "there were batches"
 
 
-def test_rows_that_break_a_constraint_are_left_out(sources: list[CsvSource]) -> None:
+def test_rows_that_break_a_constraint_are_left_out(sources: list[Source]) -> None:
     graph = Graph()
     graph.run("CREATE CONSTRAINT FOR (a:A) REQUIRE a.x IS UNIQUE", {})
     report = imported(graph, sources)
@@ -57,13 +56,13 @@ def test_rows_that_break_a_constraint_are_left_out(sources: list[CsvSource]) -> 
     assert "already exists" in report.skipped[1].reason
 
 
-def test_an_import_that_stopped_is_undone(sources: list[CsvSource]) -> None:
+def test_an_import_that_stopped_is_undone(sources: list[Source]) -> None:
     graph = Graph()
     graph.run("CREATE (:Mine)", {})
     with pytest.raises(ImportStopped, match=r"relationships\.csv:11: no node has the id '10'"):
         imported(graph, sources, skipped_max=1)
     assert unfinished(graph) == {"name": "files"}
-    assert undo_all(graph) == 10
+    assert undo_all(graph).nodes == 10
     assert graph.values("MATCH (n) RETURN labels(n)") == [["Mine"]]
 
 

@@ -7,16 +7,14 @@ from pathlib import Path
 from typing import Any
 
 import pytest
-from graph_stand_in import Graph
+from graph_stand_in import Graph, sources_in
 
 from rayft.actors.transfer.cypher_writer import CypherWriter
-from rayft.actors.transfer.entities import GraphWriter, Notes
-from rayft.actors.transfer.files import find_files
+from rayft.actors.transfer.entities import GraphWriter
 from rayft.actors.transfer.graphml import GraphMLWriter
 from rayft.actors.transfer.importer import Importer
 from rayft.actors.transfer.json_lines import JsonLinesWriter
 from rayft.actors.transfer.script_runner import ScriptRunner
-from rayft.actors.transfer.tables.csv_source import Mapping as FileMapping
 from rayft.actors.transfer.tables.csv_writer import CsvWriter
 from rayft.actors.transfer.tables.parquet_files import ParquetWriter
 from rayft.graph.cypher.literals import cypher_name
@@ -150,13 +148,12 @@ def write(graph: Graph, writer: GraphWriter) -> None:
 
 def read(path: Path) -> Graph:
     graph = Graph()
-    files = find_files([path], [], [], FileMapping(), Notes())
-    if files.scripts:
+    if path.suffix == ".cypher":
         runner = ScriptRunner(graph, path)
         runner.run(lambda: None)
     else:
         runner = Importer(graph, "name", "files", skipped_max=0)
-        runner.run(files.sources)
+        runner.run(sources_in([path]))
     runner.forget()
     return graph
 

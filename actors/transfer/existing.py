@@ -1,0 +1,189 @@
+"""Which nodes and relationships of the graph the rows of an import stand for.
+
+A row with a key finds what has that key. A row without one finds what has the same properties, and
+each such node or relationship is found once: two equal rows stay two. Only what the graph had when
+this run began is looked for, so an import into empty labels and types asks nothing more.
+"""
+
+from __future__ import annotations
+
+from collections import defaultdict
+from collections.abc import Hashable, Iterator, Mapping, Sequence
+from contextlib import suppress
+from dataclasses import dataclass, field
+from typing import Any, Final
+
+import numpy as np
+
+from rayft.actors.transfer.batches import KEY_SEPARATOR, Batch, Identity, Keys, Matching, id_text
+from rayft.actors.transfer.cluster import Database
+from rayft.actors.transfer.id_table import NOWHERE
+from rayft.actors.transfer.typed_lists import list_text
+from rayft.actors.transfer.typed_text import DEFAULT_READING, parse_scalar, type_of
+from rayft.graph.cypher.literals import quoted_name
+from rayft.graph.values.vector import IntArray
+
+__all__ = ["SEVERAL", "Existing", "Matches"]
+
+SEVERAL: Final = -2  # instead of an id: more than one node has the key
+_IDS_A_QUERY: Final = 50_000
+
+_BETWEEN: Final = """
+UNWIND $ids AS i MATCH (a)-[r:{type}]->(b) WHERE id({end}) = i AND id(r) <= $last {condition}
+RETURN id(r), id(a), id(b), {properties}
+"""
+
+
+@dataclass(slots=True)
+class Matches:
+    """What the graph has for the rows of a batch."""
+
+    ids: IntArray  # of each row's node or relationship; NOWHERE for a new one
+    stale: dict[int, list[int]] = field(default_factory=dict)  # relationships that a row replaces
+
+
+class Existing:
+    """Looks rows up in the graph. It is asked about each batch once, in order."""
+
+    def __init__(self, database: Database) -> None:
+        self._database = database
+        self._last_ids: dict[str, int] = {}
+        self._keyless: dict[str, dict[int, list[int]]] = {}  # by label and hash of properties
+        self._taken: set[int] = set()  # relationships that a row without a key has found
+
+    def nodes_with(self, keys: Keys) -> IntArray:
+        """The node that has each id, ``NOWHERE`` or ``SEVERAL``."""
+        assert keys.identity is not None
+        return self._by_key(keys.identity, keys.texts)
+
+    def matches(self, batch: Batch) -> Matches:
+        found = Matches(np.full(len(batch), NOWHERE, np.int64))
+        for kind, names in enumerate(batch.names):
+            patterns = [f"()-[x:{quoted_name(n)}]->()" if batch.ends else _node(n) for n in names]
+            # Also for rows that look for nothing: what they create is not there before this run.
+            lasts = [self._last_id(pattern) for pattern in patterns]
+            if batch.matching is Matching.NEVER or not names or lasts[0] == NOWHERE:
+                continue
+            rows = np.flatnonzero(batch.kinds == kind)
+            some = batch.take(rows)
+            if batch.ends:
+                self._relationships(some, names[0], lasts[0], rows, found)
+            elif batch.match_by is None:
+                found.ids[rows] = self._by_properties(some, names[0], lasts[0])
+            else:
+                (keys,) = some.keys
+                assert keys.identity is not None
+                identity = Identity(names[0], keys.identity.properties, keys.identity.types)
+                ids = self._by_key(identity, keys.texts)
+                found.ids[rows] = np.where(ids > lasts[0], NOWHERE, ids)
+        return found
+
+    def _last_id(self, pattern: str) -> int:
+        """The highest id that the graph had, when it was first asked, for a label or type."""
+        if pattern not in self._last_ids:
+            ((last,),) = self._database.run(f"MATCH {pattern} RETURN max(id(x))", {})
+            self._last_ids[pattern] = NOWHERE if last is None else last
+        return self._last_ids[pattern]
+
+    def _by_key(self, identity: Identity, texts: Sequence[str]) -> IntArray:
+        names = [f"x.{quoted_name(name)}" for name in identity.properties]
+        parts = [text.split(KEY_SEPARATOR, len(names) - 1) for text in set(texts)]
+        values = {
+            f"k{n}": [v for text in {p[n] for p in parts} for v in _values(text, kind)]
+            for n, kind in enumerate(identity.types)
+        }
+        condition = " AND ".join(f"{name} IN $k{n}" for n, name in enumerate(names))
+        query = f"MATCH {_node(identity.label)} WHERE {condition} RETURN id(x), {', '.join(names)}"
+        found: dict[str, int] = {}
+        for node, *key in self._database.run(query, values):
+            text = KEY_SEPARATOR.join(map(id_text, key))
+            found[text] = SEVERAL if text in found else node
+        return np.array([found.get(text, NOWHERE) for text in texts], np.int64)
+
+    def _by_properties(self, batch: Batch, label: str, last: int) -> list[int]:
+        if label not in self._keyless:
+            nodes = self._keyless[label] = {}
+            query = f"MATCH {_node(label)} WHERE id(x) <= $last RETURN id(x) ORDER BY id(x) DESC"
+            ids = [node for (node,) in self._database.run(query, {"last": last})]
+            query = "UNWIND $ids AS i MATCH (x) WHERE id(x) = i RETURN i, properties(x)"
+            for start in range(0, len(ids), _IDS_A_QUERY):
+                some = ids[start : start + _IDS_A_QUERY]
+                for node, properties in self._database.run(query, {"ids": some}):
+                    nodes.setdefault(hash(_fingerprint(properties)), []).append(node)
+        likes = (self._keyless[label].get(hash(_fingerprint(row))) for row in _rows(batch))
+        return [ids.pop() if ids else NOWHERE for ids in likes]
+
+    def _relationships(
+        self, batch: Batch, kind: str, last: int, rows: IntArray, found: Matches
+    ) -> None:
+        match_by = batch.match_by
+        own, other_label = batch.single or (_scattered_end(batch), "")
+        query = _BETWEEN.format(
+            type=quoted_name(kind),
+            end="ab"[own],
+            condition=f"AND {'ba'[own]}:{quoted_name(other_label)}" if other_label else "",
+            properties="{}" if match_by == () else "properties(r)",
+        )
+        parameters = {"ids": np.unique(batch.ends[own]).tolist(), "last": last}
+        known: dict[Hashable, list[int]] = defaultdict(list)
+        at_node: dict[int, list[int]] = defaultdict(list)
+        for relationship, *ends, properties in self._database.run(query, parameters):
+            if match_by is not None or relationship not in self._taken:
+                known[*ends, _fingerprint(properties, match_by)].append(relationship)
+                at_node[ends[own]].append(relationship)
+        starts, ends = (ids.tolist() for ids in batch.ends)
+        for row, *pair, properties in zip(rows.tolist(), starts, ends, _rows(batch), strict=True):
+            likes = known.get((*pair, _fingerprint(properties, match_by)))
+            if batch.matching is Matching.REMOVE:
+                found.stale[row] = at_node.pop(pair[own], [])
+            elif likes and match_by is None:
+                self._taken.add(likes[-1])
+                found.ids[row] = likes.pop()
+            elif likes:
+                found.ids[row] = likes[0]
+            elif batch.single and pair[own] in at_node:
+                found.stale[row] = at_node.pop(pair[own])
+
+
+def _node(label: str) -> str:
+    return f"(x:{quoted_name(label)})"
+
+
+def _scattered_end(batch: Batch) -> int:
+    """The end with more different nodes, which have fewer relationships each."""
+    return int(len(np.unique(batch.ends[1])) > len(np.unique(batch.ends[0])))
+
+
+def _values(text: str, kind: str) -> list[Any]:
+    """What a property may hold for an id: an earlier import may have given it another type."""
+    values: list[Any] = [text]
+    if text.lstrip("-").isdigit():
+        kinds = ["long"]
+    elif kind in ("string", "long", "uuid"):
+        kinds = []
+    else:
+        kinds = ["double", "boolean", "date", "localdatetime", "datetime"]
+    for one in kinds:
+        with suppress(ValueError):
+            values.append(parse_scalar(text, one, DEFAULT_READING))
+    if kind != "string" and len(text) == 32:
+        with suppress(ValueError):
+            values.append(bytes.fromhex(text))
+    return values
+
+
+def _rows(batch: Batch) -> Iterator[dict[str, Any]]:
+    columns = {name: vector.to_list() for name, vector in batch.properties.items()}
+    for row in range(len(batch)):
+        yield {name: cells[row] for name, cells in columns.items() if cells[row] is not None}
+
+
+def _fingerprint(properties: Mapping[str, Any], names: Sequence[str] | None = None) -> Hashable:
+    """Equal for equal properties, whether a file or the driver has given them."""
+    return frozenset(
+        (name, id_text(value))
+        if type(value) in (int, float)
+        else (name, type_of(value), list_text(value, raw=False)[0])
+        for name, value in properties.items()
+        if names is None or name in names
+    )

@@ -1,0 +1,253 @@
+"""A table with its mapping as a source of nodes and relationships."""
+
+from __future__ import annotations
+
+import re
+from collections.abc import Iterable, Iterator, Sequence
+from dataclasses import replace
+from typing import Any, Final
+
+import numpy as np
+
+from rayft.actors.transfer.batches import KEY_SEPARATOR, Batch, Identity, Keys, Matching, id_text
+from rayft.actors.transfer.entities import Origin, Skipped
+from rayft.actors.transfer.mapping.model import Reference, TableMapping, key_space
+from rayft.actors.transfer.tables.csv_blocks import Block, joined, take_records
+from rayft.actors.transfer.tables.csv_columns import NATIVE, Column
+from rayft.actors.transfer.tables.spreadsheets import unguarded
+from rayft.actors.transfer.tables.table import Table
+from rayft.actors.transfer.typed_text import split_list
+from rayft.graph.values.vector import IntArray, Vector
+
+__all__ = ["MappedTable", "is_total"]
+
+_SHOWN_CHARS: Final = 240
+_TOTAL: Final = re.compile(r"(grand )?totals?:?|sum:?|summe:?|gesamt(summe)?:?", re.IGNORECASE)
+
+
+class MappedTable:
+    """A ``Source``. With ``append``, rows without a key do not look for their like in the graph.
+
+    Raises:
+        FileProblem: the mapping does not fit the table.
+    """
+
+    def __init__(self, table: Table, mapping: TableMapping, *, append: bool = False) -> None:
+        mapping.validate(table.origin, table.header)
+        self.table = table
+        self.mapping = mapping
+        # The ids of an export mean nothing in another graph, and like nodes there are others.
+        is_export = mapping.space is not None and not mapping.key_properties and not mapping.ends
+        self._matching = Matching.UPDATE
+        if (append and not mapping.key) or is_export:
+            self._matching = Matching.NEVER
+
+    def nodes(self) -> Iterator[Batch]:
+        mapping = self.mapping
+        if mapping.ends:
+            return
+        for rows in self._rows():
+            keys = [self._own_keys(rows)] if mapping.key or mapping.references else []
+            names, kinds = rows.names(mapping.label_columns, mapping.labels, are_labels=True)
+            batch = rows.batch(names, kinds, keys, rows.properties())
+            yield replace(batch, matching=self._matching, match_by=mapping.key_properties or None)
+
+    def implied_nodes(self) -> Iterator[Batch]:
+        """The nodes that references create if they do not exist."""
+        for reference in (*self.mapping.ends, *self.mapping.references):
+            if not reference.create:
+                continue
+            for rows in self._rows(reference.columns):
+                values = zip(reference.key, map(rows.vector, reference.columns), strict=True)
+                keys = [rows.keys_of(reference, "")]
+                batch = rows.batch(*rows.names((), [reference.label]), keys, dict(values))
+                yield replace(batch, skipped=(), matching=Matching.KEEP, match_by=reference.key)
+
+    def relationships(self) -> Iterator[Batch]:
+        if self.mapping.ends:
+            yield from map(self._relationships, self._rows())
+        for reference in self.mapping.references:
+            for rows in self._rows(reference.columns):
+                yield self._foreign_keys(rows, reference)
+                if self.mapping.key and rows.others:
+                    yield self._empty_foreign_keys(rows.others, reference)
+
+    def _relationships(self, rows: _Rows) -> Batch:
+        mapping = self.mapping
+        start, end = mapping.ends
+        keys = [
+            rows.keys_of(start, "the relationship has no start"),
+            rows.keys_of(end, "the relationship has no end"),
+        ]
+        columns = [mapping.type_column] if mapping.type_column else []
+        types, kinds = rows.names(columns, [mapping.type] if mapping.type else [])
+        for number, found in enumerate(types):
+            if not found:
+                for row in np.flatnonzero(kinds == number).tolist():
+                    rows.refuse(row, "the relationship has no type")
+        own = [name for name in mapping.key if name not in (*start.columns, *end.columns)]
+        match_by = tuple(mapping.column(name).name for name in own) if mapping.key else None
+        batch = rows.batch(types, kinds, keys, rows.properties())
+        return replace(batch, matching=self._matching, match_by=match_by)
+
+    def _foreign_keys(self, rows: _Rows, reference: Reference) -> Batch:
+        keys = [self._own_keys(rows), rows.keys_of(reference, "")]
+        if reference.reverse:
+            keys.reverse()
+        batch = rows.batch(*rows.names((), [reference.type]), keys, {}, report_broken=False)
+        single = (int(reference.reverse), reference.label) if self.mapping.key else None
+        return replace(batch, matching=Matching.UPDATE, match_by=(), single=single)
+
+    def _empty_foreign_keys(self, rows: _Rows, reference: Reference) -> Batch:
+        batch = rows.batch(*rows.names((), [reference.type]), [self._own_keys(rows)] * 2, {})
+        single = (int(reference.reverse), reference.label)
+        return replace(batch, skipped=(), matching=Matching.REMOVE, match_by=(), single=single)
+
+    def _own_keys(self, rows: _Rows) -> Keys:
+        mapping = self.mapping
+        if not mapping.key:  # the place of a row is its id
+            return Keys(f"the rows of {self.table.origin}", rows.places())
+        label, properties = "".join(mapping.labels[:1]), mapping.key_properties
+        space = key_space(mapping.space, label, properties or mapping.key)
+        return rows.keys(mapping.key, space, label, properties, "the row has no id")
+
+    def _rows(self, filled: Sequence[str] = ()) -> Iterator[_Rows]:
+        """All rows that have values in the columns ``filled``."""
+        for block in self.table.blocks():
+            if self.mapping.skip_totals and len(block.lines) and is_total(block, -1):
+                block = take_records(block, [True] * (len(block.lines) - 1) + [False])
+            rows = _Rows(self.table, self.mapping, block)
+            columns = [rows.cells(name) for name in filled]
+            if any(None in cells for cells in columns):
+                empty = [None in cells for cells in zip(*columns, strict=True)]
+                rows = _Rows(self.table, self.mapping, take_records(block, [not e for e in empty]))
+                rows.others = _Rows(self.table, self.mapping, take_records(block, empty))
+            yield rows
+
+
+def is_total(block: Block, row: int) -> bool:
+    """Whether a row begins with a word such as "Total", and has no other words."""
+    cells = [str(column[row]).strip() for column in block.columns if column[row] is not None]
+    words = [cell for cell in cells if any(map(str.isalpha, cell))]
+    return len(cells) > 1 and words == cells[:1] and bool(_TOTAL.fullmatch(cells[0]))
+
+
+class _Rows:
+    """Takes a block apart, and sets aside the rows that cannot be imported."""
+
+    def __init__(self, table: Table, mapping: TableMapping, block: Block) -> None:
+        self._file = block.file or table.origin
+        self._mapping = mapping
+        self._block = block
+        self._raw = dict(zip(table.header, block.columns, strict=True))
+        self._cells: dict[str, Sequence[Any]] = {}
+        self._vectors: dict[str, Vector] = {}
+        self._wrong: dict[int, str] = {}
+        self.others: _Rows | None = None  # the rows of the same block that were not asked for
+
+    def refuse(self, row: int, reason: str) -> None:
+        """Leave a row out. The first reason counts."""
+        self._wrong.setdefault(row, reason)
+
+    def cells(self, name: str) -> Sequence[Any]:
+        if name not in self._cells:
+            self._cells[name] = self._mapping.column(name).cleaned(self._raw[name])
+        return self._cells[name]
+
+    def vector(self, name: str) -> Vector:
+        if name not in self._vectors:
+            column = self._mapping.column(name)
+            self._vectors[name], wrong = column.vector(self.cells(name))
+            for row, reason in wrong.items():
+                short = reason if len(reason) < _SHOWN_CHARS else f"{reason[:_SHOWN_CHARS]}..."
+                self.refuse(row, f"column {column.name or name!r}: {short}")
+        return self._vectors[name]
+
+    def properties(self) -> dict[str, Vector]:
+        names = ((self._mapping.column(name).name, name) for name in self._raw)
+        return {stored: self.vector(name) for stored, name in names if stored}
+
+    def places(self) -> list[str]:
+        return [f"{self._file}:{line}" for line in self._block.lines.tolist()]
+
+    def keys_of(self, reference: Reference, missing: str) -> Keys:
+        space = key_space(reference.space, reference.label, reference.key)
+        return self.keys(reference.columns, space, reference.label, reference.key, missing)
+
+    def keys(
+        self, names: Sequence[str], space: str, label: str, key: tuple[str, ...], missing: str
+    ) -> Keys:
+        """The ids in some columns. ``missing`` is the reason to leave out a row without one."""
+        texts = [self._id_texts(name) for name in names]
+        found = texts[0] if len(texts) == 1 else list(map(_together, zip(*texts, strict=True)))
+        if joined(found) is None:
+            for row, text in enumerate(found):
+                if text is None:
+                    self.refuse(row, missing)
+        types = tuple(self._mapping.column(name).type for name in names)
+        return Keys(space, found, Identity(label, key, types) if key else None)
+
+    def _id_texts(self, name: str) -> Sequence[Any]:
+        cells = self.cells(name)
+        text, kind = joined(cells), self._mapping.column(name).type
+        if text is not None and kind in ("string", NATIVE) and text.split(None, 1) == [text]:
+            return cells  # they have no blanks
+        values = cells if kind == "string" and text is not None else self.vector(name).to_list()
+        if set(map(type, values)) == {int}:
+            return list(map(str, values))
+        return [None if value is None else id_text(value) for value in values]
+
+    def names(
+        self, columns: Sequence[str], given: Sequence[str], *, are_labels: bool = False
+    ) -> tuple[list[list[str]], IntArray]:
+        """Labels, or types: all that there are, and which of them each row has."""
+        count = len(self._block.lines)
+        if not columns:
+            return [list(given)], np.zeros(count, np.int64)
+        rows: Iterable[Any] = zip(*(map(_hashable, self.cells(n)) for n in columns), strict=True)
+        numbers: dict[tuple[Any, ...], int] = {}
+        places = (numbers.setdefault(row, len(numbers)) for row in rows)
+        kinds = np.fromiter(places, np.int64, count)
+        found = []
+        for cells in numbers:
+            names = [*given] if are_labels else []
+            for name, cell in zip(columns, cells, strict=True):
+                names += _names(self._mapping.column(name), cell, are_labels)
+            found.append(list(dict.fromkeys(names or given)))
+        return found, kinds
+
+    def batch(
+        self,
+        names: list[list[str]],
+        kinds: IntArray,
+        keys: Sequence[Keys],
+        properties: dict[str, Vector],
+        *,
+        report_broken: bool = True,
+    ) -> Batch:
+        """All rows but those that are wrong."""
+        lines = self._block.lines
+        broken = self._block.broken if report_broken else ()
+        skipped = [Skipped(Origin(self._file, line), why) for line, why in broken]
+        for row, reason in sorted(self._wrong.items()):
+            skipped.append(Skipped(Origin(self._file, lines.item(row)), reason))
+        batch = Batch(self._file, lines, names, kinds, properties, keys, skipped=skipped)
+        return batch.without(self._wrong) if self._wrong else batch
+
+
+def _together(parts: Sequence[str | None]) -> str | None:
+    return None if None in parts else KEY_SEPARATOR.join(map(str, parts))
+
+
+def _hashable(cell: Any) -> Any:
+    return tuple(cell) if isinstance(cell, list) else cell
+
+
+def _names(column: Column, cell: Any, several: bool) -> list[str]:
+    if cell is None:
+        return []
+    if not isinstance(cell, tuple):
+        cell = unguarded(str(cell)) if column.escaped else str(cell)
+        delimiter = column.reading.array_delimiter
+        cell = split_list(cell, delimiter, column.escaped) if several else [cell]
+    return [name for name in (cell if column.exact else map(str.strip, cell)) if name]

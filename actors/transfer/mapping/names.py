@@ -1,0 +1,179 @@
+"""What the names of tables and columns suggest, however they are spelled.
+
+``CustomerID``, ``customer_id``, ``Customer No.`` and ``fk_customer`` all have the stem
+``("customer",)``, which is also what the tables ``customers`` and ``dbo.tblCustomer`` are about.
+"""
+
+from __future__ import annotations
+
+import re
+from collections.abc import Sequence
+from functools import cache
+from typing import Final
+
+__all__ = [
+    "Words",
+    "edge_columns",
+    "is_id_like",
+    "is_person",
+    "is_role",
+    "label_of",
+    "likeness",
+    "points_upward",
+    "reference_type",
+    "stem",
+    "subjects",
+    "type_of_table",
+    "words",
+]
+
+Words = tuple[str, ...]
+
+
+def _set(text: str) -> frozenset[str]:
+    return frozenset(text.split())
+
+
+_ID_WORDS: Final = _set("id key no nr num number code ref fk pk sk uuid guid nummer #")
+_PREPOSITIONS: Final = _set("by to via of in at from for with")
+_TABLE_PREFIXES: Final = _set("tbl tb t dim fact stg")
+_PEOPLE: Final = _set(
+    "person user employee staff member customer client author account contact agent student "
+    "teacher worker player rep mitarbeiter"
+)
+_UPWARD: Final = _set("manager mgr boss supervisor report mentor superior vorgesetzter")
+_ROLES: Final = _UPWARD | _set(
+    "owner author assignee assigned creator created updated modified approved approver reviewer "
+    "reporter rep salesperson sender recipient receiver buyer seller friend follower followee "
+    "followed following referrer referred lead head spouse"
+)
+_ENDS: Final = (
+    ("source", "target"),
+    ("src", "dst"),
+    ("src", "dest"),
+    ("src", "tgt"),
+    ("source", "destination"),
+    ("from", "to"),
+    ("start", "end"),
+)
+_WORD: Final = re.compile(r"IDs?(?![a-z])|[A-Z]+(?![^\W\d_A-Z])|[A-Z]?[^\W\d_A-Z]+|\d+|#")
+
+
+def _spelled(name: str) -> Words:
+    return tuple(word.lower() for word in _WORD.findall(name))
+
+
+@cache
+def words(name: str) -> Words:
+    """The words of a name, in lower case and in the singular."""
+    import inflection  # only proposals need it
+
+    found = _spelled(name)
+    return tuple(w if len(w) < 4 or w == "data" else inflection.singularize(w) for w in found)
+
+
+def subjects(names: Sequence[str]) -> list[Words]:
+    """What tables are about: their names without schemas, dates, and what all of them share."""
+    found = []
+    for name in names:
+        parts = words(name.rpartition(".")[2]) or words(name) or ("row",)
+        parts = tuple(word for word in parts if not word.isdigit()) or ("row", *parts)
+        found.append(parts[1:] if parts[0] in _TABLE_PREFIXES and parts[1:] else parts)
+    while len(set(found)) > 2 and all(len(parts) > 1 for parts in found):
+        if len({parts[0] for parts in found}) == 1:
+            found = [parts[1:] for parts in found]
+        elif len({parts[-1] for parts in found}) == 1:
+            found = [parts[:-1] for parts in found]
+        else:
+            break
+    return found
+
+
+def stem(column: str) -> Words:
+    """The words of a column without those that only say that it is an id."""
+    parts = [word for word in words(column) if not word.isdigit()]
+    if len(parts) > 1 and len(parts[0]) == 1:  # c_custkey
+        del parts[0]
+    kept = [word for word in parts if word not in _ID_WORDS]
+    if kept and kept == parts and (fused := re.fullmatch(r"(.{3,}?)(id|key|nr|nummer)", kept[-1])):
+        kept[-1] = fused[1]
+    return tuple(kept)
+
+
+def is_id_like(column: str) -> bool:
+    """Whether the name says that the column holds ids."""
+    parts = [word for word in words(column) if not word.isdigit()]
+    if not parts:
+        return False
+    is_fused = re.fullmatch(r".{4,}(id|key|nr|nummer)", parts[-1]) is not None
+    return parts[-1] in _ID_WORDS or parts[0] in ("id", "fk", "pk") or is_fused
+
+
+def likeness(column: str, subject: Words) -> int:
+    """How clearly a column names a subject: 3 by its name, 2 after other words, 1 in short."""
+    parts = stem(column)
+    while parts and parts[-1] in _PREPOSITIONS:
+        parts = parts[:-1]
+    if not parts:
+        return 0
+    own, other = "".join(parts), "".join(subject)
+    if own == other or words(own) == (other,) or other in (f"{own}n", f"{own}en", f"{own}e"):
+        return 3
+    if any("".join(parts[start:]) == other for start in range(1, len(parts))):
+        return 2
+    last = parts[-1]
+    is_short = len(last) > 2 and re.match(".*".join(map(re.escape, last)), other) is not None
+    is_initials = len(subject) > 1 and own == "".join(word[0] for word in subject)
+    return int(
+        parts == subject[-len(parts) :] or is_initials or (is_short and last[:2] == other[:2])
+    )
+
+
+def is_person(subject: Words) -> bool:
+    return subject[-1] in _PEOPLE
+
+
+def is_role(column: str) -> bool:
+    """Whether the column names what one person is to something: a manager, an author."""
+    return bool(_ROLES & set(stem(column))) or stem(column)[-1:] == ("by",)
+
+
+def points_upward(column: str, subject: Words) -> bool:
+    """Whether the column names a row above this one in its own table: a parent or a manager."""
+    parts = set(stem(column))
+    return bool(parts & {"parent", "reply"} or (parts & _UPWARD and is_person(subject)))
+
+
+def edge_columns(header: Sequence[str]) -> tuple[str, str] | None:
+    """Two columns that are named as those of an edge list are."""
+    parts = {name: set(stem(name)) - {"node", "vertex"} for name in header}
+    for first, second in _ENDS:
+        for start in (name for name in header if first in parts[name]):
+            wanted = parts[start] - {first} | {second}
+            if end := next((name for name in header if parts[name] == wanted), None):
+                return start, end
+    return None
+
+
+def label_of(subject: Words) -> str:
+    return "".join(word.capitalize() for word in subject)
+
+
+def type_of_table(name: str, subject: Words) -> str:
+    """The type for a table's rows: its own spelling of the words of its subject."""
+    pairs = zip(_spelled(name), words(name), strict=True)
+    return "_".join([spelled for spelled, word in pairs if word in subject] or subject).upper()
+
+
+def reference_type(column: str, subject: Words) -> str:
+    """The type for a foreign key: ``HAS_CUSTOMER``, ``HAS_MANAGER``, ``REPORTS_TO``."""
+    parts = stem(column)
+    if len(parts) > 1 and parts[-1] in _PREPOSITIONS:
+        return "_".join(word for word in _spelled(column) if word not in _ID_WORDS).upper()
+    if not parts or (len(parts) == 1 and likeness(column, subject)):
+        parts = subject
+    else:
+        spelled = dict(zip(words(column), _spelled(column), strict=True))
+        parts = tuple(spelled.get(word, word) for word in parts)
+    numbers = [word for word in words(column) if word.isdigit()]
+    return "_".join(("has", *parts, *numbers)).upper()

@@ -1,0 +1,95 @@
+"""What the user says about tables by flags, and the questions that more flags would answer."""
+
+from __future__ import annotations
+
+import shlex
+from collections.abc import Sequence
+from dataclasses import dataclass, replace
+from typing import Final
+
+from rayft.actors.transfer.tables.table import Table
+from rayft.actors.transfer.typed_text import Reading
+
+__all__ = ["NODES", "RELATIONSHIPS", "Choice", "NamedTable", "Options", "Question", "column_in"]
+
+NODES: Final = "nodes"
+RELATIONSHIPS: Final = "relationships"
+
+
+@dataclass(frozen=True, slots=True)
+class NamedTable:
+    """A table with what ``--nodes`` or ``--relationships`` says of it, if either names it."""
+
+    table: Table
+    kind: str = ""
+    names: tuple[str, ...] = ()  # labels, or a type
+
+
+@dataclass(frozen=True, slots=True)
+class Choice:
+    """An answer to a question: its meaning, and the flags that give it."""
+
+    meaning: str
+    flags: tuple[tuple[str, str], ...]
+
+    def __str__(self) -> str:
+        return " ".join(f"--{flag} {shlex.quote(value)}" for flag, value in self.flags)
+
+
+@dataclass(frozen=True, slots=True)
+class Question:
+    """Something that the tables leave open."""
+
+    text: str
+    choices: tuple[Choice, ...]
+
+
+@dataclass(frozen=True, slots=True)
+class Options:
+    """The flags that shape a mapping. A ``COLUMN`` may be written ``TABLE.COLUMN``."""
+
+    delimiter: str = ""  # empty: it is found out
+    encoding: str = ""
+    array_delimiter: str = ";"
+    decimal: str = ""
+    dates: str = ""
+    null: tuple[str, ...] = ()  # marks of missing values; without any, they are found out
+    id: tuple[str, ...] = ()  # COLUMN, or several with commas
+    start: tuple[str, ...] = ()  # COLUMN or COLUMN=LABEL[.PROPERTY]
+    end: tuple[str, ...] = ()
+    column: tuple[str, ...] = ()  # COLUMN=HEADER
+    reference: tuple[str, ...] = ()  # COLUMN=LABEL[.PROPERTY] or COLUMN=none
+    kind: tuple[str, ...] = ()  # TABLE=nodes, TABLE=relationships or TABLE=skip
+    table: tuple[str, ...] = ()  # the sheets or tables to take from a file that has several
+    create_nodes: bool = False
+
+    @property
+    def reading(self) -> Reading:
+        return Reading(self.array_delimiter, self.dates, self.decimal, nulls=frozenset(self.null))
+
+    def kind_of(self, table: Table) -> str:
+        """What ``--kind`` says of a table, if anything."""
+        pairs = (text.rpartition("=") for text in reversed(self.kind))
+        return next((kind for name, _, kind in pairs if name.lower() == table.name.lower()), "")
+
+    def answered(self, choice: Choice) -> Options:
+        """These options with the flags of a choice."""
+        options = self
+        for flag, value in choice.flags:
+            name = {"from": "start", "to": "end"}.get(flag, flag)
+            old = getattr(options, name)
+            options = replace(options, **{name: (*old, value) if isinstance(old, tuple) else value})  # type: ignore[arg-type]
+        return options
+
+
+def column_in(table: Table, text: str) -> str:
+    """The column of this table that ``COLUMN`` or ``TABLE.COLUMN`` names, or nothing."""
+    names: Sequence[str] = [text]
+    if text.lower().startswith(f"{table.name.lower()}."):
+        names = [text[len(table.name) + 1 :], text]
+    for name in names:
+        found = [header for header in table.header if header.lower() == name.lower()]
+        found = found or [h for h in table.header if h.partition(":")[0].lower() == name.lower()]
+        if found and name:
+            return name if name in found else found[0]
+    return ""

@@ -1,0 +1,186 @@
+"""What one pass over a table finds out: its columns' types, and hashes of their values.
+
+The hashes tell which columns are unique, and whose values occur in which other column. A file with
+the headers of ``neo4j-admin`` has said all that, and is not read for it.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Iterator, Sequence
+from dataclasses import replace
+from functools import cached_property
+from typing import Any, Final
+
+import numpy as np
+
+from rayft.actors.transfer.batches import id_text
+from rayft.actors.transfer.entities import FileProblem
+from rayft.actors.transfer.mapping.mapped_table import is_total
+from rayft.actors.transfer.mapping.options import NODES, NamedTable, Options, column_in
+from rayft.actors.transfer.tables.csv_blocks import Block, joined, take_records
+from rayft.actors.transfer.tables.csv_columns import NATIVE, Column, parse_header
+from rayft.actors.transfer.tables.type_guess import NULL_MARKS, Guessed, TypeGuess
+from rayft.graph.values.vector import IntArray
+
+__all__ = ["Profile"]
+
+# Eight bytes are kept of each cell. Of a larger table, the first rows stand for all.
+HASHED_CELLS_MAX: Final = 20_000_000
+SAMPLE_VALUES: Final = 200
+_MISSING: Final = hash(None)
+
+
+class Profile:
+    """A table's columns by their headers, with roles from headers and flags, and with types."""
+
+    def __init__(self, named: NamedTable, options: Options) -> None:
+        self.table = table = named.table
+        self.notes = list(table.notes)
+        self.open: dict[str, Guessed] = {}  # columns that can be read in two ways
+        self.unstorable: dict[str, str] = {}  # columns that no property can hold, and why
+        self.has_totals = False
+        self.unnamed = [n for n, c in zip(table.header, table.raw_header, strict=True) if not c]
+        self.samples: dict[str, list[str]] = {name: [] for name in table.header}
+        self.is_whole = True  # whether the hashes are those of all rows
+        self._pieces: dict[str, list[IntArray]] = {name: [] for name in table.header}
+        self._is_read = False
+        self._options = options
+        header = _header(named, options)
+        self.is_neo4j = any(column.role not in ("", "IGNORE") for column in header) or (
+            named.kind == NODES and table.is_text and any(column.declared for column in header)
+        )
+        self.columns = dict(zip(table.header, header, strict=True))
+        for text in options.column:
+            name, _, new = text.partition("=")
+            if found := column_in(table, name):
+                (self.columns[found],) = parse_header([new], table.origin, options.reading)
+        for name, column in self.columns.items():
+            kind = column.type if column.declared or table.is_text else NATIVE
+            trimmed = table.is_text and not self.is_neo4j
+            self.columns[name] = replace(column, type=kind, trimmed=trimmed)
+        if not self.is_neo4j:
+            self._read()
+
+    def with_role(self, role: str) -> tuple[str, ...]:
+        return tuple(name for name, column in self.columns.items() if column.role == role)
+
+    @cached_property
+    def _hashes(self) -> dict[str, IntArray]:
+        self._read()
+        empty = np.arange(0)
+        return {name: np.concatenate([empty, *some]) for name, some in self._pieces.items()}
+
+    def values(self, name: str) -> IntArray:
+        """The hashes of a column's different values."""
+        hashes = self._hashes[name]
+        return np.unique(hashes[hashes != _MISSING])
+
+    def is_filled(self, name: str) -> bool:
+        return not (self._hashes[name] == _MISSING).any()
+
+    def distinct_share(self, *names: str) -> float:
+        """The different combinations of values in some columns, as a share of all rows."""
+        mixed, filled = np.zeros(1, np.int64), np.ones(1, np.bool_)
+        for name in names:
+            mixed = mixed * 1_000_003 + self._hashes[name]
+            filled = filled & (self._hashes[name] != _MISSING)
+        return len(np.unique(mixed[filled])) / len(mixed) if len(mixed) else 1.0
+
+    def _read(self) -> None:
+        if self._is_read:
+            return
+        self._is_read = True
+        nulls = frozenset(self._options.null) or None
+        guesses = {
+            name: TypeGuess(self.table, nulls)
+            for name, column in self.columns.items()
+            if not (column.declared or self.is_neo4j) and column.role in ("", "ID")
+        }
+        hashed = rows = 0
+        for block in self._blocks():
+            self.is_whole = hashed < HASHED_CELLS_MAX
+            rows += len(block.lines)
+            hashed += len(block.lines) * len(block.columns)
+            for (name, column), raw in zip(self.columns.items(), block.columns, strict=True):
+                cells = Column("", trimmed=column.trimmed).cleaned(raw)
+                if name in guesses:
+                    guesses[name].see(block.lines, cells)
+                if self.is_whole:
+                    self._hash(name, cells, nulls or NULL_MARKS - {"NA", "None"})
+        self.table.row_count = rows
+        settled = {
+            way for g in guesses.values() if len(g.conventions) == 1 for way in g.conventions
+        }
+        for name, guess in guesses.items():
+            guessed = guess.result(self.columns[name], settled)
+            self.columns[name] = guessed.column
+            if guessed.open_flag:
+                self.open[name] = guessed
+            if guess.unstorable:
+                self.unstorable[name] = guess.unstorable
+            if guessed.note:
+                self.notes.append(guessed.note)
+
+    def _blocks(self) -> Iterator[Block]:
+        """The blocks, without a last row of totals."""
+        last = None
+        for block in self.table.blocks():
+            if last is not None:
+                yield last
+            else:
+                self._refuse_second_header(block)
+            last = block
+        if last is None:
+            return
+        count = len(last.lines)
+        if self.table.is_typed_in and not self.is_neo4j and count > 1 and is_total(last, -1):
+            self.has_totals = True
+            self.notes.append(f"line {last.lines[-1]} has totals, and is left out")
+            last = take_records(last, [True] * (count - 1) + [False])
+        yield last
+
+    def _refuse_second_header(self, block: Block) -> None:
+        """A first row that has words above all columns of numbers belongs to the header."""
+        if not self.table.is_typed_in or self.is_neo4j or len(block.lines) < 3:
+            return
+        firsts = [
+            cells[0]
+            for cells in block.columns
+            if all(str(cell).strip()[:1].isdigit() for cell in cells[1:50])
+        ]
+        worded = [c for c in firsts if c is not None and not any(map(str.isdigit, str(c)))]
+        worded = [cell for cell in worded if cell not in NULL_MARKS | {*self._options.null}]
+        if worded and len(worded) + firsts.count(None) == len(firsts) > 1:
+            raise FileProblem(
+                f"{self.table.origin}:{block.lines[0]}: this row has {worded[0]!r} above numbers, "
+                "as a second header or a row of units would. Leave one row of names above the data"
+            )
+
+    def _hash(self, name: str, cells: Sequence[Any], nulls: frozenset[str]) -> None:
+        text = joined(cells)
+        if text is None or ".0" in text or not nulls.isdisjoint(cells):
+            cells = [_comparable(cell, nulls) for cell in cells]
+        self._pieces[name].append(np.fromiter(map(hash, cells), np.int64, len(cells)))
+        if not self.samples[name]:
+            self.samples[name] = [c for c in dict.fromkeys(cells) if c is not None][:SAMPLE_VALUES]
+
+
+def _comparable(cell: Any, nulls: frozenset[str]) -> str | None:
+    if type(cell) is str:
+        return None if cell in nulls else cell.removesuffix(".0")
+    return None if cell is None else id_text(cell)
+
+
+def _header(named: NamedTable, options: Options) -> list[Column]:
+    table = named.table
+    renamed = {column_in(table, text.partition("=")[0]) for text in options.column}
+    cells = zip(table.raw_header, table.header, strict=True)
+    header = [None if name in renamed else cell for cell, name in cells]
+    columns = parse_header(header, table.origin, options.reading, exact=not table.is_typed_in)
+    if any(column.role not in ("", "IGNORE") for column in columns):
+        return columns
+    # A column without a name may have values all the same: pandas writes its index so.
+    pairs = zip(columns, header, table.header, strict=True)
+    return [
+        c if (cell or "").strip() else replace(c, name=name, role="") for c, cell, name in pairs
+    ]

@@ -1,0 +1,105 @@
+"""Tables with their mappings into a database: constraints for their keys, and then their rows."""
+
+from __future__ import annotations
+
+from collections.abc import Iterator, Sequence
+from typing import Final
+from uuid import uuid4
+
+from neo4j.exceptions import Neo4jError
+
+from rayft.actors.transfer.batches import Batch, Source
+from rayft.actors.transfer.cluster import Database
+from rayft.actors.transfer.entities import FileProblem
+from rayft.actors.transfer.importer import Importer, Report
+from rayft.actors.transfer.mapping.mapped_table import MappedTable
+from rayft.actors.transfer.mapping.model import TableMapping
+from rayft.actors.transfer.tables.table import Table
+from rayft.graph.cypher.literals import quoted_name
+
+__all__ = ["constrain_keys", "import_tables", "sources_of", "unique_keys"]
+
+_CONSTRAINTS: Final = "SHOW CONSTRAINTS YIELD type, entityType, labelsOrTypes, properties"
+
+Key = tuple[str, tuple[str, ...]]  # a label and properties
+
+
+class _ImpliedNodes:
+    """The nodes that a table's references create."""
+
+    def __init__(self, table: MappedTable) -> None:
+        self._table = table
+
+    def nodes(self) -> Iterator[Batch]:
+        return self._table.implied_nodes()
+
+    def relationships(self) -> Iterator[Batch]:
+        return iter(())
+
+
+def import_tables(
+    database: Database,
+    tables: Sequence[tuple[Table, TableMapping]],
+    *,
+    skipped_max: int = 0,
+    append: bool = False,
+) -> Report:
+    """Import tables in one go. What was imported stays if it stops, and no record of it.
+
+    Args:
+        skipped_max: how many rows may be left out.
+        append: rows without a key are new, also if the graph has their like.
+
+    Raises:
+        FileProblem: a mapping does not fit its table or the graph; no row was written.
+        ImportStopped: too many rows had to be left out, or the cluster does not answer.
+    """
+    mapped = [MappedTable(table, mapping, append=append) for table, mapping in tables]
+    constrain_keys(database, mapped)
+    names = ", ".join(table.origin for table, _ in tables)
+    importer = Importer(database, uuid4().hex, names, skipped_max=skipped_max)
+    try:
+        return importer.run(sources_of(mapped))
+    finally:
+        importer.forget()
+
+
+def sources_of(tables: Sequence[MappedTable], others: Sequence[Source] = ()) -> list[Source]:
+    """The sources in the order of their import: a reference creates only what no table has."""
+    return [*tables, *others, *map(_ImpliedNodes, tables)]
+
+
+def unique_keys(database: Database) -> list[Key]:
+    """The keys of nodes that the graph has constraints for."""
+    return [
+        (labels[0], tuple(properties))
+        for kind, entity, labels, properties in database.run(_CONSTRAINTS, {})
+        if entity == "NODE" and ("UNIQUE" in kind or "KEY" in kind)
+    ]
+
+
+def constrain_keys(database: Database, tables: Sequence[MappedTable]) -> None:
+    """Give each key a uniqueness constraint. Raises ``FileProblem`` if the graph breaks one."""
+    keys: dict[Key, None] = {}
+    for mapping in (table.mapping for table in tables):
+        if mapping.unique and mapping.labels and mapping.key_properties:
+            keys[mapping.labels[0], mapping.key_properties] = None
+        references = (*mapping.ends, *mapping.references)
+        keys.update({(one.label, one.key): None for one in references if one.create})
+    known = unique_keys(database) if keys else []
+    for label, key in (key for key in keys if key not in known):
+        properties = ", ".join(f"n.{quoted_name(name)}" for name in key)
+        pattern = f"(n:{quoted_name(label)})"
+        try:
+            database.run(
+                f"CREATE CONSTRAINT IF NOT EXISTS FOR {pattern} REQUIRE ({properties}) IS UNIQUE",
+                {},
+            )
+        except Neo4jError as error:
+            # An index on the key finds nodes as well, and is not for an import to drop. A user
+            # who may write rows may lack the right to change the schema.
+            if not (error.code or "").endswith(("IndexAlreadyExists", "Forbidden")):
+                raise FileProblem(
+                    f"{', '.join(key)} cannot be the key of :{label}: {error.message} Choose "
+                    "another key with --id. No rows were imported"
+                ) from None

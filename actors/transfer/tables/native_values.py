@@ -1,0 +1,41 @@
+"""Python's values, as readers of typed formats give them, as the values of properties."""
+
+from __future__ import annotations
+
+import datetime
+from decimal import Decimal
+from typing import Any, Final
+
+from neo4j.time import Date, DateTime, Duration, Time
+
+from rayft.graph.errors import GraphError
+from rayft.graph.storage.keys import property_value
+
+__all__ = ["PLAIN_TYPES", "native_value"]
+
+PLAIN_TYPES: Final = frozenset({bool, int, float, str, type(None)})
+
+
+def native_value(cell: Any) -> Any:
+    """The value of a cell. Raises ``ValueError`` if no property can hold it."""
+    value = [_converted(member) for member in cell] if type(cell) is list else _converted(cell)
+    try:
+        return property_value(value)
+    except GraphError as error:
+        raise ValueError(str(error)) from None
+
+
+def _converted(cell: Any) -> Any:
+    if type(cell) in PLAIN_TYPES:
+        return cell
+    if isinstance(cell, datetime.datetime):
+        return DateTime.from_native(cell)
+    if isinstance(cell, datetime.date):
+        return Date.from_native(cell)
+    if isinstance(cell, datetime.time):
+        return Time.from_native(cell)
+    if isinstance(cell, datetime.timedelta):
+        return Duration(seconds=cell.days * 86_400 + cell.seconds, microseconds=cell.microseconds)
+    if isinstance(cell, Decimal):  # databases export their integers so, too
+        return int(cell) if cell.as_tuple().exponent == 0 else float(cell)
+    return cell

@@ -1,0 +1,104 @@
+"""Tables: what every reader of rows gives, whatever the format of its file."""
+
+from __future__ import annotations
+
+from collections import Counter
+from collections.abc import Iterable, Iterator, Mapping, Sequence
+from dataclasses import dataclass
+from itertools import islice
+from pathlib import Path
+from typing import Any, Final
+
+import numpy as np
+
+from rayft.actors.transfer.entities import FileProblem
+from rayft.actors.transfer.tables.csv_blocks import Block
+
+__all__ = ["BLOCK_ROWS", "ForeignKey", "MemoryTable", "Table", "blocks_of", "table_name"]
+
+BLOCK_ROWS: Final = 10_000
+
+
+@dataclass(frozen=True, slots=True)
+class ForeignKey:
+    """A foreign key that a database has declared."""
+
+    columns: tuple[str, ...]
+    table: str
+    key: tuple[str, ...]  # empty: the primary key of that table
+
+
+class Table:
+    """Named columns that can be read as often as it takes, each time with the same rows."""
+
+    is_text = False  # whether all cells are text, so that their types have to be found out
+    is_typed_in = False  # whether people typed the cells, so that text may stand for a number
+    decimal_is_unknown = False  # whether 1.234 may as well be a whole number
+    part = ""  # the name of the sheet or table, in a file that can have several
+    primary_key: tuple[str, ...] = ()
+    foreign_keys: tuple[ForeignKey, ...] | None = None  # None: the format declares none
+
+    def __init__(
+        self,
+        name: str,
+        origin: str,
+        header: Sequence[str | None],
+        row_count: int,
+        paths: Sequence[Path] = (),
+    ) -> None:
+        """``name`` is what flags and mappings call the table, ``origin`` what messages call it."""
+        self.name = name
+        self.origin = origin
+        self.raw_header = list(header)
+        self.header = _distinct(header)
+        self.row_count = row_count  # an estimate until the table has been read
+        self.paths = list(paths)
+        self.notes: list[str] = []
+
+    def blocks(self) -> Iterator[Block]:
+        """All rows. Raises ``FileProblem`` if the rest of the table cannot be read."""
+        raise NotImplementedError
+
+
+class MemoryTable(Table):
+    """Columns of Python values; ``None`` is a missing value."""
+
+    def __init__(self, name: str, columns: Mapping[str, Sequence[Any]]) -> None:
+        lengths = set(map(len, columns.values()))
+        if len(lengths) > 1:
+            raise FileProblem(f"the columns of {name} have different lengths")
+        super().__init__(name, name, list(columns), max(lengths, default=0))
+        self._columns = list(columns.values())
+
+    def blocks(self) -> Iterator[Block]:
+        for start in range(0, self.row_count, BLOCK_ROWS):
+            stop = min(start + BLOCK_ROWS, self.row_count)
+            columns = [list(column[start:stop]) for column in self._columns]
+            yield Block(np.arange(start + 1, stop + 1), columns)
+
+
+def blocks_of(rows: Iterable[tuple[int, Sequence[Any] | str]], width: int) -> Iterator[Block]:
+    """Blocks of numbered rows. Text in place of a row says why it cannot be read."""
+    remaining = iter(rows)
+    while some := list(islice(remaining, BLOCK_ROWS)):
+        broken = [(line, row) for line, row in some if isinstance(row, str)]
+        whole = [(line, row) for line, row in some if not isinstance(row, str)]
+        columns = [[row[number] for _, row in whole] for number in range(width)]
+        yield Block(np.array([line for line, _ in whole], np.int64), columns, broken)
+
+
+def table_name(path: Path) -> str:
+    """The name of a file without its endings."""
+    return Path(path.name.removesuffix(".gz")).stem.removesuffix(".header")
+
+
+def _distinct(header: Sequence[str | None]) -> list[str]:
+    """A name for each column. Those that repeat, such as ``:IGNORE``, get a number."""
+    seen: Counter[str] = Counter()
+    names = []
+    for number, cell in enumerate(header, 1):
+        text = cell or ""
+        name = text.strip() or f"column {number}"
+        seen[name] += 1
+        names.append(name if seen[name] == 1 else f"{name} #{seen[name]}")
+    return names

@@ -1,0 +1,81 @@
+"""The sheets of Excel and OpenDocument workbooks as tables. A sheet is read whole."""
+
+from __future__ import annotations
+
+import re
+from collections import Counter
+from collections.abc import Iterator, Sequence
+from pathlib import Path
+from typing import Any, Final
+
+from rayft.actors.transfer.entities import FileProblem
+from rayft.actors.transfer.tables.csv_blocks import Block
+from rayft.actors.transfer.tables.table import Table, blocks_of, table_name
+
+__all__ = ["workbook_tables"]
+
+# What programs call a sheet that nobody has named.
+_UNNAMED: Final = re.compile(r"(sheet|tabelle|feuil|feuille|hoja|foglio|blad|planilha) ?\d*", re.I)
+_EXACT_MAX: Final = 2**53  # a workbook has only doubles; up to here, they hold every integer
+_SAMPLE_ROWS: Final = 50
+
+
+class _Sheet(Table):
+    """The header is the first row that is about as wide as those below it."""
+
+    is_typed_in = decimal_is_unknown = True
+
+    def __init__(self, name: str, origin: str, path: Path, rows: list[tuple[int, list[Any]]]):
+        widths = [sum(cell is not None for cell in row) for _, row in rows[:_SAMPLE_ROWS]]
+        usual = max(Counter(widths).most_common(), key=lambda pair: pair[::-1])[0]
+        least = max(usual - 1, min(max(widths), 2))
+        first = next(number for number, width in enumerate(widths) if width >= least)
+        line, header = rows[first]
+        self._rows = rows[first + 1 :]
+        names = [None if cell is None else str(cell) for cell in header]
+        super().__init__(name, origin, names, len(self._rows), [path])
+        if first:
+            self.notes.append(f"the header is in row {line}; what stands above it was left out")
+
+    def blocks(self) -> Iterator[Block]:
+        return blocks_of(self._rows, len(self.header))
+
+
+def workbook_tables(path: Path) -> list[Table]:
+    """The sheets that have cells. Raises ``FileProblem`` if the file cannot be read."""
+    import python_calamine
+
+    try:
+        with path.open("rb") as file:
+            book = python_calamine.CalamineWorkbook.from_filelike(file)
+            sheets = {
+                name: _rows(book.get_sheet_by_name(name).to_python(skip_empty_area=False))
+                for name in book.sheet_names
+            }
+    except python_calamine.CalamineError as error:
+        raise FileProblem(
+            f"{path} is no workbook that can be read ({error}). If it is an archive, unpack it"
+        ) from None
+    filled = {name: rows for name, rows in sheets.items() if rows}
+    if not filled:
+        raise FileProblem(f"{path} is empty: no sheet has cells")
+    tables: list[Table] = []
+    for name, rows in filled.items():
+        is_unnamed = len(filled) == 1 and _UNNAMED.fullmatch(name)
+        table = _Sheet(table_name(path) if is_unnamed else name, f"{path}[{name}]", path, rows)
+        table.part = name
+        tables.append(table)
+    return tables
+
+
+def _rows(cells: Sequence[Sequence[Any]]) -> list[tuple[int, list[Any]]]:
+    rows = ((number, list(map(_cell, row))) for number, row in enumerate(cells, 1))
+    return [(number, row) for number, row in rows if any(cell is not None for cell in row)]
+
+
+def _cell(value: Any) -> Any:
+    if isinstance(value, str):
+        return value.strip() or None
+    if isinstance(value, float) and value.is_integer() and abs(value) <= _EXACT_MAX:
+        return int(value)
+    return value
