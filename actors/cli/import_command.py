@@ -195,6 +195,7 @@ def _run(cluster: Cluster, plan: Plan, flags: dict[str, Any]) -> None:
     paths = [path for path in found.paths if path not in found.scripts]
     name = name_of(paths, plan.meaning)
     others = unfinished(cluster)
+    goes_on = bool(others)
     for own in (name, *(script.name for script in scripts)):
         others.pop(own, None)
     if others:
@@ -202,6 +203,8 @@ def _run(cluster: Cluster, plan: Plan, flags: dict[str, Any]) -> None:
             f"an import was cut off: {'; '.join(others.values())}. Run its command again, or "
             "memgraph_ha import --undo to delete what it imported, or --forget to keep that"
         )
+    if not goes_on:
+        plan.refuse_doubles(cluster)
     if not flags["yes"]:
         confirm(plan)
     constrain_keys(cluster, plan.tables)
@@ -227,6 +230,10 @@ def _run(cluster: Cluster, plan: Plan, flags: dict[str, Any]) -> None:
 def _import_rows(importer: Importer, plan: Plan) -> Report:
     try:
         return importer.run(plan.sources)
+    except Neo4jError:
+        if importer.is_empty:
+            importer.forget()
+        raise
     except (ImportStopped, FileProblem) as error:
         if importer.is_empty:
             importer.forget()

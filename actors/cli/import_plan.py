@@ -14,6 +14,7 @@ import msgspec
 from rayft.actors.cli.command_client import Failed
 from rayft.actors.transfer.batches import Source
 from rayft.actors.transfer.cluster import Database
+from rayft.actors.transfer.existing import has_first_nodes
 from rayft.actors.transfer.files import Files, find_files
 from rayft.actors.transfer.mapping.description import describe
 from rayft.actors.transfer.mapping.mapped_table import MappedTable
@@ -51,6 +52,15 @@ class Plan:
         mappings = [table.mapping for table in self.tables]
         parts = (mappings, self.options.delimiter, self.options.encoding, self.append)
         return msgspec.json.encode(parts, order="deterministic").decode()
+
+    def refuse_doubles(self, database: Database) -> None:
+        """Raise ``Failed`` if files of a whole graph seem to have been imported before."""
+        exports: list[Source] = [*self.files.graphs, *(t for t in self.tables if t.is_export)]
+        if not self.append and any(has_first_nodes(database, source) for source in exports):
+            raise Failed(
+                "nothing was imported: the graph has the first nodes of these files already, and "
+                "the files have no keys to find them by. --append imports them once more"
+            )
 
     def save(self, path: Path) -> None:
         pairs = [(mapped.table, mapped.mapping) for mapped in self.tables]

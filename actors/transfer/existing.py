@@ -15,7 +15,15 @@ from typing import Any, Final
 
 import numpy as np
 
-from rayft.actors.transfer.batches import KEY_SEPARATOR, Batch, Identity, Keys, Matching, id_text
+from rayft.actors.transfer.batches import (
+    KEY_SEPARATOR,
+    Batch,
+    Identity,
+    Keys,
+    Matching,
+    Source,
+    id_text,
+)
 from rayft.actors.transfer.cluster import Database
 from rayft.actors.transfer.id_table import NOWHERE
 from rayft.actors.transfer.typed_lists import list_text
@@ -23,10 +31,11 @@ from rayft.actors.transfer.typed_text import DEFAULT_READING, parse_scalar, type
 from rayft.graph.cypher.literals import quoted_name
 from rayft.graph.values.vector import IntArray
 
-__all__ = ["SEVERAL", "Existing", "Matches"]
+__all__ = ["SEVERAL", "Existing", "Matches", "has_first_nodes"]
 
 SEVERAL: Final = -2  # instead of an id: more than one node has the key
 _IDS_A_QUERY: Final = 50_000
+_FIRST_NODES: Final = 5
 
 _BETWEEN: Final = """
 UNWIND $ids AS i MATCH (a)-[r:{type}]->(b) WHERE id({end}) = i AND id(r) <= $last {condition}
@@ -143,6 +152,26 @@ class Existing:
                 found.ids[row] = likes[0]
             elif batch.single and pair[own] in at_node:
                 found.stale[row] = at_node.pop(pair[own])
+
+
+def has_first_nodes(database: Database, source: Source) -> bool:
+    """Whether the graph has nodes that equal the first ones of a source."""
+    batch = next(source.nodes(), None)
+    if batch is None:
+        return False
+    batch = batch.take(np.arange(min(len(batch), _FIRST_NODES)))
+    found = []
+    for kind, row in zip(batch.kinds.tolist(), _rows(batch), strict=True):
+        plain = {name: value for name, value in row.items() if type(value) in (int, str)}
+        if plain:
+            labels = "".join(f":{quoted_name(label)}" for label in batch.names[kind])
+            equal = " AND ".join(f"x.{quoted_name(name)} = $v[{n}]" for n, name in enumerate(plain))
+            query = f"MATCH (x{labels}) WHERE {equal} RETURN properties(x) LIMIT 100"
+            likes = database.run(query, {"v": list(plain.values())})
+            found.append(_fingerprint(row) in (_fingerprint(like) for (like,) in likes))
+            if not found[-1]:
+                break
+    return bool(found) and all(found)
 
 
 def _node(label: str) -> str:

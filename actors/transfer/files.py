@@ -89,7 +89,8 @@ class Files:
             self.graphs.append(GraphMLSource(path))
         else:
             file = TextFile(path, options.encoding)
-            if not is_graph_record(first_object(file)) and path.stat().st_size:
+            is_empty_export = _form(path) == ".jsonl" and not path.stat().st_size
+            if not (is_graph_record(first_object(file)) or is_empty_export):
                 return json_tables(file)
             self.graphs.append(JsonLinesSource(file))
         return []

@@ -72,7 +72,7 @@ class Draft:
                 rank = 4 if names.words(name) in _KEY_NAMES and not other else None
             elif not names.stem(name):
                 rank = 0 if names.words(name) in (("id",), ("pk",)) else 2
-            elif own == 3 or (own == 1 and other <= 1):
+            elif own == 3 or (own == 1 and other <= 1 and place == 0):
                 rank = 1
             else:
                 rank = 3 if place == 0 and not other and not names.is_role(name) else None
@@ -80,12 +80,26 @@ class Draft:
                 ranked.append((rank, place, name))
         return [name for _, _, name in sorted(ranked)]
 
-    def _claim(self, column: str) -> tuple[bool, int, int]:
+    def natural_key(self, others: list[Draft]) -> str:
+        """The first column of a table without a key, if other tables may refer to it."""
+        first = "".join(self.plain_columns[:1])
+        if self.key or self.key_is_given or first not in self.id_columns:
+            return ""
+        is_foreign = any(
+            names.likeness(first, other.subject) > 1 or other._claim(first) > self._claim(first)
+            for other in others
+        )
+        is_text = not all(map(str.isdigit, self.profile.samples[first]))
+        is_unique = self.profile.distinct_share(first) == 1
+        return first if is_text and is_unique and not is_foreign else ""
+
+    def _claim(self, column: str) -> tuple[bool, int, int, int]:
         """Of the tables that have a column such as ``sku``, its owner has the greatest claim."""
         header = [names.words(name) for name in self.profile.table.header]
         if names.words(column) not in header:
-            return False, 0, 0
-        return True, -len(self.subject), -header.index(names.words(column))
+            return False, 0, 0, 0
+        place = header.index(names.words(column))
+        return True, -len(self.subject), -place, self.profile.table.row_count
 
     def mapping(self) -> TableMapping:
         profile = self.profile
@@ -104,7 +118,7 @@ class Draft:
             is_empty = name in profile.unnamed and not profile.samples[name]
             if column.role not in ("", "ID") or name == self.type_column or is_empty:
                 columns[name] = replace(column, name="")
-        common = TableMapping(key=self.key, columns=columns, skip_totals=profile.has_totals)
+        common = TableMapping(key=self.key, columns=columns, skip_footer=profile.has_footer)
         if not is_relationship:
             return replace(
                 common,

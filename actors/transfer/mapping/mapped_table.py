@@ -19,7 +19,7 @@ from rayft.actors.transfer.tables.table import Table
 from rayft.actors.transfer.typed_text import split_list
 from rayft.graph.values.vector import IntArray, Vector
 
-__all__ = ["MappedTable", "is_total"]
+__all__ = ["MappedTable", "ends_in_footer"]
 
 _SHOWN_CHARS: Final = 240
 _TOTAL: Final = re.compile(r"(grand )?totals?:?|sum:?|summe:?|gesamt(summe)?:?", re.IGNORECASE)
@@ -37,9 +37,11 @@ class MappedTable:
         self.table = table
         self.mapping = mapping
         # The ids of an export mean nothing in another graph, and like nodes there are others.
-        is_export = mapping.space is not None and not mapping.key_properties and not mapping.ends
+        self.is_export = (
+            mapping.space is not None and not mapping.key_properties and not mapping.ends
+        )
         self._matching = Matching.UPDATE
-        if (append and not mapping.key) or is_export:
+        if (append and not mapping.key) or self.is_export:
             self._matching = Matching.NEVER
 
     def nodes(self) -> Iterator[Batch]:
@@ -114,7 +116,7 @@ class MappedTable:
     def _rows(self, filled: Sequence[str] = ()) -> Iterator[_Rows]:
         """All rows that have values in the columns ``filled``."""
         for block in self.table.blocks():
-            if self.mapping.skip_totals and len(block.lines) and is_total(block, -1):
+            if self.mapping.skip_footer and ends_in_footer(block):
                 block = take_records(block, [True] * (len(block.lines) - 1) + [False])
             rows = _Rows(self.table, self.mapping, block)
             columns = [rows.cells(name) for name in filled]
@@ -125,11 +127,17 @@ class MappedTable:
             yield rows
 
 
-def is_total(block: Block, row: int) -> bool:
-    """Whether a row begins with a word such as "Total", and has no other words."""
-    cells = [str(column[row]).strip() for column in block.columns if column[row] is not None]
+def ends_in_footer(block: Block) -> bool:
+    """Whether the last row has totals, or only a remark below a column of numbers."""
+    if len(block.lines) < 2:
+        return False
+    cells = [str(column[-1]).strip() for column in block.columns if column[-1] is not None]
     words = [cell for cell in cells if any(map(str.isalpha, cell))]
-    return len(cells) > 1 and words == cells[:1] and bool(_TOTAL.fullmatch(cells[0]))
+    if len(cells) > 1:
+        return words == cells[:1] and bool(_TOTAL.fullmatch(cells[0]))
+    *above, last = map(str, block.columns[0])
+    is_remark = cells == [last] and not re.fullmatch(r"[\w-]+", last)
+    return is_remark and len(block.columns) > 1 and all(map(str.isdigit, above))
 
 
 class _Rows:

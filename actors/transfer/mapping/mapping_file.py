@@ -66,7 +66,7 @@ class _Entry(_Strict):
     references: tuple[_Reference, ...] = ()
     label_columns: tuple[str, ...] = ()
     type_column: str = ""
-    skip_totals: bool = False
+    skip_footer: bool = False
     keep_blanks: bool = False
     columns: dict[str, str | _Column] = {}
 

@@ -48,7 +48,7 @@ class TableMapping:
     references: tuple[Reference, ...] = ()  # foreign keys of nodes
     label_columns: tuple[str, ...] = ()
     type_column: str = ""
-    skip_totals: bool = False  # whether a last row of totals is left out
+    skip_footer: bool = False  # whether a last row with totals or a remark is left out
     # A column that is not listed is a property with its own name and values, unless it is an end
     # or holds labels or types. A ``Column`` without a name is no property.
     columns: Mapping[str, Column] = field(default_factory=dict)

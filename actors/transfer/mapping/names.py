@@ -14,8 +14,9 @@ from typing import Final
 __all__ = [
     "Words",
     "edge_columns",
+    "fills_role",
     "is_id_like",
-    "is_person",
+    "is_pointer",
     "is_role",
     "label_of",
     "likeness",
@@ -39,13 +40,15 @@ _PREPOSITIONS: Final = _set("by to via of in at from for with")
 _TABLE_PREFIXES: Final = _set("tbl tb t dim fact stg")
 _PEOPLE: Final = _set(
     "person user employee staff member customer client author account contact agent student "
-    "teacher worker player rep mitarbeiter"
+    "teacher professor instructor worker player rep mitarbeiter"
 )
 _UPWARD: Final = _set("manager mgr boss supervisor report mentor superior vorgesetzter")
-_ROLES: Final = _UPWARD | _set(
-    "owner author assignee assigned creator created updated modified approved approver reviewer "
-    "reporter rep salesperson sender recipient receiver buyer seller friend follower followee "
-    "followed following referrer referred lead head spouse"
+_STAFF_ROLES: Final = _UPWARD | _set(
+    "rep salesperson sold handled approved approver head lead advisor adviser instructor"
+)
+_ROLES: Final = _STAFF_ROLES | _set(
+    "owner author assignee assigned creator reviewer reporter sender recipient receiver buyer "
+    "seller friend follower followee followed following referrer referred spouse"
 )
 _ENDS: Final = (
     ("source", "target"),
@@ -69,7 +72,9 @@ def words(name: str) -> Words:
     import inflection  # only proposals need it
 
     found = _spelled(name)
-    return tuple(w if len(w) < 4 or w == "data" else inflection.singularize(w) for w in found)
+    return tuple(
+        w if len(w) < 4 or w in ("data", "media") else inflection.singularize(w) for w in found
+    )
 
 
 def subjects(names: Sequence[str]) -> list[Words]:
@@ -95,7 +100,11 @@ def stem(column: str) -> Words:
     if len(parts) > 1 and len(parts[0]) == 1:  # c_custkey
         del parts[0]
     kept = [word for word in parts if word not in _ID_WORDS]
-    if kept and kept == parts and (fused := re.fullmatch(r"(.{3,}?)(id|key|nr|nummer)", kept[-1])):
+    if (
+        kept
+        and kept == parts
+        and (fused := re.fullmatch(r"(.{3,}?)(id|key|nr|num[bm]er)", kept[-1]))
+    ):
         kept[-1] = fused[1]
     return tuple(kept)
 
@@ -105,14 +114,22 @@ def is_id_like(column: str) -> bool:
     parts = [word for word in words(column) if not word.isdigit()]
     if not parts:
         return False
-    is_fused = re.fullmatch(r".{4,}(id|key|nr|nummer)", parts[-1]) is not None
+    is_fused = re.fullmatch(r".{4,}(id|key|nr|num[bm]er)", parts[-1]) is not None
     return parts[-1] in _ID_WORDS or parts[0] in ("id", "fk", "pk") or is_fused
+
+
+def is_pointer(column: str) -> bool:
+    """Whether the name says that the column points at something. A code or a number may not."""
+    parts = words(column)
+    has_word = bool({*parts[:1], *parts[-1:]} & {"id", "key", "fk", "ref", "uuid", "guid"})
+    is_fused = is_id_like(column) and parts[-1].endswith(("id", "key"))
+    return has_word or is_fused or (len(parts) > 1 and parts[-1] in ("via", "to", "by"))
 
 
 def likeness(column: str, subject: Words) -> int:
     """How clearly a column names a subject: 3 by its name, 2 after other words, 1 in short."""
     parts = stem(column)
-    while parts and parts[-1] in _PREPOSITIONS:
+    if parts[-1:] == ("via",):
         parts = parts[:-1]
     if not parts:
         return 0
@@ -123,13 +140,13 @@ def likeness(column: str, subject: Words) -> int:
         return 2
     last = parts[-1]
     is_short = len(last) > 2 and re.match(".*".join(map(re.escape, last)), other) is not None
+    # A line_id may mean a product line; a line_no counts.
+    is_ending = parts == subject[-len(parts) :] and (is_pointer(column) or not is_id_like(column))
     is_initials = len(subject) > 1 and own == "".join(word[0] for word in subject)
-    return int(
-        parts == subject[-len(parts) :] or is_initials or (is_short and last[:2] == other[:2])
-    )
+    return int(is_ending or is_initials or (is_short and last[:2] == other[:2]))
 
 
-def is_person(subject: Words) -> bool:
+def _is_person(subject: Words) -> bool:
     return subject[-1] in _PEOPLE
 
 
@@ -138,10 +155,16 @@ def is_role(column: str) -> bool:
     return bool(_ROLES & set(stem(column))) or stem(column)[-1:] == ("by",)
 
 
+def fills_role(column: str, subject: Words) -> bool:
+    """Whether a table has people who can have this role: a sales rep is no customer."""
+    is_served = subject[-1] in ("customer", "client", "student")
+    return _is_person(subject) and not (is_served and _STAFF_ROLES & set(stem(column)))
+
+
 def points_upward(column: str, subject: Words) -> bool:
     """Whether the column names a row above this one in its own table: a parent or a manager."""
     parts = set(stem(column))
-    return bool(parts & {"parent", "reply"} or (parts & _UPWARD and is_person(subject)))
+    return bool(parts & {"parent", "reply"} or (parts & _UPWARD and _is_person(subject)))
 
 
 def edge_columns(header: Sequence[str]) -> tuple[str, str] | None:

@@ -6,6 +6,7 @@ the headers of ``neo4j-admin`` has said all that, and is not read for it.
 
 from __future__ import annotations
 
+import re
 from collections.abc import Iterator, Sequence
 from dataclasses import replace
 from functools import cached_property
@@ -15,7 +16,7 @@ import numpy as np
 
 from rayft.actors.transfer.batches import id_text
 from rayft.actors.transfer.entities import FileProblem
-from rayft.actors.transfer.mapping.mapped_table import is_total
+from rayft.actors.transfer.mapping.mapped_table import ends_in_footer
 from rayft.actors.transfer.mapping.options import NODES, NamedTable, Options, column_in
 from rayft.actors.transfer.tables.csv_blocks import Block, joined, take_records
 from rayft.actors.transfer.tables.csv_columns import NATIVE, Column, parse_header
@@ -38,7 +39,7 @@ class Profile:
         self.notes = list(table.notes)
         self.open: dict[str, Guessed] = {}  # columns that can be read in two ways
         self.unstorable: dict[str, str] = {}  # columns that no property can hold, and why
-        self.has_totals = False
+        self.has_footer = False
         self.unnamed = [n for n, c in zip(table.header, table.raw_header, strict=True) if not c]
         self.samples: dict[str, list[str]] = {name: [] for name in table.header}
         self.is_whole = True  # whether the hashes are those of all rows
@@ -122,7 +123,7 @@ class Profile:
                 self.notes.append(guessed.note)
 
     def _blocks(self) -> Iterator[Block]:
-        """The blocks, without a last row of totals."""
+        """The blocks, without a footer."""
         last = None
         for block in self.table.blocks():
             if last is not None:
@@ -133,9 +134,9 @@ class Profile:
         if last is None:
             return
         count = len(last.lines)
-        if self.table.is_typed_in and not self.is_neo4j and count > 1 and is_total(last, -1):
-            self.has_totals = True
-            self.notes.append(f"line {last.lines[-1]} has totals, and is left out")
+        if self.table.is_typed_in and not self.is_neo4j and ends_in_footer(last):
+            self.has_footer = True
+            self.notes.append(f"line {last.lines[-1]} has totals or a remark, and is left out")
             last = take_records(last, [True] * (count - 1) + [False])
         yield last
 
@@ -148,9 +149,9 @@ class Profile:
             for cells in block.columns
             if all(str(cell).strip()[:1].isdigit() for cell in cells[1:50])
         ]
-        worded = [c for c in firsts if c is not None and not any(map(str.isdigit, str(c)))]
-        worded = [cell for cell in worded if cell not in NULL_MARKS | {*self._options.null}]
-        if worded and len(worded) + firsts.count(None) == len(firsts) > 1:
+        texts = [str(cell).strip() for cell in firsts if cell is not None]
+        worded = [text for text in texts if text not in NULL_MARKS | {*self._options.null}]
+        if worded and len(firsts) > 1 and not any(re.match(r"\W?\d", text) for text in worded):
             raise FileProblem(
                 f"{self.table.origin}:{block.lines[0]}: this row has {worded[0]!r} above numbers, "
                 "as a second header or a row of units would. Leave one row of names above the data"

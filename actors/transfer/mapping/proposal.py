@@ -144,6 +144,9 @@ class _Proposer:
         answers = tuple(Choice(meaning, tuple(flags)) for meaning, flags in choices.items())
         self._proposal.questions.append(Question(f"{draft.profile.table.origin}: {text}", answers))
 
+    def _others(self, draft: Draft) -> list[Draft]:
+        return [other for other in self._drafts if other.subject != draft.subject]
+
     def _flagged(self, draft: Draft, texts: Sequence[str]) -> dict[str, str]:
         """The columns of a table that flags name, each with what follows its equals sign."""
         pairs = (text.partition("=") for text in texts)
@@ -192,7 +195,7 @@ class _Proposer:
             draft.key_is_given = bool(draft.key) or profile.is_neo4j
         if draft.key_is_given:
             return
-        ids = draft.own_ids([other for other in self._drafts if other.subject != draft.subject])
+        ids = draft.own_ids(self._others(draft))
         unique = [name for name in ids if profile.distinct_share(name) == 1]
         clear = [n for n in ids[:1] if not names.stem(n) or names.likeness(n, draft.subject) == 3]
         if unique and (not clear or unique[0] == clear[0] or profile.distinct_share(*clear) < 0.5):
@@ -251,8 +254,9 @@ class _Proposer:
                 unique = [n for n in unique if not all(map(str.isdigit, profile.samples[n]))]
             else:
                 unique = [n for n in unique if n == others[0] or not names.is_id_like(n)]
+            natural = draft.natural_key(self._others(draft))
             for name in dict.fromkeys([*draft.key[: len(draft.key) == 1], *unique]):
-                is_key = draft.key == (name,)
+                is_key = draft.key == (name,) or name == natural
                 space, stored = draft.space if is_key else None, profile.columns[name].name
                 new = Target(label, stored, draft.subject, (), space, is_key)
                 old = found.get((label, stored, space), new)
@@ -296,8 +300,9 @@ class _Proposer:
             return
         declared = self._declared_references(draft, flagged)
         has_declarations = any(other.profile.table.foreign_keys for other in self._drafts)
+        natural = draft.natural_key(self._others(draft))
         for column in draft.id_columns:
-            is_key = draft.key == (column,)
+            is_key = draft.key == (column,) or column == natural
             if column in flagged or column in declared or (is_key and not names.stem(column)):
                 continue
             evidence = self._evidence(draft, column)
@@ -315,6 +320,10 @@ class _Proposer:
                     draft.references[column] = replace(reference, create=self._options.create_nodes)
             elif verdict.candidates:
                 self._ask_for_target(draft, column, verdict.candidates, "reference")
+            elif names.is_pointer(column) and not is_key and len(self._drafts) > 1:
+                draft.profile.notes.append(
+                    f"{column!r} fits no key, and stays a property; --reference says otherwise"
+                )
         order = {name: place for place, name in enumerate(table.header)}
         draft.references = dict(sorted(draft.references.items(), key=lambda item: order[item[0]]))
 
@@ -455,24 +464,21 @@ class _Proposer:
                 is_dated = any("date" in column.type for column in profile.columns.values())
                 if not own_key and not draft.key_is_given:  # events may recur in a later file
                     draft.key = ends if profile.distinct_share(*ends) == 1 and not is_dated else ()
-        elif not (draft.key or draft.key_is_given or is_referred_to) and len(references) < 2:
+        elif not (draft.key or draft.key_is_given or is_referred_to or references):
             self._ask_for_kind(draft)
 
     def _ask_for_kind(self, draft: Draft) -> None:
-        """Ask about a table without a key whose first columns may be the ends of relationships."""
-        profile, table = draft.profile, draft.profile.table.name
-        columns = draft.id_columns
-        pair = names.edge_columns(columns) or tuple(draft.plain_columns[:2])
-        if len(pair) < 2 or not set(pair) <= set(columns):
-            return
-        overlap = np.isin(profile.values(pair[0]), profile.values(pair[1])).any()
-        are_ids = all(map(names.is_id_like, pair))
-        is_described = "name" in names.words(pair[0]) and not overlap
-        if not is_described and (overlap or are_ids or len(draft.plain_columns) == 2):
-            ends = [("from", f"{table}.{pair[0]}"), ("to", f"{table}.{pair[1]}")]
-            choices = {
-                "nodes": [("kind", f"{table}={NODES}")],
-                f"relationships from {pair[0]} to {pair[1]}": ends,
-                "leave the table out": [("kind", f"{table}=skip")],
-            }
+        """Ask about a table that is tied to no other and may be an edge list or a cover."""
+        profile, table = draft.profile, draft.profile.table
+        choices = {"nodes": [("kind", f"{table.name}={NODES}")]}
+        pair = names.edge_columns(draft.id_columns) or tuple(draft.plain_columns[:2])
+        if len(pair) == 2 and set(pair) <= set(draft.id_columns):
+            overlap = np.isin(profile.values(pair[0]), profile.values(pair[1])).any()
+            is_bare = len(draft.plain_columns) == 2 and profile.distinct_share(pair[0]) < 1
+            if overlap or is_bare or all(map(names.is_id_like, pair)):
+                ends = [("from", f"{table.name}.{pair[0]}"), ("to", f"{table.name}.{pair[1]}")]
+                choices[f"relationships from {pair[0]} to {pair[1]}"] = ends
+        siblings = sum(other.profile.table.paths == table.paths for other in self._drafts)
+        if len(choices) > 1 or (table.is_typed_in and siblings > 1):
+            choices["leave the table out"] = [("kind", f"{table.name}=skip")]
             self._ask(draft, "what are its rows?", choices)

@@ -41,6 +41,11 @@ class Target:
         label, key = (self.label, (self.property,)) if self.label and self.property else ("", ())
         return Reference((column,), label, key, self.space, kind)
 
+    def has_long_values(self) -> bool:
+        """Whether the ids do not count from 1, so that amounts are hardly among them by chance."""
+        samples = [text for profile, name in self.columns for text in profile.samples[name]]
+        return bool(samples) and all(len(text) > 3 for text in samples)
+
     def __str__(self) -> str:
         return f"{self.label}.{self.property}"
 
@@ -153,7 +158,7 @@ def judge_foreign_key(evidence: Evidence, targets: Sequence[Target]) -> Verdict:
     name, column = evidence.name, (evidence.profile, evidence.column)
     targets = [target for target in targets if column not in target.columns]
     upward, role = names.points_upward(name, evidence.subject), names.is_role(name)
-    has_ids = names.is_id_like(name) or names.words(name)[-1:] in (("via",), ("to",), ("by",))
+    has_ids = names.is_id_like(name) or names.is_pointer(name)
     if not len(evidence.values):
         return Verdict()
     for level in (3, 2, 1):
@@ -170,25 +175,26 @@ def judge_foreign_key(evidence: Evidence, targets: Sequence[Target]) -> Verdict:
             if len(keys) == 1 and not all(profile.is_whole for profile, _ in keys[0].columns):
                 return Verdict(keys[0])
             return Verdict(candidates=tuple(fitting or keys))
-    keys = [t for t in targets if t.is_key or ((upward or role) and evidence.is_distinctive)]
-    samples = evidence.profile.samples[evidence.column]
-    are_large = all(len(text) > 3 for text in samples) and len(samples) > 2
-    if not (has_ids or upward or role or evidence.is_distinctive or are_large):
-        return Verdict()
-    fitting = _best([t for t in keys if evidence.share(t) >= (0.5 if has_ids else 0.8)], evidence)
+    return _judge_by_values(evidence, targets)
+
+
+def _judge_by_values(evidence: Evidence, targets: Sequence[Target]) -> Verdict:
+    """The verdict on a column whose name means no table."""
+    name = evidence.name
+    upward, pointer = names.points_upward(name, evidence.subject), names.is_pointer(name)
+    role = upward or names.is_role(name)
+    keys = [target for target in targets if target.is_key or (role and evidence.is_distinctive)]
+    if not (pointer or role or evidence.is_distinctive):
+        keys = [target for target in keys if target.has_long_values()]
+    fitting = _best([t for t in keys if evidence.share(t) >= (0.5 if pointer else 0.8)], evidence)
     own = [target for target in keys if evidence.is_own(target) and evidence.share(target) >= 0.5]
-    people = [target for target in fitting if names.is_person(target.subject)]
-    staff = [target for target in people if target.subject[-1] not in ("customer", "client")]
+    people = [target for target in fitting if names.fills_role(name, target.subject)]
     if upward and own:
         return Verdict(own[0])
     if role and len(people) == 1:
         return Verdict(people[0])
-    if len(staff) == 1 and {"rep", "salesperson", "manager"} & set(names.stem(name)):
-        return Verdict(staff[0])
     if len(fitting) == 1 and evidence.is_distinctive:
         return Verdict(fitting[0])
-    if not (upward or role):  # by chance, a table's own small ids are among those of another column
-        fitting = [t for t in fitting if not evidence.is_own(t) or len(fitting) > 1 or has_ids]
     return Verdict(candidates=tuple(fitting))
 
 
@@ -200,8 +206,9 @@ def judge_end(evidence: Evidence, targets: Sequence[Target]) -> Verdict:
         return Verdict(named[0])
     fitting = _best([target for target in keys if evidence.share(target) > 0], evidence)
     fitting = fitting or _best([t for t in targets if evidence.share(t) >= 0.5], evidence)
+    is_role = names.is_role(evidence.name)
     imported = [t for t in fitting if t.columns and evidence.share(t) == 1]
-    people = [t for t in fitting if names.is_role(evidence.name) and names.is_person(t.subject)]
+    people = [t for t in fitting if is_role and names.fills_role(evidence.name, t.subject)]
     for some in (fitting, people, imported):
         if len(some) == 1:
             return Verdict(some[0])

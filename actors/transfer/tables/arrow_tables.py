@@ -59,6 +59,8 @@ class ParquetTable(Table):
             )
         ]
         super().__init__(table_name(path), str(path), self._names, count, [path])
+        if len(self._names) < len(fields):
+            self.notes.append("the row numbers of pandas were left out; name the index to keep it")
 
     def blocks(self) -> Iterator[Block]:
         try:

@@ -34,11 +34,14 @@ _MONTH: Final = r"(?:0?[1-9]|1[0-2])"
 _CLOCK: Final = r"[T ]\d\d?:\d\d(?::\d\d(?:\.\d+)?)?"
 _MONTH_NAME: Final = f"(?i:{'|'.join(MONTH_NAMES)})"
 _BLANKS: Final = " \u00a0\u202f'\u2019"  # between thousands
+_UNBROKEN: Final = rf"[1-9]\d{{0,2}}(?:[{_BLANKS[1:]}]\d{{3}}){{1,4}}"
+_AMOUNT: Final = re.compile(r"[$€£¥] ?-?[\d.,]+|-?[\d.,]+ ?(?:[$€£¥%]|[A-Z]{3}|[kcm]?[gml])")
+_DATE_NAME: Final = re.compile(r"date|born|birth|datum", re.IGNORECASE)
 
 
 def _decimal(point: str, comma: str) -> str:
-    # Groups with blanks need a fraction: without one, they may be a telephone number.
-    spaced = rf"[1-9]\d{{0,2}}(?:[{_BLANKS}]\d{{3}})+(?={point})"
+    # Groups with plain blanks need a fraction: without one, they may be a telephone number.
+    spaced = rf"[1-9]\d{{0,2}}(?:[{_BLANKS}]\d{{3}})+(?={point})|{_UNBROKEN}"
     whole = rf"(?:0|[1-9]\d{{0,17}}|[1-9]\d{{0,2}}(?:{comma}\d{{3}})+|{spaced}|(?={point}\d))"
     return rf"[-\u2212]?(?:{whole}(?:{point}\d+)?(?:[eE][+-]?\d+)?|inf|Infinity)"
 
@@ -46,7 +49,7 @@ def _decimal(point: str, comma: str) -> str:
 # (type, how it is written): what all cells look like. The first form that fits is taken.
 Form = tuple[str, str]
 _FORMS: Final[dict[Form, str]] = {
-    ("long", ""): r"[-\u2212]?(?:0|[1-9]\d{0,17}|[1-8]\d{18})",
+    ("long", ""): rf"[-\u2212]?(?:0|[1-9]\d{{0,17}}|[1-8]\d{{18}}|{_UNBROKEN})",
     ("long", "."): r"-?(?:0|[1-9]\d{0,17}|[1-9]\d{0,2}(?:,\d{3}){1,4})",
     ("long", ","): r"-?(?:0|[1-9]\d{0,17}|[1-9]\d{0,2}(?:\.\d{3}){1,4})",
     ("double", "."): _decimal(r"\.", ","),
@@ -62,6 +65,7 @@ _FORMS: Final[dict[Form, str]] = {
 }
 _PATTERNS: Final = {form: re.compile(text, re.ASCII) for form, text in _FORMS.items()}
 _NUMBERS: Final = frozenset({int, float, Decimal})
+_SEPARATED: Final = re.compile(r"\d[.,/-]\d")
 _SAMPLE: Final = 1_000
 _DECIMALS: Final = frozenset(".,")
 _ORDERS: Final = frozenset({"dmy", "mdy"})
@@ -91,7 +95,8 @@ class TypeGuess:
         self._marks: set[str] = set()
         self._natives: set[type] = set()
         self._seen = 0  # cells of text
-        self._separated = ""  # the first cell that is more than digits
+        self._separated = ""  # the first cell with a separator between digits
+        self._first: Any = None  # the first cell that has a value
         # Of the first cells: how many have each form, and the first one that has not.
         self._fitting = dict.fromkeys(self._forms, 0)
         self._misfits: dict[Form, tuple[int, str]] = {}
@@ -99,6 +104,8 @@ class TypeGuess:
 
     def see(self, lines: IntArray, cells: Sequence[Any]) -> None:
         """Look at some cells."""
+        if self._first is None:
+            self._first = next((cell for cell in cells if cell is not None), None)
         if self._table.is_text:
             texts = dict.fromkeys(cells)
             texts.pop(None, None)
@@ -125,7 +132,7 @@ class TypeGuess:
                 self._forms.remove(form)
                 self._misfits[form] = (lines.item(cells.index(cell)), cell)
         if self._forms and not self._separated:
-            self._separated = next((c for c in texts if not c.lstrip("-").isdigit()), "")
+            self._separated = next(filter(_SEPARATED.search, texts), "")
 
     def _see_natives(self, lines: IntArray, cells: Sequence[Any]) -> None:
         kinds = set(map(type, cells))
@@ -155,7 +162,9 @@ class TypeGuess:
         elif ways and not way:
             if len(settled & ways) == 1:
                 (way,) = settled & ways
-            elif "." in self._separated and not self._table.decimal_is_unknown:
+            elif not self._separated or (
+                "." in self._separated and not self._table.decimal_is_unknown
+            ):
                 way = "."
             else:
                 text = replace(column, type=self._text_type)
@@ -174,7 +183,7 @@ class TypeGuess:
 
     @property
     def _text_type(self) -> str:
-        return "string" if self._table.is_text else NATIVE
+        return "string" if self._table.is_text or (self._seen and not self._natives) else NATIVE
 
     def _type(self, of_texts: str) -> str:
         """The type that text and other cells have together; empty if they stay as they are."""
@@ -201,6 +210,10 @@ class TypeGuess:
             if 2 * self._fitting[form] >= min(self._seen, _SAMPLE) and form in self._misfits:
                 line, cell = self._misfits[form]
                 return f"{name!r} stays text, because line {line} has {cell[:40]!r} there"
+            if _AMOUNT.fullmatch(str(self._first)):
+                return f"{name!r} stays text, because its numbers have a unit: {self._first}"
+        if column.type == "long" and _DATE_NAME.search(name) and len(str(self._first)) == 5:
+            return f"{name!r} stays a number; if {self._first} is a day, format it as a date"
         if self._given_nulls is not None:
             return ""
         if kept := self._marks - nulls - {""} if self._table.is_typed_in else None:

@@ -57,6 +57,38 @@ def test_eight_tables_by_one_command_and_again(command: Command) -> None:
     assert len(command.graph.run("SHOW CONSTRAINTS", {})) == 7
 
 
+@pytest.mark.parametrize(
+    ("header", "shape"),
+    [
+        ("id,fk_film,created_by", {"Note HAS_FILM Film", "Note CREATED_BY Person"}),
+        ("NoteID,FILMID,Parent Note", {"Note HAS_FILM Film", "Note HAS_PARENT_NOTE Note"}),
+        ("n_notekey,n_filmkey,stars", {"Note HAS_FILM Film"}),
+        ("id,line_no,status_code", set()),
+    ],
+)
+def test_names_decide_what_small_numbers_are(
+    command: Command, header: str, shape: set[str]
+) -> None:
+    command.write({**CINEMA, "c/notes.csv": f"{header},text\n1,1,1,a\n2,2,1,b\n3,1,2,c\n"})
+    command("c")
+    assert command.shape().keys() == {"Person SAW Film", *shape}
+
+
+def test_text_refers_to_a_key_by_its_values(command: Command) -> None:
+    airports = "faa,name\nJFK,Kennedy\nLAX,Los Angeles\n"
+    command.write({"f/airports.csv": airports, "f/routes.csv": "origin,dest\nJFK,LAX\nJFK,JFK\n"})
+    command("f")
+    assert command.relationships() == ["Kennedy ROUTES Kennedy", "Kennedy ROUTES Los Angeles"]
+
+
+def test_an_older_server_is_named(command: Command, monkeypatch: pytest.MonkeyPatch) -> None:
+    monkeypatch.setattr("rayft.actors.transfer.importer.MERGE_ROWS", "rayft.import.unknown")
+    command.write(CINEMA)
+    command("c")
+    command("c", status=1)
+    assert "an older version" in command.said and len(command.nodes()) == 4
+
+
 def test_changed_rows_update_the_graph(command: Command) -> None:
     command.write(SHOP)
     command("shop")

@@ -44,6 +44,8 @@ def test_a_column_flag_leaves_the_other_types(command: Command) -> None:
         ("h,x\n1,12/24/2024 8:30\n", "", [DateTime(2024, 12, 24, 8, 30)]),
         ("h,x\n1,12345678901234567890123\n", "", ["12345678901234567890123"]),
         ("h,x\n1,1234567890123456789\n", "", [1234567890123456789]),
+        ("h;x\n1;1\u00a0200\n", "", [1200]),
+        ("h,x\n1,2\n2,3\nSource: our books\n", "", [2, 3]),
         ("h,x\n1,2\n2,3\nTotal,5\n", "", [2, 3]),
     ],
 )
@@ -70,10 +72,18 @@ def test_what_can_mean_two_things_stops_it(command: Command, text: str, said: st
     assert said in command.said and not command.nodes()
 
 
-def test_marks_of_missing_values_are_named(command: Command) -> None:
-    command.write({"t.csv": "id,score\n1,1.5\n2,NULL\n3,NA\n"})
+@pytest.mark.parametrize(
+    ("text", "said"),
+    [
+        ("id,score\n1,1.5\n2,NULL\n3,NA\n", "in 'score', NA and NULL is a missing value"),
+        ("id,price\n1,$5\n", "its numbers have a unit"),
+        ("id,born\n1,31391\n", "format it as a date"),
+    ],
+)
+def test_doubtful_columns_get_a_note(command: Command, text: str, said: str) -> None:
+    command.write({"t.csv": text})
     command("t.csv")
-    assert "in 'score', NA and NULL is a missing value" in command.said
+    assert said in command.said
 
 
 def test_the_types_of_arrow(command: Command) -> None:
@@ -182,6 +192,10 @@ def test_graphml_keeps_its_ids(command: Command) -> None:
     command("g.graphml")
     assert command.nodes("person") == [{"id": "Ada", "age": 9}]
     assert command.relationships() == ["Ada knows Bob"]
+    command("g.graphml", status=1)
+    assert "--append" in command.said and len(command.nodes()) == 2
+    command("g.graphml --append")
+    assert len(command.nodes()) == 4
 
 
 def test_a_file_is_what_its_bytes_say(command: Command) -> None:
