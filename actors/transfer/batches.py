@@ -145,6 +145,8 @@ class Source(Protocol):
 
 def id_text(cell: Any) -> str:
     """An id as text: ids are equal if their texts are, whatever types their files gave them."""
+    if type(cell) is int:
+        return str(cell)
     if isinstance(cell, (float, Decimal)) and math.isfinite(cell) and cell == int(cell):
         cell = int(cell)  # as pandas writes whole numbers of a column with gaps
     return cell.hex() if isinstance(cell, (bytes, bytearray)) else text_of(cell).strip()

@@ -2,7 +2,8 @@
 
 A row with a key finds what has that key. A row without one finds what has the same properties, and
 each such node or relationship is found once: two equal rows stay two. Only what the graph had when
-this run began is looked for, so an import into empty labels and types asks nothing more.
+this run began is looked for, so an import into empty labels and types asks nothing more. Answers
+come as one row of lists, because the driver is slow with many rows.
 """
 
 from __future__ import annotations
@@ -11,6 +12,7 @@ from collections import defaultdict
 from collections.abc import Hashable, Iterator, Mapping, Sequence
 from contextlib import suppress
 from dataclasses import dataclass, field
+from itertools import repeat
 from typing import Any, Final
 
 import numpy as np
@@ -39,7 +41,7 @@ _FIRST_NODES: Final = 5
 
 _BETWEEN: Final = """
 UNWIND $ids AS i MATCH (a)-[r:{type}]->(b) WHERE id({end}) = i AND id(r) <= $last {condition}
-RETURN id(r), id(a), id(b), {properties}
+RETURN collect(id(r)), collect(id(a)), collect(id(b)), {properties}
 """
 
 
@@ -97,14 +99,17 @@ class Existing:
     def _by_key(self, identity: Identity, texts: Sequence[str]) -> IntArray:
         names = [f"x.{quoted_name(name)}" for name in identity.properties]
         parts = [text.split(KEY_SEPARATOR, len(names) - 1) for text in set(texts)]
-        values = {
-            f"k{n}": [v for text in {p[n] for p in parts} for v in _values(text, kind)]
-            for n, kind in enumerate(identity.types)
-        }
-        condition = " AND ".join(f"{name} IN $k{n}" for n, name in enumerate(names))
-        query = f"MATCH {_node(identity.label)} WHERE {condition} RETURN id(x), {', '.join(names)}"
+        # Lists for several properties would be looked up in all their combinations.
+        distinct = [{part[n] for part in parts} for n in range(len(names))]
+        best = max(range(len(names)), key=lambda n: len(distinct[n]))
+        values = {"values": [v for t in distinct[best] for v in _values(t, identity.types[best])]}
+        others = "".join(f" AND {name} IS NOT NULL" for name in names if name != names[best])
+        columns = ", ".join(f"collect({name})" for name in ("id(x)", *names))
+        query = (
+            f"MATCH {_node(identity.label)} WHERE {names[best]} IN $values{others} RETURN {columns}"
+        )
         found: dict[str, int] = {}
-        for node, *key in self._database.run(query, values):
+        for node, *key in zip(*self._database.run(query, values)[0], strict=True):
             text = KEY_SEPARATOR.join(map(id_text, key))
             found[text] = SEVERAL if text in found else node
         return np.array([found.get(text, NOWHERE) for text in texts], np.int64)
@@ -131,12 +136,13 @@ class Existing:
             type=quoted_name(kind),
             end="ab"[own],
             condition=f"AND {'ba'[own]}:{quoted_name(other_label)}" if other_label else "",
-            properties="{}" if match_by == () else "properties(r)",
+            properties="collect(null)" if match_by == () else "collect(properties(r))",
         )
         parameters = {"ids": np.unique(batch.ends[own]).tolist(), "last": last}
         known: dict[Hashable, list[int]] = defaultdict(list)
         at_node: dict[int, list[int]] = defaultdict(list)
-        for relationship, *ends, properties in self._database.run(query, parameters):
+        ((*ids, maps),) = self._database.run(query, parameters)
+        for relationship, *ends, properties in zip(*ids, maps or repeat({}), strict=False):
             if match_by is not None or relationship not in self._taken:
                 known[*ends, _fingerprint(properties, match_by)].append(relationship)
                 at_node[ends[own]].append(relationship)

@@ -15,6 +15,7 @@ __all__ = [
     "Words",
     "edge_columns",
     "fills_role",
+    "is_amount",
     "is_id_like",
     "is_pointer",
     "is_role",
@@ -37,6 +38,7 @@ def _set(text: str) -> frozenset[str]:
 
 _ID_WORDS: Final = _set("id key no nr num number code ref fk pk sk uuid guid nummer #")
 _PREPOSITIONS: Final = _set("by to via of in at from for with")
+_AMOUNTS: Final = _set("count total max min avg per qty quantity amount sort display")
 _TABLE_PREFIXES: Final = _set("tbl tb t dim fact stg")
 _PEOPLE: Final = _set(
     "person user employee staff member customer client author account contact agent student "
@@ -116,6 +118,13 @@ def is_id_like(column: str) -> bool:
         return False
     is_fused = re.fullmatch(r".{4,}(id|key|nr|num[bm]er)", parts[-1]) is not None
     return parts[-1] in _ID_WORDS or parts[0] in ("id", "fk", "pk") or is_fused
+
+
+def is_amount(column: str) -> bool:
+    """Whether the name says that the column counts or ranks: ``orders``, ``sort_order``."""
+    parts = words(column)
+    is_plural = parts[-1:] != _spelled(column)[-1:]
+    return not is_pointer(column) and (is_plural or bool(_AMOUNTS & set(parts)))
 
 
 def is_pointer(column: str) -> bool:

@@ -97,6 +97,25 @@ def _check_flags(tables: Sequence[Table], options: Options) -> None:
             )
 
 
+def _kinds(table: Table, ends: Sequence[str]) -> dict[str, list[tuple[str, str]]]:
+    """What a table's rows can be, each with the flags that say so."""
+    choices = {"nodes": [("kind", f"{table.name}={NODES}")]}
+    if ends:
+        flags = [("from", f"{table.name}.{ends[0]}"), ("to", f"{table.name}.{ends[1]}")]
+        choices[f"relationships from {ends[0]} to {ends[1]}"] = flags
+    return choices | {"leave the table out": [("kind", f"{table.name}=skip")]}
+
+
+def _subjects(tables: Sequence[Table]) -> list[names.Words]:
+    """``orders_2023`` and ``orders_2024`` are about one thing if they have the same columns."""
+    pairs = list(zip(tables, names.subjects([table.name for table in tables]), strict=True))
+    found = []
+    for table, subject in pairs:
+        is_alike = all({*t.header} == {*table.header} for t, other in pairs if other == subject)
+        found.append(subject if is_alike else names.words(table.name) or subject)
+    return found
+
+
 class _Proposer:
     def __init__(
         self, tables: Sequence[NamedTable], options: Options, graph: GraphKeys, has_graphs: bool
@@ -105,7 +124,7 @@ class _Proposer:
         self._graph = graph
         self._has_graph_files = has_graphs
         self._proposal = Proposal()
-        subjects = names.subjects([named.table.name for named in tables])
+        subjects = _subjects([named.table for named in tables])
         self._drafts = [
             Draft(named, Profile(named, options), subject)
             for named, subject in zip(tables, subjects, strict=True)
@@ -296,7 +315,7 @@ class _Proposer:
                 reference = self._named_target(column, text)
                 kind = names.reference_type(column, names.words(reference.label))
                 draft.references[column] = replace(reference, type=kind)
-        if draft.named.kind or draft.profile.is_neo4j:
+        if draft.named.kind or draft.profile.is_neo4j or draft.is_open:
             return
         declared = self._declared_references(draft, flagged)
         has_declarations = any(other.profile.table.foreign_keys for other in self._drafts)
@@ -359,6 +378,8 @@ class _Proposer:
         choices = {f"to {target}": [(flag, f"{name}={target}")] for target in candidates}
         if flag == "reference":
             choices["to none: it is a property"] = [(flag, f"{name}=none")]
+        else:
+            choices["to new nodes"] = [(flag, f"{name}={_IMPLIED_LABEL}")]
         self._ask(draft, f"to which nodes does the column {column!r} refer?", choices)
 
     # ----------------------------------------------------------------- relationships
@@ -372,6 +393,9 @@ class _Proposer:
         has_edges_name = draft.subject[-1] in _EDGE_TABLES
         if has_edges_name or (is_plain and not is_span and not draft.key):
             draft.kind, draft.key = RELATIONSHIPS, ()
+        elif is_plain and not is_span:
+            draft.is_open = True
+            self._ask(draft, "what are its rows?", _kinds(draft.profile.table, pair))
 
     def _set_ends(self, draft: Draft) -> None:
         profile, options = draft.profile, self._options
@@ -470,15 +494,13 @@ class _Proposer:
     def _ask_for_kind(self, draft: Draft) -> None:
         """Ask about a table that is tied to no other and may be an edge list or a cover."""
         profile, table = draft.profile, draft.profile.table
-        choices = {"nodes": [("kind", f"{table.name}={NODES}")]}
+        ends: Sequence[str] = ()
         pair = names.edge_columns(draft.id_columns) or tuple(draft.plain_columns[:2])
         if len(pair) == 2 and set(pair) <= set(draft.id_columns):
             overlap = np.isin(profile.values(pair[0]), profile.values(pair[1])).any()
             is_bare = len(draft.plain_columns) == 2 and profile.distinct_share(pair[0]) < 1
             if overlap or is_bare or all(map(names.is_id_like, pair)):
-                ends = [("from", f"{table.name}.{pair[0]}"), ("to", f"{table.name}.{pair[1]}")]
-                choices[f"relationships from {pair[0]} to {pair[1]}"] = ends
+                ends = pair
         siblings = sum(other.profile.table.paths == table.paths for other in self._drafts)
-        if len(choices) > 1 or (table.is_typed_in and siblings > 1):
-            choices["leave the table out"] = [("kind", f"{table.name}=skip")]
-            self._ask(draft, "what are its rows?", choices)
+        if ends or (table.is_typed_in and siblings > 1):
+            self._ask(draft, "what are its rows?", _kinds(table, ends))

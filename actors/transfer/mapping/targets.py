@@ -143,6 +143,14 @@ class Evidence:
             found = max(found, names.likeness("_".join(own[: -len(other)]), target.subject))
         return found
 
+    def is_scale(self, target: Target) -> bool:
+        """Whether a few small numbers recur, as ratings do, while the target has many ids."""
+        samples = self.profile.samples[self.column]
+        if not all(map(str.isdecimal, samples)) or self.profile.table.row_count < 2 * len(samples):
+            return False
+        count = sum(profile.table.row_count for profile, _ in target.columns)
+        return 3 * max(map(int, samples), default=0) < count
+
     def is_own(self, target: Target) -> bool:
         return any(profile is self.profile for profile, _ in target.columns)
 
@@ -159,7 +167,7 @@ def judge_foreign_key(evidence: Evidence, targets: Sequence[Target]) -> Verdict:
     targets = [target for target in targets if column not in target.columns]
     upward, role = names.points_upward(name, evidence.subject), names.is_role(name)
     has_ids = names.is_id_like(name) or names.is_pointer(name)
-    if not len(evidence.values):
+    if not len(evidence.values) or (names.is_amount(name) and not evidence.is_distinctive):
         return Verdict()
     for level in (3, 2, 1):
         named = [target for target in targets if evidence.naming(target) == level]
@@ -168,7 +176,7 @@ def judge_foreign_key(evidence: Evidence, targets: Sequence[Target]) -> Verdict:
         if not (has_ids or upward or role):  # such as "category" in the table of categories
             named = [target for target in named if not evidence.is_own(target)]
         fitting = _best([t for t in named if evidence.share(t) >= 0.5], evidence)
-        if len(fitting) == 1:
+        if len(fitting) == 1 and (has_ids or not evidence.is_scale(fitting[0])):
             return Verdict(fitting[0])
         keys = [t for t in named if t.is_key and not evidence.is_own(t)]
         if fitting or (keys and has_ids and level == 3):

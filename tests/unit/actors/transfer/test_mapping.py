@@ -64,6 +64,7 @@ def test_eight_tables_by_one_command_and_again(command: Command) -> None:
         ("NoteID,FILMID,Parent Note", {"Note HAS_FILM Film", "Note HAS_PARENT_NOTE Note"}),
         ("n_notekey,n_filmkey,stars", {"Note HAS_FILM Film"}),
         ("id,line_no,status_code", set()),
+        ("id,films,No. of People", set()),
     ],
 )
 def test_names_decide_what_small_numbers_are(
@@ -79,6 +80,18 @@ def test_text_refers_to_a_key_by_its_values(command: Command) -> None:
     command.write({"f/airports.csv": airports, "f/routes.csv": "origin,dest\nJFK,LAX\nJFK,JFK\n"})
     command("f")
     assert command.relationships() == ["Kennedy ROUTES Kennedy", "Kennedy ROUTES Los Angeles"]
+
+
+def test_numbered_tables_are_one_label_if_their_columns_agree(command: Command) -> None:
+    command.write({"t/sales_1.csv": "id,x\n1,a\n", "t/sales_2.csv": "id,x\n2,b\n"})
+    command.write({"t/table1.csv": "id,x\n1,a\n", "t/table2.csv": "id,y\n1,b\n"})
+    command("t")
+    assert command.graph.values("MATCH (n) RETURN labels(n)[0]") == [
+        "Sale",
+        "Sale",
+        "Table1",
+        "Table2",
+    ]
 
 
 def test_an_older_server_is_named(command: Command, monkeypatch: pytest.MonkeyPatch) -> None:
@@ -189,6 +202,14 @@ def test_rows_without_a_key_are_not_doubled_unless_that_is_wanted(command: Comma
     [
         ({"c/tickets.csv": "id,thing_id\n7,1\n8,2\n"}, "--reference tickets.thing_id=Film.id"),
         ({"c/tickets.csv": "id,film_id\n7,55\n"}, "--reference tickets.film_id=none"),
+        ({"c/calls.csv": "id,source,target\n7,1,2\n"}, "--kind calls=nodes"),
+        (
+            {
+                "c/ratings.csv": "id,x\n1,a\n2,b\n3,c\n4,d\n",
+                "c/books.csv": "id,rating\n1,1\n2,1\n",
+            },
+            "--reference books.rating=none",
+        ),
         ({"c/knows.csv": "a,b\n1,2\n2,1\n"}, "--kind knows=nodes"),
         ({"c/tickets.csv": "id,price\n7,1.5\n7,2.5\n"}, "--id tickets.none"),
     ],
