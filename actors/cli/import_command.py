@@ -23,7 +23,7 @@ from rayft.actors.transfer.entities import FileProblem
 from rayft.actors.transfer.files import name_of
 from rayft.actors.transfer.importer import Importer, Report, check
 from rayft.actors.transfer.mapping.options import Options
-from rayft.actors.transfer.script_runner import ScriptRunner
+from rayft.actors.transfer.script_runner import ScriptRunner, check_script
 from rayft.actors.transfer.table_import import constrain_keys
 from rayft.actors.transfer.unfinished import forget_all, undo_all, unfinished
 from rayft.graph.cypher.procedures.procedures import NOT_FOUND as PROCEDURE_NOT_FOUND
@@ -31,6 +31,8 @@ from rayft.graph.cypher.procedures.procedures import NOT_FOUND as PROCEDURE_NOT_
 __all__ = ["import_files"]
 
 SHOWN_MAX: Final = 20  # rows that were left out
+# Of a script, before the first write. Longer ones are dumps, whose parsing would double their time.
+_CHECKED_STATEMENTS: Final = 500
 
 
 def import_files(arguments: Sequence[str]) -> int:
@@ -150,6 +152,8 @@ def _import(files: tuple[Path, ...], address: str, database: str | None, **flags
             if flags["save_mapping"]:
                 plan.save(flags["save_mapping"])
             if flags["check_only"]:
+                for path in found.scripts:
+                    check_script(path, flags["encoding"])
                 _finish(check(plan.sources, cluster))
             if cluster and not only_reads:
                 _run(cluster, plan, flags)
@@ -192,6 +196,8 @@ def _cluster(
 def _run(cluster: Cluster, plan: Plan, flags: dict[str, Any]) -> None:
     found = plan.files
     scripts = [ScriptRunner(cluster, path, flags["encoding"]) for path in found.scripts]
+    for path in found.scripts:
+        check_script(path, flags["encoding"], _CHECKED_STATEMENTS)
     paths = [path for path in found.paths if path not in found.scripts]
     name = name_of(paths, plan.meaning)
     others = unfinished(cluster)

@@ -10,8 +10,9 @@ from __future__ import annotations
 
 import hashlib
 import re
-from collections.abc import Callable, Sequence
+from collections.abc import Callable, Iterator, Sequence
 from functools import partial
+from itertools import islice
 from pathlib import Path
 from typing import Any, Final
 from uuid import uuid4
@@ -22,9 +23,11 @@ from rayft.actors.transfer.cluster import Cluster, ImportStopped
 from rayft.actors.transfer.entities import FileProblem
 from rayft.actors.transfer.text_files import TextFile
 from rayft.actors.transfer.unfinished import forget
+from rayft.graph.cypher.parser.parser import parse
 from rayft.graph.cypher.parser.scripts import ScriptStatement, split_script
+from rayft.graph.errors import GraphError
 
-__all__ = ["ScriptRunner"]
+__all__ = ["ScriptRunner", "check_script"]
 
 STATEMENTS_MAX: Final = 500  # of a transaction
 CHARS_MAX: Final = 1 << 20
@@ -46,6 +49,31 @@ _ALONE: Final = re.compile(
 # Of scripts for cypher-shell. What belongs together stays together in any case.
 _IGNORED: Final = (":begin", ":commit", ":auto")
 _DONE_BEFORE: Final = re.compile("AlreadyExists|DropFailed|NotFound")
+
+
+def check_script(path: Path, encoding: str, statements_max: int | None = None) -> None:
+    """Raise ``FileProblem`` if one of the first statements, or of all, cannot be parsed."""
+    for statement in islice(_statements(TextFile(path, encoding)), statements_max):
+        if statement.is_command:
+            _check_command(path, statement)
+            continue
+        try:
+            parse(statement.text)
+        except GraphError as error:
+            raise FileProblem(f"{path}:{statement.line}: {error}\nNothing was done") from None
+
+
+def _statements(file: TextFile) -> Iterator[ScriptStatement]:
+    with file.open() as text:
+        yield from split_script(iter(lambda: "".join(text.readlines(_PIECE_CHARS)), ""))
+
+
+def _check_command(path: Path, statement: ScriptStatement) -> None:
+    if statement.text.lower().split()[0] not in _IGNORED:
+        raise FileProblem(
+            f"{path}:{statement.line}: {statement.text.split()[0]} is a command of the shell. Run "
+            "this script with memgraph_ha shell -f"
+        )
 
 
 class ScriptRunner:
@@ -72,27 +100,26 @@ class ScriptRunner:
         ((done, digest, self._token),) = self._cluster.run(_BEGIN, start)
         waiting: list[ScriptStatement] = []
         chars = 0
-        with self._file.open() as file:
-            for statement in split_script(iter(lambda: "".join(file.readlines(_PIECE_CHARS)), "")):
-                progress()
-                if statement.is_command:
-                    self._command(statement)
-                    continue
-                if self._done < done:
-                    self._count(statement)
-                    if self._done == done and self._digest.hexdigest() != digest:
-                        raise self._changed()
-                    continue
-                if _ALONE.match(statement.text):
-                    self._together(waiting)
-                    self._alone(statement, again=self._done == done > 0)
-                    waiting, chars = [], 0
-                    continue
-                waiting.append(statement)
-                chars += len(statement.text)
-                if len(waiting) >= STATEMENTS_MAX or chars > CHARS_MAX:
-                    self._together(waiting)
-                    waiting, chars = [], 0
+        for statement in _statements(self._file):
+            progress()
+            if statement.is_command:
+                _check_command(self.path, statement)
+                continue
+            if self._done < done:
+                self._count(statement)
+                if self._done == done and self._digest.hexdigest() != digest:
+                    raise self._changed()
+                continue
+            if _ALONE.match(statement.text):
+                self._together(waiting)
+                self._alone(statement, again=self._done == done > 0)
+                waiting, chars = [], 0
+                continue
+            waiting.append(statement)
+            chars += len(statement.text)
+            if len(waiting) >= STATEMENTS_MAX or chars > CHARS_MAX:
+                self._together(waiting)
+                waiting, chars = [], 0
         if self._done < done:
             raise self._changed()
         self._together(waiting)
@@ -102,13 +129,6 @@ class ScriptRunner:
     def forget(self) -> None:
         """Remove the record. After that, the script would run from its beginning."""
         forget(self._cluster, self.name)
-
-    def _command(self, statement: ScriptStatement) -> None:
-        if statement.text.lower().split()[0] not in _IGNORED:
-            raise FileProblem(
-                f"{self.path}:{statement.line}: {statement.text.split()[0]} is a command of the "
-                "shell. Run this script with memgraph_ha shell -f"
-            )
 
     def _changed(self) -> FileProblem:
         return FileProblem(

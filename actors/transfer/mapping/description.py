@@ -23,7 +23,8 @@ def describe(mapped: MappedTable) -> Iterator[str]:
         start, end = map(_nodes, mapping.ends)
         own = f"{start}-[:{mapping.type or f'<{mapping.type_column}>'}]->{end}"
     key = f"key {', '.join(mapping.key)}" if mapping.key else "no key"
-    yield f"{table.origin}: {table.row_count:,} rows as {own}, {key}"
+    count = f"{'' if table.is_counted else 'about '}{table.row_count:,}"
+    yield f"{table.origin}: {count} rows as {own}, {key}"
     for reference in mapping.references:
         left, right = ("<-", "-") if reference.reverse else ("-", "->")
         yield f"  {own}{left}[:{reference.type}]{right}{_nodes(reference)}"

@@ -105,7 +105,7 @@ class Draft:
         profile = self.profile
         columns = dict(profile.columns)
         is_relationship = self.kind == RELATIONSHIPS
-        references = () if is_relationship else tuple(self.references.values())
+        references = () if is_relationship else _with_distinct_types(self.references)
         for reference in (*self.ends, *references):
             for name in reference.columns:
                 column = columns[name]
@@ -134,3 +134,13 @@ class Draft:
             kind = names.type_of_table(profile.table.name, self.subject)
         start, end = self.ends
         return replace(common, type=kind, type_column=type_column, start=start, end=end)
+
+
+def _with_distinct_types(references: dict[str, Reference]) -> tuple[Reference, ...]:
+    """Two foreign keys with one type and label would replace each other's relationships."""
+    found: list[Reference] = []
+    for column, reference in references.items():
+        if any((one.type, one.label) == (reference.type, reference.label) for one in found):
+            reference = replace(reference, type="_".join(("has", *names.words(column))).upper())
+        found.append(reference)
+    return tuple(found)

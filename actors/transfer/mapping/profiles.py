@@ -60,6 +60,7 @@ class Profile:
             trimmed = table.is_text and not self.is_neo4j
             self.columns[name] = replace(column, type=kind, trimmed=trimmed)
         if not self.is_neo4j:
+            self._refuse_missing_header()
             self._read()
 
     def with_role(self, role: str) -> tuple[str, ...]:
@@ -108,7 +109,7 @@ class Profile:
                     guesses[name].see(block.lines, cells)
                 if self.is_whole:
                     self._hash(name, cells, nulls or NULL_MARKS - {"NA", "None"})
-        self.table.row_count = rows
+        self.table.row_count, self.table.is_counted = rows, True
         settled = {
             way for g in guesses.values() if len(g.conventions) == 1 for way in g.conventions
         }
@@ -139,6 +140,17 @@ class Profile:
             self.notes.append(f"line {last.lines[-1]} has totals or a remark, and is left out")
             last = take_records(last, [True] * (count - 1) + [False])
         yield last
+
+    def _refuse_missing_header(self) -> None:
+        """A first row that begins with a number is data, unless pandas has numbered the columns."""
+        header = self.table.header
+        is_numbered = header == [str(number) for number in range(len(header))]
+        is_number = re.fullmatch(r"-?[\d.,]+", header[0]) is not None
+        if self.table.is_typed_in and is_number and not is_numbered:
+            raise FileProblem(
+                f"{self.table.origin} seems to have no header: it begins with {header[0]}. Add a "
+                "row of names, or put a file with them first: --nodes LABEL=header.csv,data.csv"
+            )
 
     def _refuse_second_header(self, block: Block) -> None:
         """A first row that has words above all columns of numbers belongs to the header."""

@@ -29,6 +29,7 @@ class CsvTable(Table):
     """
 
     is_text = is_typed_in = True
+    is_counted = False
 
     def __init__(self, paths: Sequence[Path], delimiter: str = "", encoding: str = "") -> None:
         self._files = [TextFile(path, encoding) for path in paths]
@@ -38,7 +39,7 @@ class CsvTable(Table):
         self._layout = _layout(self._files[0], delimiter)
         if not self._layout.header:
             raise FileProblem(f"{paths[0]} is empty: it has no header")
-        lines = sum(file.lines for file in self._files)
+        lines = max(sum(file.lines - 1 for file in self._files) - self._layout.header_line, 0)
         super().__init__(table_name(paths[0]), str(paths[0]), self._layout.header, lines, paths)
         self.notes += self._layout.notes
         # Spreadsheets write semicolons where the comma is the decimal separator.

@@ -34,6 +34,7 @@ class Table:
     is_text = False  # whether all cells are text, so that their types have to be found out
     is_typed_in = False  # whether people typed the cells, so that text may stand for a number
     decimal_is_unknown = False  # whether 1.234 may as well be a whole number
+    is_counted = True
     part = ""  # the name of the sheet or table, in a file that can have several
     primary_key: tuple[str, ...] = ()
     foreign_keys: tuple[ForeignKey, ...] | None = None  # None: the format declares none
@@ -51,7 +52,7 @@ class Table:
         self.origin = origin
         self.raw_header = list(header)
         self.header = _distinct(header)
-        self.row_count = row_count  # an estimate until the table has been read
+        self.row_count = row_count  # an estimate, unless ``is_counted``
         self.paths = list(paths)
         self.notes: list[str] = []
 

@@ -2,16 +2,20 @@
 
 from __future__ import annotations
 
+from collections.abc import Callable
 from pathlib import Path
 
 import pytest
 from graph_stand_in import Crash, Graph, sources_in
+from neo4j.exceptions import ClientError
 
 from rayft.actors.transfer.batches import Source
 from rayft.actors.transfer.cluster import ImportStopped
 from rayft.actors.transfer.importer import Importer, Report
-from rayft.actors.transfer.script_runner import ScriptRunner
+from rayft.actors.transfer.script_runner import ScriptRunner, check_script
 from rayft.actors.transfer.unfinished import undo_all, unfinished
+from rayft.graph.storage.write_set import WriteSet
+from rayft.graph.storage.write_set_codec import encode
 
 
 @pytest.fixture
@@ -66,6 +70,22 @@ def test_an_import_that_stopped_is_undone(sources: list[Source]) -> None:
     assert graph.values("MATCH (n) RETURN labels(n)") == [["Mine"]]
 
 
+@pytest.mark.parametrize(
+    ("change", "said"),
+    [
+        (lambda rows: rows.delete_nodes([0]), "and no more"),
+        (lambda rows: rows.add_label([5], "B"), "is not there"),
+        (lambda rows: rows.delete_relationships([5]), "is not there"),
+    ],
+)
+def test_the_merge_refuses_what_is_no_import(change: Callable[[WriteSet], None], said: str) -> None:
+    graph, rows = Graph(), WriteSet()
+    graph.run("CREATE (:A)", {})
+    change(rows)
+    with pytest.raises(ClientError, match=said):
+        graph.run("CALL rayft.import.merge($rows) YIELD first RETURN first", {"rows": encode(rows)})
+
+
 def test_a_script_goes_on_where_it_failed(tmp_path: Path) -> None:
     script = tmp_path / "script.cypher"
     beginning = "CREATE (:A {x: 1});\nCREATE INDEX FOR (a:A) ON (a.x);\nCREATE (:A {x: 2});\n"
@@ -113,6 +133,7 @@ DROP CONSTRAINT UNIQUE_IMPORT_NAME;
 def test_scripts_that_others_write(text: str, tmp_path: Path) -> None:
     script = tmp_path / "script.cypher"
     script.write_text(text)
+    check_script(script, "")
     graph = Graph()
     runner = ScriptRunner(graph, script)
     runner.run(lambda: None)

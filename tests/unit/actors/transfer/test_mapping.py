@@ -63,6 +63,7 @@ def test_eight_tables_by_one_command_and_again(command: Command) -> None:
         ("id,fk_film,created_by", {"Note HAS_FILM Film", "Note CREATED_BY Person"}),
         ("NoteID,FILMID,Parent Note", {"Note HAS_FILM Film", "Note HAS_PARENT_NOTE Note"}),
         ("n_notekey,n_filmkey,stars", {"Note HAS_FILM Film"}),
+        ("id,film,film_ref", {"Note HAS_FILM Film", "Note HAS_FILM_REF Film"}),
         ("id,line_no,status_code", set()),
         ("id,films,No. of People", set()),
     ],
@@ -286,6 +287,9 @@ def test_undo_deletes_relationships_between_older_nodes(command: Command) -> Non
 
 def test_undo_says_that_a_script_stays(command: Command) -> None:
     command.write({"s.cypher": "CREATE (:A);\nCREATE INDEX FOR nonsense;"})
+    command("s.cypher", status=1)
+    assert "s.cypher:2" in command.said and not command.nodes()
+    command.write({"s.cypher": "CREATE (:A);\nDROP INDEX missing;"})
     command("s.cypher", status=1)
     assert "--undo" not in command.said
     command("--undo", status=1)

@@ -64,6 +64,7 @@ def test_values_as_people_write_them(
         ('id,x\n1,"1,234"\n', "add --decimal ."),
         ("id,x\n1,01/02/2024\n", "add --dates dmy"),
         ("name,x,y\n,kg,m\na,1,2\nb,3,4\n", "a row of units"),
+        ("1,Ada\n2,Bob\n", "no header"),
     ],
 )
 def test_what_can_mean_two_things_stops_it(command: Command, text: str, said: str) -> None:
