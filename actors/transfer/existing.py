@@ -27,10 +27,12 @@ from rayft.actors.transfer.batches import (
     id_text,
 )
 from rayft.actors.transfer.cluster import Database
+from rayft.actors.transfer.driver_values import is_vector
 from rayft.actors.transfer.id_table import NOWHERE
 from rayft.actors.transfer.typed_lists import list_text
 from rayft.actors.transfer.typed_text import DEFAULT_READING, parse_scalar, type_of
 from rayft.graph.cypher.literals import quoted_name
+from rayft.graph.values.number_vectors import NumberVector
 from rayft.graph.values.vector import IntArray
 
 __all__ = ["SEVERAL", "Existing", "Matches", "has_first_nodes"]
@@ -216,9 +218,15 @@ def _rows(batch: Batch) -> Iterator[dict[str, Any]]:
 def _fingerprint(properties: Mapping[str, Any], names: Sequence[str] | None = None) -> Hashable:
     """Equal for equal properties, whether a file or the driver has given them."""
     return frozenset(
-        (name, id_text(value))
-        if type(value) in (int, float)
-        else (name, type_of(value), list_text(value, raw=False)[0])
+        (name, _comparable(value))
         for name, value in properties.items()
         if names is None or name in names
     )
+
+
+def _comparable(value: Any) -> Hashable:
+    if type(value) in (int, float):
+        return id_text(value)
+    if isinstance(value, NumberVector) or is_vector(value):
+        return tuple(value.to_native())
+    return type_of(value), list_text(value, raw=False)[0]

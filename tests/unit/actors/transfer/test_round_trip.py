@@ -11,6 +11,7 @@ from graph_stand_in import Graph, sources_in
 
 from rayft.actors.transfer.cypher_writer import CypherWriter
 from rayft.actors.transfer.entities import GraphWriter
+from rayft.actors.transfer.existing import has_first_nodes
 from rayft.actors.transfer.graphml import GraphMLWriter
 from rayft.actors.transfer.importer import Importer
 from rayft.actors.transfer.json_lines import JsonLinesWriter
@@ -154,6 +155,8 @@ def read(path: Path) -> Graph:
     else:
         runner = Importer(graph, "name", "files", skipped_max=0)
         runner.run(sources_in([path]))
+        found = [has_first_nodes(graph, source) for source in sources_in([path])]
+        assert any(found), "a second import would be noticed"
     runner.forget()
     return graph
 
