@@ -15,6 +15,7 @@ from neo4j.time import Date, DateTime, Duration, Time
 
 from rayft.actors.transfer.mapping.model import Reference, TableMapping
 from rayft.actors.transfer.table_import import import_tables
+from rayft.actors.transfer.tables.arrow_tables import ArrowTable
 from rayft.actors.transfer.tables.table import MemoryTable
 
 __all__ = ["command"]
@@ -207,7 +208,7 @@ def test_a_file_is_what_its_bytes_say(command: Command) -> None:
 
 def test_tables_in_memory(command: Command) -> None:
     people = MemoryTable("people", {"id": [1, 2], "name": ["Ada", "Bob"]})
-    knows = MemoryTable("knows", {"a": [1.0], "b": [2]})
+    knows = ArrowTable("knows", pytest.importorskip("pyarrow").table({"a": [1.0], "b": [2]}))
     start, end = (Reference((name,), "Person", ("id",)) for name in "ab")
     for _ in range(2):
         import_tables(command.graph, [(people, TableMapping(labels=("Person",), key=("id",)))])
