@@ -66,7 +66,8 @@ def measure(
     return fmean(times) * 1e6, fmean(small)
 
 
-def main(size: int) -> None:
+def main() -> None:
+    size = int(sys.argv[1]) if len(sys.argv) > 1 else _CUSTOMERS
     root, allocator = load(size)
     print(f"{'statement':32} {'operators':>10} {'chosen':>10} {'generated':>10}")
     gains = []
@@ -76,9 +77,9 @@ def main(size: int) -> None:
         before, _ = measure(root, allocator, NEVER, text, draws)
         after, part = measure(root, allocator, ADAPTIVE, text, draws)
         gains.append(before / after)
-        print(f"{name:32} {before:10.0f} {after:10.0f} {part:10.0%}")
+        print(f"{name:32} {before:7.0f} µs {after:7.0f} µs {part:10.0%}")
     print(f"times as fast, geometric mean: {geometric_mean(gains):.1f}")
 
 
 if __name__ == "__main__":
-    main(int(sys.argv[1]) if len(sys.argv) > 1 else _CUSTOMERS)
+    main()

@@ -32,6 +32,7 @@ from rayft.actors.transfer.id_table import NOWHERE
 from rayft.actors.transfer.typed_lists import list_text
 from rayft.actors.transfer.typed_text import DEFAULT_READING, parse_scalar, type_of
 from rayft.graph.cypher.literals import quoted_name
+from rayft.graph.storage.distinct import distinct
 from rayft.graph.values.number_vectors import NumberVector
 from rayft.graph.values.vector import IntArray
 
@@ -102,9 +103,9 @@ class Existing:
         names = [f"x.{quoted_name(name)}" for name in identity.properties]
         parts = [text.split(KEY_SEPARATOR, len(names) - 1) for text in set(texts)]
         # Lists for several properties would be looked up in all their combinations.
-        distinct = [{part[n] for part in parts} for n in range(len(names))]
-        best = max(range(len(names)), key=lambda n: len(distinct[n]))
-        values = {"values": [v for t in distinct[best] for v in _values(t, identity.types[best])]}
+        different = [{part[n] for part in parts} for n in range(len(names))]
+        best = max(range(len(names)), key=lambda n: len(different[n]))
+        values = {"values": [v for t in different[best] for v in _values(t, identity.types[best])]}
         others = "".join(f" AND {name} IS NOT NULL" for name in names if name != names[best])
         columns = ", ".join(f"collect({name})" for name in ("id(x)", *names))
         query = (
@@ -140,7 +141,7 @@ class Existing:
             condition=f"AND {'ba'[own]}:{quoted_name(other_label)}" if other_label else "",
             properties="collect(null)" if match_by == () else "collect(properties(r))",
         )
-        parameters = {"ids": np.unique(batch.ends[own]).tolist(), "last": last}
+        parameters = {"ids": distinct(batch.ends[own]).tolist(), "last": last}
         known: dict[Hashable, list[int]] = defaultdict(list)
         at_node: dict[int, list[int]] = defaultdict(list)
         ((*ids, maps),) = self._database.run(query, parameters)
@@ -188,7 +189,7 @@ def _node(label: str) -> str:
 
 def _scattered_end(batch: Batch) -> int:
     """The end with more different nodes, which have fewer relationships each."""
-    return int(len(np.unique(batch.ends[1])) > len(np.unique(batch.ends[0])))
+    return int(len(distinct(batch.ends[1])) > len(distinct(batch.ends[0])))
 
 
 def _values(text: str, kind: str) -> list[Any]:

@@ -33,6 +33,7 @@ from rayft.actors.transfer.id_table import NOWHERE, IdTable
 from rayft.actors.transfer.unfinished import forget
 from rayft.graph.cypher.procedures.bulk_procedures import CREATE_ROWS, MERGE_ROWS
 from rayft.graph.errors import GraphError
+from rayft.graph.storage.distinct import without
 from rayft.graph.storage.write_set import WriteSet
 from rayft.graph.storage.write_set_codec import encode
 from rayft.graph.values.vector import IntArray
@@ -196,7 +197,7 @@ class Importer:
         if work.batch.matching is Matching.REMOVE:
             rows = rows[:0]
         elif work.lost:
-            rows = np.setdiff1d(rows, list(work.lost))
+            rows = without(rows, np.fromiter(work.lost, dtype=np.int64))
         is_new = work.matches.ids[rows] == NOWHERE
         new, old = rows[is_new], rows[~is_new]
         stale = [

@@ -26,6 +26,7 @@ TINY: dict[str, tuple[list[str], dict[str, Any], int]] = {
     "memory": (["--nodes=1000", "--degree=3"], {}, 4),
     "neighbours": (["200"], {}, 30),
     "request_path": ([], {}, 8),
+    "small_statements": (["200"], {"_DRAWS": 3}, 20),
     "storage": ([], {"NODES": 3_000, "RELATIONSHIPS": 6_000, "REPEATS_MAX": 2}, 20),
 }
 WITH_SERVERS = {

@@ -21,6 +21,7 @@ from rayft.actors.transfer.mapping.options import NODES, NamedTable, Options, co
 from rayft.actors.transfer.tables.csv_blocks import Block, joined, take_records
 from rayft.actors.transfer.tables.csv_columns import NATIVE, Column, parse_header
 from rayft.actors.transfer.tables.type_guess import NULL_MARKS, Guessed, TypeGuess
+from rayft.graph.storage.distinct import distinct
 from rayft.graph.values.vector import IntArray
 
 __all__ = ["Profile"]
@@ -75,7 +76,7 @@ class Profile:
     def values(self, name: str) -> IntArray:
         """The hashes of a column's different values."""
         hashes = self._hashes[name]
-        return np.unique(hashes[hashes != _MISSING])
+        return distinct(hashes[hashes != _MISSING])
 
     def is_filled(self, name: str) -> bool:
         return not (self._hashes[name] == _MISSING).any()
@@ -86,7 +87,7 @@ class Profile:
         for name in names:
             mixed = mixed * 1_000_003 + self._hashes[name]
             filled = filled & (self._hashes[name] != _MISSING)
-        return len(np.unique(mixed[filled])) / len(mixed) if len(mixed) else 1.0
+        return len(distinct(mixed[filled])) / len(mixed) if len(mixed) else 1.0
 
     def _read(self) -> None:
         if self._is_read:

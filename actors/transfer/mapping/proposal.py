@@ -37,6 +37,7 @@ from rayft.actors.transfer.mapping.targets import (
     judge_foreign_key,
 )
 from rayft.actors.transfer.tables.table import Table
+from rayft.graph.storage.distinct import distinct
 
 __all__ = ["Proposal", "propose"]
 
@@ -239,7 +240,7 @@ class _Proposer:
         flagged = [draft for draft in flagged if draft.key_is_given and len(draft.key) == 1]
         if flagged and any(draft.kind == RELATIONSHIPS for draft in self._drafts):
             values = np.concatenate([draft.profile.values(draft.key[0]) for draft in flagged])
-            if len(np.unique(values)) == len(values):
+            if len(distinct(values)) == len(values):
                 for draft in flagged:
                     draft.space = ""
 

@@ -37,7 +37,8 @@ def test_every_field_arrives(kind):
 
 @pytest.mark.parametrize("kind", [kind for kind in KINDS if kind is not requests.Release])
 def test_a_server_of_format_3_is_asked_the_same(kind):
-    request = filled(kind, **({"only_if_small": False} if kind is requests.Begin else {}))
+    since_format_4 = {"only_if_small": False, "client_address": "", "gateway_address": ""}
+    request = filled(kind, **(since_format_4 if kind is requests.Begin else {}))
     data = encode_requests([request], 3)
     assert not data.startswith(PREFIX)
     assert decode_requests(data) == [structs.replace(request, legacy=True)]

@@ -30,3 +30,15 @@ def test_nonsense(marked: str, message: str) -> None:
     assert caught.value.message.startswith(message.strip())
     assert caught.value.message.endswith(locate(text, marked.index("¶")))
     assert caught.value.detail
+
+
+@pytest.mark.parametrize(
+    ("text", "message"),
+    [
+        *((word, f"^{word} is answered by a server") for word in ("BEGIN", "COMMIT", "ROLLBACK")),
+        ("GRANT ALL", "Write it as: GRANT ROLE"),
+    ],
+)
+def test_a_statement_for_the_server_is_refused_with_advice(text: str, message: str) -> None:
+    with pytest.raises(CypherError, match=message):
+        ENGINE.prepare(text)
