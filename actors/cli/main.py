@@ -123,13 +123,9 @@ def _run(argv: Sequence[str] | None) -> None:
             print(f"all is well: {_how_many(plan)} can start. Nothing was started or written.")
             return
         end = launch(plan, life)
-    except SystemExit:  # while Ray starts, its handler of signals is in the place of ours
-        report("stopped")
-        _exit(0)
     except RayftError as error:
         if life.ended_early:  # the signal has reached what was started, too
-            report("stopped")
-            _exit(0)
+            _give_up_start()
         print(f"memgraph_ha: {error}", file=sys.stderr)
         sys.exit(FAILURE_STATUS)
     if end in _ANEW:
@@ -142,6 +138,12 @@ def _exit(status: int) -> NoReturn:
     """End at once, with all that this command has started."""
     end_descendants()
     os._exit(status)
+
+
+def _give_up_start() -> NoReturn:
+    """Obey a signal before any server has clients, without waiting for Ray."""
+    report("stopped")
+    _exit(0)
 
 
 def _start_anew(environment: dict[str, str]) -> NoReturn:
@@ -201,6 +203,7 @@ def launch(plan: LaunchPlan, life: Life) -> End:
     """Start everything in the plan, stay until ``life.stopped`` is set, and stop it again."""
     from rayft.actors.launch import ray_node
 
+    ray_node.on_sigterm_during_start(_give_up_start)
     stopped = life.stopped
     node: ray_node.RayNode | None = None
     end = End.STOPPED
@@ -241,7 +244,7 @@ def launch(plan: LaunchPlan, life: Life) -> End:
             report(_foreign_ray_warning(address))
             ray_node.connect_ray(address)
             nodes = {s.member.server_id: ray_node.node_of_host(s.member.host) for s in plan.servers}
-        _on_signals(life)  # Ray has installed its own
+        _on_signals(life)  # Ray's start has replaced the handler of SIGTERM
         if not stopped.is_set() and not _only_head(plan):
             end = _supervise(plan, nodes, life, node)
         if node is not None and member == head and end is End.STOPPED and not stopped.is_set():
@@ -405,8 +408,7 @@ def _give_up_start_on_signals(life: Life) -> None:
         while True:
             asked = reader.recv(1)[0] in (signal.SIGINT, signal.SIGTERM)
             if asked and not life.settled.wait(START_END_SECONDS_MAX):
-                report("stopped")
-                _exit(0)
+                _give_up_start()
 
     threading.Thread(target=listen, args=(writer,), daemon=True).start()
 

@@ -49,6 +49,7 @@ __all__ = [
     "connect_ray",
     "is_running",
     "node_of_host",
+    "on_sigterm_during_start",
     "start_embedded",
     "stop_ray",
     "this_node",
@@ -93,6 +94,20 @@ _PATIENT = {
     "RAY_grpc_client_keepalive_time_ms": "2000",
     "RAY_grpc_client_keepalive_timeout_ms": "3000",
 }
+
+
+def on_sigterm_during_start(end: Callable[[], None]) -> None:
+    """Have Ray install ``end`` as its handler of SIGTERM. ``end`` must not return or raise.
+
+    Ray's own handlers raise SystemExit. If Ray's binary part is only half set up then, the process
+    aborts.
+    """
+    from ray._private import utils
+
+    def install(_handler: Any) -> None:
+        signal.signal(signal.SIGTERM, lambda *_: end())
+
+    vars(utils)["set_sigterm_handler"] = install
 
 
 def start_embedded(servers: int) -> None:

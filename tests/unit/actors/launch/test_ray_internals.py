@@ -32,6 +32,7 @@ NAMES = {
     "ray._private.ray_constants:ENABLE_RAY_CLUSTER": (),
     "ray._private.services:start_ray_process": ("command",),
     "ray._private.utils:get_dashboard_dependency_error": (),
+    "ray._private.utils:set_sigterm_handler": (),
     "ray._private.worker:WORKER_MODE": (),
     "ray._private.worker:_post_init_hooks": (),
     "ray._private.worker:global_worker.mode": (),
