@@ -4,7 +4,7 @@
 #     kubectl create secret generic rayft-administrator --from-literal=administrator='ada:a password'
 #     kubectl apply -f examples/kubernetes.yaml
 #
-# docs/containers.md has the rest.
+# docs/guides/containers.md has the rest.
 
 apiVersion: v1
 kind: ConfigMap

@@ -338,7 +338,7 @@ class Result:
     def to_arrow(self) -> pyarrow.Table:
         """The rows that have not been read yet, as a table of Apache Arrow.
 
-        docs/python.md says which type each value gets. Like the four methods below, it raises
+        docs/guides/python.md says which type each value gets. Like the next four methods, raises
         ``MissingPackageError`` if a package is not installed: ``pip install 'rayft[data]'``.
         """
         return next(self._arrow_batches()).take_table()

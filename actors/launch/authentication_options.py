@@ -99,9 +99,9 @@ def check_access(address: str, bolt: BoltSettings, *, insecure: bool) -> None:
     refuse_flag(
         "--bolt_address",
         f"{address} can be reached from other hosts, but clients need no password",
-        f"add {ENABLED_FLAG} and name an administrator (docs/users.md); or leave the address at "
-        "127.0.0.1; or, if everybody who can reach it may read and change all data, add "
-        "--insecure-bolt-without-authentication",
+        f"add {ENABLED_FLAG} and name an administrator (docs/guides/users.md); or leave the "
+        "address at 127.0.0.1; or, if everybody who can reach it may read and change all data, "
+        "add --insecure-bolt-without-authentication",
     )
 
 

@@ -12,7 +12,7 @@ from rayft.graph.errors import CypherSyntaxError
 
 __all__ = ["OPEN_NOTE", "SERVER_COLUMNS", "checked", "parse_server_action"]
 
-# What SHOW SERVERS shows of each server; docs/membership.md explains them.
+# What SHOW SERVERS shows of each server; docs/guides/membership.md explains them.
 SERVER_COLUMNS = [
     "id",
     "address",

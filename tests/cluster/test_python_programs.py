@@ -424,7 +424,7 @@ def test_the_example_of_the_readme(database: Cluster, place: Installed) -> None:
 
 def examples() -> list[str]:
     """The programs of the page for Python."""
-    page = (ROOT / "docs" / "python.md").read_text("utf-8")
+    page = (ROOT / "docs" / "guides" / "python.md").read_text("utf-8")
     return re.findall(r"^```python\n(.*?)^```$", page, re.DOTALL | re.MULTILINE)
 
 

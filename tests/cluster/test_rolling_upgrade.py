@@ -1,4 +1,4 @@
-"""From a released version to this one, under load, as docs/operating.md says: install, restart.
+"""From a released version to this one, under load, as docs/guides/operating.md says.
 
 The released version comes from the repository's own history.
 """

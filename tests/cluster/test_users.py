@@ -109,7 +109,7 @@ def test_metrics_are_for_users(cluster: Cluster) -> None:
 
 
 def test_a_lost_password_and_a_restart(cluster: Cluster) -> None:
-    """As docs/users.md says: without the flag whoever is on the host is an administrator."""
+    """As docs/guides/users.md says: without the flag whoever is on the host is an administrator."""
     with cluster.driver() as driver:
         driver.execute_query("ALTER USER ada SET PASSWORD $p CHANGE NOT REQUIRED", p=LOST)
     cluster.auth = ("ada", LOST)

@@ -49,7 +49,7 @@ def test_up_again_and_down() -> None:
         for address in ([], [f"{rig[1].address}:{RPC_PORT}"]):
             said = rig[2].run("python3", "-c", RELEASED, *address)
             assert said.splitlines()[-1] == "36 1", said
-        (cluster.directory / "program.py").write_text(RELEASED)  # as docs/python.md runs a job
+        (cluster.directory / "program.py").write_text(RELEASED)  # as the Python guide runs a job
         assert "36 1" in cluster.run("ray", "submit", "cluster.yaml", "program.py")
         cluster.ask(1, "MATCH (p:Person {name: 'Bob'}) DELETE p")
 

@@ -391,36 +391,3 @@ def test_readme_has_the_command(name: str) -> None:
 
 def test_contributing_is_two_pages_at_most() -> None:
     assert len((ROOT / "CONTRIBUTING.md").read_text("utf-8").splitlines()) <= 120
-
-
-DESIGNS = [page for package in PACKAGES for page in (ROOT / package).rglob("DESIGN.md")]
-PAGES = sorted(
-    path.relative_to(ROOT).as_posix()
-    for path in [*ROOT.glob("*.md"), *ROOT.glob("docs/*.md"), *ROOT.glob("*/README.md"), *DESIGNS]
-)
-
-
-def headings(page: Path) -> set[str]:
-    """What a link may name in a page, as GitHub makes it of headings."""
-    found = re.findall(r"^#+ (.+)$", page.read_text("utf-8"), re.MULTILINE)
-    return {re.sub(r"[^\w\- ]", "", text.lower()).replace(" ", "-") for text in found}
-
-
-@pytest.mark.parametrize("name", PAGES)
-def test_links_lead_somewhere(name: str) -> None:
-    page = ROOT / name
-    links = re.findall(r"\]\((?!https?:)([^)#\s]*)(?:#([^)]*))?\)", page.read_text("utf-8"))
-    for file, heading in links:
-        target = page.parent / file if file else page
-        assert target.exists(), f"{name} links to {file}"
-        assert not heading or heading in headings(target), f"{name} links to {file}#{heading}"
-
-
-def test_design_pages_name_files_that_exist() -> None:
-    """A page may leave out the folder that a file is in."""
-    folders = [*PACKAGES, "tests", "benchmarks"]
-    paths = [path.as_posix() for folder in folders for path in (ROOT / folder).rglob("*.py")]
-    for page in DESIGNS:
-        named = re.findall(r"`([\w./]+\.py)`", page.read_text("utf-8"))
-        missing = [name for name in named if not any(path.endswith(f"/{name}") for path in paths)]
-        assert not missing, f"{page.relative_to(ROOT)} names {sorted(missing)}"

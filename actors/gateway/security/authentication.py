@@ -64,7 +64,7 @@ RETRY_SECONDS = 0.2
 WRONG = "The user or the password is wrong, or the user is suspended."
 NO_USERS = (
     "This cluster has no users yet. Start a server with --auth_administrator_file, or create the "
-    "first user from Python: see docs/users.md."
+    "first user from Python: see docs/guides/users.md."
 )
 
 # What the operator is told at the start, by the command and in the gateway's log.

@@ -1,7 +1,7 @@
 """What each driver sees when a server, or a gateway, is killed under it.
 
 A driver plays a list of steps (``tests/bolt/conformance/runners``) and pauses where the fault is to
-happen. ``BEFORE`` and ``DURING`` have what it sees; ``docs/failures.md`` shows the same as a table.
+happen. ``BEFORE`` and ``DURING`` have what it sees; ``docs/reference/failures.md`` has the table.
 
 To lose a leader *between replication and answer*, its followers are frozen until a write is in its
 log, and on its way to them; then the leader is frozen and they go on. When both have the write in

@@ -1,4 +1,4 @@
-"""The queries of docs/retrieval.md, one after the other, give the tables that stand below them."""
+"""The queries of docs/guides/retrieval.md, run in order, give the tables below them."""
 
 from __future__ import annotations
 
@@ -8,7 +8,7 @@ from pathlib import Path
 
 from engine_support import Graph
 
-PAGE = Path(__file__).resolve().parents[4] / "docs" / "retrieval.md"
+PAGE = Path(__file__).resolve().parents[4] / "docs" / "guides" / "retrieval.md"
 _QUERY = re.compile(r"```cypher\n(.*?)```(?:\n\n((?:\|[^\n]*\n)+))?", re.DOTALL)
 
 
