@@ -4,7 +4,7 @@
 
 It needs a database (``memgraph_ha``, or its address in RAYFT_ADDRESS) and
 
-    pip install 'rayft[data]' onnxruntime 'tokenizers>=1' huggingface_hub
+    pip install 'ray[data]' onnxruntime 'tokenizers>=1' huggingface_hub
 
 The first run downloads a model of 90 MB (all-MiniLM-L6-v2) from Hugging Face. Texts are cut into
 passages and embedded by Ray Data. The graph has
@@ -27,7 +27,7 @@ import numpy as np
 
 import rayft
 
-PACKAGES = "'rayft[data]' onnxruntime 'tokenizers>=1' huggingface_hub"
+PACKAGES = "'ray[data]' onnxruntime 'tokenizers>=1' huggingface_hub"
 
 MODEL, DIMENSIONS, TOKENS_MAX = "Xenova/all-MiniLM-L6-v2", 384, 256
 SENTENCES = 2  # in a passage

@@ -8,7 +8,7 @@ the columns ``payer``, ``payee`` and ``amount``. ``communities`` becomes a folde
 with the columns ``account`` and ``community``.
 
 It needs a database (``memgraph_ha``, or its address in RAYFT_ADDRESS) and Ray Data: ``pip install
-'rayft[data]'``. Payments go into the graph as they are read, each once, and the communities come
+'ray[data]'``. Payments go into the graph as they are read, each once, and the communities come
 out of it as they are found. So neither table has to fit into the program's memory.
 """
 
@@ -26,7 +26,7 @@ try:
     import pyarrow.parquet as parquet
     import ray.data
 except ImportError as error:
-    sys.exit(f"{error}. This program needs Ray Data: pip install 'rayft[data]'")
+    sys.exit(f"{error}. This program needs Ray Data: pip install 'ray[data]'")
 
 COLUMNS = ("payer", "payee", "amount")
 ACCOUNTS_PER_COMMUNITY = 20

@@ -40,10 +40,11 @@ SFTP_CONNECT_SECONDS_MAX = 20.0
 SFTP_ANSWER_SECONDS_MAX = 60.0
 
 _SFTP_SCHEMES = ("sftp", "ssh")
-_EXTRAS = {
-    "s3": "'rayft[s3]'",
-    "s3a": "'rayft[s3]'",
-    **dict.fromkeys(_SFTP_SCHEMES, "'rayft[sftp]'"),
+# The packages that each scheme needs.
+_PACKAGES = {
+    "s3": "s3fs",
+    "s3a": "s3fs",
+    **dict.fromkeys(_SFTP_SCHEMES, "fsspec paramiko"),
 }
 _PASSWORD = re.compile(r"(://[^:/]*):(.*)@", re.DOTALL)
 
@@ -193,7 +194,7 @@ class _Connections:
 
     def _read_path(self) -> str:
         """The path in the URL, found without connecting. Raises ``BackupRefused``."""
-        remedy = f"pip install {_EXTRAS.get(self._scheme, 'fsspec')}"
+        remedy = f"pip install {_PACKAGES.get(self._scheme, 'fsspec')}"
         try:
             from fsspec.core import strip_protocol
         except ImportError:

@@ -24,7 +24,7 @@ import yaml
 
 from rayft.actors.cli.host_facts import HostFacts, Problem, differences
 from rayft.actors.cli.hosts import Launch, Shell
-from rayft.actors.cli.subcommand import run_subcommand
+from rayft.actors.cli.subcommand import COMMAND_NAMES, run_subcommand
 from rayft.actors.config import ConfigurationError, Coordination, Member, load_coordination
 from rayft.actors.errors import RayftError
 from rayft.actors.launch.channel_ports import channel_port
@@ -65,7 +65,7 @@ def start_flags(launch: Launch, file: str) -> dict[str, str]:
     """
     for command in launch.start:
         words = shlex.split(command)
-        if "start" in words and os.path.basename(words[words.index("start") - 1]) == "memgraph_ha":
+        if "start" in words and os.path.basename(words[words.index("start") - 1]) in COMMAND_NAMES:
             flags = " ".join(words).split(" --")[1:]
             pairs = (re.split("[= ]", flag, maxsplit=1) for flag in flags)
             return {pair[0].replace("-", "_"): pair[1] for pair in pairs if len(pair) == 2}

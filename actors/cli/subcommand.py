@@ -9,8 +9,9 @@ from contextlib import suppress
 
 import click
 
-__all__ = ["NOT_DONE_STATUS", "PROGRAM", "run_subcommand"]
+__all__ = ["COMMAND_NAMES", "NOT_DONE_STATUS", "PROGRAM", "run_subcommand"]
 
+COMMAND_NAMES = ("memgraph_ha", "rayft")  # pyproject.toml installs the command under both
 # How one command starts another. With -P, no file of the working directory is taken for a module.
 PROGRAM = (sys.executable, "-P", "-m", "rayft.actors.cli")
 NOT_DONE_STATUS = 1

@@ -19,7 +19,9 @@ def needed(name: str) -> Any:
     try:
         return import_module(name)
     except ImportError as error:
+        # The package itself is named: Rayft is on no index in which a tool could find its extras.
+        package = "'ray[data]'" if name == "ray.data" else name.partition(".")[0]
         raise MissingPackageError(
-            f"This needs the package {name}, which cannot be imported ({error}). Install it "
-            "with the others that rayft uses for data: pip install 'rayft[data]'"
+            f"This needs the package {name}, which cannot be imported ({error}). It is optional "
+            f"(the extra rayft[data]). Install it: pip install {package}"
         ) from None

@@ -286,7 +286,7 @@ class Database:
             timeout: for how many seconds the servers keep that state; as long as a query may run,
                 if none is given. A task that begins later fails.
 
-        Raises ``MissingPackageError`` without Ray Data: ``pip install 'rayft[data]'``.
+        Raises ``MissingPackageError`` without Ray Data: ``pip install 'ray[data]'``.
         """
         from rayft.actors.client.ray_datasets import read_dataset
 
@@ -318,7 +318,7 @@ class Database:
             concurrency: the greatest number of write tasks at a time.
 
         If it raises, a part may have been written. Raises ``MissingPackageError`` without Ray Data:
-        ``pip install 'rayft[data]'``.
+        ``pip install 'ray[data]'``.
         """
         from rayft.actors.client.ray_datasets import write_dataset
 

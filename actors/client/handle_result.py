@@ -339,7 +339,7 @@ class Result:
         """The rows that have not been read yet, as a table of Apache Arrow.
 
         docs/guides/python.md says which type each value gets. Like the next four methods, raises
-        ``MissingPackageError`` if a package is not installed: ``pip install 'rayft[data]'``.
+        ``MissingPackageError`` if a package is not installed.
         """
         return next(self._arrow_batches()).take_table()
 

@@ -252,7 +252,8 @@ Command for the data directory of a stopped server, when a majority is lost for 
     recover
 "memgraph_ha COMMAND --help" describes each.
 
-Flags may be written with dashes or underscores.
+Flags may be written with dashes or underscores. This command has two names,
+memgraph_ha and rayft.
 """
 
 

@@ -93,4 +93,5 @@ def test_an_editable_installation_of_a_release_after_git_pull(tmp_path: Path) ->
     # As a worker of a command that still runs.
     run(python, "-c", "from actors.server_actor import ServerActor", directory=tmp_path)
     pip_install(python, "--editable", source)
+    assert "--server_id" in run(python.with_name("rayft"), "--help", directory=tmp_path)
     check_commands(python, tmp_path / "elsewhere")

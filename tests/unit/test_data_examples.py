@@ -47,5 +47,5 @@ def test_what_is_missing_is_said(monkeypatch: pytest.MonkeyPatch) -> None:
         lambda: documents.main("Who?"),
         lambda: runpy.run_path(str(EXAMPLES / "payments.py")),
     ):
-        with pytest.raises(SystemExit, match=r"pip install 'rayft\[data\]'"):
+        with pytest.raises(SystemExit, match=r"pip install 'ray\[data\]'"):
             program()

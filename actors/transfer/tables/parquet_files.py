@@ -36,10 +36,7 @@ def import_arrow() -> tuple[ModuleType, ModuleType]:
         import pyarrow
         import pyarrow.parquet
     except ImportError:
-        raise FileProblem(
-            "Parquet files need the package pyarrow: pip install 'rayft[data]', or pip install "
-            "pyarrow"
-        ) from None
+        raise FileProblem("Parquet files need the package pyarrow: pip install pyarrow") from None
     return pyarrow, pyarrow.parquet
 
 

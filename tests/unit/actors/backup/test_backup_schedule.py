@@ -139,7 +139,7 @@ def test_places_that_cannot_be_used(tmp_path: Path, monkeypatch: pytest.MonkeyPa
         with pytest.raises(BackupRefused, match=reason):
             location_of(place).names()
     monkeypatch.setitem(sys.modules, "fsspec.core", None)
-    with pytest.raises(BackupRefused, match=r"pip install 'rayft\[s3\]'"):
+    with pytest.raises(BackupRefused, match="pip install s3fs"):
         location_of("s3://bucket")
 
 
