@@ -132,7 +132,10 @@ class Engine:
         )
         self._signatures = {
             name: ProcedureSignature(
-                *(name, procedure.inputs, procedure.outputs, procedure.writes),
+                name,
+                procedure.inputs,
+                procedure.outputs,
+                procedure.writes,
                 optional=len(procedure.defaults),
                 memgraph=name in algorithms or name.startswith(_OF_MEMGRAPH),
             )

@@ -38,8 +38,15 @@ class Result:
     """
 
     __slots__ = (
-        *("_batches", "_describe"),
-        *("_vectors", "counters", "fields", "held", "notifications", "profiled", "query_type"),
+        "_batches",
+        "_describe",
+        "_vectors",
+        "counters",
+        "fields",
+        "held",
+        "notifications",
+        "profiled",
+        "query_type",
     )
 
     def __init__(

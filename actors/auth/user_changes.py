@@ -110,8 +110,14 @@ Change: TypeAlias = (
 _CHANGES: dict[str, type[Any]] = {
     kind.__name__: kind
     for kind in (
-        *(CreateUser, AlterUser, RenameUser, DropUser, GrantRoles, RevokeRoles),
-        *(FirstAdministrator, OwnPassword),
+        CreateUser,
+        AlterUser,
+        RenameUser,
+        DropUser,
+        GrantRoles,
+        RevokeRoles,
+        FirstAdministrator,
+        OwnPassword,
     )
 }
 

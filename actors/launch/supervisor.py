@@ -321,7 +321,10 @@ class Supervisor:
         server_id = plan.member.server_id
         actor: Any = ray.remote(concurrency_groups=_GATEWAY_GROUPS)(GatewayActor)  # type: ignore[call-overload]
         handle = actor.options(**self._placement("gateway", server_id)).remote(
-            *(server_id, str(plan.directory), self._pid, self._plan.raft.replication_timeout),
+            server_id,
+            str(plan.directory),
+            self._pid,
+            self._plan.raft.replication_timeout,
             self._plan.queries,
             self._plan.bolt,
         )

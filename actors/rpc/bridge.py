@@ -44,10 +44,20 @@ log = structlog.get_logger()
 #: What may be called, of servers and gateways.
 METHODS = frozenset(
     {
-        *("introductions", "describe", "introduce", "watch"),
-        *("refused", "status", "submit"),  # of a server
-        *("announce", "announce_readers", "announce_unheard"),  # of a gateway
-        *("clients", "close_connections", "connections", "metadata"),
+        "introductions",
+        "describe",
+        "introduce",
+        "watch",
+        "refused",
+        "status",
+        "submit",  # of a server
+        "announce",
+        "announce_readers",
+        "announce_unheard",  # of a gateway
+        "clients",
+        "close_connections",
+        "connections",
+        "metadata",
         "deliver",
     }
 )

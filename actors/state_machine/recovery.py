@@ -113,7 +113,14 @@ class Recovery:
             return Findings(
                 identity.server_id,
                 identity.cluster_id,
-                *(0, 0, SnapshotMark(0, 0), 0, 0, 0, 0, None),
+                0,
+                0,
+                SnapshotMark(0, 0),
+                0,
+                0,
+                0,
+                0,
+                None,
                 interrupted=True,
             )
         recovered, restored = self._read()

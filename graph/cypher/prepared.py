@@ -65,8 +65,15 @@ class Shape:
     """A statement with its literals lifted out."""
 
     __slots__ = (
-        *("_executables", "_latest"),
-        *("analysed", "functions", "pieces", "procedures", "remarks", "statement", "text"),
+        "_executables",
+        "_latest",
+        "analysed",
+        "functions",
+        "pieces",
+        "procedures",
+        "remarks",
+        "statement",
+        "text",
         "unfold",
     )
 

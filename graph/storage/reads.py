@@ -244,7 +244,11 @@ class Reads(State):
         type_id, source, target = row
         properties = self.relationship_properties(relationship_id)
         return Relationship(
-            *(relationship_id, self.type_names.names[type_id], source, target, properties),
+            relationship_id,
+            self.type_names.names[type_id],
+            source,
+            target,
+            properties,
             self.database,
         )
 

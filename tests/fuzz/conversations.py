@@ -27,9 +27,34 @@ _VERSIONS = ((4, 1), (4, 3), (4, 4), (5, 0), (5, 1), (5, 4), (5, 7), (5, 8))
 _CHUNK_BYTES_MAX = 0xFFFF
 
 _VALUES: tuple[Any, ...] = (
-    *(None, True, 0, -1, 2**63 - 1, -(2**63), 1.5, float("nan"), "", "x", b"", b"\xff", [], {}),
-    *("\x00", "\u00e9" * 100, "x" * 10_000, [None] * 100, {"a": {"b": [{}]}}, [[[[[[[]]]]]]]),
-    *("neo4j", "system", "r", "w", "rayft:v1:5", ["rayft:v1:5"], ["FB:x"], {"db": 5}),
+    None,
+    True,
+    0,
+    -1,
+    2**63 - 1,
+    -(2**63),
+    1.5,
+    float("nan"),
+    "",
+    "x",
+    b"",
+    b"\xff",
+    [],
+    {},
+    "\x00",
+    "\u00e9" * 100,
+    "x" * 10_000,
+    [None] * 100,
+    {"a": {"b": [{}]}},
+    [[[[[[[]]]]]]],
+    "neo4j",
+    "system",
+    "r",
+    "w",
+    "rayft:v1:5",
+    ["rayft:v1:5"],
+    ["FB:x"],
+    {"db": 5},
 )
 _VALUES += (Date(2024, 2, 29), Time(1, 2, 3), DateTime(1, 1, 1), Duration(months=-1, seconds=1))
 _VALUES += (CartesianPoint((1.0, 2.0)), WGS84Point((1.0, 2.0, 3.0)))

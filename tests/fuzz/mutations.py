@@ -64,8 +64,21 @@ def _join(tokens: list[str], random: Random) -> None:
 
 
 _WAYS: tuple[Callable[[list[str], Random], None], ...] = (
-    *(_delete, _delete, _double, _exchange, _exchange, _truncate, _noise, _nest),
-    *(_graft, _graft, _graft, _replace, _replace, _replace, _join),
+    _delete,
+    _delete,
+    _double,
+    _exchange,
+    _exchange,
+    _truncate,
+    _noise,
+    _nest,
+    _graft,
+    _graft,
+    _graft,
+    _replace,
+    _replace,
+    _replace,
+    _join,
 )
 
 

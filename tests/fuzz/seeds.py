@@ -24,9 +24,30 @@ LITERALS = tuple((_HERE / "values.txt").read_text().splitlines())
 # Each also as a parameter, of which nothing is known before the query runs.
 VALUES = LITERALS + tuple(f"$v{number}" for number in range(len(LITERALS))) * 2
 _OPERATORS = (
-    *("+", "-", "*", "/", "%", "^", "||", "=", "<>", "<", "<=", ">", ">=", "AND", "OR", "XOR"),
-    *("IN", "=~", "CONTAINS", "STARTS WITH", "ENDS WITH"),
-    *("IS NULL OR", "IS NORMALIZED OR", ":: LIST<ANY> AND"),
+    "+",
+    "-",
+    "*",
+    "/",
+    "%",
+    "^",
+    "||",
+    "=",
+    "<>",
+    "<",
+    "<=",
+    ">",
+    ">=",
+    "AND",
+    "OR",
+    "XOR",
+    "IN",
+    "=~",
+    "CONTAINS",
+    "STARTS WITH",
+    "ENDS WITH",
+    "IS NULL OR",
+    "IS NORMALIZED OR",
+    ":: LIST<ANY> AND",
 )
 _AROUND = "MATCH p = (n)-[r]->() RETURN {} AS v"
 

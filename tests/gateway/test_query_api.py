@@ -75,12 +75,13 @@ VALUES = [
     ("datetime('2015-07-04T19:32Z')", "2015-07-04T19:32:00Z", "OffsetDateTime", None),
     (
         "datetime('2015-11-21T21:40[Europe/Berlin]')",
-        *("2015-11-21T21:40:00+01:00", "ZonedDateTime"),
+        "2015-11-21T21:40:00+01:00",
+        "ZonedDateTime",
         "2015-11-21T21:40:00+01:00[Europe/Berlin]",
     ),
     ("duration('P14DT16H')", "P14DT16H", "Duration", None),
     ("point({x: 1, y: 2})", "SRID=7203;POINT (1.0 2.0)", "Point", None),
-    ("vector([1, 2], 2, INTEGER8)", *([1, 2], "Vector"), {"coordinatesType": "INT8"}),
+    ("vector([1, 2], 2, INTEGER8)", [1, 2], "Vector", {"coordinatesType": "INT8"}),
 ]
 
 

@@ -13,8 +13,20 @@ from tests.growth.work import Database
 __all__ = ["PARAMETERS", "with_data", "with_indexes"]
 
 _KEYED = (
-    *("User", "Product", "Category", "Order", "Post", "Comment", "Group", "Folder"),
-    *("Document", "Chunk", "Entity", "Shop", "Country", "Tag"),
+    "User",
+    "Product",
+    "Category",
+    "Order",
+    "Post",
+    "Comment",
+    "Group",
+    "Folder",
+    "Document",
+    "Chunk",
+    "Entity",
+    "Shop",
+    "Country",
+    "Tag",
 )
 _CONSTRAINTS = [f"CREATE CONSTRAINT FOR (n:{label}) REQUIRE n.id IS UNIQUE" for label in _KEYED]
 _INDEXES = [

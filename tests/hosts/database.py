@@ -100,15 +100,13 @@ class HostedDatabase:
     def serve(self, host: Host, *flags: str, server: int = 0) -> None:
         """What a host does at the end of its start. ``server``: if not that of its number."""
         self.commands[host.number] = host.start(
-            *(
-                "env",
-                *self._environment,
-                "sh",
-                "-c",
-                _SERVICE,
-                "service",
-                f"--server_id={server or host.number}",
-            ),
+            "env",
+            *self._environment,
+            "sh",
+            "-c",
+            _SERVICE,
+            "service",
+            f"--server_id={server or host.number}",
             "--coordination_config_file=coordination.json",
             "--raft_config_file=raft.json",
             f"--port={BOLT_PORT}",

@@ -21,7 +21,10 @@ _MADE = {
     "list": "[<integer>] ; [<integer>, <integer>] ; [1, 1, 2]",
 }
 _AGGREGATES = (
-    *("count(*)", "sum(<integer>)", "max(<integer>)", "count(DISTINCT <integer>)"),
+    "count(*)",
+    "sum(<integer>)",
+    "max(<integer>)",
+    "count(DISTINCT <integer>)",
     "size(collect(<integer>))",
 )
 

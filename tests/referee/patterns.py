@@ -18,7 +18,11 @@ _TYPES = (":R", ":R", ":S", ":R|S", "", ":!R")
 _LENGTHS = ("*", "*1..2", "*2", "*0..1", "*..3", "*0..2", "*2..3")
 _QUANTIFIERS = ("+", "*", "{1,2}", "{2}", "{0,1}", "{,3}", "{2,3}")
 _SELECTORS = (
-    *("ANY SHORTEST ", "ALL SHORTEST ", "SHORTEST 1 ", "SHORTEST 2 GROUPS ", "SHORTEST 1 GROUP "),
+    "ANY SHORTEST ",
+    "ALL SHORTEST ",
+    "SHORTEST 1 ",
+    "SHORTEST 2 GROUPS ",
+    "SHORTEST 1 GROUP ",
 )
 
 

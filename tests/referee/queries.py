@@ -289,8 +289,12 @@ def statement(random: Random) -> str:
     query = Query(random)
     clauses = [query.match() if random.random() < 0.85 else query.unwind()]
     steps: tuple[Callable[[], str], ...] = (
-        *(query.match, query.match, lambda: query.projection("WITH")),
-        *(lambda: query.projection("WITH"), query.unwind, query.call),
+        query.match,
+        query.match,
+        lambda: query.projection("WITH"),
+        lambda: query.projection("WITH"),
+        query.unwind,
+        query.call,
     )
     clauses.extend(random.choice(steps)() for _ in range(random.randint(0, 3)))
     if random.random() < 0.2:

@@ -41,7 +41,16 @@ def samples() -> dict[str, Any]:
     queries = QuerySettings(11.0, 12, True, "/import", 13.0)
     authentication = AuthenticationSettings(True, ("ada", "hashed"))
     bolt = BoltSettings(
-        *("db.example", 7, "/cert", "/key", False, 2, 100, 10, 60.0, ("https://app.example",)),
+        "db.example",
+        7,
+        "/cert",
+        "/key",
+        False,
+        2,
+        100,
+        10,
+        60.0,
+        ("https://app.example",),
         authentication,
     )
     node = rayft.Node(1, ("Person",), {"name": "Ada"})
@@ -62,11 +71,22 @@ def samples() -> dict[str, Any]:
         ),
         "task": Job("betweenness", path, options, frozenset({"score"})),
         "Introduction": Introduction(
-            *("gateway", 2, 7, None, "10.0.0.2:7687", 8, "fedcba9876543210", "0123456789abcdef"),
-            *(((3, "aa"),), 2, "0.1.0", 1, True),
+            "gateway",
+            2,
+            7,
+            None,
+            "10.0.0.2:7687",
+            8,
+            "fedcba9876543210",
+            "0123456789abcdef",
+            ((3, "aa"),),
+            2,
+            "0.1.0",
+            1,
+            True,
         ),
         "ServerSettings": ServerSettings(
-            *(1, (1, 2, 3), "/data", 4, 5, 6, 7, 8, 9, "10.0.0.1:7001", 10, 14.0, queries, 2)
+            1, (1, 2, 3), "/data", 4, 5, 6, 7, 8, 9, "10.0.0.1:7001", 10, 14.0, queries, 2
         ),
         "BoltSettings": bolt,
         "actors": (ServerActor, GatewayActor, _run),
@@ -75,14 +95,26 @@ def samples() -> dict[str, Any]:
         "BackupHead": BackupHead("0123", 1, 2, "ab", 3, 4, "2026-01-01T00:00:00Z", 5),
         "values": [node, knows, rayft.Path((node, other), (knows,)), NumberVector(0, b"\x01\x02")],
         "errors": [
-            *(NoLeader("no leader"), LimitError("too much", code="Neo.X"), BackupRefused("bad")),
+            NoLeader("no leader"),
+            LimitError("too much", code="Neo.X"),
+            BackupRefused("bad"),
             ConfigurationError("file", "entry", "message", "remedy"),
         ],
         # What a registered function refers to is in the replicated state, and outlives upgrades.
         "classes": (
-            *(rayft.Database, rayft.Node, rayft.Path, rayft.QueryError, rayft.Record),
-            *(rayft.Relationship, rayft.Result, rayft.RayftError, rayft.Transaction),
-            *(rayft.ConfigurationError, rayft.connect, GraphReader, NumberVector),
+            rayft.Database,
+            rayft.Node,
+            rayft.Path,
+            rayft.QueryError,
+            rayft.Record,
+            rayft.Relationship,
+            rayft.Result,
+            rayft.RayftError,
+            rayft.Transaction,
+            rayft.ConfigurationError,
+            rayft.connect,
+            GraphReader,
+            NumberVector,
         ),
     }
 

@@ -31,8 +31,17 @@ TINY: dict[str, tuple[list[str], dict[str, Any], int]] = {
 }
 WITH_SERVERS = {
     "application",
-    *("bolt_peers", "bulk_import", "failover", "handle", "idle", "load", "retrieval"),
-    *("snapshot_latency", "streaming", "tables", "witness"),
+    "bolt_peers",
+    "bulk_import",
+    "failover",
+    "handle",
+    "idle",
+    "load",
+    "retrieval",
+    "snapshot_latency",
+    "streaming",
+    "tables",
+    "witness",
 }
 PARTS = {"bolt_client", "engine_peers", "engine_workload", "local_cluster", "shop"}
 

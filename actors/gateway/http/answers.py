@@ -106,9 +106,17 @@ def _event(name: str, body: Any) -> bytes:
 # --- the end of a result --------------------------------------------------------------------------
 
 _COUNTERS = (
-    *("nodes-created", "nodes-deleted", "properties-set"),
-    *("relationships-created", "relationships-deleted", "labels-added", "labels-removed"),
-    *("indexes-added", "indexes-removed", "constraints-added", "constraints-removed"),
+    "nodes-created",
+    "nodes-deleted",
+    "properties-set",
+    "relationships-created",
+    "relationships-deleted",
+    "labels-added",
+    "labels-removed",
+    "indexes-added",
+    "indexes-removed",
+    "constraints-added",
+    "constraints-removed",
 )
 _ONE_NAME = re.compile("-(.)")
 

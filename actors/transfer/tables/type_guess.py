@@ -25,8 +25,25 @@ __all__ = ["NULL_MARKS", "Guessed", "TypeGuess"]
 # What databases write for a missing value. These are null in a column of text, too.
 _DATABASE_NULLS: Final = frozenset({"NULL", "\\N", "#N/A"})
 NULL_MARKS: Final = _DATABASE_NULLS | {
-    *("", "null", "Null", "(null)", "None", "NA", "<NA>", "N/A", "n/a", "NaN", "nan", "NaT", "-"),
-    *("#DIV/0!", "#VALUE!", "#REF!", "#NUM!", "#NAME?", "#NULL!"),
+    "",
+    "null",
+    "Null",
+    "(null)",
+    "None",
+    "NA",
+    "<NA>",
+    "N/A",
+    "n/a",
+    "NaN",
+    "nan",
+    "NaT",
+    "-",
+    "#DIV/0!",
+    "#VALUE!",
+    "#REF!",
+    "#NUM!",
+    "#NAME?",
+    "#NULL!",
 }
 
 _DAY: Final = r"(?:0?[1-9]|[12]\d|3[01])"

@@ -283,8 +283,13 @@ def _with_variables(tree: Any, names: frozenset[str]) -> Any:
 # ----------------------------------------------------------------------------- what is told
 
 _COUNTED = (
-    *("nodes_created", "nodes_deleted", "relationships_created", "relationships_deleted"),
-    *("properties_set", "labels_added", "labels_removed"),
+    "nodes_created",
+    "nodes_deleted",
+    "relationships_created",
+    "relationships_deleted",
+    "properties_set",
+    "labels_added",
+    "labels_removed",
 )
 
 
@@ -339,8 +344,19 @@ def iterated(call: Call, outcome: Any) -> Iterator[Any]:
     batches = max(len(found), 1)
     batch = _tally(batches, len(failed), errors)
     yield (
-        *(batches, total, 0, total - lost, lost, len(failed), 0, errors, batch),
-        *(_tally(total, lost, errors), False, {}, statistics),
+        batches,
+        total,
+        0,
+        total - lost,
+        lost,
+        len(failed),
+        0,
+        errors,
+        batch,
+        _tally(total, lost, errors),
+        False,
+        {},
+        statistics,
     )
 
 

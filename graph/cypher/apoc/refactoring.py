@@ -514,8 +514,18 @@ def _renamed(call: Call, total: int, *names: str) -> tuple[Any, ...]:
         if info.label in names or set(names) & set(info.properties)
     ]
     return (
-        *(batches, total, 0, total, 0, 0, 0, {}, batch, operations),
-        *(rules, [info.name for info in infos if info.constraint is None]),
+        batches,
+        total,
+        0,
+        total,
+        0,
+        0,
+        0,
+        {},
+        batch,
+        operations,
+        rules,
+        [info.name for info in infos if info.constraint is None],
     )
 
 

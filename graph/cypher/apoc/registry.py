@@ -19,19 +19,17 @@ from rayft.graph.cypher.apoc.texts import TEXTS
 __all__ = ["NAMESPACES"]
 
 NAMESPACES = (
-    *(
-        AGGREGATION,
-        CHECKS,
-        CONVERSIONS,
-        CREATION,
-        DATES,
-        ENTITIES,
-        LISTS,
-        MAPS,
-        META,
-        NUMBERS,
-        PATHS,
-        RUNNING,
-        TEXTS,
-    ),
+    AGGREGATION,
+    CHECKS,
+    CONVERSIONS,
+    CREATION,
+    DATES,
+    ENTITIES,
+    LISTS,
+    MAPS,
+    META,
+    NUMBERS,
+    PATHS,
+    RUNNING,
+    TEXTS,
 )

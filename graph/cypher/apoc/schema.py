@@ -50,9 +50,16 @@ def indexes(call: Call, config: Any) -> Iterator[Any]:
         size, distinct = call.root.index_size(info), call.root.index_distinct(info)
         properties = list(info.properties)
         yield (
-            *(f":{info.label}({','.join(properties)})", info.label, properties, "ONLINE"),
-            *(_TYPES.get(info.kind, "RANGE"), "NO FAILURE", 100.0, size),
-            *(min(distinct / size, 1.0) if size else 0.0, info.name),
+            f":{info.label}({','.join(properties)})",
+            info.label,
+            properties,
+            "ONLINE",
+            _TYPES.get(info.kind, "RANGE"),
+            "NO FAILURE",
+            100.0,
+            size,
+            min(distinct / size, 1.0) if size else 0.0,
+            info.name,
         )
 
 

@@ -175,8 +175,15 @@ def vector_indexes(root: Root, arguments: Row = ()) -> Iterator[Row]:
         metric = "cos" if options["vector.similarity_function"] == "COSINE" else "l2sq"
         place = "label" if info.entity == NODE else "edge-type"
         yield (
-            *(size, options.get("vector.dimensions"), info.name, info.label, info.properties[0]),
-            *(metric, size, "f32", f"{place}+property_vector"),
+            size,
+            options.get("vector.dimensions"),
+            info.name,
+            info.label,
+            info.properties[0],
+            metric,
+            size,
+            "f32",
+            f"{place}+property_vector",
         )
 
 

@@ -24,9 +24,19 @@ from rayft.graph.cypher.operators.scans import NodeScanOperator, RelationshipSca
 __all__ = ["divisible_scan"]
 
 _ROW_BY_ROW = (
-    *(AsEntityOperator, BuildPathOperator, DegreeOperator, ExpandIntoOperator, ExpandOperator),
-    *(ExtendOperator, FilterOperator, OptionalOperator, ProjectOperator, PruneOperator),
-    *(RollUpOperator, SemiApplyOperator, UnwindOperator),
+    AsEntityOperator,
+    BuildPathOperator,
+    DegreeOperator,
+    ExpandIntoOperator,
+    ExpandOperator,
+    ExtendOperator,
+    FilterOperator,
+    OptionalOperator,
+    ProjectOperator,
+    PruneOperator,
+    RollUpOperator,
+    SemiApplyOperator,
+    UnwindOperator,
 )
 
 

@@ -141,7 +141,13 @@ def _called_index(parser: Parser, mode: Mode) -> SchemaCommand | None:
     if len(call.arguments or ()) != 5 or call.yields:
         parser.error(f"{call.name} takes a name, a label, a property, dimensions and a similarity")
     return SchemaCommand(
-        *("create", "index", "vector", None, None, (), entity),
+        "create",
+        "index",
+        "vector",
+        None,
+        None,
+        (),
+        entity,
         mode=mode,
         options=ListLiteral(call.arguments or ()),
     )
@@ -219,7 +225,15 @@ def _searched_index(
             _check_unique(parser, list(properties))
     options = parser.expression() if parser.accept_word("OPTIONS") else None
     return SchemaCommand(
-        *("create", "index", kind, name, labels[0], properties, entity, if_exists, mode),
+        "create",
+        "index",
+        kind,
+        name,
+        labels[0],
+        properties,
+        entity,
+        if_exists,
+        mode,
         more_labels=labels[1:],
         options=options,
     )
@@ -262,7 +276,13 @@ def _index_of_memgraph(parser: Parser, action: str, kind: str, mode: Mode) -> Sc
     if kind in ("edge", "range"):
         kind = "range" if properties else "label"
     return SchemaCommand(
-        *(action, "index", kind, None, label, properties, entity),
+        action,
+        "index",
+        kind,
+        None,
+        label,
+        properties,
+        entity,
         mode=mode,
         lenient=action == "create",
     )
@@ -298,7 +318,12 @@ def _named_index_of_memgraph(
     elif not properties:
         properties = ("*",)  # all that have texts
     return SchemaCommand(
-        *("create", "index", "vector" if options else "fulltext", name, label, properties),
+        "create",
+        "index",
+        "vector" if options else "fulltext",
+        name,
+        label,
+        properties,
         "relationship" if kind.endswith("edge") else "node",
         mode=mode,
         options=options,
@@ -407,8 +432,17 @@ def _create_constraint(parser: Parser, mode: Mode) -> SchemaCommand:
     kind, properties, types = _rule(parser, entity, variable)
     _options(parser, "range")
     return SchemaCommand(
-        *("create", "constraint", kind, name, label, properties, entity),
-        *(if_exists, mode, types, lenient),
+        "create",
+        "constraint",
+        kind,
+        name,
+        label,
+        properties,
+        entity,
+        if_exists,
+        mode,
+        types,
+        lenient,
     )
 
 

@@ -96,8 +96,13 @@ _SHOWN: Final = {
 # What can be a clause of a query, besides ``server_tables.py``.
 _CLAUSES: Final = frozenset(
     [
-        *("constraints", "indexes", "procedures", "settings"),
-        *("functions", "built in functions", "user defined functions"),
+        "constraints",
+        "indexes",
+        "procedures",
+        "settings",
+        "functions",
+        "built in functions",
+        "user defined functions",
     ]
 )
 # After CYPHER 25, SHOW CONSTRAINTS has more columns, and other names for two types.
@@ -248,8 +253,15 @@ def _what(parser: Parser) -> tuple[str, tuple[str, ...]]:
     if not words or words[-1] not in ("CONSTRAINT", "CONSTRAINTS"):
         parser.at = begin
         parser.fail(
-            *("INDEXES", "CONSTRAINTS", "PROCEDURES", "FUNCTIONS", "DATABASES"),
-            *("INDEX INFO", "CONSTRAINT INFO", "RAFT INFO", "STORAGE INFO"),
+            "INDEXES",
+            "CONSTRAINTS",
+            "PROCEDURES",
+            "FUNCTIONS",
+            "DATABASES",
+            "INDEX INFO",
+            "CONSTRAINT INFO",
+            "RAFT INFO",
+            "STORAGE INFO",
         )
     rules = _rules(parser, words[:-1], begin)
     if parser.asked == "25":

@@ -58,7 +58,12 @@ def best_access(
             path
             for label in sorted(labels)
             for path in index_paths(
-                *(variable, "node", label, usable, bound, statistics),
+                variable,
+                "node",
+                label,
+                usable,
+                bound,
+                statistics,
                 tuple(_label_tests(variable, label, usable)),
             )
         ],

@@ -186,7 +186,12 @@ def _seek(wanted: _Wanted, equal: Equalities) -> AccessPath:
 
     def make(plan: Plan, rows: float) -> Plan:
         return IndexSeek(
-            *(plan, wanted.variable, wanted.label, index.keys, values, index.unique),
+            plan,
+            wanted.variable,
+            wanted.label,
+            index.keys,
+            values,
+            index.unique,
             entity=wanted.entity,
             rows=rows,
         )
@@ -204,9 +209,7 @@ def _lists(wanted: _Wanted) -> Iterator[AccessPath]:
 
         def make(plan: Plan, rows: float, key: str = key, values: Expression = values) -> Plan:
             return IndexIn(
-                *(plan, wanted.variable, wanted.label, key, values),
-                entity=wanted.entity,
-                rows=rows,
+                plan, wanted.variable, wanted.label, key, values, entity=wanted.entity, rows=rows
             )
 
         yield wanted.path(IN_ROWS * max(wanted.index.rows_of(), 1.0), make, predicate)
@@ -276,7 +279,13 @@ def _search(wanted: _Wanted, comparison: str, value: Expression) -> Callable[[Pl
             rows=rows,
         )
     return lambda plan, rows: IndexSearch(
-        *(plan, wanted.variable, wanted.label, index.keys[0], comparison, value, index.kind),
+        plan,
+        wanted.variable,
+        wanted.label,
+        index.keys[0],
+        comparison,
+        value,
+        index.kind,
         entity=wanted.entity,
         rows=rows,
     )
@@ -312,7 +321,12 @@ def _area(
     wanted: _Wanted, shape: str, values: tuple[Expression, ...]
 ) -> Callable[[Plan, float], Plan]:
     return lambda plan, rows: IndexArea(
-        *(plan, wanted.variable, wanted.label, wanted.index.keys[0], shape, values),
+        plan,
+        wanted.variable,
+        wanted.label,
+        wanted.index.keys[0],
+        shape,
+        values,
         entity=wanted.entity,
         rows=rows,
     )

@@ -157,7 +157,10 @@ def _chunk(columns: tuple[tuple[str, str], ...], rows: list[Row]) -> Chunk:
 _ID: Final = (("id", "string"),)
 _CHANGE: Final = (
     *_ID,
-    *(("txId", "integer"), ("seq", "integer"), ("metadata", "map"), ("event", "map")),
+    ("txId", "integer"),
+    ("seq", "integer"),
+    ("metadata", "map"),
+    ("event", "map"),
 )
 _RECORD: Final = (*_ID, ("record", "any"))
 

@@ -111,8 +111,13 @@ def _create(command: SchemaCommand, root: Root, write_set: WriteSet, options: An
     if command.target == "index":
         chosen = index_options(command.kind, options) if command.kind in SEARCHED else ()
         index = IndexSpec(
-            *(label, command.properties, command.kind, _name(command), command.entity),
-            *(command.more_labels, chosen),
+            label,
+            command.properties,
+            command.kind,
+            _name(command),
+            command.entity,
+            command.more_labels,
+            chosen,
         )
         if index.name is None and index_in_the_way(schema, index) is None:
             index = replace(index, name=_free_name(index, schema))

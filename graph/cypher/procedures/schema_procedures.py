@@ -186,8 +186,20 @@ def _meta_property(root: Root, entity: str, name: str, key: str, types: Counter[
         for info in root.indexes()
     )
     return (
-        *(name, key, 0, UNIQUE in rules or KEY in rules, indexed, EXISTS in rules or KEY in rules),
-        *("LIST" if several else apoc_type(kind), several, None, 0, 0, [], [], entity),
+        name,
+        key,
+        0,
+        UNIQUE in rules or KEY in rules,
+        indexed,
+        EXISTS in rules or KEY in rules,
+        "LIST" if several else apoc_type(kind),
+        several,
+        None,
+        0,
+        0,
+        [],
+        [],
+        entity,
     )
 
 

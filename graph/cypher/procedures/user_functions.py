@@ -40,8 +40,18 @@ _ROWS = 1_000
 # A value that holds itself must come to an end.
 _DEPTH_MAX = 100
 _PLAIN = (
-    *(type(None), bool, str, float, bytes),
-    *(Date, DateTime, Duration, Time, Point, NumberVector, UUID),
+    type(None),
+    bool,
+    str,
+    float,
+    bytes,
+    Date,
+    DateTime,
+    Duration,
+    Time,
+    Point,
+    NumberVector,
+    UUID,
 )
 _INTEGERS = range(-(1 << 63), 1 << 63)
 
@@ -70,7 +80,10 @@ def user_function(
         return cypher_value(name, call(context.deadline_check, values))
 
     return Function(
-        *(name, least, most, run),
+        name,
+        least,
+        most,
+        run,
         nulls=True,
         needs_context=True,
         volatile=True,

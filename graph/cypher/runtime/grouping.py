@@ -185,8 +185,15 @@ class _Coder:
     """Codes of one key column."""
 
     __slots__ = (
-        *("_alone", "_codes", "_met", "_numbered"),
-        *("count", "integers", "nodes", "others", "relationships"),
+        "_alone",
+        "_codes",
+        "_met",
+        "_numbered",
+        "count",
+        "integers",
+        "nodes",
+        "others",
+        "relationships",
     )
 
     def __init__(self) -> None:

@@ -150,7 +150,12 @@ _ONLY_WRITTEN: Final = frozenset("FgvW")
 # Letters of strict patterns that are read into other fields than their own.
 _INDIRECT: Final = frozenset("ABceNQqwY")
 _PARTS_OF_DAY: Final = (
-    *("midnight", "in the morning", "noon", "in the afternoon", "in the evening", "at night"),
+    "midnight",
+    "in the morning",
+    "noon",
+    "in the afternoon",
+    "in the evening",
+    "at night",
 )
 _FIRST_DAY: Final = 678_576  # the ordinal of the first modified Julian day
 

@@ -29,8 +29,15 @@ INSTALL_SECONDS = 300.0  # compilers take long where others work
 MAPPERS = {
     "neomodel": ["neomodel==7.*", "neo4j==6.1.*", "typing_extensions"],
     "gqlalchemy": [
-        *("gqlalchemy==1.10.*", "pymgclient==1.6.*", "networkx", "dacite", "psutil"),
-        *("pydantic==2.14.4", "pydantic-core==2.50.5", "annotated-types", "typing-inspection"),
+        "gqlalchemy==1.10.*",
+        "pymgclient==1.6.*",
+        "networkx",
+        "dacite",
+        "psutil",
+        "pydantic==2.14.4",
+        "pydantic-core==2.50.5",
+        "annotated-types",
+        "typing-inspection",
         "typing_extensions",
     ],
 }
@@ -71,9 +78,18 @@ _JAVASCRIPT = frozenset({"queries beside an open result"})
 # Memgraph's driver has what Memgraph has; an unknown structure ends its process.
 _PYMGCLIENT = frozenset(
     {
-        *("access modes", "bookmarks", "databases", "transaction settings", "session users"),
-        *("summaries", "fetch size", "queries beside an open result"),
-        *("bytes", "nanoseconds", "points", "times with an offset"),
+        "access modes",
+        "bookmarks",
+        "databases",
+        "transaction settings",
+        "session users",
+        "summaries",
+        "fetch size",
+        "queries beside an open result",
+        "bytes",
+        "nanoseconds",
+        "points",
+        "times with an offset",
     }
 )
 # It routes from Bolt 4.3 on, and its managed transactions are routed.

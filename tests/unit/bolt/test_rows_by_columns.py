@@ -21,8 +21,14 @@ NEWEST = PROTOCOLS[6, 1].dialect
 DATES = st.dates().map(Date.from_native)
 FLOATS = st.floats(allow_nan=False)
 MEMBERS: list[st.SearchStrategy[Any]] = [
-    *(st.booleans(), st.integers(-(2**63), 2**63 - 1), FLOATS, st.text(), DATES),
-    *(st.lists(FLOATS), st.lists(st.integers(0, 9)), st.binary()),
+    st.booleans(),
+    st.integers(-(2**63), 2**63 - 1),
+    FLOATS,
+    st.text(),
+    DATES,
+    st.lists(FLOATS),
+    st.lists(st.integers(0, 9)),
+    st.binary(),
 ]
 
 

@@ -191,7 +191,10 @@ class Namespace:
             options = {"nulls": nulls, "context": context, "volatile": volatile}
             self.sources[name] = implementation, options
             self.functions[name.lower()] = Function(
-                *(name, least, most, run),
+                name,
+                least,
+                most,
+                run,
                 nulls=True,
                 needs_context=True,
                 volatile=volatile,

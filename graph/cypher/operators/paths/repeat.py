@@ -58,7 +58,10 @@ class RepeatOperator(TrailsOperator):
         mode: PathMode | None = None,
     ) -> None:
         super().__init__(
-            *(input, ends, (plan.minimum, plan.maximum), relationships),
+            input,
+            ends,
+            (plan.minimum, plan.maximum),
+            relationships,
             into=into,
             reverse=reverse,
             width=len(plan.steps),

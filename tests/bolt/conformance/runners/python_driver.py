@@ -19,9 +19,18 @@ from neo4j.exceptions import DriverError, Neo4jError
 from wire import decode, encode
 
 COUNTERS = (
-    *("nodes_created", "nodes_deleted", "relationships_created", "relationships_deleted"),
-    *("properties_set", "labels_added", "labels_removed", "indexes_added", "indexes_removed"),
-    *("constraints_added", "constraints_removed", "system_updates"),
+    "nodes_created",
+    "nodes_deleted",
+    "relationships_created",
+    "relationships_deleted",
+    "properties_set",
+    "labels_added",
+    "labels_removed",
+    "indexes_added",
+    "indexes_removed",
+    "constraints_added",
+    "constraints_removed",
+    "system_updates",
 )
 
 

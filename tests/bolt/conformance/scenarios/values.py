@@ -26,8 +26,25 @@ ZONED = PARIS.localize(DateTime(2024, 7, 1, 12, 0, 0, 5000))
 PROPERTIES: Mapping[str, list[Any]] = {
     "booleans": [True, False],
     "integers at every limit of their encoding": [
-        *(0, -1, -16, -17, 127, -128, -129, 128, 32_767, 32_768, -32_768, -32_769),
-        *(2**31 - 1, 2**31, -(2**31), -(2**31) - 1, 2**53 + 1, 2**63 - 1, -(2**63)),
+        0,
+        -1,
+        -16,
+        -17,
+        127,
+        -128,
+        -129,
+        128,
+        32_767,
+        32_768,
+        -32_768,
+        -32_769,
+        2**31 - 1,
+        2**31,
+        -(2**31),
+        -(2**31) - 1,
+        2**53 + 1,
+        2**63 - 1,
+        -(2**63),
     ],
     "floats": [0.1, -0.0, 1e-308, 1.7976931348623157e308, math.inf, -math.inf, 1.0, math.nan],
     "strings": ["", "a'b\"c\\d\n\t", "ü 漢字 🐍", "x" * 15, "x" * 16, "x" * 256, "x" * 70_000],
@@ -43,19 +60,28 @@ PROPERTIES: Mapping[str, list[Any]] = {
     ],
 }
 POINTS = [
-    *(CartesianPoint((1.5, -2.5)), CartesianPoint((1.0, 2.0, 3.0))),
-    *(WGS84Point((13.4, 52.5)), WGS84Point((13.4, 52.5, 100.0))),
+    CartesianPoint((1.5, -2.5)),
+    CartesianPoint((1.0, 2.0, 3.0)),
+    WGS84Point((13.4, 52.5)),
+    WGS84Point((13.4, 52.5, 100.0)),
 ]
 BYTES = [b"", bytes(range(256)), b"x" * 70_000]
 LISTS = [[], [1, 2, 3], ["a", ""], [0.5, -1.5], [True], [Date(2024, 1, 1), Date(2025, 1, 1)]]
 UUIDS = [uuid.UUID(int=0), uuid.UUID("f81d4fae-7dec-11d0-a765-00a0c91e6bf6")]
 VECTORS = [
-    *(Vector([1.5, -0.25, 0.0], "f32"), Vector([0.1], "f64"), Vector([-128, 127], "i8")),
-    *(Vector([-(2**15)], "i16"), Vector([2**31 - 1], "i32"), Vector([2**63 - 1], "i64")),
+    Vector([1.5, -0.25, 0.0], "f32"),
+    Vector([0.1], "f64"),
+    Vector([-128, 127], "i8"),
+    Vector([-(2**15)], "i16"),
+    Vector([2**31 - 1], "i32"),
+    Vector([2**63 - 1], "i64"),
 ]
 NESTED = [
-    *([1, "a", None, 2.5, [True, [[]]], {"k": "v"}], {}, {"a": 1, "b": {"c": [None, {"d": 2}]}}),
-    *({f"key {i}": i for i in range(300)}, list(range(20_000))),
+    [1, "a", None, 2.5, [True, [[]]], {"k": "v"}],
+    {},
+    {"a": 1, "b": {"c": [None, {"d": 2}]}},
+    {f"key {i}": i for i in range(300)},
+    list(range(20_000)),
 ]
 
 
@@ -92,8 +118,10 @@ VALUES = (
     _both_ways(
         "nanoseconds and months",
         [
-            *(Time(1, 2, 3, 4), DateTime(2024, 1, 1, 0, 0, 0, 999_999_999)),
-            *(Duration(months=14, days=-3, seconds=5, nanoseconds=1), Duration(months=-1)),
+            Time(1, 2, 3, 4),
+            DateTime(2024, 1, 1, 0, 0, 0, 999_999_999),
+            Duration(months=14, days=-3, seconds=5, nanoseconds=1),
+            Duration(months=-1),
         ],
         needs=frozenset({"nanoseconds"}),
     ),

@@ -115,7 +115,8 @@ def test_entities_are_structs(db: rayft.Database) -> None:
     assert values["b"] == {**other, "properties": None}
     assert values["r"] == values["p"]["relationships"][0]
     assert (values["r"]["type"], values["r"]["start"], values["r"]["end"]) == (
-        *("KNOWS", ada["id"]),
+        "KNOWS",
+        ada["id"],
         other["id"],
     )
 

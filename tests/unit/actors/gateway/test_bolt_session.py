@@ -104,8 +104,16 @@ async def cancelled(servers: Servers) -> None:
 @pytest.mark.parametrize(
     "course",
     [
-        *(done, failed, in_parts, refused_at_first, server_lost, too_late),
-        *(reset, next_query, gone, end_of_stream),
+        done,
+        failed,
+        in_parts,
+        refused_at_first,
+        server_lost,
+        too_late,
+        reset,
+        next_query,
+        gone,
+        end_of_stream,
     ],
 )
 def test_a_query_is_answered_alike_whether_or_not_its_pull_comes_with_it(

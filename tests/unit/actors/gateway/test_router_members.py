@@ -367,7 +367,9 @@ def test_a_witness_answers_statements_about_servers_alone() -> None:
         ({"bolt_agent": {"product": "neo4j-go/5.28.4"}}, "neo4j", 300, ["host:2"]),
         (
             {"bolt_agent": {"product": "neo4j-java/6.3.0"}, "user_agent": "shop"},
-            *("neo4j", 7 * 86_400, ["host:1", "host:2", "host:3"]),
+            "neo4j",
+            7 * 86_400,
+            ["host:1", "host:2", "host:3"],
         ),
         ({"user_agent": 7}, "neo4j", 300, ["host:2"]),
     ],

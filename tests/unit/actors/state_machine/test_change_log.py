@@ -86,7 +86,12 @@ def test_every_server_tells_the_same() -> None:
         ("c", "R", None, {"y": 1}),
     ]
     assert [(row[1] - found[0][1], row[2]) for row in found] == [
-        *((0, 0), (1, 0), (2, 0), (2, 1), (3, 0), (3, 1))
+        (0, 0),
+        (1, 0),
+        (2, 0),
+        (2, 1),
+        (3, 0),
+        (3, 1),
     ]
     assert changes(machines, begin, server_id=2) == found
     machines.lead(2)  # from any change on, the rest follows on the next leader: each once
@@ -134,8 +139,12 @@ def test_selectors() -> None:
     }
     assert event["keys"] == {"A": [{"x": 2}]}
     for wrong in (
-        *({}, {"select": "x"}, {"select": ["n"]}, {"select": "n", "type": "R"}),
-        *({"select": "n", "labels": 1}, {"select": "n", "labels": [{}]}),
+        {},
+        {"select": "x"},
+        {"select": ["n"]},
+        {"select": "n", "type": "R"},
+        {"select": "n", "labels": 1},
+        {"select": "n", "labels": [{}]},
     ):
         with pytest.raises(GraphError, match="Invalid selector"):
             changes(machines, begin, selectors=[wrong])

@@ -65,7 +65,10 @@ def test_text_for_people() -> None:
 
 def test_json_has_no_value_that_json_lacks() -> None:
     assert json_value([math.nan, b"ab", Date(2020, 1, 2), Duration(days=1)]) == [
-        *("NaN", "YWI=", "2020-01-02", "P1D")
+        "NaN",
+        "YWI=",
+        "2020-01-02",
+        "P1D",
     ]
     assert json_value(WGS84Point((1, 2))) == {"x": 1.0, "y": 2.0, "srid": 4326}
 

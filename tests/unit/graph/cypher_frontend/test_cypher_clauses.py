@@ -178,7 +178,11 @@ CLAUSES: list[tuple[str, Clause]] = [
         Return(
             Projection(
                 (ProjectionItem(A, "b", True), ProjectionItem(ONE, "c", True)),
-                *(False, False, (), None, None),
+                False,
+                False,
+                (),
+                None,
+                None,
             )
         ),
     ),
@@ -186,7 +190,9 @@ CLAUSES: list[tuple[str, Clause]] = [
         "RETURN a ORDER BY a, b ASC, n ASCENDING, a.x DESC, b.x DESCENDING SKIP 1 LIMIT $l",
         Return(
             Projection(
-                *(items("a"), False, False),
+                items("a"),
+                False,
+                False,
                 (
                     SortItem(A, False),
                     SortItem(B, False),
@@ -194,7 +200,8 @@ CLAUSES: list[tuple[str, Clause]] = [
                     SortItem(prop("a", "x"), True),
                     SortItem(prop("b", "x"), True),
                 ),
-                *(ONE, param("l")),
+                ONE,
+                param("l"),
             )
         ),
     ),
@@ -301,9 +308,7 @@ SCHEMA = [
     ("CREATE INDEX FOR (n:L) ON (n.a)", command("create", "index", "range", None, "L", "a")),
     (
         "CREATE INDEX IF NOT EXISTS FOR ()-[r:T]-() ON (r.p)",
-        command(
-            *("create", "index", "range", None, "T", "p"), entity="relationship", if_exists=True
-        ),
+        command("create", "index", "range", None, "T", "p", entity="relationship", if_exists=True),
     ),
     (
         "CREATE INDEX FOR ()-[r:T]->() ON (r.p)",
@@ -352,8 +357,8 @@ SCHEMA = [
         "CREATE EDGE INDEX ON :T(p)",
         command("create", "index", "range", None, "T", "p", entity="relationship"),
     ),
-    ("CREATE EDGE INDEX ON :T", command(*("create", "index", "label", None, "T"), **REL)),
-    ("DROP EDGE INDEX ON :T", command(*("drop", "index", "label", None, "T"), **REL)),
+    ("CREATE EDGE INDEX ON :T", command("create", "index", "label", None, "T", **REL)),
+    ("DROP EDGE INDEX ON :T", command("drop", "index", "label", None, "T", **REL)),
     (
         "CREATE CONSTRAINT c FOR (n:L) REQUIRE n.p IS NOT NULL",
         command("create", "constraint", "exists", "c", "L", "p"),

@@ -79,7 +79,9 @@ def test_settings_of_a_wrong_type() -> None:
 def test_help() -> None:
     asked = "CALL apoc.help('coll.sum') YIELD type, name, signature RETURN *"
     assert Graph().run(asked)[0] == (
-        *("apoc.coll.sum", "apoc.coll.sum(coll :: LIST<INTEGER | FLOAT>) :: FLOAT", "function"),
+        "apoc.coll.sum",
+        "apoc.coll.sum(coll :: LIST<INTEGER | FLOAT>) :: FLOAT",
+        "function",
     )
     assert ("apoc.create.node", "WRITE") in Graph().run("SHOW PROCEDURES YIELD name, mode")
 

@@ -58,7 +58,8 @@ def test_the_same_graph_comes_back() -> None:
     for (statement,) in dump.rows():
         again.run(statement)
     for query in (
-        *(NODES, ENDS),
+        NODES,
+        ENDS,
         "SHOW INDEXES YIELD createStatement AS s ORDER BY s",
         "SHOW CONSTRAINTS YIELD createStatement AS s ORDER BY s",
     ):

@@ -147,8 +147,16 @@ def test_nodes_are_found_by_the_cells_of_a_column(values: str) -> None:
 def test_a_value_is_looked_for_in_every_row_and_after_writes() -> None:
     graph = Graph("UNWIND range(0, 9) AS i CREATE ({x: i % 2, y: i})")
     assert graph.column("UNWIND [1, 2] AS i MATCH (n {x: $x}) RETURN n.y + i", x=1) == [
-        *(2, 4, 6, 8, 10),
-        *(3, 5, 7, 9, 11),
+        2,
+        4,
+        6,
+        8,
+        10,
+        3,
+        5,
+        7,
+        9,
+        11,
     ]
     assert graph.run("UNWIND [1, 0, 5, 5] AS i MERGE (n {x: 5}) RETURN count(DISTINCT n)") == [(1,)]
     assert graph.run("MATCH (n {x: 5}) SET n.x = 1 WITH n MATCH (m {x: 1}) RETURN count(m)") == [

@@ -57,7 +57,11 @@ def test_columns() -> None:
         " WHERE name = 'paid'"
     ) == [
         (
-            *("paid", "RANGE", "RELATIONSHIP", ["PAID"], ["amount"]),
+            "paid",
+            "RANGE",
+            "RELATIONSHIP",
+            ["PAID"],
+            ["amount"],
             {"indexConfig": {}, "indexProvider": "range-1.0"},
         )
     ]
@@ -235,7 +239,10 @@ def test_what_neomodel_asks() -> None:
             graph.run(text)
         assert raised.value.code == "Neo.ClientError.Schema.EquivalentSchemaRuleAlreadyExists"
     assert [row[1] for row in graph.run("SHOW INDEXES") if row[4] != "LOOKUP"] == [
-        *("index_PAID_sum", "index_User_age", "unique_PAID_ref", "unique_User_email"),
+        "index_PAID_sum",
+        "index_User_age",
+        "unique_PAID_ref",
+        "unique_User_email",
     ]
     text = "SHOW CONSTRAINTS WHERE entityType='NODE' AND 'User' IN labelsOrTypes"
     assert [row[1] for row in graph.run(text)] == ["unique_User_email"]

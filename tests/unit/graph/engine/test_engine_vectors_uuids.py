@@ -127,8 +127,14 @@ def test_order() -> None:
     values = [1, UUID(int=2), UUID(int=1), True, "x", vector("FLOAT", 1), vector("INTEGER8", 9), []]
     found = Graph().column("UNWIND $values AS x RETURN x ORDER BY x", values=values)
     assert found == [
-        *([], vector("INTEGER8", 9), vector("FLOAT", 1), "x"),
-        *(True, UUID(int=1), UUID(int=2), 1),
+        [],
+        vector("INTEGER8", 9),
+        vector("FLOAT", 1),
+        "x",
+        True,
+        UUID(int=1),
+        UUID(int=2),
+        1,
     ]
 
 

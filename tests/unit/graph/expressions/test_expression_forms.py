@@ -16,9 +16,30 @@ from rayft.graph.cypher.runtime.references import boxed, tighten
 from rayft.graph.errors import GraphError
 
 _VALUES = (
-    *(0, 1, -1, 7, 2**53 + 1, 2**63 - 1, -(2**63)),
-    *(0.0, -0.0, 0.4, -0.4, 0.5, -0.5, 2.5, -2.5, 0.49999999999999994, 1e300, -1e300),
-    *(inf, -inf, nan, "", " aß\u2003", "İ"),
+    0,
+    1,
+    -1,
+    7,
+    2**53 + 1,
+    2**63 - 1,
+    -(2**63),
+    0.0,
+    -0.0,
+    0.4,
+    -0.4,
+    0.5,
+    -0.5,
+    2.5,
+    -2.5,
+    0.49999999999999994,
+    1e300,
+    -1e300,
+    inf,
+    -inf,
+    nan,
+    "",
+    " aß\u2003",
+    "İ",
 )
 _FUNCTIONS = [f for f in map(find_function, sorted(known_names())) if f and f.vector]
 
