@@ -69,27 +69,27 @@ Figures = dict[tuple[str, int], tuple[float, float]]
 
 def requests_of(name: str) -> Callable[[], bytes]:
     """Makes requests for users at random, encoded beforehand."""
-    chance = random.Random(1)
+    rng = random.Random(1)
     made = [
-        statement.request(() if statement is GROUP_BY else (chance.randrange(USERS),))
+        statement.request(() if statement is GROUP_BY else (rng.randrange(USERS),))
         for _ in range(2_000)
         for statement in WORK[name]
     ]
-    return lambda: made[chance.randrange(len(made))]
+    return lambda: made[rng.randrange(len(made))]
 
 
 async def fill(address: str, users: int) -> None:
     """The same graph for everybody."""
-    chance = random.Random(1)
+    rng = random.Random(1)
     connection = await Connection.connect(address)
     try:
         await connection.run(INDEX)
         for start in range(0, users, BATCH):
-            rows = [[user, chance.randint(10, 80)] for user in range(start, start + BATCH)]
+            rows = [[user, rng.randint(10, 80)] for user in range(start, start + BATCH)]
             await connection.run(NODES, (rows[: users - start],))
         for _ in range(0, users * FRIENDS, BATCH):
             rows = [
-                [chance.randrange(users), min(int(chance.paretovariate(1.2) * 50), users) - 1]
+                [rng.randrange(users), min(int(rng.paretovariate(1.2) * 50), users) - 1]
                 for _ in range(BATCH)
             ]
             await connection.run(RELATIONSHIPS, (rows,))

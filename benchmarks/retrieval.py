@@ -76,19 +76,19 @@ class Data:
     """The same vectors and texts for everybody."""
 
     def __init__(self, size: int, kinds: Sequence[str] = (VECTOR, TEXT)) -> None:
-        chance = np.random.default_rng(1)
+        rng = np.random.default_rng(1)
         count = size + QUERIES if VECTOR in kinds else 0
-        centres = chance.standard_normal((CENTRES, DIMENSIONS), np.float32)
-        vectors = chance.standard_normal((count, DIMENSIONS), np.float32)
+        centres = rng.standard_normal((CENTRES, DIMENSIONS), np.float32)
+        vectors = rng.standard_normal((count, DIMENSIONS), np.float32)
         vectors *= SPREAD
         for start in range(0, count, 10_000):
             part = vectors[start : start + 10_000]
-            part += centres[chance.integers(0, CENTRES, len(part))]
+            part += centres[rng.integers(0, CENTRES, len(part))]
             part /= np.linalg.norm(part, axis=1, keepdims=True)
         self.vectors: Matrix = vectors[: count - QUERIES]
         self.queries: Matrix = vectors[count - QUERIES :]
         common = 1 / np.arange(1, WORDS + 1)
-        drawn = chance.choice(WORDS, (size, WORDS_EACH), p=common / common.sum())
+        drawn = rng.choice(WORDS, (size, WORDS_EACH), p=common / common.sum())
         self.texts = [" ".join([f"word{number}" for number in row]) for row in drawn.tolist()]
 
     def rows(self, start: int, stop: int) -> list[list[object]]:
@@ -165,9 +165,9 @@ async def recall(connection: Connection, data: Data) -> float:
 
 def requests(statement: Statement, values: Sequence[object]) -> Callable[[], bytes]:
     """Requests at random, encoded beforehand."""
-    chance = random.Random(1)
+    rng = random.Random(1)
     made = [statement.request((value,)) for value in values]
-    return lambda: made[chance.randrange(len(made))]
+    return lambda: made[rng.randrange(len(made))]
 
 
 async def figures(
@@ -194,8 +194,8 @@ async def figures(
         found["until they are complete again, s"] = f"{sum(seconds):.1f}"
         if VECTOR in kinds:
             found["recall at 10"] = f"{await recall(connection, data):.3f}"
-        chance = random.Random(2)
-        words = [" ".join(chance.choice(data.texts).split()[:2]) for _ in range(QUERIES)]
+        rng = random.Random(2)
+        words = [" ".join(rng.choice(data.texts).split()[:2]) for _ in range(QUERIES)]
         queries = {
             VECTOR: (NEAR, [query.astype(float).tolist() for query in data.queries]),
             TEXT: (FOUND, words),

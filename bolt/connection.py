@@ -280,7 +280,7 @@ class ServerConnection:
                     request = self._numbered(request)
             except RequestError as error:
                 tag = request_tag(body, self._protocol)
-                if not error.told or self._state not in INTERRUPTIBLE:
+                if not error.sends_failure or self._state not in INTERRUPTIBLE:
                     raise
                 self._in_flight = InvalidRequest(tag, error.code, error.message)
                 return self._in_flight
@@ -473,7 +473,7 @@ class ServerConnection:
 
     def _defunct(self, error: RemoteProtocolError) -> RemoteProtocolError:
         """Close for good; give ``error`` the bytes that tell the client why."""
-        if self._state is not States.HANDSHAKE and error.told:
+        if self._state is not States.HANDSHAKE and error.sends_failure:
             error.farewell = encode_message(Failure(error.code, error.message), self.dialect)
         self._clean = False
         self._discard_rest()

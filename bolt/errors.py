@@ -55,7 +55,7 @@ class RemoteProtocolError(BoltError):
     code = status.REQUEST_INVALID
     # Whether the peer gets a FAILURE before the connection ends. Neo4j ends some without a word,
     # and drivers take that for a lost connection, not for an error of the program's.
-    told = True
+    sends_failure = True
 
     def __init__(self, message: str, *, code: str | None = None, farewell: bytes = b"") -> None:
         super().__init__(message, code=code)
@@ -65,7 +65,7 @@ class RemoteProtocolError(BoltError):
 class UnknownRequestError(RemoteProtocolError):
     """A request that this version of Bolt does not have."""
 
-    told = False
+    sends_failure = False
 
 
 class RequestError(RemoteProtocolError):
@@ -81,7 +81,7 @@ class PackStreamError(RequestError):
 class CutShortError(PackStreamError):
     """Bytes that end in the middle of a value."""
 
-    told = False
+    sends_failure = False
 
 
 class ParameterError(BoltError):

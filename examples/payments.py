@@ -47,17 +47,17 @@ RETURN node.id AS account, communityId AS community
 
 def invented_payments(count: int, seed: int = 1) -> pa.Table:
     """The same payments for the same numbers. Accounts mostly pay others of their community."""
-    chance = random.Random(seed)
+    rng = random.Random(seed)
     communities = max(2, count // (10 * ACCOUNTS_PER_COMMUNITY))
     rows = []
     for _ in range(count):
-        own = chance.randrange(communities)
-        other = chance.randrange(communities) if chance.random() < OUTSIDE else own
+        own = rng.randrange(communities)
+        other = rng.randrange(communities) if rng.random() < OUTSIDE else own
         payer, payee = (
-            community * ACCOUNTS_PER_COMMUNITY + chance.randrange(ACCOUNTS_PER_COMMUNITY)
+            community * ACCOUNTS_PER_COMMUNITY + rng.randrange(ACCOUNTS_PER_COMMUNITY)
             for community in (own, other)
         )
-        rows.append((f"A{payer}", f"A{payee}", round(chance.expovariate(1 / 50), 2)))
+        rows.append((f"A{payer}", f"A{payee}", round(rng.expovariate(1 / 50), 2)))
     return pa.table(dict(zip(COLUMNS, map(list, zip(*rows, strict=True)), strict=True)))
 
 

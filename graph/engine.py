@@ -24,7 +24,6 @@ from functools import partial
 from typing import TYPE_CHECKING, Any
 
 from rayft.graph.algorithms.procedures import algorithm_procedures
-from rayft.graph.batch import BatchOutcome, run_batch
 from rayft.graph.cypher.analysis.analysis import analyse
 from rayft.graph.cypher.analysis.base import ProcedureSignature
 from rayft.graph.cypher.apoc.periodic import SUMMARIES, Unfolded, has_periodic_call, unfold
@@ -38,7 +37,7 @@ from rayft.graph.cypher.parser.parser import parse
 from rayft.graph.cypher.plan import HIDDEN
 from rayft.graph.cypher.prepared import Prepared, Shape
 from rayft.graph.cypher.procedures.bulk_procedures import BULK_PROCEDURES
-from rayft.graph.cypher.procedures.change_procedures import CHANGE_PROCEDURES
+from rayft.graph.cypher.procedures.cdc_procedures import CHANGE_PROCEDURES
 from rayft.graph.cypher.procedures.fulltext_procedures import FULLTEXT_PROCEDURES
 from rayft.graph.cypher.procedures.load_csv import LOAD_CSV, NO_FILES
 from rayft.graph.cypher.procedures.procedures import BUILT_IN, COMPONENTS_25, Procedure, Procedures
@@ -56,6 +55,7 @@ from rayft.graph.cypher.temporal.values import Moment
 from rayft.graph.errors import CypherError, CypherSemanticError
 from rayft.graph.in_transactions import BatchedStatement, Step, pieces_of
 from rayft.graph.result import Result
+from rayft.graph.shared_runs import BatchOutcome, run_batch
 from rayft.graph.storage.store import Root
 from rayft.graph.transaction import Transaction
 

@@ -10,7 +10,8 @@ says what to run next, and is told what became of it::
     result = run.result()
 
 A server does each step as an entry of its log, and other clients' writes run in between; a
-``Transaction`` does them all by itself. ``cypher/rules/batches.py`` cuts the statement into pieces.
+``Transaction`` does them all by itself. ``cypher/rules/transaction_pieces.py`` cuts the statement
+into pieces.
 
 A call of ``apoc.periodic.iterate`` is such a piece, too. For each of its rows an inner
 ``BatchedStatement`` runs, whose steps are handed on (``cypher/apoc/periodic.py``).
@@ -30,8 +31,8 @@ from rayft.graph.cypher.expressions.expressions import compile_expression
 from rayft.graph.cypher.operators.base import ONE_ROW, Execution, concat_chunks
 from rayft.graph.cypher.planner.statistics import statistics_of
 from rayft.graph.cypher.prepared import Executable, Prepared, Shape
-from rayft.graph.cypher.rules.batches import Piece, cut, plan_pieces
 from rayft.graph.cypher.rules.steps import one_step, writes
+from rayft.graph.cypher.rules.transaction_pieces import Piece, cut, plan_pieces
 from rayft.graph.cypher.runtime.budget import (
     TERMINATED,
     TIMED_OUT,

@@ -22,7 +22,7 @@ from rayft.graph.cypher.explain import describe
 from rayft.graph.cypher.operators.base import ONE_ROW, Execution
 from rayft.graph.cypher.operators.parts import divisible_scan
 from rayft.graph.cypher.operators.profile import Profile, ProfiledBudget
-from rayft.graph.cypher.operators.writer import Writer
+from rayft.graph.cypher.operators.statement_writer import StatementWriter
 from rayft.graph.cypher.plan_text import plan_text
 from rayft.graph.cypher.prepared import Executable, Prepared
 from rayft.graph.cypher.procedures.schema_commands import evaluated_options, schema_write_set
@@ -353,7 +353,7 @@ class Transaction:
         assert self._allocator is not None, "a transaction that writes needs an allocator"
         execution = self._execution(prepared, parameters)
         last = execution.budget if executable.one_step else None
-        writer = Writer(self.root, self._allocator, last, open=self._explicit)
+        writer = StatementWriter(self.root, self._allocator, last, open=self._explicit)
         execution.writer = writer
         batches: list[Batch] = []
         try:

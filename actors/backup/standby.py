@@ -32,7 +32,7 @@ from rayft.actors.backup.files import receive_backup, send_backup, temporary_fil
 from rayft.actors.storage.backup_file import BackupHead
 from rayft.bolt import status as codes
 from rayft.bolt.limits import AUTHENTICATED
-from rayft.graph.cypher.procedures.change_procedures import INVALID
+from rayft.graph.cypher.procedures.cdc_procedures import INVALID
 
 __all__ = ["NotFollowing", "Progress", "Standby"]
 

@@ -53,7 +53,7 @@ STOP_SECONDS_MAX = 45.0
 STOP_WITHOUT_RAY_SECONDS = 2.0
 # Waits between two lives of a command that ends at once.
 BACKOFF_SECONDS = (0.5, 1.0, 2.0, 5.0, 10.0)
-GOOD_LIFE_SECONDS = 60.0
+STABLE_UPTIME_SECONDS = 60.0
 # macOS does not tell a process that waits for signals of the end of its child.
 WAKE_SECONDS = 1.0
 POLL_SECONDS = 0.1
@@ -332,7 +332,7 @@ class _Daemon:
             if child.returncode in (0, BAD_CONFIGURATION_STATUS):
                 self._say(f"{ENDED} with status {child.returncode}")
                 return child.returncode
-            failures = 0 if time.monotonic() - born_at > GOOD_LIFE_SECONDS else failures
+            failures = 0 if time.monotonic() - born_at > STABLE_UPTIME_SECONDS else failures
             wait = BACKOFF_SECONDS[min(failures, len(BACKOFF_SECONDS) - 1)]
             failures += 1
             self._say(f"{ENDED} with status {child.returncode}; starting it again in {wait:g} s")

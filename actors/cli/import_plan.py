@@ -12,8 +12,8 @@ import click
 import msgspec
 
 from rayft.actors.cli.command_client import Failed
-from rayft.actors.transfer.batches import Source
 from rayft.actors.transfer.cluster import Database
+from rayft.actors.transfer.entity_batches import Source
 from rayft.actors.transfer.existing import has_first_nodes
 from rayft.actors.transfer.files import Files, find_files
 from rayft.actors.transfer.mapping.description import describe

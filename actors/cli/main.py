@@ -29,7 +29,7 @@ from rayft.actors.launch.leftovers import end_descendants
 from rayft.actors.launch.options import BAD_CONFIGURATION_STATUS, LaunchPlan, check, parse
 from rayft.actors.launch.prctl import adopt_orphans
 from rayft.actors.launch.preflight import check_host
-from rayft.actors.without_tables import without_tables
+from rayft.actors.without_pandas import without_pandas
 
 if TYPE_CHECKING:
     from rayft.actors.launch.ray_node import RayNode
@@ -98,7 +98,7 @@ def _run(argv: Sequence[str] | None) -> None:
     arguments = list(sys.argv[1:] if argv is None else argv)
     if arguments and arguments[0] in SUBCOMMANDS:
         module, function = SUBCOMMANDS[arguments[0]].split(":")
-        with without_tables():
+        with without_pandas():
             command = getattr(importlib.import_module(module), function)
         sys.exit(command(arguments[1:]))
     if arguments and not arguments[0].startswith("-"):
@@ -112,19 +112,19 @@ def _run(argv: Sequence[str] | None) -> None:
     except DirectoryRefused as error:
         print(f"memgraph_ha: {error}", file=sys.stderr)
         sys.exit(BAD_CONFIGURATION_STATUS)
-    life = Life()
+    shutdown = Shutdown()
     adopt_orphans()
-    _on_signals(life)
-    _give_up_start_on_signals(life)
+    _on_signals(shutdown)
+    _give_up_start_on_signals(shutdown)
     try:
         if STARTED_ANEW not in environment:  # else what is in use there is our own former life's
             check_host(plan)
         if options.check_only:
             print(f"all is well: {_how_many(plan)} can start. Nothing was started or written.")
             return
-        end = launch(plan, life)
+        end = launch(plan, shutdown)
     except RayftError as error:
-        if life.ended_early:  # the signal has reached what was started, too
+        if shutdown.ended_early:  # the signal has reached what was started, too
             _give_up_start()
         print(f"memgraph_ha: {error}", file=sys.stderr)
         sys.exit(FAILURE_STATUS)
@@ -191,7 +191,7 @@ _ANEW = (End.RENEWAL, End.RAY_NODE_DIED, End.CUT_OFF)
 
 
 @dataclass(slots=True)
-class Life:
+class Shutdown:
     """What signals and this command tell one another."""
 
     stopped: threading.Event = field(default_factory=threading.Event)  # or to be stopped
@@ -199,12 +199,12 @@ class Life:
     ended_early: bool = False  # told to stop before that
 
 
-def launch(plan: LaunchPlan, life: Life) -> End:
-    """Start everything in the plan, stay until ``life.stopped`` is set, and stop it again."""
+def launch(plan: LaunchPlan, shutdown: Shutdown) -> End:
+    """Start everything in the plan, stay until ``shutdown.stopped`` is set, and stop it again."""
     from rayft.actors.launch import ray_node
 
     ray_node.on_sigterm_during_start(_give_up_start)
-    stopped = life.stopped
+    stopped = shutdown.stopped
     node: ray_node.RayNode | None = None
     end = End.STOPPED
     for server_id in plan.removed:
@@ -244,15 +244,15 @@ def launch(plan: LaunchPlan, life: Life) -> End:
             report(_foreign_ray_warning(address))
             ray_node.connect_ray(address)
             nodes = {s.member.server_id: ray_node.node_of_host(s.member.host) for s in plan.servers}
-        _on_signals(life)  # Ray's start has replaced the handler of SIGTERM
+        _on_signals(shutdown)  # Ray's start has replaced the handler of SIGTERM
         if not stopped.is_set() and not _only_head(plan):
-            end = _supervise(plan, nodes, life, node)
+            end = _supervise(plan, nodes, shutdown, node)
         if node is not None and member == head and end is End.STOPPED and not stopped.is_set():
             report(
                 f"server {member.server_id} was removed from the cluster. This command goes on "
                 "as Ray's head for the other servers (Ctrl-C stops it)"
             )
-            life.settled.set()
+            shutdown.settled.set()
             while not stopped.wait(HEAD_POLL_SECONDS) and node.alive:
                 pass
             end = End.STOPPED if stopped.is_set() else End.RAY_NODE_DIED
@@ -261,7 +261,7 @@ def launch(plan: LaunchPlan, life: Life) -> End:
             ray_node.stop_ray()
         if node is not None:
             node.stop(politely=end is not End.CUT_OFF)
-        life.settled.set()
+        shutdown.settled.set()
     if end is End.RAY_NODE_DIED:
         report("Ray has ended on this host")
     report("starting anew ..." if end in _ANEW else "stopped")
@@ -301,8 +301,10 @@ def _only_head(plan: LaunchPlan) -> bool:
     return plan.mode == "one" and _is_removed(plan)
 
 
-def _supervise(plan: LaunchPlan, nodes: dict[int, str], life: Life, node: RayNode | None) -> End:
-    """Run the servers until ``life.stopped`` is set or none is left."""
+def _supervise(
+    plan: LaunchPlan, nodes: dict[int, str], shutdown: Shutdown, node: RayNode | None
+) -> End:
+    """Run the servers until ``shutdown.stopped`` is set or none is left."""
     from rayft.actors.launch import ray_node
     from rayft.actors.launch.head_watch import HeadWatch
     from rayft.actors.launch.supervisor import Supervisor
@@ -311,12 +313,12 @@ def _supervise(plan: LaunchPlan, nodes: dict[int, str], life: Life, node: RayNod
     ground = partial(getattr, node, "alive") if node is not None else lambda: True
     head = None
     if node is not None and not node.is_head and plan.servers[0].channel_port:
-        head = HeadWatch(ray_node.watched_head(plan.coordination.members[0]), life.stopped)
+        head = HeadWatch(ray_node.watched_head(plan.coordination.members[0]), shutdown.stopped)
         head.start()
     supervisor = Supervisor(plan, nodes, report, local=local, ground=ground, head=head)
-    supervisor.stopping = stopped = life.stopped
+    supervisor.stopping = stopped = shutdown.stopped
     supervisor.start()
-    life.settled.set()
+    shutdown.settled.set()
     if stopped.is_set():
         supervisor.stop()
         return End.STOPPED
@@ -380,19 +382,19 @@ def _is_removed(plan: LaunchPlan) -> bool:
     return identity is not None and identity.removed
 
 
-def _on_signals(life: Life) -> None:
+def _on_signals(shutdown: Shutdown) -> None:
     def handle(number: int, frame: Any) -> None:
-        if life.stopped.is_set():
+        if shutdown.stopped.is_set():
             _exit(128 + number)  # asked twice: at once
-        life.stopped.set()
-        if not life.settled.is_set():
-            life.ended_early = True
+        shutdown.stopped.set()
+        if not shutdown.settled.is_set():
+            shutdown.ended_early = True
 
     signal.signal(signal.SIGINT, handle)
     signal.signal(signal.SIGTERM, handle)
 
 
-def _give_up_start_on_signals(life: Life) -> None:
+def _give_up_start_on_signals(shutdown: Shutdown) -> None:
     """End this process, if it is told to stop while it starts and does not do so by itself.
 
     Ray waits for minutes for processes that the same signal has ended, if it went to the whole
@@ -407,7 +409,7 @@ def _give_up_start_on_signals(life: Life) -> None:
     def listen(_kept_open: socket.socket) -> None:
         while True:
             asked = reader.recv(1)[0] in (signal.SIGINT, signal.SIGTERM)
-            if asked and not life.settled.wait(START_END_SECONDS_MAX):
+            if asked and not shutdown.settled.wait(START_END_SECONDS_MAX):
                 _give_up_start()
 
     threading.Thread(target=listen, args=(writer,), daemon=True).start()

@@ -124,12 +124,12 @@ def _problem(rows: Sequence[Row]) -> str:
 
 def _leaders_index(rows: Sequence[Row], before: Row) -> int:
     """What a server that has just come back must have: 0 as long as it is not there."""
-    if not any(r["id"] == before["id"] and _is_new_life(r, before) for r in rows):
+    if not any(r["id"] == before["id"] and _is_new_incarnation(r, before) for r in rows):
         return 0
     return max((row["match_index"] or 0 for row in rows if row["role"] == "leader"), default=0)
 
 
-def _is_new_life(row: Row, before: Row) -> bool:
+def _is_new_incarnation(row: Row, before: Row) -> bool:
     return bool((row["incarnation"] or 0) > (before["incarnation"] or 0))
 
 
@@ -139,7 +139,7 @@ def _not_back(rows: Sequence[Row], before: Row, target: int) -> str:
     row = next((row for row in rows if row["id"] == before["id"]), None)
     if row is None:
         return f"{server} is no member any more"
-    if not _is_new_life(row, before):
+    if not _is_new_incarnation(row, before):
         return f"{server} has not come back"
     if (row["match_index"] or 0) < target:
         return f"{server} is back, but has not caught up"

@@ -32,7 +32,7 @@ from rayft.actors.backup.files import receive_backup, send_backup
 from rayft.actors.client import embedded_registry
 from rayft.actors.client.asynchronous import Aside
 from rayft.actors.client.bolt_connection import Endpoint
-from rayft.actors.client.changes import Changes
+from rayft.actors.client.cdc import Changes
 from rayft.actors.client.connection_pool import ConnectionPool
 from rayft.actors.client.discovery import HostPlace, Place, find, secret_endpoint
 from rayft.actors.client.errors import QueryError

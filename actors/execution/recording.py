@@ -117,13 +117,13 @@ class _Ids(IdAllocator):
 def _take(
     count: int,
     earlier: deque[tuple[int, int]],
-    noted: list[tuple[int, int]],
+    allocations: list[tuple[int, int]],
     new: Callable[[int], int],
 ) -> int:
     if earlier and earlier[0][1] == count:
         return earlier.popleft()[0]
-    noted.append((new(count), count))
-    return noted[-1][0]
+    allocations.append((new(count), count))
+    return allocations[-1][0]
 
 
 class Recording:

@@ -18,7 +18,7 @@ from typing import TYPE_CHECKING, Any
 import structlog
 from ray.exceptions import ActorUnavailableError
 
-from rayft.actors import driver_alone, formats, limits  # noqa: F401  # the first: before the driver
+from rayft.actors import driver_without_pandas, formats, limits  # noqa: F401  # before neo4j
 from rayft.actors.addresses import parse_address, write_host_port
 from rayft.actors.compat.first_handle import FirstHandleEndpoint
 from rayft.actors.config import ConfigurationError, is_loopback

@@ -118,8 +118,8 @@ class Discovery:
         with self._lock:
             before = self._apart.get(server_id, {})
             self._apart[server_id] = now
-        for life in now.keys() - before.keys():
-            self._introduce(now[life])
+        for incarnation in now.keys() - before.keys():
+            self._introduce(now[incarnation])
 
     def _find_by_name(self) -> None:
         try:

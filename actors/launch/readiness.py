@@ -49,12 +49,12 @@ def wait_until_applied(
     stopped: Callable[[float], bool],
 ) -> None:
     """Until ``servers`` can answer queries, or ``stopped``, which waits for some seconds."""
-    readiness, begun, told = Readiness(), time.monotonic(), False
+    readiness, begun, reported = Readiness(), time.monotonic(), False
     ids = list(servers)
     while left := readiness.left({server_id: status(server_id) for server_id in ids}):
         passed = time.monotonic() - begun
-        if passed > SILENT_SECONDS and not told:
-            told = True
+        if passed > SILENT_SECONDS and not reported:
+            reported = True
             each = ", ".join(f"server {i} {count:,} entries" for i, count in left.items())
             report(f"applying the log: {each} to go")
         if passed > SECONDS_MAX or stopped(POLL_SECONDS):

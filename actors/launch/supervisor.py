@@ -59,7 +59,7 @@ BACKGROUND_SECONDS_MAX = 15.0
 # Waits between two tries to start a server that dies at once.
 BACKOFF_SECONDS = (0.0, 0.5, 1.0, 2.0, 5.0)
 # A life this long shows that the server works: the next death is not counted with the earlier ones.
-GOOD_LIFE_SECONDS = 3.0
+STABLE_UPTIME_SECONDS = 3.0
 # How often it is asked who leads, and whether ADD SERVER wants one started: each is a call or two.
 LEADER_SECONDS = 1.0
 # How long Ray's head may have been away when a server, or a gateway, has died here.
@@ -431,7 +431,7 @@ class Supervisor:
     def _replace(self, dead: _Child) -> None:
         key = kind, server_id, process = self._key(dead.introduction)
         lived = time.monotonic() - dead.born_at
-        deaths = 0 if lived > GOOD_LIFE_SECONDS else self._deaths.get(key, 0)
+        deaths = 0 if lived > STABLE_UPTIME_SECONDS else self._deaths.get(key, 0)
         self._deaths[key] = deaths + 1
         wait = BACKOFF_SECONDS[min(deaths, len(BACKOFF_SECONDS) - 1)]
         later = f" in {wait} s" if wait else ""

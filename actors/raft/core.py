@@ -17,7 +17,15 @@ from __future__ import annotations
 from collections.abc import Callable
 from typing import Any
 
-from rayft.actors.raft import changes, election, follower, handover, leader, lease, transfers
+from rayft.actors.raft import (
+    election,
+    follower,
+    handover,
+    leader,
+    lease,
+    membership_changes,
+    transfers,
+)
 from rayft.actors.raft.config import CoreConfig, Randomness
 from rayft.actors.raft.log import RaftLog
 from rayft.actors.raft.membership import Membership
@@ -400,7 +408,7 @@ _Handler = Callable[[State, Any], None]
 _LOCAL_HANDLERS: dict[type, _Handler] = {
     Tick: _handle_tick,
     Propose: leader.handle_propose,
-    ChangeMembership: changes.handle_change,
+    ChangeMembership: membership_changes.handle_change,
     TransferLeadership: handover.handle_transfer,
     ReadIndex: leader.handle_read_index,
     Persisted: _handle_persisted,

@@ -100,11 +100,11 @@ def relinquish(state: State, leadership: Leadership) -> None:
 def proceed(state: State, leadership: Leadership) -> None:
     """Tell the successor as soon as it has everything."""
     handover, log = leadership.handover, state.log
-    if handover is None or handover.told:
+    if handover is None or handover.target_notified:
         return
     if leadership.progress[handover.target].match_index < log.last_index:
         return
-    handover.told = True
+    handover.target_notified = True
     lease.give_up(leadership, log.last_index)
     state.outbox.append(TimeoutNow(state.term, state.id, handover.target, log.last_index))
     if handover.token is None:
@@ -114,7 +114,7 @@ def proceed(state: State, leadership: Leadership) -> None:
 def repeat(leadership: Leadership) -> None:
     """At a heartbeat: what the successor was told may have been lost."""
     if leadership.handover is not None:
-        leadership.handover.told = False
+        leadership.handover.target_notified = False
 
 
 def expire(state: State, leadership: Leadership) -> None:

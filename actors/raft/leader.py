@@ -9,7 +9,7 @@ from __future__ import annotations
 from collections.abc import Callable
 from operator import attrgetter
 
-from rayft.actors.raft import changes, handover, lease, transfers
+from rayft.actors.raft import handover, lease, membership_changes, transfers
 from rayft.actors.raft.log import ENTRY_OVERHEAD_BYTES, UNKNOWN_TERM
 from rayft.actors.raft.messages import (
     Append,
@@ -60,7 +60,7 @@ def become_leader(state: State) -> None:
     first_index = log.last_index + 1
     deadline_ms = state.now_ms + state.config.heartbeat_interval_ms
     state.leadership = Leadership(first_index, deadline_ms)
-    changes.sync_members(state, state.leadership)
+    membership_changes.sync_members(state, state.leadership)
     log.append((Entry(first_index, state.term, EntryKind.NOOP, b""),))
 
 
@@ -108,7 +108,7 @@ def tick(state: State, leadership: Leadership) -> None:
     leadership.heartbeat_deadline_ms = now_ms + config.heartbeat_interval_ms
     handover.repeat(leadership)
     handover.relinquish(state, leadership)
-    changes.forget_removed(state, leadership)
+    membership_changes.forget_removed(state, leadership)
     for progress in leadership.progress.values():
         transfers.expire(progress, now_ms)
     # Rounds under way may be lost for good: fresh reads need not wait behind them.
@@ -319,7 +319,7 @@ def _confirm_reads(state: State, leadership: Leadership) -> None:
 def prepare(state: State, leadership: Leadership) -> None:
     """Put what every follower should get now into the outbox, small messages first."""
     if leadership.errands:
-        changes.drive(state, leadership)
+        membership_changes.drive(state, leadership)
     if leadership.handover is not None:
         handover.proceed(state, leadership)
     if state.leadership is None:

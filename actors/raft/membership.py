@@ -4,7 +4,7 @@ A membership is the content of a CONFIG entry. The one in force is the newest in
 committed or not (dissertation, 4.1), so it changes when an entry is appended and falls back when
 that entry is truncated; ``log.py`` keeps the few that matter. Any two consecutive ones differ by
 one server, hence each majority of one shares a server with each majority of the other: that is
-all that makes the change safe, and ``leader.py`` and ``changes.py`` see to it.
+all that makes the change safe, and ``leader.py`` and ``membership_changes.py`` see to it.
 
 Stored form, big-endian::
 

@@ -33,14 +33,14 @@ __all__ = ["Handover", "Leadership", "Receiving", "State"]
 class Handover:
     """Leadership is going to ``target``. ``token`` None: this leader has no vote and leaves."""
 
-    __slots__ = ("deadline_ms", "target", "token", "told")
+    __slots__ = ("deadline_ms", "target", "target_notified", "token")
 
     def __init__(self, target: int, deadline_ms: int, token: int | None) -> None:
         self.target = target
         self.deadline_ms = deadline_ms
         self.token = token
         # TimeoutNow has been sent since the last heartbeat.
-        self.told = False
+        self.target_notified = False
 
 
 class Leadership:

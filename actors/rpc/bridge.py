@@ -33,7 +33,7 @@ from ray.exceptions import ActorDiedError, ActorUnavailableError, RayError
 from rayft.actors.pickled_names import BETWEEN_SERVERS
 from rayft.actors.rpc.connection import Connection
 from rayft.actors.rpc.dial import dial
-from rayft.actors.rpc.frames import Caller, FrameReader, Greeting, Kind, encode_frame
+from rayft.actors.rpc.frames import Caller, FrameKind, FrameReader, Greeting, encode_frame
 from rayft.actors.rpc.introduction import Introduction
 from rayft.actors.rpc.ray_registry import ray_token
 
@@ -133,7 +133,7 @@ class _Line:
                 return future
             number = next(self._numbers)
             self._calls[number] = future
-            frame = encode_frame(Kind.CALL, number, 0, message)
+            frame = encode_frame(FrameKind.CALL, number, 0, message)
             if self._connection is None:
                 self._waiting.append(frame)
             elif not self._connection.send(frame):
@@ -168,7 +168,7 @@ class _Line:
             for frame in reader.feed(data):
                 with self._lock:
                     future = self._calls.pop(frame.number, None)
-                if frame.kind != Kind.RESULT or future is None:
+                if frame.kind != FrameKind.RESULT or future is None:
                     continue
                 end, value = _load(frame.message)
                 if end == "returned":
@@ -240,12 +240,12 @@ class Switchboard:
         reader = FrameReader()
         while data := connection.receive():
             for frame in reader.feed(data):
-                if frame.kind == Kind.CALL:
+                if frame.kind == FrameKind.CALL:
                     self._pass_on(connection, frame.number, frame.message)
 
     def _pass_on(self, connection: Connection, number: int, message: bytes) -> None:
         def answer(end: str, value: Any = None) -> None:
-            connection.send(encode_frame(Kind.RESULT, number, 0, pickle.dumps((end, value))))
+            connection.send(encode_frame(FrameKind.RESULT, number, 0, pickle.dumps((end, value))))
 
         def ended(future: Future[Any]) -> None:
             try:

@@ -40,10 +40,10 @@ from rayft.actors.rpc.frames import (
     SECRET_BYTES,
     Caller,
     Frame,
+    FrameKind,
     FrameReader,
     Greeting,
     HandshakeError,
-    Kind,
     encode_frame,
 )
 from rayft.actors.rpc.message_order import Unacknowledged
@@ -100,7 +100,7 @@ class _GatewayChannel:
         self._mailbox = mailbox
         self._lock = threading.Lock()
         self._sent: Unacknowledged[Sequence[Reply]] = Unacknowledged()
-        self._told = 0  # the number of the gateway's messages that was acknowledged last
+        self._acknowledged = 0  # the number of the gateway's messages that was acknowledged last
         self._broken = False
 
     def reply(self, replies: Sequence[Reply]) -> bool:
@@ -111,9 +111,9 @@ class _GatewayChannel:
             if self._broken:
                 return False
             number = self._sent.add(replies, len(data))
-            self._told = taken = self._mailbox.taken(self._key)
+            self._acknowledged = taken = self._mailbox.taken(self._key)
             # What the connection does not take is among what is sent again when it has ended.
-            if not self.connection.send(encode_frame(Kind.REPLIES, number, taken, data)):
+            if not self.connection.send(encode_frame(FrameKind.REPLIES, number, taken, data)):
                 self.connection.close()
         return True
 
@@ -124,9 +124,9 @@ class _GatewayChannel:
     def acknowledge(self, least: int = 1) -> None:
         """Say what has been taken, if that is news of some size."""
         taken = self._mailbox.taken(self._key)
-        if taken - self._told >= least:
-            self._told = taken
-            self.connection.send(encode_frame(Kind.ACKNOWLEDGEMENT, 0, taken))
+        if taken - self._acknowledged >= least:
+            self._acknowledged = taken
+            self.connection.send(encode_frame(FrameKind.ACKNOWLEDGEMENT, 0, taken))
 
     def broke(self) -> list[Sequence[Reply]]:
         """No more is taken; what the gateway may not have."""
@@ -150,14 +150,14 @@ class Channels:
         self._gateways: dict[int, _GatewayChannel] = {}
         self._strangers: deque[tuple[float, socket.socket]] = deque()
         self._lock = threading.Lock()
-        self._told_of_stranger = -TELL_SECONDS
+        self._stranger_logged = -TELL_SECONDS
 
     # ----------------------------------------------------------------- sending
 
     def send(self, peer: int, data: bytes) -> bool:
         """A message to another server; False if no channel takes it."""
         connection = self._peers.get(peer)
-        return connection is not None and connection.send(encode_frame(Kind.PEER, 0, 0, data))
+        return connection is not None and connection.send(encode_frame(FrameKind.PEER, 0, 0, data))
 
     def reply(self, gateway: int, replies: Sequence[Reply]) -> bool:
         """Replies to a gateway; False if there is no channel."""
@@ -334,8 +334,8 @@ class Channels:
 
     def _tell_of_stranger(self, error: Exception) -> None:
         """Not of each, or they could fill the disk."""
-        if time.monotonic() - self._told_of_stranger > TELL_SECONDS:
-            self._told_of_stranger = time.monotonic()
+        if time.monotonic() - self._stranger_logged > TELL_SECONDS:
+            self._stranger_logged = time.monotonic()
             log.warning("a connection was refused", error=str(error))
 
     def _identify(self, connection: Connection) -> Greeting:
@@ -351,7 +351,7 @@ class Channels:
         return greeting
 
     def _take_from_server(self, frame: Frame) -> None:
-        if frame.kind == Kind.PEER:
+        if frame.kind == FrameKind.PEER:
             self._mailbox.deliver(frame.message)
 
     def _receive_from_gateway(self, connection: Connection, greeting: Greeting) -> None:
@@ -363,7 +363,7 @@ class Channels:
 
         def take(frame: Frame) -> None:
             channel.heard(frame.acknowledged)
-            if frame.kind == Kind.REQUESTS:
+            if frame.kind == FrameKind.REQUESTS:
                 self._mailbox.submit(key, frame.message, greeting.stream, frame.number)
                 channel.acknowledge(ACKNOWLEDGE_MESSAGES)
 

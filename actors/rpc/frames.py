@@ -33,10 +33,10 @@ __all__ = [
     "SECRET_BYTES",
     "Caller",
     "Frame",
+    "FrameKind",
     "FrameReader",
     "Greeting",
     "HandshakeError",
-    "Kind",
     "encode_frame",
 ]
 
@@ -67,7 +67,7 @@ class Caller(IntEnum):
     BRIDGE = 3  # an actor of another Ray cluster: see ``bridge.py``, also for its secret
 
 
-class Kind(IntEnum):
+class FrameKind(IntEnum):
     """What a frame carries."""
 
     PEER = 1  # one server's messages to another, as in ``ServerActor.deliver``
@@ -134,7 +134,7 @@ class Frame:
     message: bytes
 
 
-def encode_frame(kind: Kind, number: int, acknowledged: int, message: bytes = b"") -> bytes:
+def encode_frame(kind: FrameKind, number: int, acknowledged: int, message: bytes = b"") -> bytes:
     return _HEAD.pack(_AFTER_LENGTH + len(message), kind, number, acknowledged) + message
 
 

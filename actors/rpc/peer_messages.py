@@ -8,7 +8,7 @@ it from them::
     0xD3 image chunk   index u64, term u64, offset u64, total u64, then data
     0xD4 disk          free bytes u64
     0xD5 asked         question u32, term u32
-    0xD6 told          question u32, unconfirmed u32, index u64
+    0xD6 answered      question u32, unconfirmed u32, index u64
     0xD7 connected     entries to apply u64, servers u8, then of each: id u32, incarnation u64
     0xD8 kind wanted   witness u8: 0 or 1
 
@@ -36,13 +36,13 @@ __all__ = [
     "is_note",
 ]
 
-_DIGEST, _WANTED, _CHUNK, _DISK, _ASKED, _TOLD, _CONNECTED, _KIND = range(0xD1, 0xD9)
+_DIGEST, _WANTED, _CHUNK, _DISK, _ASKED, _ANSWERED, _CONNECTED, _KIND = range(0xD1, 0xD9)
 _DIGEST_FORM = struct.Struct("<BQ16s")
 _WANTED_FORM = struct.Struct("<BQQQQ")
 _CHUNK_FORM = struct.Struct("<BQQQQ")
 _DISK_FORM = struct.Struct("<BQ")
 _ASKED_FORM = struct.Struct("<BII")
-_TOLD_FORM = struct.Struct("<BIIQ")
+_ANSWERED_FORM = struct.Struct("<BIIQ")
 _CONNECTED_HEAD = struct.Struct("<BQB")
 _CONNECTED_FORM = struct.Struct("<IQ")  # of each server
 
@@ -168,7 +168,7 @@ def encode_note(note: Note) -> bytes:
         case FreshnessAsked():
             return _ASKED_FORM.pack(_ASKED, note.question, note.term)
         case FreshnessTold():
-            return _TOLD_FORM.pack(_TOLD, note.question, note.unconfirmed, note.index)
+            return _ANSWERED_FORM.pack(_ANSWERED, note.question, note.unconfirmed, note.index)
         case Connected():
             head = _CONNECTED_HEAD.pack(_CONNECTED, note.unapplied, len(note.servers))
             return head + b"".join(_CONNECTED_FORM.pack(*server) for server in note.servers)
@@ -187,8 +187,8 @@ def decode_note(data: bytes) -> Note:
             return DiskRoom(_DISK_FORM.unpack(data)[1])
         if data[0] == _ASKED and len(data) == _ASKED_FORM.size:
             return FreshnessAsked(*_ASKED_FORM.unpack(data)[1:])
-        if data[0] == _TOLD and len(data) == _TOLD_FORM.size:
-            _, question, unconfirmed, index = _TOLD_FORM.unpack(data)
+        if data[0] == _ANSWERED and len(data) == _ANSWERED_FORM.size:
+            _, question, unconfirmed, index = _ANSWERED_FORM.unpack(data)
             return FreshnessTold(question, index, unconfirmed)
         if data[0] == _CONNECTED:
             _, unapplied, count = _CONNECTED_HEAD.unpack_from(data)

@@ -251,7 +251,7 @@ class Restore(_WithStatement, kw_only=True, tag=32):
 class ChangeLog(Request, kw_only=True, tag=33):
     """Set up the change log, or apply transactions of a followed database."""
 
-    change: bytes  # a PackStream map: see ``change_stream.py``
+    change: bytes  # a PackStream map: see ``cdc.py``
 
     @property
     def size(self) -> int:

@@ -174,7 +174,7 @@ class Administrator:
         reply: sends a reply to a gateway.
         place, incarnation: this server's own.
         silent_ms: after so long without an answer a server is called down.
-        ailing: what is the matter with servers, by id.
+        unhealthy: what is the matter with servers, by id.
         has_users: whether the cluster has any, so that clients should have to log on.
         preferred: knows who should rather lead.
         send: sends a note to another server.
@@ -189,7 +189,7 @@ class Administrator:
         place: Place = Place(),  # noqa: B008  # immutable
         incarnation: int = 0,
         silent_ms: int = 1000,
-        ailing: Callable[[], Mapping[int, str]] = dict,
+        unhealthy: Callable[[], Mapping[int, str]] = dict,
         has_users: Callable[[], bool] = bool,
         preferred: PreferredLeader | None = None,
         send: Callable[[int, Note], None] = lambda peer, note: None,
@@ -200,7 +200,7 @@ class Administrator:
         self._core = core
         self._reply = reply
         self._silent_ms = silent_ms
-        self._ailing = ailing
+        self._unhealthy = unhealthy
         self._has_users = has_users
         self._preferred = preferred or PreferredLeader((), silent_ms, bool)
         me = PeerRecord(place, alive=True, incarnation=incarnation, version=installed_version())
@@ -479,7 +479,7 @@ class Administrator:
 
     def _prefer(self) -> None:
         """Transfer the leadership to whom the operator prefers, when that is possible."""
-        server = self._preferred.successor(self._core, self.met, self._ailing, self._now)
+        server = self._preferred.successor(self._core, self.met, self._unhealthy, self._now)
         if server:
             log.info("transferring the leadership to the preferred server", server=server)
             self._core.step(TransferLeadership(NOBODYS_TOKEN, server))
@@ -568,7 +568,7 @@ class Administrator:
                 self.met,
                 self._silent_ms,
                 now_ms,
-                self._ailing(),
+                self._unhealthy(),
                 has_users=self._has_users(),
             )
         else:

@@ -51,14 +51,14 @@ def server_rows(
     met: Mapping[int, PeerRecord],
     silent_ms: int,
     now_ms: int,
-    ailing: Mapping[int, str],
+    unhealthy: Mapping[int, str],
     *,
     has_users: bool,
 ) -> tuple[list[str], list[list[Any]]]:
     """(columns, rows): the members by id, then servers that run and are no members.
 
-    ``ailing``: what is the matter with a server, by id; ``has_users``: whether clients should have
-    to log on.
+    ``unhealthy``: what is the matter with a server, by id; ``has_users``: whether clients should
+    have to log on.
     """
     membership, status = core.membership, core.status()
     progress = {p.peer: p for p in status.progress}
@@ -72,7 +72,7 @@ def server_rows(
             seen = progress.get(member.server_id)
             numbers = _follower(seen, status.last_index, silent_ms, now_ms)
         address = Place.of(member.address).address or known.place.address
-        notes = _member_notes(member, progress.get(member.server_id), ailing)
+        notes = _member_notes(member, progress.get(member.server_id), unhealthy)
         if member.witness and member.server_id == core.server_id:
             notes.append("brings another server up to date, which will then lead")
         notes += _missing_connections(member.server_id, up, met)
@@ -143,9 +143,9 @@ def _follower(
 
 
 def _member_notes(
-    member: MemberEntry, progress: ProgressStatus | None, ailing: Mapping[int, str]
+    member: MemberEntry, progress: ProgressStatus | None, unhealthy: Mapping[int, str]
 ) -> list[str]:
-    notes = [ailing[member.server_id]] if member.server_id in ailing else []
+    notes = [unhealthy[member.server_id]] if member.server_id in unhealthy else []
     if member.replaces:
         notes.append(f"replaces server {member.replaces}")
     if progress is not None and progress.state is ProgressState.SNAPSHOT:
@@ -161,8 +161,8 @@ def _outsider(server_id: int, known: PeerRecord, last_used_id: int) -> list[Any]
         note = f"runs and waits for ADD SERVER {server_id} AT '{known.place.address}'"
     address, bolt = known.place.address or None, known.bolt_address or None
     numbers = ["up", None, None, None]
-    life = [known.incarnation or None, known.version or None]
-    return [server_id, address, bolt, role, *numbers, known.note or note, *life]
+    process = [known.incarnation or None, known.version or None]
+    return [server_id, address, bolt, role, *numbers, known.note or note, *process]
 
 
 # --- Refusals -------------------------------------------------------------------------------------

@@ -127,7 +127,7 @@ class Inbox:
         self._queue: queue.SimpleQueue[Any] = queue.SimpleQueue()
         self.is_empty: Callable[[], bool] = self._queue.empty
         self._applied = 0  # written by the machine's thread alone
-        self._applied_told = 0
+        self._applied_reported = 0
         self._came_bytes = self._taken_bytes = 0  # of messages; each has one thread that writes it
 
     def post_applied(self, index: int) -> None:
@@ -159,8 +159,8 @@ class Inbox:
                 self._taken_bytes += len(event.data)
         # Read after the queue: an event that rests on an index finds that index told before it.
         applied = self._applied
-        if applied != self._applied_told:
-            self._applied_told = applied
+        if applied != self._applied_reported:
+            self._applied_reported = applied
             events.insert(0, Applied(applied))
         return events
 
@@ -192,8 +192,8 @@ class Assembly:
         self._around = surroundings
         self._leader_logged = -1  # the last that the log has
         self._announced: Any = None
-        self._readers_told: Any = None
-        self._unheard_told: Any = None
+        self._readers_announced: Any = None
+        self._unheard_announced: Any = None
         self._unheard_due = False  # once for each sweep, since it takes some time to find out
         self._open()
         self._build(inform)
@@ -272,8 +272,8 @@ class Assembly:
 
     def _time(self) -> str:
         """The time of day for a file's name: 20191231T235959Z."""
-        told = date_time_of(self._around.now()).iso_format()
-        return told[:19].replace("-", "").replace(":", "") + "Z"
+        text = date_time_of(self._around.now()).iso_format()
+        return text[:19].replace("-", "").replace(":", "") + "Z"
 
     def _core_config(self) -> CoreConfig:
         settings = self.settings
@@ -370,7 +370,7 @@ class Assembly:
             place=Place(settings.address, identity.directory),
             incarnation=identity.incarnation,
             silent_ms=settings.election_timeout_max_ms,
-            ailing=lambda: self.machine.unhealthy(),
+            unhealthy=lambda: self.machine.unhealthy(),
             has_users=lambda: len(self.replica.users) > 0,
             send=lambda peer, note: inbox.post(SendNote(peer, note)),
             log_format=lambda: self.sender.format_in_force,
@@ -468,7 +468,7 @@ class Assembly:
 
     def announce_again(self) -> None:
         """There is a new gateway: tell who leads after the next event, news or not."""
-        self._announced = self._readers_told = self._unheard_told = None
+        self._announced = self._readers_announced = self._unheard_announced = None
 
     def sweep(self) -> None:
         """From time to time: drop what waited too long; say who is in touch."""
@@ -494,13 +494,13 @@ class Assembly:
             self._tell_connected()
         if core.role is Role.LEADER:
             readers = (core.term, self.administrator.readers)
-            if readers != self._readers_told:
-                self._readers_told = readers
+            if readers != self._readers_announced:
+                self._readers_announced = readers
                 self._around.tell_readers(*readers)
             if self._unheard_due:
                 self._unheard_due, unheard = False, (core.term, self.administrator.unheard)
-                if unheard != self._unheard_told:
-                    self._unheard_told = unheard
+                if unheard != self._unheard_announced:
+                    self._unheard_announced = unheard
                     self._around.tell_unheard(*unheard)
         elif core.removed:
             self._around.removed()

@@ -27,7 +27,7 @@ from rayft.actors.rpc import requests
 from rayft.actors.rpc.replies import Reply, Status
 from rayft.actors.rpc.requests import Request
 from rayft.actors.server.administration_server import AdminRequest
-from rayft.actors.state_machine.batched_statements import BatchedRun
+from rayft.actors.state_machine.call_in_transactions import BatchedRun
 from rayft.actors.state_machine.outcome_reply import outcome_reply
 from rayft.actors.state_machine.state_machine import StateMachine
 from rayft.actors.state_machine.user_registry import identity, shown_users

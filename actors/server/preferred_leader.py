@@ -50,7 +50,7 @@ class PreferredLeader:
         self,
         core: RaftCore,
         met: Mapping[int, PeerRecord],
-        ailing: Callable[[], Mapping[int, str]],
+        unhealthy: Callable[[], Mapping[int, str]],
         now: float,
     ) -> int:
         """To which server the leader ``core`` should transfer the leadership now; 0: to none."""
@@ -59,7 +59,7 @@ class PreferredLeader:
         self._look_at = now + LOOK_SECONDS
         own = core.server_id
         before = self._order[: self._order.index(own)] if own in self._order else self._order
-        well = _able(core, met, ailing(), self._silent_ms, int(now * 1000)) if before else set()
+        well = _able(core, met, unhealthy(), self._silent_ms, int(now * 1000)) if before else set()
         self._well_since = {s: self._well_since.get(s, now) for s in before if s in well}
         if now - self._tried_at > FORGET_SECONDS:
             self._attempts = 0
@@ -80,7 +80,7 @@ class PreferredLeader:
 def _able(
     core: RaftCore,
     met: Mapping[int, PeerRecord],
-    ailing: Mapping[int, str],
+    unhealthy: Mapping[int, str],
     silent_ms: int,
     now_ms: int,
 ) -> set[int]:
@@ -94,7 +94,7 @@ def _able(
         and seen.state is ProgressState.REPLICATE
         and now_ms - seen.heard_ms <= silent_ms
         and status.last_index - seen.match_index <= UNAPPLIED_MAX
-        and seen.peer not in ailing
+        and seen.peer not in unhealthy
         and seen.peer in met
         and met[seen.peer].alive
         and met[seen.peer].unapplied <= UNAPPLIED_MAX

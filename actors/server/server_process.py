@@ -20,7 +20,7 @@ from typing import Any
 import ray
 import structlog
 
-from rayft.actors import driver_alone, limits  # noqa: F401  # the first: before the driver
+from rayft.actors import driver_without_pandas, limits  # noqa: F401  # before neo4j
 from rayft.actors.addresses import Place
 from rayft.actors.errors import DirectoryRefused, DiskFailure, Outdated, Restart, ServerRemoved
 from rayft.actors.execution.algorithms import TaskRunner
@@ -236,14 +236,16 @@ class ServerProcess:
             text = outdated_text(newcomer.format, sender.format_in_force)
             self._refuse(newcomer, OUTDATED, text)
             return
-        life, directory = newcomer.incarnation, newcomer.directory
-        objection = sender.objection(server_id, life, directory, newcomer.cluster_id)
+        incarnation, directory = newcomer.incarnation, newcomer.directory
+        objection = sender.objection(server_id, incarnation, directory, newcomer.cluster_id)
         if not objection:
             if self._transport.meet(newcomer):
                 place = Place(newcomer.address, directory)
-                peers, spoken, version = newcomer.peers, newcomer.format, newcomer.version
+                peers, peer_format, version = newcomer.peers, newcomer.format, newcomer.version
                 kind = newcomer.witness
-                self._inbox.post(PeerMet(server_id, life, place, peers, spoken, version, kind))
+                self._inbox.post(
+                    PeerMet(server_id, incarnation, place, peers, peer_format, version, kind)
+                )
         elif sender.is_stranger(server_id, directory):
             self._refuse(newcomer, LOST, lost_directory_text(server_id))
         elif newcomer.cluster_id not in ("", sender.cluster_id):

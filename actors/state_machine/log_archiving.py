@@ -50,8 +50,10 @@ class LogArchiving:
         self._runtime = executor.runtime
         self._writer = writer
         self._host = host
-        self._told: LogArchived | None = None  # since the last note; the least, if several archive
-        self._noted_at = -NOTE_SECONDS
+        self._pending: LogArchived | None = (
+            None  # since the last note; the least, if several archive
+        )
+        self._proposed_at = -NOTE_SECONDS
         self.lost = 0  # what followed this index was dropped before it was archived
 
     def submit(self, context: RequestContext) -> None:
@@ -87,14 +89,14 @@ class LogArchiving:
             )
         )
 
-    def _note(self, told: LogArchived) -> None:
-        if self._told is None or told.index < self._told.index:
-            self._told = told
+    def _note(self, report: LogArchived) -> None:
+        if self._pending is None or report.index < self._pending.index:
+            self._pending = report
         now = self._runtime.clock()
-        if now - self._noted_at >= NOTE_SECONDS and self._writer.has_room():
-            self._noted_at = now
-            self._writer.propose(log_commands.encode_archived(self._told))
-            self._told = None
+        if now - self._proposed_at >= NOTE_SECONDS and self._writer.has_room():
+            self._proposed_at = now
+            self._writer.propose(log_commands.encode_archived(self._pending))
+            self._pending = None
 
     @property
     def health(self) -> str:

@@ -52,7 +52,7 @@ from rayft.actors.storage.backup_file import load_backup
 from rayft.bolt import status as codes
 from rayft.bolt.packer import Packer
 from rayft.graph.errors import CorruptionError, GraphError
-from rayft.graph.storage.changes.change_log import ChangeLog
+from rayft.graph.storage.cdc.change_log import ChangeLog
 from rayft.graph.storage.schema import SEARCHED
 from rayft.graph.storage.store import Root
 

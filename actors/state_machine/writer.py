@@ -31,7 +31,7 @@ from rayft.actors.raft.ready import RefusalReason, Role
 from rayft.actors.rpc.replies import Reply, Status
 from rayft.actors.rpc.requests import Begin, ChangeLog, Settle
 from rayft.actors.state_machine import log_commands
-from rayft.actors.state_machine.change_stream import ChangeStream
+from rayft.actors.state_machine.cdc import ChangeStream
 from rayft.actors.state_machine.events import Proposal
 from rayft.actors.state_machine.host import Host
 from rayft.actors.state_machine.log_commands import Named, TransactionId

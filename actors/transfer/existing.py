@@ -17,7 +17,9 @@ from typing import Any, Final
 
 import numpy as np
 
-from rayft.actors.transfer.batches import (
+from rayft.actors.transfer.cluster import Database
+from rayft.actors.transfer.driver_values import is_vector
+from rayft.actors.transfer.entity_batches import (
     KEY_SEPARATOR,
     Batch,
     Identity,
@@ -26,8 +28,6 @@ from rayft.actors.transfer.batches import (
     Source,
     id_text,
 )
-from rayft.actors.transfer.cluster import Database
-from rayft.actors.transfer.driver_values import is_vector
 from rayft.actors.transfer.id_table import NOWHERE
 from rayft.actors.transfer.typed_lists import list_text
 from rayft.actors.transfer.typed_text import DEFAULT_READING, parse_scalar, type_of

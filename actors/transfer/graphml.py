@@ -17,7 +17,6 @@ from typing import IO, Any, Final
 from xml.parsers import expat
 from xml.sax.saxutils import escape, quoteattr
 
-from rayft.actors.transfer.batches import Batch, batches_of
 from rayft.actors.transfer.entities import (
     FileProblem,
     NodeRow,
@@ -25,6 +24,7 @@ from rayft.actors.transfer.entities import (
     RelationshipRow,
     Skipped,
 )
+from rayft.actors.transfer.entity_batches import Batch, batches_of
 from rayft.actors.transfer.tables.csv_columns import is_type
 from rayft.actors.transfer.text_files import open_bytes
 from rayft.actors.transfer.typed_lists import list_text

@@ -19,7 +19,7 @@ from typing import Any, Final
 import numpy as np
 import numpy.typing as npt
 
-from rayft.actors.transfer.batches import Keys
+from rayft.actors.transfer.entity_batches import Keys
 from rayft.graph.storage.write_set_codec import joined_utf8
 from rayft.graph.values.vector import BoolArray, IntArray
 
@@ -85,7 +85,7 @@ class IdTable:
             left, names, places = left[more], names[more], (places[more] + 1) & mask
         return self._ids(numbers)
 
-    def learn(self, ids: IntArray) -> None:
+    def add_graph_ids(self, ids: IntArray) -> None:
         """Note the ids in the graph of the next nodes; ``NOWHERE`` for those that were refused."""
         steps = np.diff(ids, prepend=NOWHERE - 2)
         starts = np.flatnonzero((steps != 1) | (ids == 0))

@@ -25,9 +25,9 @@ from uuid import uuid4
 import numpy as np
 from neo4j.exceptions import Neo4jError
 
-from rayft.actors.transfer.batches import KEY_SEPARATOR, Batch, Keys, Matching, Source
 from rayft.actors.transfer.cluster import Database, ImportStopped
 from rayft.actors.transfer.entities import Skipped
+from rayft.actors.transfer.entity_batches import KEY_SEPARATOR, Batch, Keys, Matching, Source
 from rayft.actors.transfer.existing import SEVERAL, Existing, Matches
 from rayft.actors.transfer.id_table import NOWHERE, IdTable
 from rayft.actors.transfer.unfinished import forget
@@ -175,7 +175,7 @@ class Importer:
             if done < len(batch):
                 self._send(phase, place, work, done, len(batch))
             if phase == _NODES:
-                table.learn(np.maximum(work.matches.ids, NOWHERE))
+                table.add_graph_ids(np.maximum(work.matches.ids, NOWHERE))
             place += len(batch)
 
     def _resume(self, record: dict[str, Any], work: _Work, start: int) -> int:
@@ -267,7 +267,7 @@ def check(sources: Sequence[Source], database: Database | None) -> Report:
             ids, new = counted(batch)
             report.nodes += new
             # New nodes get ids that no node of a graph has.
-            table.learn(np.where(ids < 0, 2**48 + table.known + np.arange(len(ids)), ids))
+            table.add_graph_ids(np.where(ids < 0, 2**48 + table.known + np.arange(len(ids)), ids))
         for batch in _with_ends(chain.from_iterable(s.relationships() for s in sources), table):
             if batch.matching is not Matching.REMOVE:
                 report.relationships += counted(batch)[1]

@@ -11,7 +11,6 @@ import math
 from collections.abc import Iterator, Mapping, Sequence
 from typing import IO, Any, Final
 
-from rayft.actors.transfer.batches import Batch, batches_of
 from rayft.actors.transfer.entities import (
     FileProblem,
     NodeRow,
@@ -19,6 +18,7 @@ from rayft.actors.transfer.entities import (
     RelationshipRow,
     Skipped,
 )
+from rayft.actors.transfer.entity_batches import Batch, batches_of
 from rayft.actors.transfer.text_files import TextFile
 from rayft.actors.transfer.typed_lists import member_texts
 from rayft.actors.transfer.typed_text import (

@@ -8,9 +8,9 @@ from uuid import uuid4
 
 from neo4j.exceptions import Neo4jError
 
-from rayft.actors.transfer.batches import Batch, Source
 from rayft.actors.transfer.cluster import Database
 from rayft.actors.transfer.entities import FileProblem
+from rayft.actors.transfer.entity_batches import Batch, Source
 from rayft.actors.transfer.importer import Importer, Report
 from rayft.actors.transfer.mapping.mapped_table import MappedTable
 from rayft.actors.transfer.mapping.model import TableMapping

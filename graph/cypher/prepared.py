@@ -28,7 +28,7 @@ from rayft.graph.cypher.planner.planner import plan_query
 from rayft.graph.cypher.planner.statistics import graph_magnitude, schema_key, statistics_of
 from rayft.graph.cypher.procedures.procedures import Procedures
 from rayft.graph.cypher.rules import rewrite_plan
-from rayft.graph.cypher.rules.batching import batchable
+from rayft.graph.cypher.rules.shareable_plans import batchable
 from rayft.graph.cypher.rules.steps import one_step
 from rayft.graph.cypher.runtime.evaluation import Context
 from rayft.graph.cypher.syntax import Mode, Query, SchemaCommand
@@ -51,7 +51,7 @@ class Executable:
     plan: Plan
     operator: Operator
     fields: tuple[str, ...]
-    # Whether one run may serve many requests (``rules/batching.py``).
+    # Whether one run may serve many requests (``rules/shareable_plans.py``).
     batchable: bool
     # Whether it writes in at most one step and cannot fail after it (``rules/steps.py``).
     one_step: bool

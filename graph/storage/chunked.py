@@ -32,7 +32,16 @@ import numpy.typing as npt
 
 from rayft.graph.values.vector import IntArray
 
-__all__ = ["CHUNK_BITS", "CHUNK_IDS", "CHUNK_MASK", "Chunk", "Chunked", "Epoch", "Piece", "pieces"]
+__all__ = [
+    "CHUNK_BITS",
+    "CHUNK_IDS",
+    "CHUNK_MASK",
+    "CellChunk",
+    "Chunked",
+    "Epoch",
+    "Piece",
+    "pieces",
+]
 
 CHUNK_BITS = 12
 CHUNK_IDS = 1 << CHUNK_BITS
@@ -119,7 +128,7 @@ _FIRST_ROW = slice(0, 1)
 _SPAN_MIN = 64
 
 
-class Chunk:
+class CellChunk:
     """The cells of 4,096 ids, and the epoch that may write them in place.
 
     ``digest``, ``codes`` and ``counts`` are kept by ``digest.py``, ``value_codes.py`` and
@@ -168,7 +177,7 @@ class Chunked:
     def __init__(self, epoch: Epoch, layout: Layout) -> None:
         self.epoch = epoch
         self.layout = layout
-        self.chunks: dict[int, Chunk] = {}
+        self.chunks: dict[int, CellChunk] = {}
         self._flat: _Flat | None = None
         self._debt = 0
         self._order: list[int] | None = None
@@ -193,10 +202,10 @@ class Chunked:
         chunk = self.chunks.get(number)
         if chunk is None:
             arrays = tuple(np.full(CHUNK_IDS, fill, dtype) for dtype, fill in self.layout)
-            chunk = self.chunks[number] = Chunk(self.epoch, arrays)
+            chunk = self.chunks[number] = CellChunk(self.epoch, arrays)
             self._order = None
         elif chunk.epoch is not self.epoch:
-            chunk = Chunk(self.epoch, tuple([array.copy() for array in chunk.arrays]))
+            chunk = CellChunk(self.epoch, tuple([array.copy() for array in chunk.arrays]))
             self.chunks[number] = chunk
         else:
             chunk.digest = chunk.codes = chunk.counts = None
@@ -282,7 +291,7 @@ class Chunked:
                 continue
             for view, source in zip(views, chunk.arrays, strict=True):
                 view[:] = source
-            self.chunks[number] = Chunk(None, views, chunk.digest, chunk.codes)
+            self.chunks[number] = CellChunk(None, views, chunk.digest, chunk.codes)
             self.chunks[number].counts = chunk.counts
         self._flat = _Flat(arrays, np.zeros(chunk_count + 2, np.bool_), False)
 

@@ -28,7 +28,7 @@ from typing import Protocol
 import numpy as np
 
 from rayft.graph.storage.bitmaps import Bitmap
-from rayft.graph.storage.chunked import Arrays, Chunk, Chunked
+from rayft.graph.storage.chunked import Arrays, CellChunk, Chunked
 from rayft.graph.storage.columns import OBJECT, STRING, TAGS, Column
 from rayft.graph.storage.reads import Reads
 from rayft.graph.storage.relationships import DEAD
@@ -122,7 +122,7 @@ def _chunks(state: _Hash, piece: Chunked, rows: _Rows, anew: Callable[[int], boo
     state.update(bytes(found))
 
 
-def _of_chunk(piece: Chunked, chunk: Chunk, rows: _Rows, anew: bool) -> bytes:
+def _of_chunk(piece: Chunked, chunk: CellChunk, rows: _Rows, anew: bool) -> bytes:
     """The chunk's digest; empty for an empty chunk."""
     if chunk.digest is not None and not anew:
         return chunk.digest

@@ -16,7 +16,7 @@ from rayft.graph.errors import GraphError
 from rayft.graph.storage.adjacency import Adjacency, Edges
 from rayft.graph.storage.chunked import CHUNK_BITS, CHUNK_MASK
 from rayft.graph.storage.columns import Column
-from rayft.graph.storage.state import State
+from rayft.graph.storage.state import RootState
 from rayft.graph.storage.value_codes import Coded
 from rayft.graph.values import Node, Relationship
 from rayft.graph.values.element_ids import relationship_element_id
@@ -34,7 +34,7 @@ _LABEL_BITS = 62
 _NODE_BITS = 31
 
 
-class Reads(State):
+class Reads(RootState):
     """Reading half of a root."""
 
     __slots__ = ()

@@ -44,7 +44,7 @@ import zstandard
 from rayft.graph.errors import CorruptionError
 from rayft.graph.limits import CATALOG_NAMES_MAX, ID_MAX, INDEXES_MAX, SNAPSHOT_SECTION_BYTES_MAX
 from rayft.graph.storage.bitmaps import Bitmap
-from rayft.graph.storage.changes.change_log import ChangeLog, log_parts, with_part
+from rayft.graph.storage.cdc.change_log import ChangeLog, log_parts, with_part
 from rayft.graph.storage.chunked import CHUNK_BITS, CHUNK_IDS, Chunked
 from rayft.graph.storage.columns import NULL, OBJECT, STRING, TAGS, Column
 from rayft.graph.storage.distinct import distinct

@@ -1,6 +1,6 @@
 """The pieces of a root, and how two roots come to share them.
 
-``State`` is the data of a root: no query and no change is decided here. A root owns its *lists*
+``RootState`` is the data of a root: no query and no change is decided here. A root owns its *lists*
 of pieces outright; the pieces in them (columns, bitmaps, adjacency) may be shared with other
 roots and carry the epoch of the root that may write to them. A fork copies the lists and gives
 both roots new epochs: from then on neither owns any piece, and each copies what it writes to.
@@ -13,19 +13,19 @@ from typing import Self
 from rayft.graph.storage.adjacency import Adjacency
 from rayft.graph.storage.bitmaps import Bitmap
 from rayft.graph.storage.catalog import Names
-from rayft.graph.storage.changes.change_log import ChangeLog
+from rayft.graph.storage.cdc.change_log import ChangeLog
 from rayft.graph.storage.chunked import Epoch
 from rayft.graph.storage.columns import Column
 from rayft.graph.storage.index.sorted_entries import SortedEntries
 from rayft.graph.storage.relationships import RelationshipTable
 from rayft.graph.storage.schema import Schema
 
-__all__ = ["State"]
+__all__ = ["RootState"]
 
 _NO_CHANGES = ChangeLog()
 
 
-class State:
+class RootState:
     """The data of one root. Lists are indexed by catalog number."""
 
     __slots__ = (
@@ -82,7 +82,7 @@ class State:
         twin._become_fork_of(self)
         return twin
 
-    def _become_fork_of(self, parent: State) -> None:
+    def _become_fork_of(self, parent: RootState) -> None:
         """Share all pieces of ``parent``. Safe while other threads read ``parent``."""
         self.label_names = parent.label_names
         self.type_names = parent.type_names

@@ -79,12 +79,12 @@ class Load:
 
 
 def fill(session: neo4j.Session) -> None:
-    chance = random.Random(1)
+    rng = random.Random(1)
     session.run("CREATE CONSTRAINT FOR (n:Word) REQUIRE n.id IS UNIQUE").consume()
     session.run("CREATE INDEX FOR (n:Word) ON (n.text)").consume()
     for start in range(0, NODES, 2_000):
         rows = [
-            {"id": i, "text": chance.randbytes(350).hex(), "list": [i, 2 * i]}
+            {"id": i, "text": rng.randbytes(350).hex(), "list": [i, 2 * i]}
             for i in range(start, start + 2_000)
         ]
         session.run("UNWIND $rows AS row CREATE (n:Word) SET n = row", rows=rows).consume()

@@ -48,9 +48,9 @@ def _written(cluster: Cluster) -> None:
 
 def create_words(session: neo4j.Session, first: int) -> None:
     """``NODES`` nodes with ids from ``first`` on and some text that does not compress well."""
-    chance = random.Random(first)
+    rng = random.Random(first)
     for start in range(first, first + NODES, 2_000):
-        rows = [{"id": i, "text": chance.randbytes(100).hex()} for i in range(start, start + 2_000)]
+        rows = [{"id": i, "text": rng.randbytes(100).hex()} for i in range(start, start + 2_000)]
         session.run("UNWIND $rows AS row CREATE (n:Word) SET n = row", rows=rows).consume()
 
 

@@ -28,9 +28,9 @@ FOUND = "CALL db.index.fulltext.queryNodes('texts', $text) YIELD node RETURN nod
 
 
 def made() -> np.ndarray[Any, Any]:
-    chance = np.random.default_rng(5)
-    centres = chance.normal(size=(50, DIMENSIONS))
-    vectors = centres[chance.integers(0, 50, ROWS)] + 0.5 * chance.normal(size=(ROWS, DIMENSIONS))
+    rng = np.random.default_rng(5)
+    centres = rng.normal(size=(50, DIMENSIONS))
+    vectors = centres[rng.integers(0, 50, ROWS)] + 0.5 * rng.normal(size=(ROWS, DIMENSIONS))
     return vectors / np.linalg.norm(vectors, axis=1, keepdims=True)
 
 

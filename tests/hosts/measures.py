@@ -21,7 +21,7 @@ import neo4j
 from tests.checkers.history import Operation, Outcome, Verdict
 from tests.hosts.database import HostedDatabase
 from tests.nemesis.clients import Client, Doors, Recorder
-from tests.nemesis.workloads import Ask, Set, clients_of, new_chance
+from tests.nemesis.workloads import Ask, Set, clients_of, new_rng
 
 __all__ = ["Figures", "Writers", "figures_of"]
 
@@ -67,7 +67,7 @@ class _Adding(Set):
         run("CREATE INDEX IF NOT EXISTS FOR (i:PendingRequest) ON (i.value)")
 
     def step(self, client: Client) -> None:
-        if client.chance.random() < 0.05:
+        if client.rng.random() < 0.05:
             self._read_newest(client)
         else:
             self._add(client)
@@ -80,7 +80,7 @@ class _Door(Doors):
         super().__init__(lambda: {server: database.address(server)})
         self._driver = self.of(server, scheme)
 
-    def any(self, chance: random.Random) -> neo4j.Driver:
+    def any(self, rng: random.Random) -> neo4j.Driver:
         return self._driver
 
 
@@ -96,7 +96,7 @@ class Writers:
         places += [(servers[i % len(servers)], "neo4j") for i in range(ROUTING_WRITERS)]
         self._doors = [_Door(database, *place) for place in places]
         self._clients = [
-            Client(number, door, self._recorder, new_chance(seed, number))
+            Client(number, door, self._recorder, new_rng(seed, number))
             for number, door in enumerate(self._doors)
         ]
         self._stopped = threading.Event()

@@ -27,7 +27,7 @@ from typing import NoReturn
 from .faults import Impossible
 from .nemeses import NEMESES
 from .runner import HEADER, Plan, Report, run_pair
-from .workloads import WORKLOADS, new_chance
+from .workloads import WORKLOADS, new_rng
 
 FAILED_STATUS = 1
 IMPOSSIBLE_STATUS = 3
@@ -72,7 +72,7 @@ def _runs(name: str, workloads: Sequence[str], plan: Plan) -> Iterator[Report]:
         with NEMESES[name].deployment_for() as deployment:
             while waiting:
                 workload = waiting.pop(0)
-                nemesis = NEMESES[name](deployment, new_chance(plan.seed, name, workload))
+                nemesis = NEMESES[name](deployment, new_rng(plan.seed, name, workload))
                 report = run_pair(deployment, nemesis, WORKLOADS[workload](), plan)
                 yield report
                 if not report.passed:

@@ -74,9 +74,9 @@ class Doors:
         self._drivers: dict[str, neo4j.Driver] = {}
         self._lock = threading.Lock()
 
-    def any(self, chance: random.Random) -> neo4j.Driver:
+    def any(self, rng: random.Random) -> neo4j.Driver:
         """Any gateway, with or without routing."""
-        return self.of(chance.choice(sorted(self._addresses())), chance.choice(SCHEMES))
+        return self.of(rng.choice(sorted(self._addresses())), rng.choice(SCHEMES))
 
     def of(self, server: int, scheme: str = "bolt") -> neo4j.Driver:
         url = f"{scheme}://{self._addresses()[server]}"
@@ -134,9 +134,9 @@ class Recorder:
 class Client:
     """One thread's client: does operations one after the other and records them."""
 
-    def __init__(self, index: int, doors: Doors, recorder: Recorder, chance: random.Random) -> None:
+    def __init__(self, index: int, doors: Doors, recorder: Recorder, rng: random.Random) -> None:
         self.index = index  # stays; ``number`` does not
-        self.chance = chance
+        self.rng = rng
         self.number = recorder.new_client()
         self.bookmarks: neo4j.Bookmarks = neo4j.Bookmarks()  # of this client number
         self._doors = doors
@@ -181,7 +181,7 @@ class Client:
     # ----------------------------------------------------------------- doing
 
     def door(self) -> neo4j.Driver:
-        return self._doors.any(self.chance)
+        return self._doors.any(self.rng)
 
     def run(self, query: str, **parameters: Any) -> list[Row]:
         """An autocommit query with write access: linearizable, whatever it is."""
@@ -231,7 +231,7 @@ class Client:
 
     def transactionally(self, work: Work[T], metadata: dict[str, Any] | None = None) -> T:
         """Explicitly or managed, by chance."""
-        run = self.managed if self.chance.random() < 0.5 else self.explicitly
+        run = self.managed if self.rng.random() < 0.5 else self.explicitly
         return run(work, metadata)
 
 

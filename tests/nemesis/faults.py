@@ -49,9 +49,9 @@ class Nemesis(ABC):
     harm_seconds: ClassVar[tuple[float, float]] = (2.0, 5.0)  # how long a fault lasts
     rest_seconds: ClassVar[tuple[float, float]] = (1.0, 4.0)  # and then, until the next one
 
-    def __init__(self, deployment: Deployment, chance: random.Random) -> None:
+    def __init__(self, deployment: Deployment, rng: random.Random) -> None:
         self.deployment = deployment
-        self.chance = chance
+        self.rng = rng
         self.happened: list[str] = []
 
     @classmethod
@@ -68,7 +68,7 @@ class Nemesis(ABC):
         """Undo it."""
 
     def some(self, servers: Collection[int], count: int) -> list[int]:
-        return sorted(self.chance.sample(sorted(servers), count))
+        return sorted(self.rng.sample(sorted(servers), count))
 
 
 class KillLeader(Nemesis):
@@ -92,7 +92,7 @@ class KillAll(Nemesis):
     deployment: OneCommand
 
     def inject(self) -> None:
-        if self.chance.random() < 1 / 3:
+        if self.rng.random() < 1 / 3:
             self.deployment.cut_power()
             self.happened.append("killed everything, the command and Ray too")
             return
@@ -113,7 +113,7 @@ class Pause(Nemesis):
     def inject(self) -> None:
         members, leader = self.deployment.members, self.deployment.leader()
         minority = (len(members) - 1) // 2
-        victims = self.chance.choice(
+        victims = self.rng.choice(
             [
                 [leader] if leader else self.some(members, 1),
                 self.some(members, minority),
@@ -165,8 +165,8 @@ class PartitionHalves(_OnNetwork):
 
     def inject(self) -> None:
         members = self.deployment.members
-        some = self.some(members, self.chance.choice([len(members) // 2, (len(members) + 1) // 2]))
-        ways = self.chance.choice(["both", "both", "out", "in"])
+        some = self.some(members, self.rng.choice([len(members) // 2, (len(members) + 1) // 2]))
+        ways = self.rng.choice(["both", "both", "out", "in"])
         self.cut(some, ways)
         self.happened.append(f"cut {some} from the others, {ways}")
 
@@ -179,7 +179,7 @@ class IsolateLeader(_OnNetwork):
     def inject(self) -> None:
         leader = self.deployment.leader()
         if leader:
-            ways = self.chance.choice(["both", "both", "out", "in"])
+            ways = self.rng.choice(["both", "both", "out", "in"])
             self.cut([leader], ways)
             self.happened.append(f"cut off leader {leader}, {ways}")
 
@@ -191,14 +191,14 @@ class SlowLink(_OnNetwork):
     def inject(self) -> None:
         members = self.deployment.members
         pairs = [(a, b) for a in members for b in members if a != b]
-        slow = self.chance.choice([pairs, self.some_pairs(pairs), self.some_pairs(pairs)])
-        delay = self.chance.choice([10.0, 50.0, 150.0, 400.0])
-        link = Link(delay, delay / 2, self.chance.choice([0.0, 0.01, 0.05, 0.1]))
+        slow = self.rng.choice([pairs, self.some_pairs(pairs), self.some_pairs(pairs)])
+        delay = self.rng.choice([10.0, 50.0, 150.0, 400.0])
+        link = Link(delay, delay / 2, self.rng.choice([0.0, 0.01, 0.05, 0.1]))
         self.deployment.network.set_links(dict.fromkeys(slow, link))
         self.happened.append(f"{link} on {slow}")
 
     def some_pairs(self, pairs: list[tuple[int, int]]) -> list[tuple[int, int]]:
-        return sorted(self.chance.sample(pairs, len(pairs) // 2))
+        return sorted(self.rng.sample(pairs, len(pairs) // 2))
 
 
 class Snapshots(Nemesis):
@@ -207,8 +207,8 @@ class Snapshots(Nemesis):
     name = "snapshots"
     harm_seconds = (2.0, 5.0)
 
-    def __init__(self, deployment: Deployment, chance: random.Random) -> None:
-        super().__init__(deployment, chance)
+    def __init__(self, deployment: Deployment, rng: random.Random) -> None:
+        super().__init__(deployment, rng)
         self._seen = self._files()
 
     @classmethod
@@ -221,9 +221,9 @@ class Snapshots(Nemesis):
     def inject(self) -> None:
         leader = self.deployment.leader()
         followers = [s for s in self.deployment.members if s != leader]
-        victim = self.chance.choice(followers)
-        if self.chance.random() < 0.3:
-            self.deployment.kill(self.chance.choice(self.deployment.members))
+        victim = self.rng.choice(followers)
+        if self.rng.random() < 0.3:
+            self.deployment.kill(self.rng.choice(self.deployment.members))
         else:
             self.deployment.pause([victim])
 

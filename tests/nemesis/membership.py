@@ -41,7 +41,7 @@ class Membership(Nemesis):
         changes: list[Callable[[], str]] = [self._transfer, self._replace]
         changes += [self._add] * (count < MEMBERS_MAX) * 2
         changes += [self._remove, self._remove_leader] * (count > MEMBERS_MIN)
-        self.happened.append(self.chance.choice(changes)())
+        self.happened.append(self.rng.choice(changes)())
 
     def heal(self) -> None:
         """A change that has been made stays made."""
@@ -49,7 +49,7 @@ class Membership(Nemesis):
     # ----------------------------------------------------------------- changes
 
     def _transfer(self) -> str:
-        target = self.chance.choice(self.deployment.members)
+        target = self.rng.choice(self.deployment.members)
 
         def leads() -> bool:
             return self.roles().get(target) == "leader"
@@ -64,7 +64,7 @@ class Membership(Nemesis):
         return f"added {new}"
 
     def _remove(self) -> str:
-        return self._without(self.chance.choice(self.deployment.members))
+        return self._without(self.rng.choice(self.deployment.members))
 
     def _remove_leader(self) -> str:
         return self._without(self.deployment.wait_for_leader())
@@ -77,7 +77,7 @@ class Membership(Nemesis):
 
     def _replace(self) -> str:
         """A server that is dead, as far as anybody can tell, by a new one."""
-        old, new = self.chance.choice(self.deployment.members), self.deployment.new_id()
+        old, new = self.rng.choice(self.deployment.members), self.deployment.new_id()
         self.deployment.members = [s for s in self.deployment.members if s != old]
         self.deployment.pause([old])
         self._change(
@@ -92,7 +92,7 @@ class Membership(Nemesis):
 
     def _change(self, statement: str, is_done: Callable[[], bool]) -> None:
         """Ask until it is done. Fails after ``CHANGE_SECONDS``."""
-        kill = self.chance.random() < 1 / 3
+        kill = self.rng.random() < 1 / 3
         refusals: list[str] = []
 
         def probe() -> bool:
@@ -128,7 +128,7 @@ class Membership(Nemesis):
         return ""
 
     def _ask(self, statement: str) -> list[neo4j.Record]:
-        server = self.chance.choice(self.deployment.members)
+        server = self.rng.choice(self.deployment.members)
         url = f"bolt://{self.deployment.address(server)}"
         with connect(url) as driver, driver.session() as session:
             return list(session.run(statement))  # type: ignore[arg-type]

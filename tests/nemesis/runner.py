@@ -29,7 +29,7 @@ from tests.cluster.running import eventually
 from .clients import Client, Doors, Recorder
 from .deployment import Deployment
 from .faults import HAPPENED_MIN, Nemesis
-from .workloads import Workload, clients_of, new_chance
+from .workloads import Workload, clients_of, new_rng
 
 CLIENTS = 6
 PAUSE_SECONDS = 0.04  # mean, between two operations of a client
@@ -122,7 +122,7 @@ def _run(
     workload.setup(lambda query, **named: _run_at(doors.of(leader), query, **named))
     term = _term(deployment)
     clients = [
-        Client(index, doors, recorder, new_chance(plan.seed, nemesis.name, workload.name, index))
+        Client(index, doors, recorder, new_rng(plan.seed, nemesis.name, workload.name, index))
         for index in range(CLIENTS)
     ]
     with _working(workload, clients):
@@ -162,9 +162,9 @@ def _harm(nemesis: Nemesis, plan: Plan) -> None:
     while (now := time.monotonic()) < deadline or (
         len(nemesis.happened) < HAPPENED_MIN and now < last
     ):
-        time.sleep(nemesis.chance.uniform(*nemesis.rest_seconds))
+        time.sleep(nemesis.rng.uniform(*nemesis.rest_seconds))
         nemesis.inject()
-        time.sleep(nemesis.chance.uniform(*nemesis.harm_seconds))
+        time.sleep(nemesis.rng.uniform(*nemesis.harm_seconds))
         nemesis.heal()
 
 
@@ -197,7 +197,7 @@ def _read_finally(
         bookmarks = session.last_bookmarks()
     graphs: dict[int, str] = {}
     for server in deployment.members:
-        client = Client(CLIENTS + server, doors, recorder, new_chance(0))
+        client = Client(CLIENTS + server, doors, recorder, new_rng(0))
         options: dict[str, Any] = {
             "default_access_mode": neo4j.READ_ACCESS,
             "bookmarks": bookmarks,

@@ -32,7 +32,7 @@ from .__main__ import interrupted
 from .deployment import Deployment, OneCommand
 from .faults import RAFT, Pause
 from .runner import Plan, Report, run_pair
-from .workloads import WORKLOADS, new_chance
+from .workloads import WORKLOADS, new_rng
 
 GROWTH_MAX = 1.10
 SAMPLES_MIN = 8  # with fewer there are no quarters to compare
@@ -141,7 +141,7 @@ def main(arguments: Sequence[str] | None = None) -> int:
             seed = options.seed + len(reports)
             name = list(WORKLOADS)[len(reports) % len(WORKLOADS)]
             plan = Plan(options.seconds, seed, options.keep)
-            nemesis = Pause(deployment, new_chance(seed))
+            nemesis = Pause(deployment, new_rng(seed))
             reports.append(run_pair(deployment, nemesis, WORKLOADS[name](), plan))
             samples.append(sample(deployment))
             print(_row(reports[-1], samples[-1]), flush=True)

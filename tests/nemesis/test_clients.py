@@ -70,7 +70,7 @@ class Doors:
     def __init__(self, session: Session) -> None:
         self._session = session
 
-    def any(self, _chance: random.Random) -> Any:
+    def any(self, _rng: random.Random) -> Any:
         return self._session
 
 

@@ -98,12 +98,12 @@ class Register(Workload):
         run("UNWIND range(0, 99) AS key CREATE (:Session {key: key, version: 0})")
 
     def step(self, client: Client) -> None:
-        if client.chance.random() < 0.3:
+        if client.rng.random() < 0.3:
             self._session_step(client)
             return
         oldest = next(self._steps) // self.STEPS_PER_KEY
-        key = (oldest + client.chance.randrange(self.ACTIVE)) % self.KEYS
-        kind = client.chance.random()
+        key = (oldest + client.rng.randrange(self.ACTIVE)) % self.KEYS
+        kind = client.rng.random()
         if kind < 0.4:
             client.read("read", key, lambda: self._value(client, key))
         elif kind < 0.7:
@@ -116,7 +116,7 @@ class Register(Workload):
     @staticmethod
     def _value(client: Client, key: int) -> Any:
         query = "MATCH (r:Register {key: $key}) RETURN r.value"
-        if client.chance.random() < 0.7:
+        if client.rng.random() < 0.7:
             return client.run(query, key=key)[0][0]
         return client.explicitly(lambda tx: tx.run(query, key=key).single(strict=True)[0])
 
@@ -125,7 +125,7 @@ class Register(Workload):
         old, new = seen.result, next(self._values)
         if old is None:
             return
-        if client.chance.random() < 0.5:
+        if client.rng.random() < 0.5:
             query = "MATCH (r:Register {key: $key, value: $old}) SET r.value = $new RETURN 1"
             client.write(
                 "cas",
@@ -145,10 +145,10 @@ class Register(Workload):
 
     def _session_step(self, client: Client) -> None:
         """Each client writes versions of a key of its own, and reads anybody's at any server."""
-        if client.chance.random() < 0.5:
+        if client.rng.random() < 0.5:
             self._write_version(client)
             return
-        key = client.chance.choice(sorted(self._versions) or [client.index])
+        key = client.rng.choice(sorted(self._versions) or [client.index])
         others = [self._bookmarks[key]] if key in self._bookmarks else []
         sent = merged([client.bookmarks, *others]) if others else client.bookmarks
         query = "MATCH (s:Session {key: $key}) RETURN s.version"
@@ -223,12 +223,12 @@ class Append(Workload):
             )
 
     def step(self, client: Client) -> None:
-        kind = client.chance.choice(sorted(self._PROMISES))
+        kind = client.rng.choice(sorted(self._PROMISES))
         oldest = next(self._steps[kind]) // self.STEPS_PER_KEY
         steps = []
-        for _ in range(client.chance.randint(1, self.STEPS_MAX)):
-            key = f"{kind}{(oldest + client.chance.randrange(self.ACTIVE)) % self.KEYS}"
-            if client.chance.random() < 0.5:
+        for _ in range(client.rng.randint(1, self.STEPS_MAX)):
+            key = f"{kind}{(oldest + client.rng.randrange(self.ACTIVE)) % self.KEYS}"
+            if client.rng.random() < 0.5:
                 steps.append(("append", key, next(self._elements)))
             else:
                 steps.append(("read", key))
@@ -301,7 +301,7 @@ class Bank(Workload):
         run(query, last=self.ACCOUNTS - 1, balance=self.BALANCE)
 
     def step(self, client: Client) -> None:
-        kind = client.chance.random()
+        kind = client.rng.random()
         if kind < 0.3:
             client.read("read", None, lambda: tupled(client.run(_BALANCES)))
         elif kind < 0.5:
@@ -314,8 +314,8 @@ class Bank(Workload):
         return client.run_locally(_BALANCES, neo4j.Bookmarks())[0]
 
     def _transfer(self, client: Client) -> None:
-        source, target = client.chance.sample(range(self.ACCOUNTS), 2)
-        amount = client.chance.randint(1, 20)
+        source, target = client.rng.sample(range(self.ACCOUNTS), 2)
+        amount = client.rng.randint(1, 20)
         named = {"source": source, "target": target, "amount": amount}
 
         def query() -> None:
@@ -337,7 +337,7 @@ class Bank(Workload):
             tx.run(text, id=source, balance=balance - amount)
             tx.run(text, id=target, balance=other + amount)
 
-        how = query if client.chance.random() < 0.5 else lambda: client.transactionally(work)
+        how = query if client.rng.random() < 0.5 else lambda: client.transactionally(work)
         client.write("transfer", (source, target, amount), how)
 
     def final(self, client: Client, ask: Ask) -> None:
@@ -366,7 +366,7 @@ class Set(Workload):
         run("CREATE INDEX FOR (i:PendingRequest) ON (i.value)")
 
     def step(self, client: Client) -> None:
-        kind = client.chance.random()
+        kind = client.rng.random()
         if kind < 0.04:
             client.read("read", None, lambda: _elements(client.run(_ITEMS)))
         elif kind < 0.4:
@@ -386,7 +386,7 @@ class Set(Workload):
         def alone() -> None:
             client.run(query, value=element)
 
-        how = alone if client.chance.random() < 0.6 else lambda: client.transactionally(work)
+        how = alone if client.rng.random() < 0.6 else lambda: client.transactionally(work)
         client.write("add", element, how)
 
     def _read_newest(self, client: Client) -> None:
@@ -435,13 +435,13 @@ class Upsert(Workload):
         run("CREATE CONSTRAINT ON (u:User) ASSERT u.key IS UNIQUE")
 
     def step(self, client: Client) -> None:
-        key = next(self._steps) // self.STEPS_PER_KEY + client.chance.randrange(self.ACTIVE)
-        if client.chance.random() < 0.15:
+        key = next(self._steps) // self.STEPS_PER_KEY + client.rng.randrange(self.ACTIVE)
+        if client.rng.random() < 0.15:
             query = f"MATCH (u:User {{key: $key}}) {_USER}"
             client.read("read", key, lambda: _users(client.run(query, key=key)))
             return
         name, value = f"p{client.index}", next(self._values)
-        node = uuid.UUID(int=client.chance.getrandbits(128)).hex
+        node = uuid.UUID(int=client.rng.getrandbits(128)).hex
         query = (
             "MERGE (u:User {key: $key}) ON CREATE SET u.node = $node "
             f"SET u.{name} = $value RETURN u.node"
@@ -456,7 +456,7 @@ class Upsert(Workload):
             found = tx.run(query, named).single(strict=True)[0]  # type: ignore[arg-type]
             return (found, found == node)
 
-        how = alone if client.chance.random() < 0.5 else lambda: client.transactionally(work)
+        how = alone if client.rng.random() < 0.5 else lambda: client.transactionally(work)
         client.write("upsert", (key, name, value), how)
 
     def final(self, client: Client, ask: Ask) -> None:
@@ -490,12 +490,12 @@ def clients_of(
     def work(client: Client) -> None:
         while not stopped.is_set():
             workload.step(client)
-            stopped.wait(client.chance.uniform(0, 2 * pause))
+            stopped.wait(client.rng.uniform(0, 2 * pause))
 
     for client in clients:
         yield threading.Thread(target=work, args=(client,), daemon=True)
 
 
-def new_chance(seed: int, *of: object) -> random.Random:
+def new_rng(seed: int, *of: object) -> random.Random:
     """Randomness of its own for each part of a run, from its seed."""
     return random.Random(f"{seed} {of}")

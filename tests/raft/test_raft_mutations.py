@@ -17,13 +17,13 @@ from harness import Faults
 from test_raft_simulation import run
 
 from rayft.actors.raft import (
-    changes,
     election,
     follower,
     handover,
     leader,
     lease,
     log,
+    membership_changes,
     quorum,
     transfers,
 )
@@ -200,8 +200,8 @@ def forget_vote(patch: Patch) -> None:
 
 
 def _without(reason: RefusalReason) -> Callable[..., RefusalReason | None]:
-    """``changes._gate`` that does not know this reason."""
-    original = changes._gate
+    """``membership_changes._gate`` that does not know this reason."""
+    original = membership_changes._gate
 
     def gate(state: State, leadership: Leadership) -> RefusalReason | None:
         found = original(state, leadership)
@@ -211,11 +211,11 @@ def _without(reason: RefusalReason) -> Callable[..., RefusalReason | None]:
 
 
 def change_before_own_commit(patch: Patch) -> None:
-    patch.setattr(changes, "_gate", _without(RefusalReason.NOT_READY))
+    patch.setattr(membership_changes, "_gate", _without(RefusalReason.NOT_READY))
 
 
 def two_changes_in_flight(patch: Patch) -> None:
-    patch.setattr(changes, "_gate", _without(RefusalReason.CHANGE_IN_PROGRESS))
+    patch.setattr(membership_changes, "_gate", _without(RefusalReason.CHANGE_IN_PROGRESS))
 
 
 def _reach(patch: Patch, voters: Callable[[State], Iterable[int]]) -> None:
@@ -270,18 +270,18 @@ def restart_without_configuration(patch: Patch) -> None:
 
 
 def vote_before_catching_up(patch: Patch) -> None:
-    patch.setattr(changes, "_has_caught_up", lambda state, progress: True)
+    patch.setattr(membership_changes, "_has_caught_up", lambda state, progress: True)
 
 
 def ids_used_again(patch: Patch) -> None:
-    original = changes._added
+    original = membership_changes._added
 
     def added(membership: Membership, change: AddMember) -> Any:
         if membership.get(change.server_id) is None:
             membership = replace(membership, last_used_id=change.server_id - 1)
         return original(membership, change)
 
-    patch.setattr(changes, "_added", added)
+    patch.setattr(membership_changes, "_added", added)
     patch.setattr("harness_members.Membership.validate", lambda self: None)
     patch.setattr(
         "harness_members.Membership.with_added",
@@ -297,7 +297,7 @@ def removed_leader_stays(patch: Patch) -> None:
 
 
 def errands_are_forgotten(patch: Patch) -> None:
-    patch.setattr(changes, "_errand", lambda state, leadership, member: None)
+    patch.setattr(membership_changes, "_errand", lambda state, leadership, member: None)
 
 
 MUTATIONS: list[Callable[[Patch], None]] = [

@@ -48,7 +48,7 @@ from rayft.actors.state_machine.witness import WitnessMachine
 from rayft.actors.state_machine.writer import Writer
 from rayft.actors.storage.snapshots import SnapshotMeta
 from rayft.actors.storage.wal import WriteAheadLog
-from rayft.graph.storage.state import State as Pieces
+from rayft.graph.storage.state import RootState as Pieces
 from rayft.graph.storage.store import Root
 from rayft.graph.storage.write_set import DeleteRelationships
 from rayft.graph.storage.writes import apply

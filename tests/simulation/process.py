@@ -397,8 +397,8 @@ class Process:
         if assembly.server.was_removed(server_id):
             self.world.trace.note("removed", server_id, "says", self.host.id)
             return
-        spoken = other.assembly.settings.newest_format
-        if assembly.sender.is_outdated(spoken):
+        peer_format = other.assembly.settings.newest_format
+        if assembly.sender.is_outdated(peer_format):
             raise SimulationFailure("correctness", "Format", f"server {server_id} is outdated")
         objection = assembly.sender.objection(server_id, life, directory, identity.cluster_id)
         known = self.links.peers.get(server_id)
@@ -409,7 +409,7 @@ class Process:
             peers = tuple(other.assembly.sender.known_directories.items())
             place = Place(address_of(server_id), directory)
             witness = other.assembly.is_witness
-            self.inbox.post(PeerMet(server_id, life, place, peers, spoken, witness=witness))
+            self.inbox.post(PeerMet(server_id, life, place, peers, peer_format, witness=witness))
 
     def lost(self, other: Process) -> None:
         """A life of another server has ended; as ``Transport._gone``."""

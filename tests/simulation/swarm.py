@@ -97,7 +97,7 @@ class Swarm:
     @classmethod
     def draw(cls, random: Random) -> Swarm:
         servers = random.choice((3, 3, 3, 3, 5))
-        faults = tuple(name for name, chance in FAULTS.items() if random.random() < chance)
+        faults = tuple(name for name, rng in FAULTS.items() if random.random() < rng)
         if {"voters changed", "members changed", "server replaced"}.intersection(faults):
             faults = tuple(name for name in faults if name not in NOT_WITH_FEWER_VOTERS)
         if "bit flip" in faults:  # which may leave too few for another leader
@@ -107,8 +107,8 @@ class Swarm:
         election_ms = random.choice((60, 100, 150))
         scale = election_ms / 60  # of everything that a client or the nemesis does
 
-        def sometimes(chance: float, high: float) -> float:
-            return round(random.uniform(0.03, high), 3) if random.random() < chance else 0.0
+        def sometimes(rng: float, high: float) -> float:
+            return round(random.uniform(0.03, high), 3) if random.random() < rng else 0.0
 
         skew = random.choice((0, 0, 20, 100, 300))
         even = skew <= EVEN_SKEW and not {"clock freeze", "clock jump"}.intersection(faults)

@@ -141,6 +141,15 @@ def left_to_do(source: Source) -> Iterator[str]:
             yield f"{number}: {line.strip()}"
 
 
+def starred_literal(source: Source) -> Iterator[str]:
+    """``f(*(a, b), c)`` means ``f(a, b, c)``; it only keeps the formatter from breaking lines."""
+    if not re.search(r"\*[(\[]", source.text):
+        return
+    for node in ast.walk(source.tree):
+        if isinstance(node, ast.Starred) and isinstance(node.value, ast.Tuple | ast.List):
+            yield f"{node.lineno}: a starred literal; write its items without the star"
+
+
 def _running_nodes(tree: ast.AST) -> Iterator[ast.AST]:
     """All nodes but those below ``if TYPE_CHECKING``, which never run."""
     for node in ast.iter_child_nodes(tree):
@@ -273,6 +282,7 @@ def _allowed(finding: str, source: Source, exceptions: dict[str, str]) -> str | 
         (long_function, LONG_FUNCTIONS),
         (no_theory, {}),
         (left_to_do, {}),
+        (starred_literal, {}),
         (code_from_data, CODE_FROM_DATA),
         (ray_elsewhere, {}),
         (impure_import, ALLOWED_IMPORTS),
@@ -309,6 +319,8 @@ BREACHES: list[tuple[Rule, str, str]] = [
     (long_function, "graph/x.py", f"class C:\n  async def f():\n{LONG_BODY}"),
     (no_theory, "graph/x.py", "x = 1"),
     (left_to_do, "graph/x.py", "x = 1  # TODO: more"),
+    (starred_literal, "graph/x.py", "f(*(a, b), c)"),
+    (starred_literal, "graph/x.py", "x = {*[a, b], c}"),
     (code_from_data, "graph/x.py", "import pickle"),
     (code_from_data, "graph/x.py", "def f():\n    from cloudpickle import loads"),
     (code_from_data, "graph/x.py", "import marshal as m"),
@@ -339,6 +351,7 @@ FINE: list[tuple[Rule, str, str]] = [
     (long_file, "graph/x.py", "\n" * FILE_LINES_MAX),
     (long_function, "graph/x.py", f'def f():\n    """{LONG_BODY}"""\n    pass'),
     (no_theory, "graph/__init__.py", ""),
+    (starred_literal, "graph/x.py", "f(*(a for a in b), *(c or ()))"),
     (no_theory, "graph/x.py", '"""Theory."""\nx = 1'),
     (code_from_data, "graph/x.py", "expression.eval(row)\nfrom . import pickle_free"),
     (ray_elsewhere, "actors/rpc/transport.py", "import ray"),

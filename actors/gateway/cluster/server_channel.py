@@ -25,10 +25,10 @@ from rayft.actors.rpc.connection import (
 from rayft.actors.rpc.frames import (
     ANSWER_BYTES,
     Caller,
+    FrameKind,
     FrameReader,
     Greeting,
     HandshakeError,
-    Kind,
     encode_frame,
 )
 from rayft.actors.rpc.introduction import Introduction
@@ -92,7 +92,7 @@ class _Protocol(asyncio.Protocol):
 
     def _take(self, kind: int, number: int, acknowledged: int, message: bytes) -> None:
         self._sender.acknowledged(acknowledged)
-        if kind != Kind.REPLIES:
+        if kind != FrameKind.REPLIES:
             return
         self._number = number
         self._unacknowledged_bytes += len(message)
@@ -102,12 +102,12 @@ class _Protocol(asyncio.Protocol):
 
     def _send(self, number: int, message: bytes) -> None:
         self._unacknowledged_bytes = 0
-        self._transport.write(encode_frame(Kind.REQUESTS, number, self._number, message))
+        self._transport.write(encode_frame(FrameKind.REQUESTS, number, self._number, message))
 
     def acknowledge(self) -> None:
         if self._reader is not None and self._unacknowledged_bytes:
             self._unacknowledged_bytes = 0
-            self._transport.write(encode_frame(Kind.ACKNOWLEDGEMENT, 0, self._number))
+            self._transport.write(encode_frame(FrameKind.ACKNOWLEDGEMENT, 0, self._number))
 
     def close(self) -> None:
         if self._transport is not None:

@@ -23,7 +23,7 @@ from rayft.bolt.packer import Packer
 from rayft.graph.cypher.syntax import commands as c
 from rayft.graph.cypher.syntax.server_tables import MORE_COLUMNS, SHOWN_COLUMNS
 from rayft.graph.errors import GraphError
-from rayft.graph.storage.changes.change_log import MODES
+from rayft.graph.storage.cdc.change_log import MODES
 
 __all__ = ["FUNCTIONS", "change_log", "database_rows", "default_language"]
 
@@ -122,7 +122,7 @@ async def _set_language(caller: Caller, version: int) -> int:
 
 
 async def change_log(caller: Caller, change: dict[str, Any]) -> int:
-    """Have the leader make a change of ``state_machine/change_stream.py``; gives its index."""
+    """Have the leader make a change of ``state_machine/cdc.py``; gives its index."""
     packed = _PACKER.pack({**change, "branch": secrets.randbits(32)})
     return (await caller.write(requests.ChangeLog(change=packed))).index
 

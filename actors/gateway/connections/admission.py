@@ -81,8 +81,8 @@ class Admission:
     def arrive(self, host: str, since: float, abort: Callable[[], None]) -> Visitor:
         """A connection from ``host`` was accepted; another may be ended for it."""
         if self._strangers_count >= self._strangers_max:
-            crowd = max(self._strangers.values(), key=len)
-            oldest = next(iter(crowd))
+            from_address = max(self._strangers.values(), key=len)
+            oldest = next(iter(from_address))
             self.turned_out += 1
             self.leave(oldest)
             oldest.abort()
@@ -119,8 +119,8 @@ class Admission:
     def late(self, before: float) -> list[Visitor]:
         """Strangers that arrived before that time."""
         found = []
-        for crowd in self._strangers.values():
-            for visitor in crowd:
+        for from_address in self._strangers.values():
+            for visitor in from_address:
                 if visitor.since >= before:
                     break
                 found.append(visitor)
@@ -131,12 +131,12 @@ class Admission:
         return self._strangers_count, len(self._clients)
 
     def _forget_stranger(self, visitor: Visitor) -> bool:
-        crowd = self._strangers.get(visitor.address, {})
-        if visitor not in crowd:
+        from_address = self._strangers.get(visitor.address, {})
+        if visitor not in from_address:
             return False
-        del crowd[visitor]
+        del from_address[visitor]
         self._strangers_count -= 1
-        if not crowd:
+        if not from_address:
             del self._strangers[visitor.address]
         return True
 

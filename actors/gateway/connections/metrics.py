@@ -90,8 +90,8 @@ class Metrics:
         self._member_up = self._gauge("rayft_member_up", "Whether the leader hears the member")
         self._voter = self._gauge("rayft_member_voter", "Whether the member votes")
         self._lag = self._gauge("rayft_member_lag", "Log entries that the member lacks")
-        self._told = [self._ails, self._leads, self._term, self._member_up, self._lag]
-        self._told += [self._voter, *self._storage.values()]
+        self._server_gauges = [self._ails, self._leads, self._term, self._member_up, self._lag]
+        self._server_gauges += [self._voter, *self._storage.values()]
 
     def _gauge(self, name: str, text: str) -> Gauge:
         return Gauge(name, text, ("server",), registry=self._registry)
@@ -100,7 +100,7 @@ class Metrics:
         """All of it, in Prometheus' format."""
         storage, raft, members = await self._ask()
         # From here on nothing waits, so two who ask at once cannot mix what they are told.
-        for gauge in self._told:
+        for gauge in self._server_gauges:
             gauge.clear()
         home = self._router.view.home
         self._clients.set(len(self._router.clients))

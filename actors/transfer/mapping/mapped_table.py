@@ -9,8 +9,15 @@ from typing import Any, Final
 
 import numpy as np
 
-from rayft.actors.transfer.batches import KEY_SEPARATOR, Batch, Identity, Keys, Matching, id_text
 from rayft.actors.transfer.entities import Origin, Skipped
+from rayft.actors.transfer.entity_batches import (
+    KEY_SEPARATOR,
+    Batch,
+    Identity,
+    Keys,
+    Matching,
+    id_text,
+)
 from rayft.actors.transfer.mapping.model import Reference, TableMapping, key_space
 from rayft.actors.transfer.tables.csv_blocks import Block, joined, take_records
 from rayft.actors.transfer.tables.csv_columns import NATIVE, Column

@@ -14,8 +14,8 @@ from typing import Any, Final
 
 import numpy as np
 
-from rayft.actors.transfer.batches import id_text
 from rayft.actors.transfer.entities import FileProblem
+from rayft.actors.transfer.entity_batches import id_text
 from rayft.actors.transfer.mapping.mapped_table import ends_in_footer
 from rayft.actors.transfer.mapping.options import NODES, NamedTable, Options, column_in
 from rayft.actors.transfer.tables.csv_blocks import Block, joined, take_records

@@ -9,8 +9,8 @@ from typing import Final
 
 import numpy as np
 
-from rayft.actors.transfer.batches import Identity, Keys
 from rayft.actors.transfer.cluster import Database
+from rayft.actors.transfer.entity_batches import Identity, Keys
 from rayft.actors.transfer.existing import Existing
 from rayft.actors.transfer.id_table import NOWHERE
 from rayft.actors.transfer.mapping import names

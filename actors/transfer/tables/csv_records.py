@@ -124,9 +124,9 @@ def find_layout(lines: Iterable[str], delimiter: str = "") -> Layout:
     What stands above the header, such as a title, has fewer cells than the records below.
     """
     sample = list(islice(lines, 4 * _SAMPLE))
-    told = _SEPARATOR.fullmatch(sample[0].strip()) if sample else None
-    if told:  # a line for Excel
-        delimiter, sample[0] = told[1], "\n"
+    declared = _SEPARATOR.fullmatch(sample[0].strip()) if sample else None
+    if declared:  # a line for Excel
+        delimiter, sample[0] = declared[1], "\n"
     if not delimiter:
         delimiter = max(DELIMITERS, key=lambda one: _regularity(sample, one))
     found = _sampled(sample, delimiter)

@@ -1,8 +1,9 @@
 """``apoc.periodic.iterate`` and ``apoc.periodic.commit``: statements that commit in batches.
 
 Such a call may stand anywhere among the clauses of a statement. ``with_call_pieces`` makes a piece
-of its own of it (``rules/batches.py``). For each row that reaches the piece, ``unfold`` writes the
-call as the ``CALL { ... } IN TRANSACTIONS`` that it means, now that its arguments are known::
+of its own of it (``rules/transaction_pieces.py``). For each row that reaches the piece, ``unfold``
+writes the call as the ``CALL { ... } IN TRANSACTIONS`` that it means, now that its arguments are
+known::
 
     CALL apoc.periodic.iterate('MATCH (n) RETURN n', 'SET n.x = 1', {batchSize: 500}) YIELD total
 
@@ -22,6 +23,7 @@ from typing import Any, Final, TypeGuard
 
 from rayft.graph.cypher.apoc.support.definition import Namespace, failure
 from rayft.graph.cypher.apoc.texts import camel_case
+from rayft.graph.cypher.dataclass_fields import field_names
 from rayft.graph.cypher.literals import quoted_name
 from rayft.graph.cypher.parser.parser import parse
 from rayft.graph.cypher.procedures.procedures import Call
@@ -45,7 +47,6 @@ from rayft.graph.cypher.syntax import (
     Variable,
     With,
 )
-from rayft.graph.cypher.temporal.field_names import field_names
 from rayft.graph.errors import CypherError
 
 __all__ = [

@@ -15,7 +15,7 @@ from rayft.graph.cypher.operators import (
 from rayft.graph.cypher.operators.base import Operator
 from rayft.graph.cypher.operators.delete import DeleteOperator
 from rayft.graph.cypher.operators.merge_named import MergeNamedOperator
-from rayft.graph.cypher.operators.writer import PropertySource
+from rayft.graph.cypher.operators.statement_writer import PropertySource
 from rayft.graph.cypher.planner.context import free_variables
 from rayft.graph.cypher.syntax import (
     Expression,

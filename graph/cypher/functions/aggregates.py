@@ -29,7 +29,7 @@ from rayft.graph.cypher.functions.aggregates_numeric import (
 )
 from rayft.graph.cypher.functions.aggregates_state import (
     Aggregate,
-    State,
+    AggregateState,
     add_counts,
     grown,
     present,
@@ -44,7 +44,7 @@ from rayft.graph.errors import CypherSemanticError
 from rayft.graph.storage.sorting import sorted_in_pieces
 from rayft.graph.values.vector import IntArray, Kind, Vector
 
-__all__ = ["DESCRIPTIONS", "Aggregate", "State", "make_aggregate"]
+__all__ = ["DESCRIPTIONS", "Aggregate", "AggregateState", "make_aggregate"]
 
 DESCRIPTIONS = """
 avg(input :: INTEGER | FLOAT | DURATION) :: FLOAT | DURATION
@@ -76,18 +76,18 @@ VALUE_BYTES = 48
 class CountAggregate(Aggregate):
     """``count(*)`` with no argument, ``count(value)`` with one."""
 
-    class CountState(State):
+    class CountState(AggregateState):
         __slots__ = ("counts",)
 
         def __init__(self, budget: Budget | None) -> None:
             super().__init__(budget)
             self.counts: IntArray = np.zeros(0, dtype=np.int64)
 
-    def create(self, budget: Budget | None = None) -> State:
+    def create(self, budget: Budget | None = None) -> AggregateState:
         return self.CountState(budget)
 
     def update(
-        self, state: State, groups: IntArray, group_count: int, arguments: Sequence[Vector]
+        self, state: AggregateState, groups: IntArray, group_count: int, arguments: Sequence[Vector]
     ) -> None:
         assert isinstance(state, self.CountState)
         state.counts = grown(state.counts, group_count)
@@ -95,7 +95,7 @@ class CountAggregate(Aggregate):
             groups, _ = present(groups, arguments[0])
         add_counts(state.counts, groups)
 
-    def finish(self, state: State, group_count: int) -> Vector:
+    def finish(self, state: AggregateState, group_count: int) -> Vector:
         assert isinstance(state, self.CountState)
         return Vector(Kind.INT, grown(state.counts, group_count)[:group_count])
 
@@ -106,7 +106,7 @@ class CountAggregate(Aggregate):
 class ExtremeAggregate(Aggregate):
     """``min`` and ``max`` in the total order of values; NaN is the greatest number."""
 
-    class ExtremeState(State):
+    class ExtremeState(AggregateState):
         """Typed: ``best`` and ``seen`` arrays of one kind. Else: a value and key per group."""
 
         __slots__ = ("best", "keys", "kind", "seen", "values")
@@ -122,11 +122,11 @@ class ExtremeAggregate(Aggregate):
     def __init__(self, greatest: bool) -> None:
         self.greatest = greatest
 
-    def create(self, budget: Budget | None = None) -> State:
+    def create(self, budget: Budget | None = None) -> AggregateState:
         return self.ExtremeState(budget)
 
     def update(
-        self, state: State, groups: IntArray, group_count: int, arguments: Sequence[Vector]
+        self, state: AggregateState, groups: IntArray, group_count: int, arguments: Sequence[Vector]
     ) -> None:
         assert isinstance(state, self.ExtremeState)
         groups, vector = present(groups, arguments[0])
@@ -190,7 +190,7 @@ class ExtremeAggregate(Aggregate):
                 keys[group] = key
                 state.values[group] = value
 
-    def finish(self, state: State, group_count: int) -> Vector:
+    def finish(self, state: AggregateState, group_count: int) -> Vector:
         assert isinstance(state, self.ExtremeState)
         if state.kind is None:
             return Vector.nulls(Kind.OBJECT, group_count)
@@ -205,7 +205,7 @@ class ExtremeAggregate(Aggregate):
         return (max if self.greatest else min)(values, key=order_key, default=None)
 
 
-class ListsState(State):
+class ListsState(AggregateState):
     """The values of each group, in the order they came."""
 
     __slots__ = ("fractions", "lists")
@@ -230,17 +230,17 @@ class ListsState(State):
 class CollectAggregate(Aggregate):
     """``collect(value)``: a list of the values that are not null."""
 
-    def create(self, budget: Budget | None = None) -> State:
+    def create(self, budget: Budget | None = None) -> AggregateState:
         return ListsState(budget)
 
     def update(
-        self, state: State, groups: IntArray, group_count: int, arguments: Sequence[Vector]
+        self, state: AggregateState, groups: IntArray, group_count: int, arguments: Sequence[Vector]
     ) -> None:
         assert isinstance(state, ListsState)
         groups, vector = present(groups, arguments[0])
         state.extend(groups, group_count, boxed(vector))
 
-    def finish(self, state: State, group_count: int) -> Vector:
+    def finish(self, state: AggregateState, group_count: int) -> Vector:
         assert isinstance(state, ListsState)
         lists = state.lists
         return Vector.objects(
@@ -258,11 +258,11 @@ class PercentileAggregate(Aggregate):
         self.continuous = continuous
         self.name = "percentileCont" if continuous else "percentileDisc"
 
-    def create(self, budget: Budget | None = None) -> State:
+    def create(self, budget: Budget | None = None) -> AggregateState:
         return ListsState(budget)
 
     def update(
-        self, state: State, groups: IntArray, group_count: int, arguments: Sequence[Vector]
+        self, state: AggregateState, groups: IntArray, group_count: int, arguments: Sequence[Vector]
     ) -> None:
         assert isinstance(state, ListsState)
         pairs = zip(boxed(arguments[0]), boxed(arguments[1]), strict=True)
@@ -286,7 +286,7 @@ class PercentileAggregate(Aggregate):
             )
         return float(fraction)
 
-    def finish(self, state: State, group_count: int) -> Vector:
+    def finish(self, state: AggregateState, group_count: int) -> Vector:
         assert isinstance(state, ListsState)
         results: list[Any] = []
         for group in range(group_count):
@@ -318,17 +318,17 @@ class CollectedAggregate(Aggregate):
     def __init__(self, function: Collected) -> None:
         self.function = function
 
-    def create(self, budget: Budget | None = None) -> State:
+    def create(self, budget: Budget | None = None) -> AggregateState:
         return ListsState(budget)
 
     def update(
-        self, state: State, groups: IntArray, group_count: int, arguments: Sequence[Vector]
+        self, state: AggregateState, groups: IntArray, group_count: int, arguments: Sequence[Vector]
     ) -> None:
         assert isinstance(state, ListsState)
         rows = zip(*[boxed(vector) for vector in arguments], strict=True)
         state.extend(groups, group_count, [self.function.complete(row) for row in rows])
 
-    def finish(self, state: State, group_count: int) -> Vector:
+    def finish(self, state: AggregateState, group_count: int) -> Vector:
         assert isinstance(state, ListsState)
         state.lists.extend([] for _ in range(group_count - len(state.lists)))
         return tighten([self.function.value(rows) for rows in state.lists])
@@ -337,10 +337,10 @@ class CollectedAggregate(Aggregate):
 class DistinctAggregate(Aggregate):
     """Another aggregate over the first of each group's equivalent values."""
 
-    class DistinctState(State):
+    class DistinctState(AggregateState):
         __slots__ = ("grouper", "inner")
 
-        def __init__(self, budget: Budget | None, inner: State) -> None:
+        def __init__(self, budget: Budget | None, inner: AggregateState) -> None:
             super().__init__(budget)
             self.inner = inner
             self.grouper = Grouper(2, budget, keeps_keys=False)
@@ -351,11 +351,11 @@ class DistinctAggregate(Aggregate):
     def __init__(self, inner: Aggregate) -> None:
         self.inner = inner
 
-    def create(self, budget: Budget | None = None) -> State:
+    def create(self, budget: Budget | None = None) -> AggregateState:
         return self.DistinctState(budget, self.inner.create(budget))
 
     def update(
-        self, state: State, groups: IntArray, group_count: int, arguments: Sequence[Vector]
+        self, state: AggregateState, groups: IntArray, group_count: int, arguments: Sequence[Vector]
     ) -> None:
         assert isinstance(state, self.DistinctState)
         keys = [Vector(Kind.INT, groups), arguments[0]]
@@ -364,7 +364,7 @@ class DistinctAggregate(Aggregate):
             state.inner, groups[rows], group_count, [vector.take(rows) for vector in arguments]
         )
 
-    def finish(self, state: State, group_count: int) -> Vector:
+    def finish(self, state: AggregateState, group_count: int) -> Vector:
         assert isinstance(state, self.DistinctState)
         state.grouper.close()
         return self.inner.finish(state.inner, group_count)

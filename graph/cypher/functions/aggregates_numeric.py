@@ -21,7 +21,7 @@ from neo4j.time import Duration
 
 from rayft.graph.cypher.functions.aggregates_state import (
     Aggregate,
-    State,
+    AggregateState,
     add_counts,
     grown,
     present,
@@ -42,7 +42,7 @@ FloatArray = npt.NDArray[np.float64]
 SAFE_SUM = 2.0**62
 
 
-class SumState(State):
+class SumState(AggregateState):
     """Sums of each group, integers and floats apart, since a float anywhere makes the sum one.
 
     ``precise``: floats are summed with more digits than they have, where the machine can.
@@ -153,18 +153,18 @@ class SumAggregate(Aggregate):
 
     name = "sum"
 
-    def create(self, budget: Budget | None = None) -> State:
+    def create(self, budget: Budget | None = None) -> AggregateState:
         return SumState(budget)
 
     def update(
-        self, state: State, groups: IntArray, group_count: int, arguments: Sequence[Vector]
+        self, state: AggregateState, groups: IntArray, group_count: int, arguments: Sequence[Vector]
     ) -> None:
         assert isinstance(state, SumState)
         groups, vector = present(groups, arguments[0])
         if len(groups):
             state.add(groups, group_count, vector, self.name)
 
-    def finish(self, state: State, group_count: int) -> Vector:
+    def finish(self, state: AggregateState, group_count: int) -> Vector:
         assert isinstance(state, SumState)
         if not state.durations and not state.exact:
             floats = grown(state.float_counts, group_count)[:group_count] > 0
@@ -195,10 +195,10 @@ class AverageAggregate(SumAggregate):
 
     name = "avg"
 
-    def create(self, budget: Budget | None = None) -> State:
+    def create(self, budget: Budget | None = None) -> AggregateState:
         return SumState(budget, precise=True)
 
-    def finish(self, state: State, group_count: int) -> Vector:
+    def finish(self, state: AggregateState, group_count: int) -> Vector:
         assert isinstance(state, SumState)
         counts = grown(state.counts, group_count)[:group_count].tolist()
         results: list[Any] = []
@@ -227,7 +227,7 @@ class AverageAggregate(SumAggregate):
         return Aggregate.of_values(self, values)
 
 
-class DeviationState(State):
+class DeviationState(AggregateState):
     """Count, mean, and sum of squared distances from the mean, for each group."""
 
     __slots__ = ("counts", "means", "squares")
@@ -245,11 +245,11 @@ class DeviationAggregate(Aggregate):
     def __init__(self, population: bool) -> None:
         self.population = population
 
-    def create(self, budget: Budget | None = None) -> State:
+    def create(self, budget: Budget | None = None) -> AggregateState:
         return DeviationState(budget)
 
     def update(
-        self, state: State, groups: IntArray, group_count: int, arguments: Sequence[Vector]
+        self, state: AggregateState, groups: IntArray, group_count: int, arguments: Sequence[Vector]
     ) -> None:
         assert isinstance(state, DeviationState)
         groups, vector = present(groups, arguments[0])
@@ -280,7 +280,7 @@ class DeviationAggregate(Aggregate):
                     raise wrong_type("stDevP" if self.population else "stDev", "Numbers", value)
         return vector.data.astype(np.float64)
 
-    def finish(self, state: State, group_count: int) -> Vector:
+    def finish(self, state: AggregateState, group_count: int) -> Vector:
         assert isinstance(state, DeviationState)
         counts = grown(state.counts, group_count)[:group_count]
         squares = grown(state.squares, group_count)[:group_count]

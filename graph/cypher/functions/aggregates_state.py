@@ -12,10 +12,10 @@ from rayft.graph.cypher.runtime.evaluation import Budget
 from rayft.graph.cypher.runtime.references import boxed, tighten
 from rayft.graph.values.vector import IntArray, Kind, Vector
 
-__all__ = ["Aggregate", "State", "add_counts", "grown", "present"]
+__all__ = ["Aggregate", "AggregateState", "add_counts", "grown", "present"]
 
 
-class State:
+class AggregateState:
     """What one aggregate keeps during one run."""
 
     __slots__ = ("budget", "charged")
@@ -38,12 +38,12 @@ class State:
 class Aggregate:
     """An aggregate function. Immutable; see ``aggregates.py`` for the order of calls."""
 
-    def create(self, budget: Budget | None = None) -> State:
+    def create(self, budget: Budget | None = None) -> AggregateState:
         """A state for one run."""
         raise NotImplementedError
 
     def update(
-        self, state: State, groups: IntArray, group_count: int, arguments: Sequence[Vector]
+        self, state: AggregateState, groups: IntArray, group_count: int, arguments: Sequence[Vector]
     ) -> None:
         """Take in one chunk.
 
@@ -53,7 +53,7 @@ class Aggregate:
         """
         raise NotImplementedError
 
-    def finish(self, state: State, group_count: int) -> Vector:
+    def finish(self, state: AggregateState, group_count: int) -> Vector:
         """One value for each group."""
         raise NotImplementedError
 

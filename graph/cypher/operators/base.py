@@ -25,7 +25,7 @@ from rayft.graph.errors import CypherTypeError
 from rayft.graph.values.vector import BoolArray, Chunk, IntArray, Kind, Vector
 
 if TYPE_CHECKING:
-    from rayft.graph.cypher.operators.writer import Writer
+    from rayft.graph.cypher.operators.statement_writer import StatementWriter
 
 __all__ = [
     "FEW_ROWS",
@@ -59,7 +59,7 @@ class Execution:
     budget: Budget
     argument: Chunk
     chunk_rows: int
-    writer: Writer | None = None
+    writer: StatementWriter | None = None
     # What each operator does is measured; only for PROFILE.
     profile: Profile | None = None
     # The column that numbers the argument's rows, where these are to be kept apart: requests of a

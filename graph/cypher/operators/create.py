@@ -7,7 +7,12 @@ from dataclasses import dataclass
 
 from rayft.graph.cypher.expressions.labels import given_names, rows_by_names
 from rayft.graph.cypher.operators.base import Execution, Operator, entity_ids
-from rayft.graph.cypher.operators.writer import PropertySource, consume, fresh_ids, writer_of
+from rayft.graph.cypher.operators.statement_writer import (
+    PropertySource,
+    consume,
+    fresh_ids,
+    writer_of,
+)
 from rayft.graph.cypher.plan import REQUEST
 from rayft.graph.cypher.runtime.evaluation import Compiled
 from rayft.graph.cypher.runtime.references import boxed

@@ -26,8 +26,8 @@ from rayft.graph.cypher.operators.base import (
 )
 from rayft.graph.cypher.operators.create import Blueprint
 from rayft.graph.cypher.operators.expand import relationships_between
+from rayft.graph.cypher.operators.statement_writer import PropertySource, consume, writer_of
 from rayft.graph.cypher.operators.update import UpdateItems
-from rayft.graph.cypher.operators.writer import PropertySource, consume, writer_of
 from rayft.graph.cypher.runtime.references import PathRef, boxed
 from rayft.graph.cypher.runtime.semantics import group_key
 from rayft.graph.errors import CypherArgumentError

@@ -23,7 +23,7 @@ from rayft.graph.cypher.operators.base import (
     slices,
 )
 from rayft.graph.cypher.operators.scans import cross
-from rayft.graph.cypher.operators.writer import consume
+from rayft.graph.cypher.operators.statement_writer import consume
 from rayft.graph.cypher.runtime.budget import chunk_bytes
 from rayft.graph.cypher.runtime.evaluation import Compiled
 from rayft.graph.cypher.runtime.references import boxed

@@ -17,7 +17,7 @@ import numpy as np
 
 from rayft.graph.cypher.expressions.labels import rows_by_names
 from rayft.graph.cypher.operators.base import Execution, Operator, concat_chunks, slices
-from rayft.graph.cypher.operators.writer import (
+from rayft.graph.cypher.operators.statement_writer import (
     MapColumns,
     SharedWrites,
     consume,

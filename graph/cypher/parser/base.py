@@ -157,7 +157,7 @@ class Cursor:
         if self.kinds[at] not in ANY_NAMES:
             self.fail(what)
         self.at = at + 1
-        return self.noted(self.values[at])
+        return self.record_variable(self.values[at])
 
     def any_name(self, what: str) -> str:
         """Step over a name where every word is allowed: label, type, property key, alias."""
@@ -165,9 +165,11 @@ class Cursor:
         if self.kinds[at] not in ANY_NAMES:
             self.fail(what)
         self.at = at + 1
-        return self.noted(self.values[at]) if self.kinds[at - 1] == "AS" else self.values[at]
+        return (
+            self.record_variable(self.values[at]) if self.kinds[at - 1] == "AS" else self.values[at]
+        )
 
-    def noted(self, variable: str) -> str:
+    def record_variable(self, variable: str) -> str:
         """The name of a variable that is declared here: see ``keyword_names``."""
         word = variable.upper()
         if word in RESERVED:

@@ -483,7 +483,9 @@ class Parser(ExpressionParser):
         items: list[tuple[str, str]] = []
         while True:
             column = self.any_name("a column")
-            name = self.any_name("a variable") if self.accept("AS") else self.noted(column)
+            name = (
+                self.any_name("a variable") if self.accept("AS") else self.record_variable(column)
+            )
             items.append((column, name))
             if not self.accept(","):
                 return tuple(items)

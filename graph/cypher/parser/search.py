@@ -88,7 +88,7 @@ def read_search(parser: Parser, match: Match) -> CallProcedure | None:
     yields = [("relationship" if steps else "node", variable)]
     if parser.accept_word("SCORE"):
         parser.expect("AS")
-        yields.append(("score", parser.noted(parser.any_name("a variable"))))
+        yields.append(("score", parser.record_variable(parser.any_name("a variable"))))
     if texts:
         called = _TEXT_RELATIONSHIPS if steps else _TEXT_NODES
         options = MapLiteral((("limit", limit),))

@@ -12,6 +12,7 @@ from collections.abc import Callable, Iterable, Mapping
 from dataclasses import dataclass, field, replace
 from typing import Any, cast
 
+from rayft.graph.cypher.dataclass_fields import field_names
 from rayft.graph.cypher.functions.registry import find_function
 from rayft.graph.cypher.plan import HIDDEN, Apply, Argument, Extend, Filter, Plan, RollUp, Unwind
 from rayft.graph.cypher.syntax import (
@@ -46,7 +47,6 @@ from rayft.graph.cypher.syntax import (
     Variable,
 )
 from rayft.graph.cypher.syntax.trees import PATTERNS, bound_variables, conjuncts
-from rayft.graph.cypher.temporal.field_names import field_names
 from rayft.graph.errors import CypherSyntaxError
 from rayft.graph.values.vector import Kind
 

@@ -1,9 +1,9 @@
 """Counters of what each chunk of 4,096 nodes or relationships holds, for ``graph_schema.py``.
 
-A chunk keeps its counters until somebody writes to it (``Chunk.counts``), and all roots that share
-the chunk share them. So writes pay nothing, and a survey counts only the chunks that were written
-since the last one. Counters that depend on other chunks, of labels or of a property, remember the
-*stamps* of those: a stamp is an object that a chunk loses when it is written to.
+A chunk keeps its counters until somebody writes to it (``CellChunk.counts``), and all roots that
+share the chunk share them. So writes pay nothing, and a survey counts only the chunks that were
+written since the last one. Counters that depend on other chunks, of labels or of a property,
+remember the *stamps* of those: a stamp is an object that a chunk loses when it is written to.
 
 The counters of relationships depend on the labels of their ends, which may be in any chunk. They
 remember the counters of all nodes that they were made with, and stay valid as long as no node that
@@ -22,7 +22,7 @@ import numpy.typing as npt
 
 from rayft.graph.cypher.runtime.budget import Budget
 from rayft.graph.storage import columns
-from rayft.graph.storage.chunked import CHUNK_BITS, CHUNK_IDS, CHUNK_MASK, Chunk
+from rayft.graph.storage.chunked import CHUNK_BITS, CHUNK_IDS, CHUNK_MASK, CellChunk
 from rayft.graph.storage.property_types import type_of
 from rayft.graph.storage.store import Root
 from rayft.graph.values.vector import IntArray, Vector
@@ -81,7 +81,7 @@ class ChunkCounts:
         return found
 
 
-def _stamp(chunk: Chunk) -> Hashable:
+def _stamp(chunk: CellChunk) -> Hashable:
     if chunk.counts is None:
         chunk.counts = object()
     stamp: Hashable = chunk.counts

@@ -68,7 +68,7 @@ class Call:
     # The run that the call belongs to, for procedures that evaluate functions or statements.
     execution: Any = None
     # Of a procedure that writes: what it changes the graph with, and reads it through
-    # (``operators/changes.py``).
+    # (``operators/procedure_writes.py``).
     changes: Any = None
 
 

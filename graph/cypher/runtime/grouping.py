@@ -212,7 +212,7 @@ class _Coder:
         if isinstance(vector, Coded):
             return self._by_numbers(vector)
         if self._alone is not None:
-            self._know_values()
+            self._index_values()
         kind = vector.kind
         if kind is Kind.STRING:
             values = vector.data.tolist()
@@ -244,7 +244,7 @@ class _Coder:
     def _by_numbers(self, vector: Coded) -> IntArray:
         """The column has numbers for its values: each value is looked at once, or not at all."""
         if self._numbered is not vector.values:
-            self._know_values()
+            self._index_values()
             self._numbered, self._codes = vector.values, _NO_CODES
             self._alone = None if self.count else vector
         missing = len(vector.values.cells) - len(self._codes)
@@ -272,7 +272,7 @@ class _Coder:
         """The numbers of the values with the codes from ``before`` on, if all came by number."""
         return None if self._alone is None else np.concatenate(self._met)[before:]
 
-    def _know_values(self) -> None:
+    def _index_values(self) -> None:
         """Others come, which have no such numbers: the values get the codes that they have."""
         alone, self._alone = self._alone, None
         if alone is not None:

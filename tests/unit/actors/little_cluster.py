@@ -179,7 +179,7 @@ class Server:
             for worker in self.workers:
                 busy |= self.alive and worker.run()
             if self.alive and (
-                self.inbox._queue.qsize() or self.inbox._applied != self.inbox._applied_told
+                self.inbox._queue.qsize() or self.inbox._applied != self.inbox._applied_reported
             ):
                 busy = True
                 if not self.inbox._queue.qsize():

@@ -317,12 +317,12 @@ def _run_message(query: str, parameters: dict[str, Any], extra: dict[str, Any]) 
 )
 def test_a_run_is_read_as_any_message(message: bytes) -> None:
     """Whole, cut short, with more behind it, and with each of its bytes changed."""
-    chance = random.Random(7)
+    rng = random.Random(7)
     places = range(len(message)) if len(message) < 500 else [0, 1, 2, 3, 4, 5, len(message) - 1]
     damaged = [message[:place] for place in places] + [message + b"\x00"]
     for place in places:
         other = bytearray(message)
-        other[place] = chance.randrange(256)
+        other[place] = rng.randrange(256)
         damaged.append(bytes(other))
     assert unpack_run(message) is not None or len(message) > 2**16
     for data in (message, message, *damaged):

@@ -181,7 +181,7 @@ def all_between(
         meeting = common(forward.frontier, backward.frontier)
         if len(meeting):
             if forward.depth + backward.depth >= minimum:
-                for walks in forward.back(Walks.standing(meeting)):
+                for walks in forward.back(Walks.of_length_zero(meeting)):
                     yield from backward.back(walks.turned())
             break
     forward.close()

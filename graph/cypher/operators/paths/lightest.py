@@ -195,7 +195,7 @@ class _Relaxation:
             ends = ends[ends == self.target]
         budget, back = self.walker.execution.budget, self.walker.reversed()
         stack = [
-            (Walks.standing(part), self._best[part], self._best[part])
+            (Walks.of_length_zero(part), self._best[part], self._best[part])
             for part in np.array_split(ends, max(len(ends) // _BLOCK_ROWS, 1))
         ]
         while stack:
@@ -265,7 +265,7 @@ def _enumerated(
     budget = walker.execution.budget
     best: dict[int, float] = {}
     kept: dict[int, list[tuple[Walks, FloatArray]]] = {}
-    stack = [(Walks.standing(np.array([origin], dtype=np.int64)), np.zeros(1))]
+    stack = [(Walks.of_length_zero(np.array([origin], dtype=np.int64)), np.zeros(1))]
     while stack:
         budget.check()
         walks, totals = stack.pop()

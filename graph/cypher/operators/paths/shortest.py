@@ -199,7 +199,7 @@ class ShortestPathOperator(Operator):
     def _shortest(self, walker: Walker, origin: int, target: int | None) -> Iterator[Walks]:
         steps = self.steps
         if steps.minimum == 0 and target in (None, origin):
-            yield from self._standing(walker, origin)
+            yield from self._paths_of_length_zero(walker, origin)
         if target == origin:
             return  # a way round is never the shortest
         if target is None or steps.greedy:
@@ -224,10 +224,10 @@ class ShortestPathOperator(Operator):
             yield from trails.between(walker, origin, origin, 1, 1, groups=groups)
         yield from self._shortest(walker, origin, target)
 
-    def _standing(self, walker: Walker, node: int) -> Iterator[Walks]:
+    def _paths_of_length_zero(self, walker: Walker, node: int) -> Iterator[Walks]:
         nodes = np.array([node], dtype=np.int64)
         if walker.execution.context.root.nodes_alive(nodes)[0]:
-            yield Walks.standing(nodes)
+            yield Walks.of_length_zero(nodes)
 
     def _everywhere(self, walker: Walker, origin: int, target: int | None) -> Iterator[Walks]:
         """Paths from the origin to every node, or only to ``target``."""
@@ -236,7 +236,7 @@ class ShortestPathOperator(Operator):
             levels = Levels(walker, origin)
             while (steps.maximum is None or levels.depth < steps.maximum) and levels.grow():
                 if levels.depth >= steps.minimum:
-                    for walks in levels.back(Walks.standing(levels.frontier)):
+                    for walks in levels.back(Walks.of_length_zero(levels.frontier)):
                         yield walks.turned()
             levels.close()
             return

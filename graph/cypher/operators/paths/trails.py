@@ -111,7 +111,7 @@ def _of_length(
 ) -> Iterator[Walks]:
     """All trails of one length; ``following[0]`` becomes the least length that was turned away."""
     budget = walker.execution.budget
-    stack = [Walks.standing(np.array([origin], dtype=np.int64))]
+    stack = [Walks.of_length_zero(np.array([origin], dtype=np.int64))]
     while stack:
         budget.check()
         walks = stack.pop()

@@ -42,7 +42,7 @@ class Walks:
         return Walks(self.nodes[start:stop], self.relationships[start:stop])
 
     @staticmethod
-    def standing(nodes: IntArray) -> Walks:
+    def of_length_zero(nodes: IntArray) -> Walks:
         """Ways without a relationship."""
         return Walks(nodes[:, None], np.zeros((len(nodes), 0), dtype=np.int64))
 

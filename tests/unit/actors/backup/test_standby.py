@@ -12,7 +12,7 @@ from neo4j.exceptions import ClientError, Neo4jError, ServiceUnavailable, Sessio
 
 from rayft.actors.backup import standby as standby_module
 from rayft.actors.backup.standby import NotFollowing, Standby
-from rayft.graph.cypher.procedures.change_procedures import INVALID
+from rayft.graph.cypher.procedures.cdc_procedures import INVALID
 
 
 @pytest.fixture(autouse=True)

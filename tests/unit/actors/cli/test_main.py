@@ -13,7 +13,7 @@ from typing import Any, ClassVar
 import pytest
 
 from rayft.actors.cli import host_check
-from rayft.actors.cli.main import STARTED_ANEW, Life, _patience_with_head, _supervise, main
+from rayft.actors.cli.main import STARTED_ANEW, Shutdown, _patience_with_head, _supervise, main
 from rayft.actors.launch.options import LaunchPlan, check, parse
 from rayft.actors.storage.data_directory import DataDirectory
 from tests.cluster.running import free_ports
@@ -115,7 +115,7 @@ BUSY_STARTING = """
 import importlib, time
 main = importlib.import_module("rayft.actors.cli.main")
 main.START_END_SECONDS_MAX = 0.1
-life = main.Life()
+life = main.Shutdown()
 main._on_signals(life)
 main._give_up_start_on_signals(life)
 print("starting", flush=True)
@@ -168,7 +168,7 @@ def test_ready_is_said_once_queries_are_answered(
     monkeypatch.setattr("rayft.actors.launch.supervisor.Supervisor", AppliedLater)
     monkeypatch.setattr("rayft.actors.launch.ray_node.this_node", lambda: "here")
     plan = check(parse([f"--durability_directory={tmp_path}/data"]))
-    _supervise(plan, {1: "here"}, Life(), None)
+    _supervise(plan, {1: "here"}, Shutdown(), None)
     (ready,) = [line for line in said if line.startswith("ready: ")]
     assert said.index("applied") < said.index(ready)
 

@@ -20,7 +20,7 @@ from rayft.actors.rpc.bridge import (
 )
 from rayft.actors.rpc.channels import Channels
 from rayft.actors.rpc.dial import dial
-from rayft.actors.rpc.frames import Caller, Greeting, Kind, encode_frame
+from rayft.actors.rpc.frames import Caller, FrameKind, Greeting, encode_frame
 from rayft.actors.rpc.introduction import Introduction
 from rayft.actors.server.server_actor import ServerActor
 
@@ -116,7 +116,7 @@ def test_who_does_not_know_the_token_is_not_heard(server, monkeypatch):
 def test_only_plain_values_and_known_methods_are_taken(server, value):
     endpoint, own, _ = server
     connection = dial([endpoint], bridge_secret(), Greeting.new(Caller.BRIDGE, 0))
-    connection.send(encode_frame(Kind.CALL, 1, 0, pickle.dumps(value)))
+    connection.send(encode_frame(FrameKind.CALL, 1, 0, pickle.dumps(value)))
     connection.receive()  # the answer, or the end of the connection
     connection.release()
     assert not [call for call in own.heard if call[0] != "status"]

@@ -18,7 +18,7 @@ from rayft.actors.rpc.channels import Channels
 from rayft.actors.rpc.codec import decode_replies
 from rayft.actors.rpc.connection import Connection, Encryption
 from rayft.actors.rpc.dial import dial
-from rayft.actors.rpc.frames import Caller, FrameReader, Greeting, Kind, encode_frame
+from rayft.actors.rpc.frames import Caller, FrameKind, FrameReader, Greeting, encode_frame
 from rayft.actors.rpc.replies import Reply, Status
 
 GATEWAY = 77
@@ -128,11 +128,11 @@ def test_servers_send_one_way_each_and_find_each_other_again(server: Server) -> 
 
 def test_a_gateway_asks_and_is_answered(server: Server) -> None:
     gateway = server.dial()
-    gateway.send(encode_frame(Kind.REQUESTS, 3, 0, b"asked"))
+    gateway.send(encode_frame(FrameKind.REQUESTS, 3, 0, b"asked"))
     eventually(lambda: server.mailbox.submitted == [(GATEWAY, b"asked", 5, 3)])
     assert server.channels.reply(GATEWAY, [Reply(8, Status.DONE, body=b"row")])
     (frame,) = FrameReader().feed(gateway.receive())
-    assert (frame.kind, frame.acknowledged) == (Kind.REPLIES, 3)
+    assert (frame.kind, frame.acknowledged) == (FrameKind.REPLIES, 3)
     assert [(r.id, r.body) for r in decode_replies(frame.message)] == [(8, b"row")]
 
 
@@ -141,8 +141,8 @@ def test_replies_that_may_be_lost_are_sent_again(server: Server) -> None:
     eventually(lambda: server.channels.reply(GATEWAY, [Reply(1, Status.DONE)]))
     for identity in (2, 3):
         server.channels.reply(GATEWAY, [Reply(identity, Status.DONE)])
-    gateway.send(encode_frame(Kind.ACKNOWLEDGEMENT, 0, 1))
-    gateway.send(encode_frame(Kind.REQUESTS, 1, 1, b""))
+    gateway.send(encode_frame(FrameKind.ACKNOWLEDGEMENT, 0, 1))
+    gateway.send(encode_frame(FrameKind.REQUESTS, 1, 1, b""))
     eventually(lambda: server.mailbox.submitted)
     gateway.release()
     eventually(lambda: server.mailbox.replied == [2, 3])
@@ -183,7 +183,7 @@ def test_a_wrong_secret_is_noticed_by_either_end(server: Server) -> None:
         one = Connection(stranger, _encryption(stranger))
         one.send(greeting.encode())
         one.receive_exactly(64)
-        one.send(bytes(32) + encode_frame(Kind.PEER, 0, 0, b"vote"))
+        one.send(bytes(32) + encode_frame(FrameKind.PEER, 0, 0, b"vote"))
         assert one.receive() == b""
     assert not server.mailbox.delivered
 

@@ -18,7 +18,7 @@ from rayft.bolt.packer import Packer
 from rayft.bolt.packstream import Structure
 from rayft.graph.engine import QueryLimits
 from rayft.graph.errors import GraphError
-from rayft.graph.storage.changes.change_log import ChangeLog
+from rayft.graph.storage.cdc.change_log import ChangeLog
 from rayft.graph.storage.digest import digest
 from rayft.graph.storage.write_set_codec import decode
 from tests.make_request import Autocommit
@@ -206,7 +206,7 @@ def test_identifiers_that_are_not_valid() -> None:
 
 
 def test_the_log_is_bounded(monkeypatch: pytest.MonkeyPatch) -> None:
-    monkeypatch.setattr("rayft.graph.storage.changes.change_log.CHANGE_LOG_BYTES_MAX", 50_000)
+    monkeypatch.setattr("rayft.graph.storage.cdc.change_log.CHANGE_LOG_BYTES_MAX", 50_000)
     machines = started()
     ((old,),) = rows(machines, "CALL db.cdc.current()")
     for _ in range(4):

@@ -171,15 +171,15 @@ def test_an_empty_table_is_encoded() -> None:
 
 
 def test_an_entry_with_many_leaves_what_they_leave_one_by_one() -> None:
-    chance = random.Random(1)
+    rng = random.Random(1)
     together, singly = OutcomeTable(), OutcomeTable()
     next_ids = {1: 1, 2: 1, 3: 1}
     for index in range(1, 200):
         batch = []
-        for gateway in chance.choices(list(next_ids), k=chance.randint(1, 12)):
-            next_ids[gateway] += chance.randint(0, 2)  # 0: another batch of the same statement
+        for gateway in rng.choices(list(next_ids), k=rng.randint(1, 12)):
+            next_ids[gateway] += rng.randint(0, 2)  # 0: another batch of the same statement
             identity = next_ids[gateway]
-            batch.append(TransactionId(gateway, identity, max(identity - chance.randint(0, 9), 0)))
+            batch.append(TransactionId(gateway, identity, max(identity - rng.randint(0, 9), 0)))
         together.record(batch, index)
         for transaction in batch:
             singly.record([transaction], index)

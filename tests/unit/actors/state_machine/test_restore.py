@@ -27,7 +27,7 @@ from rayft.bolt.limits import RESULTS
 from rayft.bolt.packstream import unpack
 from rayft.bolt.records import decode_records
 from rayft.graph.errors import CorruptionError
-from rayft.graph.storage.changes.change_log import ChangeLog
+from rayft.graph.storage.cdc.change_log import ChangeLog
 from rayft.graph.storage.digest import digest
 
 CLUSTER = "ab" * 16

@@ -27,8 +27,8 @@ ENGINE = Engine()
 @pytest.fixture
 def data(monkeypatch: Any) -> Any:
     monkeypatch.setattr(neighbours, "GRAPH_ROWS_MIN", BLOCK)
-    chance = np.random.default_rng(3)
-    return chance.normal(size=(ROWS, LENGTH)).astype(np.float32)
+    rng = np.random.default_rng(3)
+    return rng.normal(size=(ROWS, LENGTH)).astype(np.float32)
 
 
 def run(root: Root, text: str, **parameters: Any) -> Root:

@@ -11,7 +11,7 @@ from typing import Any
 from neo4j.exceptions import ClientError
 from neo4j.time import DateTime
 
-from rayft.actors.transfer.batches import Source
+from rayft.actors.transfer.entity_batches import Source
 from rayft.actors.transfer.files import find_files
 from rayft.actors.transfer.mapping.mapped_table import MappedTable
 from rayft.actors.transfer.mapping.options import Options

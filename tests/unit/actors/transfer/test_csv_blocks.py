@@ -9,7 +9,7 @@ from typing import Any
 import numpy as np
 import pytest
 
-from rayft.actors.transfer.batches import Keys
+from rayft.actors.transfer.entity_batches import Keys
 from rayft.actors.transfer.id_table import NOWHERE, IdTable
 from rayft.actors.transfer.tables import csv_blocks
 from rayft.actors.transfer.tables.csv_records import BadRecord, records
@@ -78,7 +78,7 @@ def test_ids_are_found_again() -> None:
             ]
             # The ids of the graph: with gaps, and a batch that was refused.
             first = NOWHERE if batch == 3 else table.known + 7 * (batch // 2)
-            table.learn(first + np.arange(fresh.sum()) * (first != NOWHERE))
+            table.add_graph_ids(first + np.arange(fresh.sum()) * (first != NOWHERE))
             if batch == 3:
                 refused = range(before, table.known)
         for space in ("", "A", "B"):

@@ -16,9 +16,9 @@ from graph_stand_in import sources_in
 from neo4j.spatial import WGS84Point
 from neo4j.time import Date, DateTime, Duration, Time
 
-from rayft.actors.transfer.batches import Batch
 from rayft.actors.transfer.cypher_writer import CypherWriter
 from rayft.actors.transfer.entities import FileProblem, GraphWriter
+from rayft.actors.transfer.entity_batches import Batch
 from rayft.actors.transfer.graphml import GraphMLWriter
 from rayft.actors.transfer.json_lines import JsonLinesWriter
 from rayft.actors.transfer.row_files import write_rows

@@ -9,8 +9,8 @@ import pytest
 from graph_stand_in import Crash, Graph, sources_in
 from neo4j.exceptions import ClientError
 
-from rayft.actors.transfer.batches import Source
 from rayft.actors.transfer.cluster import ImportStopped
+from rayft.actors.transfer.entity_batches import Source
 from rayft.actors.transfer.importer import Importer, Report
 from rayft.actors.transfer.script_runner import ScriptRunner, check_script
 from rayft.actors.transfer.unfinished import undo_all, unfinished

@@ -10,9 +10,9 @@ from typing import Any
 import numpy as np
 from neo4j.time import DateTime
 
-from rayft.graph.batch import BatchOutcome
 from rayft.graph.engine import Engine, QueryLimits, Result, Transaction, run_batch
 from rayft.graph.errors import GraphError
+from rayft.graph.shared_runs import BatchOutcome
 from rayft.graph.storage.digest import digest
 from rayft.graph.storage.store import IdAllocator, Root
 from rayft.graph.storage.write_set import WriteSet

@@ -254,9 +254,9 @@ def test_a_search_sees_what_its_transaction_sees() -> None:
 def test_a_limit_changes_nothing_about_the_best(monkeypatch: pytest.MonkeyPatch) -> None:
     """Texts that have common words alone are passed over, unless better ones have gone."""
     monkeypatch.setattr(fulltext, "_COMMON", 1)
-    chance = random.Random(4)
-    words = [f"w{int(chance.paretovariate(0.6)) % 60}" for _ in range(4_000)]
-    texts = [" ".join(words[row : row + chance.randint(2, 9)]) for row in range(0, 3_960, 9)]
+    rng = random.Random(4)
+    words = [f"w{int(rng.paretovariate(0.6)) % 60}" for _ in range(4_000)]
+    texts = [" ".join(words[row : row + rng.randint(2, 9)]) for row in range(0, 3_960, 9)]
     graph = Graph("CREATE FULLTEXT INDEX i FOR (n:A) ON EACH [n.a, n.b]")
     graph.run(
         "UNWIND range(0, size($t) - 1) AS i CREATE (:A {id: i, a: $t[i], b: $t[-i]})", t=texts

@@ -69,7 +69,7 @@ def graph(monkeypatch: pytest.MonkeyPatch) -> Graph:
 @pytest.mark.parametrize("seed", range(2))
 @pytest.mark.usefixtures("operators_only")
 def test_both_ways_agree(graph: Graph, seed: int, monkeypatch: pytest.MonkeyPatch) -> None:
-    chance, used = Random(seed), Counter[tuple[str, bool]]()
+    rng, used = Random(seed), Counter[tuple[str, bool]]()
     ways = {name: getattr(Root, name) for name in ("coded_property", "counted_property")}
 
     def spied(name: str) -> Any:
@@ -82,11 +82,11 @@ def test_both_ways_agree(graph: Graph, seed: int, monkeypatch: pytest.MonkeyPatc
 
     roots = [graph.root.fork()]
     for _ in range(6):
-        graph.write(chance.choice(CHANGES), chance.randrange(50))
+        graph.write(rng.choice(CHANGES), rng.randrange(50))
         roots = [*roots[-1:], graph.root.fork()]  # an older state, and the newest
-        limits = QueryLimits(chunk_rows=chance.choice((1_000, 8_192)))
+        limits = QueryLimits(chunk_rows=rng.choice((1_000, 8_192)))
         for root in roots:
-            options = {"limits": limits, "read_only": chance.random() < 0.5}
+            options = {"limits": limits, "read_only": rng.random() < 0.5}
             for name in ways:
                 monkeypatch.setattr(Root, name, lambda *_, **__: None)
             expected = graph.answers(graph.transaction(root, **options))

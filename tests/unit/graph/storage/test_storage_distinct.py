@@ -43,10 +43,10 @@ def test_without(values: list[int], others: list[int]) -> None:
 
 
 def test_random_ids() -> None:
-    chance = np.random.default_rng(1)
+    rng = np.random.default_rng(1)
     for _ in range(50):
-        ids = chance.integers(0, 200, chance.integers(0, 300))
-        others = chance.integers(0, 200, chance.integers(0, 100))
+        ids = rng.integers(0, 200, rng.integers(0, 300))
+        others = rng.integers(0, 200, rng.integers(0, 100))
         assert distinct(ids).tolist() == np.unique(ids).tolist()
         assert without(distinct(ids), others).tolist() == np.setdiff1d(ids, others).tolist()
 

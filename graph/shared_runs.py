@@ -3,7 +3,7 @@
 The changes of a shared run are columns, which are cheaper to encode and to apply on followers, too.
 Its requests become the rows of one input table; the hidden column ``@request`` says which request a
 row belongs to, and parameters are columns (``Context.parameter_columns``). Rows are handed back by
-that column. ``cypher/rules/batching.py`` decides which plans allow it. The result is that of
+that column. ``cypher/rules/shareable_plans.py`` decides which plans allow it. The result is that of
 running the requests one after the other, which a differential test checks.
 
 When anything in a shared run fails, its members run one by one, so that only the guilty fail. A
@@ -20,7 +20,7 @@ import numpy as np
 
 from rayft.graph.cypher.analysis.remarks import notifications_of
 from rayft.graph.cypher.operators.base import Execution
-from rayft.graph.cypher.operators.writer import SharedWrites, Writer
+from rayft.graph.cypher.operators.statement_writer import SharedWrites, StatementWriter
 from rayft.graph.cypher.plan import REQUEST
 from rayft.graph.cypher.prepared import Executable, Prepared
 from rayft.graph.cypher.runtime.budget import QueryLimits, chunk_bytes
@@ -219,7 +219,7 @@ class _Run:
         numbers = Vector(Kind.INT, np.arange(len(positions), dtype=np.int64))
         argument = Chunk({REQUEST: numbers}, len(positions))
         execution = new_execution(self.root, {}, self.now, self.random, self.limits, argument)
-        writer = Writer(
+        writer = StatementWriter(
             self.root, self.allocator, execution.budget if executable.one_step else None
         )
         writer.shared = SharedWrites()
@@ -262,7 +262,7 @@ class _Run:
         executable: Executable,
         columns: dict[str, Vector],
         execution: Execution,
-        writer: Writer,
+        writer: StatementWriter,
     ) -> list[Chunk]:
         execution.context.parameter_columns = columns
         execution.writer = writer

@@ -11,11 +11,11 @@ import sys
 from collections.abc import Iterator
 from contextlib import contextmanager
 
-__all__ = ["without_tables"]
+__all__ = ["without_pandas"]
 
 
 @contextmanager
-def without_tables() -> Iterator[None]:
+def without_pandas() -> Iterator[None]:
     """What is imported inside finds neither package, unless it is there already."""
     # None in the table of modules makes an import fail as if there were no such package.
     hidden = [name for name in ("pandas", "pyarrow") if name not in sys.modules]

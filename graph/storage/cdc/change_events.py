@@ -12,7 +12,7 @@ from typing import Any
 
 import numpy as np
 
-from rayft.graph.storage.changes.change_capture import Before, read_capture
+from rayft.graph.storage.cdc.change_capture import Before, read_capture
 from rayft.graph.storage.distinct import distinct
 from rayft.graph.storage.schema import NODE, RELATIONSHIP
 from rayft.graph.storage.store import Root

@@ -1,4 +1,4 @@
-"""Which plans may serve many requests in one run (``graph/batch.py``).
+"""Which plans may serve many requests in one run (``graph/shared_runs.py``).
 
 Only writes do, and only if no request can notice another's effects, so that a shared run equals
 running them one after the other:
@@ -17,6 +17,7 @@ from collections.abc import Iterator, Sequence
 from typing import Any
 
 from rayft.graph.cypher import plan as p
+from rayft.graph.cypher.dataclass_fields import field_names
 from rayft.graph.cypher.functions.registry import find_function
 from rayft.graph.cypher.rules.effects import ANY_KEY, read_by_function
 from rayft.graph.cypher.syntax import (
@@ -28,7 +29,6 @@ from rayft.graph.cypher.syntax import (
     Property,
     Variable,
 )
-from rayft.graph.cypher.temporal.field_names import field_names
 
 __all__ = ["batchable"]
 

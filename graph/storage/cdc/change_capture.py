@@ -14,7 +14,7 @@ from typing import Any
 import numpy as np
 
 from rayft.graph.errors import CorruptionError
-from rayft.graph.storage.changes.change_log import FULL
+from rayft.graph.storage.cdc.change_log import FULL
 from rayft.graph.storage.distinct import among, distinct, without
 from rayft.graph.storage.schema import KEY, NODE
 from rayft.graph.storage.store import Root

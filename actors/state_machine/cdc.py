@@ -2,7 +2,7 @@
 
 While changes are captured, each transaction runs by itself, and not together with others like it.
 So each one has a write set, a user and a time of its own. What it touches is read from the graph
-before it, and travels with the write set through the log (``graph/storage/changes/``). Followers
+before it, and travels with the write set through the log (``graph/storage/cdc/``). Followers
 only enter it.
 
 A database that follows another one applies that one's write sets as they are, in their order. Its
@@ -23,12 +23,12 @@ from rayft.actors.rpc.requests import Begin, ChangeLog
 from rayft.actors.state_machine.replica import Replica
 from rayft.bolt.errors import BoltError
 from rayft.bolt.records import decode_parameters
-from rayft.graph.cypher.procedures.change_procedures import identifier
+from rayft.graph.cypher.procedures.cdc_procedures import identifier
 from rayft.graph.cypher.temporal.values import date_time_of
 from rayft.graph.errors import CorruptionError, GraphError
-from rayft.graph.storage.changes.change_capture import captured
-from rayft.graph.storage.changes.change_log import OFF, LogSettings
-from rayft.graph.storage.changes.change_metadata import ChangeMetadata
+from rayft.graph.storage.cdc.change_capture import captured
+from rayft.graph.storage.cdc.change_log import OFF, LogSettings
+from rayft.graph.storage.cdc.change_metadata import ChangeMetadata
 from rayft.graph.storage.store import Root
 from rayft.graph.storage.write_set import WriteSet
 from rayft.graph.storage.write_set_codec import decode, encode

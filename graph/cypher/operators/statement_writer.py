@@ -1,8 +1,8 @@
 """What write operators share: applying write sets, values of property maps, update items.
 
-A ``Writer`` belongs to one statement. Each step of a write clause is a write set that is applied
-to the transaction's root at once, so that later clauses see it, and appended to the statement's
-own, which is what gets replicated.
+A ``StatementWriter`` belongs to one statement. Each step of a write clause is a write set that is
+applied to the transaction's root at once, so that later clauses see it, and appended to the
+statement's own, which is what gets replicated.
 """
 
 from __future__ import annotations
@@ -39,7 +39,7 @@ __all__ = [
     "MapColumns",
     "PropertySource",
     "SharedWrites",
-    "Writer",
+    "StatementWriter",
     "consume",
     "fresh_ids",
     "map_of",
@@ -67,7 +67,7 @@ class SharedWrites:
         self.noted.append((operation, owners))
 
 
-class Writer:
+class StatementWriter:
     """Writes of one statement, or (``shared``) of many that run together."""
 
     __slots__ = (
@@ -128,7 +128,7 @@ class Writer:
             self.root.check(self.write_set)
 
 
-def writer_of(execution: Execution) -> Writer:
+def writer_of(execution: Execution) -> StatementWriter:
     writer = execution.writer
     assert writer is not None, "a write operator runs only in a write statement"
     return writer
