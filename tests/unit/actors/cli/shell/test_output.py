@@ -32,19 +32,48 @@ def test_forms() -> None:
     assert json.loads("\n".join(json_lines(COLUMNS, []))) == []
 
 
-def test_a_table_fits_the_terminal() -> None:
-    lines = list(table_lines(COLUMNS, ROWS, 20))
-    assert lines == [
+def test_a_table_fits_the_terminal_and_breaks_between_words() -> None:
+    assert list(table_lines(COLUMNS, ROWS, 20)) == [
         "+--------+--------+",
         "| name   | x      |",
         "+--------+--------+",
         '| "Ada,  | NULL   |',
         '| 你好"  |        |',
         '| "=1+1" | -5     |',
-        '| "a \\"b | [1, TR |',
-        '| \\""    | UE]    |',
+        '| "a     | [1,    |',
+        '| \\"b\\"" | TRUE]  |',
         "+--------+--------+",
     ]
+
+
+def test_rows_become_records_where_the_words_do_not_fit_side_by_side() -> None:
+    rows = [["Frankfurt am Main", 61_564_957, 50.0333]]
+    assert list(table_lines(("city", "passengers", "latitude"), rows, 26)) == [
+        "-[ row 1 ]----------------",
+        'city       | "Frankfurt am',
+        '           | Main"',
+        "passengers | 61564957",
+        "latitude   | 50.0333",
+    ]
+
+
+@pytest.mark.parametrize("width", [0, 30, 40, 80])
+def test_numbers_stay_whole_when_later_rows_are_wider(width: int) -> None:
+    numbers = [*range(1_500), 10**18]
+    lines = list(table_lines(("n", "text"), ([n, "some international"] for n in numbers), width))
+    words = [word for line in lines if "[ row" not in line for word in line.split()]
+    assert [int(word) for word in words if word.isdigit()] == numbers
+    assert words.count('international"') == len(numbers)
+    assert not width or max(map(len, lines)) <= width
+
+
+def test_a_word_that_is_wider_than_the_terminal_loses_nothing() -> None:
+    lines = list(table_lines(("url",), [["x" * 200]], 80))
+    assert (max(map(len, lines)), "".join(lines).count("x")) == (80, 200)
+
+
+def test_a_table_without_rows_has_its_heading() -> None:
+    assert list(table_lines(("a",), [], 80)) == ["+---+", "| a |", "+---+", "+---+"]
 
 
 @pytest.mark.parametrize("form", [plain_lines, csv_lines, json_lines, table_lines])
