@@ -1,7 +1,7 @@
 """Collects the requests for one server, so that they travel in one message.
 
-A message costs both sides the same however few requests it has, and clients that were answered
-together come back together. So the first of many such clients wait briefly for the others.
+The requests of one turn of the event loop leave at its end, so messages grow with the load. No
+request waits for others to arrive: the server would rest while the gateway and its clients work.
 """
 
 from __future__ import annotations
@@ -15,12 +15,8 @@ from rayft.actors.rpc.requests import Request
 
 __all__ = ["RequestBatcher"]
 
-# If recent messages had at least so many replies, requests wait for this fraction of that number.
-BATCH_MIN = 6
-BATCH_FRACTION = 0.8
-BATCH_DECAY = 0.75
-# No request waits for others for longer than this.
-LINGER_SECONDS = 0.004
+# A request for which no client waits stays in the outbox for at most so long.
+LINGER_SECONDS = 0.01
 
 
 class RequestBatcher:
@@ -41,23 +37,15 @@ class RequestBatcher:
         self._send = send
         self._lost = lost
         self._requests: list[Request] = []
-        self._urgent = 0  # how many of them a client waits for
         self._flushing = False  # they leave at the end of this turn of the loop
         self._lingering = False  # a timer is set that sends whatever waits then
-        self._expected = 0.0  # how many replies lately came in one message
-
-    def on_replies(self, count: int) -> None:
-        """Take note of how many replies came in one message."""
-        self._expected = max(float(count), self._expected * BATCH_DECAY)
 
     def put(self, request: Request, *, urgent: bool = True) -> None:
         """Send a request soon. One that is not ``urgent`` waits for the next message."""
         self._requests.append(request)
-        self._urgent += urgent
         if self._flushing:
             return
-        expected = self._expected
-        if urgent and (expected < BATCH_MIN or self._urgent >= BATCH_FRACTION * expected):
+        if urgent:
             self._flushing = True
             self._loop.call_soon(self._flush)
         elif not self._lingering:
@@ -74,7 +62,7 @@ class RequestBatcher:
 
     def _flush(self) -> None:
         batch, self._requests = self._requests, []
-        self._flushing, self._urgent = False, 0
+        self._flushing = False
         for piece in _messages(batch):
             try:
                 self._send(encode_requests(piece, self._format))

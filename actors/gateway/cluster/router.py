@@ -131,7 +131,6 @@ class Router:
 
     def on_replies(self, replies: list[Reply]) -> None:
         """Take the replies of one message."""
-        outbox = None
         for reply in replies:
             if reply.status is _ABORTED:
                 self.delivery.open_transactions.discard(reply.id)
@@ -139,9 +138,6 @@ class Router:
             waiting = self._waiting.get(reply.id)
             if waiting is None or waiting.attempt != reply.attempt:
                 continue  # the request was abandoned, or has been sent again since
-            if outbox is None:
-                outbox = self._outboxes[waiting.server]
-                outbox.on_replies(len(replies))
             self._end(waiting, AnswerLost() if reply.status is _LOST else reply)
 
     def meet(self, newcomer: Introduction) -> bool:
