@@ -39,7 +39,7 @@ _EPOCH_DAY = 719_163
 
 
 class ArrowColumns:
-    """Gathers the columns of a result, piece by piece.
+    """Accumulates the rows of a result as Arrow columns.
 
     ``types`` has each column's inferred type, which holds all rows that were ever added. It may be
     given beforehand, so that all tables have one schema.
@@ -81,7 +81,7 @@ class ArrowColumns:
         return pa.Table.from_arrays(columns, names=list(self._names))
 
     def take_frame(self) -> Any:
-        """The same rows as a DataFrame of pandas, in which no integer is rounded.
+        """Take the added rows as a DataFrame of pandas, in which no integer is rounded.
 
         pandas makes floats of integers beside a null. Where that would round them, a column gets
         the type ``Int64`` instead, and lists and maps hold Python's own values.
@@ -100,7 +100,7 @@ class ArrowColumns:
 
 
 def _from_wire(column: WireColumn) -> Any:
-    """An array over the buffers that came, or the list of values."""
+    """Wrap a received column's buffers in an Arrow array, or return its values as a list."""
     if column.kind is ColumnKind.VALUES:
         return column.values()
     buffers = [None if part is None else pa.py_buffer(part) for part in column.parts]
@@ -144,7 +144,7 @@ def _fitted(piece: Any, kind: Any) -> Any:
 
 
 def _array(values: Values, kind: Any) -> Any:
-    """Values as an array of a type that holds them."""
+    """Convert values to an Arrow array of the type ``kind``, which must be able to hold them."""
     if pa.types.is_list(kind):
         return _lists(values, kind)
     if pa.types.is_struct(kind):
@@ -198,7 +198,7 @@ def _cell(value: Any, name: str) -> Any:
 
 
 def _microseconds(value: DateTime) -> int:
-    """Since 1970; of the local clock if it has no zone."""
+    """The microseconds from 1970 to a date-time; one without a zone counts as UTC."""
     days = value.to_ordinal() - _EPOCH_DAY
     seconds = days * 86_400 + value.hour * 3_600 + value.minute * 60 + value.second
     offset = value.utcoffset()
@@ -208,7 +208,7 @@ def _microseconds(value: DateTime) -> int:
 
 
 def _text(value: Any) -> str:
-    """Text as it is, values that have a usual form in it, and others as JSON."""
+    """Convert a value for a column of strings: to its usual text form if it has one, else JSON."""
     if isinstance(value, str):
         return value
     plain = _plain(value)
@@ -216,7 +216,7 @@ def _text(value: Any) -> str:
 
 
 def _plain(value: Any) -> Any:
-    """In terms of JSON."""
+    """Convert a value to the types that JSON has."""
     if value is None or isinstance(value, (bool, int, float, str)):
         return value
     if isinstance(value, bytes):

@@ -107,7 +107,7 @@ def fields_of(kind: type) -> Mapping[str, Callable[[Any], Any]] | None:
 
 
 def infer_type(values: Sequence[Any]) -> Any:
-    """The inferred type that holds all these values."""
+    """Infer the type that can hold all the values of a column."""
     kinds = dict.fromkeys(map(type, values))
     kinds.pop(type(None), None)
     found = (_infer_of_kind(kind, [v for v in values if type(v) is kind]) for kind in kinds)

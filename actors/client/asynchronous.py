@@ -1,4 +1,4 @@
-"""How a handle's methods run for ``await``.
+"""Runs a handle's blocking methods in threads, for ``await``.
 
 A handle's connections are blocking ones, which is fastest for a program that waits for one query.
 So a coroutine has its query run in a thread, and the event loop goes on. If the coroutine is
@@ -25,14 +25,14 @@ T = TypeVar("T")
 
 
 class Aside:
-    """Threads for blocking work, made when they are first needed."""
+    """A pool of threads for blocking work, which is created when it is first needed."""
 
     def __init__(self) -> None:
         self._threads: ThreadPoolExecutor | None = None
         self._process = 0
 
     async def aside(self, work: Callable[[], T]) -> T:
-        """What ``work`` returns or raises, while the event loop goes on."""
+        """Run ``work`` in a thread and return its result, without blocking the event loop."""
         if self._threads is None or self._process != os.getpid():
             self._threads = ThreadPoolExecutor(THREADS_MAX, thread_name_prefix="rayft")
             self._process = os.getpid()
@@ -51,7 +51,7 @@ class Aside:
             raise
 
     def close(self) -> None:
-        """No more work comes."""
+        """Shut the threads down, without waiting for work that still runs."""
         if self._threads is not None and self._process == os.getpid():
             self._threads.shutdown(wait=False)
         self._threads = None

@@ -5,8 +5,8 @@ login and the first query travel together, and so do a query and the request for
 bytes until they are read. After a failure, or when a result is given up, a RESET is sent at once
 and its answer is skipped before the next request's.
 
-What may have been done is told by the connection's end: ``ConnectionLost.sent`` is false only if
-nothing of the request has left this process.
+When a connection is lost, ``ConnectionLost.sent`` says whether the request may have been executed.
+It is false only if nothing of the request has left this process.
 """
 
 from __future__ import annotations
@@ -33,7 +33,7 @@ __all__ = ["BoltConnection", "ConnectionLost", "Endpoint", "NotBolt", "Refused"]
 
 RECEIVED_BYTES_MAX = 256 * 1024
 GREETING_SECONDS_MAX = 10.0
-# What a server that says nothing about keep-alive messages may take for an answer.
+# How long to wait for an answer from a server that does not announce keep-alive messages.
 ANSWER_SECONDS_MAX = 1_300.0
 
 # Newest first: 6.1 and 6.0, 5.8 to 5.6, 5.4 to 5.1 (which have LOGON).
@@ -48,7 +48,7 @@ _HELLO = encode_request(
         {
             "user_agent": _AGENT,
             "bolt_agent": {"product": _AGENT},
-            "patch_bolt": [COLUMNS_PATCH],  # older gateways, and Neo4j, look over it
+            "patch_bolt": [COLUMNS_PATCH],  # older gateways, and Neo4j, ignore it
         }
     ),
 )
@@ -59,7 +59,7 @@ _COMMIT, _ROLLBACK = encode_request(RequestTag.COMMIT), encode_request(RequestTa
 
 
 class ConnectionLost(Exception):
-    """There is no connection, or none any more. ``sent``: a request may have been carried out."""
+    """The connection failed or broke. With ``sent``, a request may have been executed."""
 
     def __init__(self, reason: str, *, sent: bool) -> None:
         super().__init__(reason)
@@ -67,11 +67,11 @@ class ConnectionLost(Exception):
 
 
 class NotBolt(ConnectionLost):
-    """Something else answers at that address."""
+    """The server at an address does not speak Bolt."""
 
 
 class Refused(Exception):
-    """A request failed: the server's code and message."""
+    """The server answered a request with FAILURE; this carries its code and message."""
 
     def __init__(self, failure: Failure) -> None:
         super().__init__(failure.message)
@@ -81,14 +81,14 @@ class Refused(Exception):
 
 @dataclass(frozen=True, slots=True)
 class Endpoint:
-    """One gateway, and how to get in there."""
+    """The address of one gateway, with the credentials and the encryption to use for it."""
 
     host: str  # or the path of a Unix socket, if ``port`` is 0
     port: int = 0
     token: Mapping[str, str] = field(
         default_factory=lambda: {"scheme": "none"}, repr=False, hash=False
     )
-    # "": no encryption; "verified", "trusted" (whatever certificate it shows), or that one in PEM.
+    # "" for no encryption, "verified", "trusted" for any certificate, or the expected one in PEM.
     encryption: str = ""
 
     def __str__(self) -> str:
@@ -96,7 +96,7 @@ class Endpoint:
         return f"{host}:{self.port}" if self.port else self.host
 
     def open(self, seconds: float) -> socket.socket:
-        """A connected socket. Raises ``OSError``."""
+        """Connect a socket to the gateway within ``seconds``. Raises ``OSError``."""
         if not self.port:
             connected = socket.socket(socket.AF_UNIX)
             connected.settimeout(seconds)
@@ -132,8 +132,8 @@ class BoltConnection:
     """A connection that has logged on. One thread uses it at a time.
 
     Raises:
-        ConnectionLost: the server cannot be reached, or is none (``NotBolt``).
-        Refused: it lets nobody in like that.
+        ConnectionLost: the server cannot be reached, or does not speak Bolt (``NotBolt``).
+        Refused: the server rejected the login.
     """
 
     def __init__(self, endpoint: Endpoint, seconds: float = GREETING_SECONDS_MAX) -> None:
@@ -180,16 +180,16 @@ class BoltConnection:
     def run(
         self, query: str, parameters: bytes, extra: dict[str, Any], count: int, qid: int = -1
     ) -> None:
-        """Ask for a query and its first ``count`` rows (-1: all); two answers follow."""
+        """Send RUN, and PULL for the first ``count`` rows (-1: all). Two answers follow."""
         run = encode_request(RequestTag.RUN, _pack(query), parameters, _pack(extra))
         self._send(run + _pull(count, qid))
 
     def pull(self, count: int, qid: int) -> None:
-        """Ask for more rows; one answer follows."""
+        """Send PULL for more rows of a result. One answer follows."""
         self._send(_pull(count, qid))
 
     def discard(self, qid: int) -> None:
-        """Leave the rest of a result; one answer follows."""
+        """Send DISCARD for the rest of a result. One answer follows."""
         self._send(encode_request(RequestTag.DISCARD, _pack({"n": -1, "qid": qid})))
 
     def begin(self, extra: dict[str, Any]) -> None:
@@ -202,7 +202,7 @@ class BoltConnection:
         self._send(_ROLLBACK)
 
     def route(self) -> dict[str, Any]:
-        """The routing table."""
+        """Send ROUTE, and return the reply with the routing table."""
         self._send(_ROUTE)
         try:
             return self.succeeded()
@@ -211,7 +211,7 @@ class BoltConnection:
             raise
 
     def reset(self, answers: int = 0) -> None:
-        """Give up all that is open; ``answers`` to earlier requests are still to come."""
+        """Send RESET, and arrange to skip its answer and ``answers`` outstanding earlier ones."""
         self.before_sending = None
         try:
             self._send(_RESET)
@@ -220,7 +220,7 @@ class BoltConnection:
         self._skipped += answers + 1
 
     def close(self) -> None:
-        """Say good-bye, if there is anybody."""
+        """Send GOODBYE if the connection still works, and close it."""
         if not self.lost and self.process == os.getpid():
             try:
                 self._socket.sendall(_GOODBYE)
@@ -229,10 +229,10 @@ class BoltConnection:
         self.abort()
 
     def abort(self) -> None:
-        """End the connection at once; whoever reads from it hears of it."""
+        """Close the socket at once, which wakes a thread that is reading from it."""
         self.lost = True
         try:
-            if self.process == os.getpid():  # else it is the parent's, which goes on with it
+            if self.process == os.getpid():  # after a fork, the parent still uses the connection
                 self._socket.shutdown(socket.SHUT_RDWR)
         except OSError:
             pass
@@ -240,7 +240,7 @@ class BoltConnection:
 
     @property
     def is_stale(self) -> bool:
-        """Whether the server has closed it while nobody looked."""
+        """Whether an idle connection is unusable: closed by the server, or inherited by a fork."""
         if self.lost or self.process != os.getpid():
             return True
         timeout = self._socket.gettimeout()
@@ -270,11 +270,17 @@ class BoltConnection:
     # ----------------------------------------------------------------- answers
 
     def succeeded(self) -> dict[str, Any]:
-        """The metadata of the next answer. Raises ``Refused`` or ``ConnectionLost``."""
+        """Receive the next answer and return its metadata.
+
+        Raises ``Refused`` or ``ConnectionLost``.
+        """
         return self.answer(self.next_message())
 
     def answer(self, body: bytes) -> dict[str, Any]:
-        """The same of a message that has been read, and that is no row."""
+        """Decode a SUCCESS message to its metadata.
+
+        Raises ``Refused`` or ``ConnectionLost`` for others.
+        """
         message = unpack_message(body, self.dialect)
         if isinstance(message, Success):
             return message.metadata
@@ -283,14 +289,14 @@ class BoltConnection:
         raise ConnectionLost(f"an unexpected {type(message).__name__} was received", sent=True)
 
     def next_message(self) -> bytes:
-        """The next message to somebody who waits for it; see ``has_rows``."""
+        """Receive the next message, after skipping the answers that nobody waits for."""
         while self._skipped:
             if not has_rows(self._next_body()):
                 self._skipped -= 1
         return self._next_body()
 
     def rows_at_hand(self, limit: int) -> list[bytes]:
-        """RECORD messages that have been received already."""
+        """Take up to ``limit`` RECORD messages that are already buffered, without blocking."""
         rows: list[bytes] = []
         bodies = self._bodies
         while bodies and len(rows) < limit and bodies[0][1] == ResponseTag.RECORD:

@@ -1,4 +1,4 @@
-"""Committed changes for a program, one after another, for as long as it wants them.
+"""Change data capture for Python programs: an iterator over committed changes.
 
 ::
 
@@ -24,7 +24,7 @@ from rayft.actors.client.handle_result import Record, Result, Runner
 
 __all__ = ["Changes"]
 
-# Between two questions while nothing changes; and after an error, until a server answers again.
+# The pause between polls while nothing changes, and between retries after an error.
 POLL_SECONDS = 0.2
 RETRY_SECONDS_MAX = 60.0
 
@@ -37,11 +37,11 @@ Query = Callable[[str, Mapping[str, Any]], Result]  # ``Database.query``, for wh
 
 
 class Changes:
-    """Changes of the graph; iterate it with ``for`` or ``async for``.
+    """An iterator over the committed changes of the graph, for ``for`` and ``async for``.
 
-    Each is a record with ``id``, ``txId``, ``seq``, ``metadata`` and ``event``, as ``db.cdc.query``
-    gives them. ``position`` is the ``id`` behind which it goes on: the last change's, or a later
-    one if the selectors have wanted nothing since.
+    Each change is a record with ``id``, ``txId``, ``seq``, ``metadata`` and ``event``, as
+    ``db.cdc.query`` returns them. ``position`` is the ``id`` after which iteration continues: that
+    of the last change, or a later one if no change has matched the selectors since.
     """
 
     position: str
@@ -64,7 +64,7 @@ class Changes:
     ) -> Changes:
         self = cls()
         self._query, self._runner, self._selectors, self._wait = query, runner, selectors, wait
-        self._seen = False  # whether the question that is being answered has given a change
+        self._seen = False  # whether the current poll has returned a change
         self._ask_anew()
         if since in (None, "earliest"):
             since = query(_EARLIEST if since else _CURRENT, {}).single()["id"]
@@ -72,15 +72,15 @@ class Changes:
         return self
 
     def _ask_anew(self) -> None:
-        """What was asked for, and not handed out yet, comes again."""
+        """Drop the changes that were fetched and not handed out, so that they are fetched again."""
         self._records = None
         self._unread = deque()
         self._newest = ""
 
     def _next(self) -> list[Record]:
-        """Some changes; none: there are no more at present.
+        """Fetch the next changes, if there are any now. This retries if a server is lost.
 
-        Raises ``QueryError``: the position is not valid, or this is not allowed.
+        Raises ``QueryError`` if the position is not valid, or the user may not read changes.
         """
         deadline = time.monotonic() + RETRY_SECONDS_MAX
         while True:
@@ -119,7 +119,7 @@ class Changes:
             yield record
 
     def _patience(self) -> Callable[[bool], float | None]:
-        """After each question: how long to wait before the next one; None: enough."""
+        """Make the function that gives the pause before the next poll, or None to stop."""
         self._ask_anew()
         quiet_since = time.monotonic()
 

@@ -31,7 +31,7 @@ USERNAME_VARIABLE, PASSWORD_VARIABLE = "NEO4J_USERNAME", "NEO4J_PASSWORD"
 DEFAULT_PORT = 7687
 
 SCHEMES = ("bolt", "bolt+s", "bolt+ssc", "neo4j", "neo4j+s", "neo4j+ssc")
-# By the end of a scheme, in the words of ``Endpoint.encryption``.
+# The ``Endpoint.encryption`` for each suffix of a scheme.
 _ENCRYPTIONS = {"": "", "s": "verified", "ssc": "trusted"}
 _HOST = re.compile(r"[\w.:%-]+")
 
@@ -70,12 +70,12 @@ class ClusterAddress:
 
     @property
     def is_routed(self) -> bool:
-        """Whether a client also uses the other servers of the cluster."""
+        """Whether the scheme lets a client use the other servers of the cluster, too."""
         return not self.scheme.startswith("bolt")
 
     @property
     def encryption(self) -> str:
-        """Empty for none, "verified", or "trusted" for any certificate."""
+        """The scheme's encryption: "", "verified", or "trusted" for any certificate."""
         return _ENCRYPTIONS[self.scheme.partition("+")[2]]
 
     def direct(self) -> ClusterAddress:

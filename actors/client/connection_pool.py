@@ -1,4 +1,4 @@
-"""A handle's connections: idle ones, and new ones to whichever gateway lives.
+"""A handle's pool of connections, which opens new ones to any gateway that is up.
 
 A gateway that dies takes its connections with it, and the whole database may be restarted. So a new
 connection is tried at all gateways that are known, in turn, until one answers or the time is up.
@@ -41,11 +41,11 @@ class ConnectionPool:
             self._idle.append(first)
 
     def take(self, seconds: float) -> BoltConnection:
-        """A connection that nobody else uses.
+        """Take an idle connection, or open a new one within ``seconds``.
 
         Raises:
-            NotReachable: none can be had in time.
-            QueryError: the database does not let this program in (any more).
+            NotReachable: no gateway answered in time.
+            QueryError: the database rejected the login.
         """
         self.check_open()
         while self._idle:
@@ -59,20 +59,23 @@ class ConnectionPool:
         return self._connect(time.monotonic() + seconds)
 
     def give(self, connection: BoltConnection) -> None:
-        """Take a connection back, with nothing open on it."""
+        """Return a connection to the pool. It must have no open result or transaction."""
         if connection.lost or self.closed or len(self._idle) >= IDLE_MAX:
             connection.close()
             return
         self._idle.append(connection)
 
     def close(self) -> None:
-        """End all that are idle; others end when they are given back."""
+        """Close the idle connections. Those in use are closed when they are returned."""
         self.closed = True
         while self._idle:
             self._idle.pop().close()
 
     def portable_place(self, access: Callable[[], Endpoint | None]) -> Place:
-        """The place, as another host can use it; ``access``: asks for a way in from there."""
+        """The database's ``Place`` in a form that works on other hosts, too.
+
+        ``access`` asks the database for an endpoint with credentials that are valid there.
+        """
         if isinstance(self.place, Fixed):
             return replace(self.place, known=tuple(dict.fromkeys(self._endpoints([]))))
         if isinstance(self.place, AnyOf):
@@ -114,7 +117,10 @@ class ConnectionPool:
             wait = min(2 * wait, RETRY_SECONDS_MAX)
 
     def _endpoints(self, reasons: list[str]) -> list[Endpoint]:
-        """All that are known, the one that answered last first."""
+        """All known endpoints, the one that answered last first.
+
+        Errors are added to ``reasons``.
+        """
         try:
             found = list(self.place.endpoints())
         except Exception as error:  # Ray raises nothing more specific
@@ -127,7 +133,7 @@ class ConnectionPool:
         return found
 
     def _met(self, connection: BoltConnection) -> None:
-        """Learn from it where the other gateways are, if its address tells of no others."""
+        """Remember a new connection's endpoint, and fetch the routing table if routed."""
         endpoint = self._last = connection.endpoint
         if not (isinstance(self.place, Fixed) and self.place.routed):
             return
@@ -149,6 +155,6 @@ def _readers(table: dict[str, Any]) -> list[str]:
 
 
 def _may_pass(error: Refused, endpoint: Endpoint) -> bool:
-    """Whether the same login may succeed later, or elsewhere."""
+    """Whether a rejected login may succeed later, or at another gateway."""
     secret = endpoint.token.get("scheme") == "rayft"  # a new one comes with the next start
     return secret or error.code.startswith("Neo.TransientError.")

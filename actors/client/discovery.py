@@ -51,16 +51,16 @@ _NO_TOKEN: Mapping[str, str] = {"scheme": "none"}
 
 
 class Place(Protocol):
-    """Where a database is."""
+    """The location of a database, which can be asked for its gateways."""
 
     def endpoints(self) -> Sequence[Endpoint]:
-        """Its gateways, as far as they are known now; some may be dead."""
+        """The database's gateways, as far as they are known now. Some may be down."""
         ...
 
 
 @dataclass(frozen=True)
 class Fixed:
-    """Gateways whose addresses do not change. ``routed``: others are learnt from them."""
+    """A database at fixed addresses. With ``routed``, its routing table supplies more of them."""
 
     known: tuple[Endpoint, ...]
     routed: bool = False
@@ -71,7 +71,7 @@ class Fixed:
 
 @dataclass(frozen=True)
 class RayPlace:
-    """A database on the Ray cluster whose head has that address; "": on the program's own."""
+    """A database on the Ray cluster with its head at ``address``, or the program's own."""
 
     address: str = ""
 
@@ -99,7 +99,7 @@ class HostPlace:
 
 @dataclass(frozen=True)
 class AnyOf:
-    """Several ways to the same database, the best first."""
+    """Several places of the same database, in the order of preference."""
 
     places: tuple[Place, ...]
 
@@ -114,14 +114,14 @@ class AnyOf:
 
 
 def secret_endpoint(address: str, secret: str, certificate: str = "") -> Endpoint:
-    """A gateway that lets in who knows its secret."""
+    """The endpoint of a gateway that accepts ``secret`` in place of a login."""
     return Endpoint(
         *parse_address(address), {"scheme": "rayft", "credentials": secret}, certificate
     )
 
 
 def token_of(auth: Any) -> Mapping[str, str]:
-    """From ``auth=``: (user, password), or what Neo4j's driver takes."""
+    """Convert ``auth=``, a (user, password) pair or the Neo4j driver's object, to a token."""
     if auth is None:
         return _NO_TOKEN
     if isinstance(auth, (tuple, list)) and len(auth) == 2:
@@ -135,11 +135,11 @@ def token_of(auth: Any) -> Mapping[str, str]:
 
 
 def find(address: str | None, auth: Any) -> tuple[Place, BoltConnection]:
-    """The place of a database, and a connection to it.
+    """Find a database, and return its place and a connection to it.
 
     Raises:
-        NotReachable: there is none; says where it was looked for, and what to do.
-        QueryError: it does not let this program in.
+        NotReachable: none was found; the message lists where it was looked for.
+        QueryError: the database rejected the login.
     """
     search = _Search(auth)
     found = search.at(address) if address else search.anywhere()
@@ -153,7 +153,7 @@ def find(address: str | None, auth: Any) -> tuple[Place, BoltConnection]:
 
 
 class _Search:
-    """One call of ``connect``, which has little time, and tells what it has seen."""
+    """The search of one call of ``connect``, with its deadline and notes for the error message."""
 
     def __init__(self, auth: Any) -> None:
         self.notes: list[str] = []
@@ -166,7 +166,7 @@ class _Search:
         self.notes.append(text)
 
     def anywhere(self) -> tuple[Place, BoltConnection] | None:
-        """Search without an address, in the order that the module gives."""
+        """Search for a database without an address, trying each source in turn."""
         variable = address_variable()
         if variable == ADDRESS_VARIABLE:
             return self.at(os.environ[variable], variable)
@@ -185,7 +185,7 @@ class _Search:
         return (None if in_ray else self.at_ray_address()) or self.on_this_host()
 
     def at(self, text: str, variable: str = "") -> tuple[Place, BoltConnection] | None:
-        """At a URL of Bolt, or at host:port of a gateway or of Ray's head."""
+        """Connect to a Bolt URL, or to the host:port of a gateway or of Ray's head."""
         try:
             address = ClusterAddress.parse(text)
         except ValueError as error:
@@ -201,7 +201,7 @@ class _Search:
         return self._first(RayPlace(str(address)), f"Ray's head at {address}")
 
     def embedded(self, names: Sequence[str]) -> tuple[Place, BoltConnection]:
-        """At the database that this program has started."""
+        """Connect to the embedded database that this program has started."""
         if len(names) > 1:
             raise NotReachable(
                 "This program has several embedded databases: pass on the handle of one of them."
@@ -215,7 +215,7 @@ class _Search:
         return found
 
     def at_ray_address(self) -> tuple[Place, BoltConnection] | None:
-        """On the Ray cluster that the program is meant for."""
+        """Connect to the database on the Ray cluster that RAY_ADDRESS names."""
         address = os.environ.get("RAY_ADDRESS", "")
         if address and "://" not in address and ":" in address:
             return self._first(RayPlace(address), f"RAY_ADDRESS={address}")
@@ -223,7 +223,7 @@ class _Search:
         return None
 
     def on_this_host(self) -> tuple[Place, BoltConnection] | None:
-        """This user's databases; if there is none, whoever listens at the usual port."""
+        """Connect to this user's database on this host, or else to the default port."""
         alive: dict[str, tuple[int, BoltConnection]] = {}
         for database, paths in found_sockets().items():
             for path in paths:
@@ -251,7 +251,7 @@ class _Search:
         return None if connection is None else (Fixed((endpoint,), routed=True), connection)
 
     def _first(self, place: Place, name: str) -> tuple[Place, BoltConnection] | None:
-        """At the first gateway of a place that answers."""
+        """Connect to the first gateway of a place that answers."""
         try:
             endpoints = place.endpoints()
         except Exception as error:  # Ray raises nothing more specific
@@ -273,7 +273,7 @@ class _Search:
         try:
             return BoltConnection(endpoint, left)
         except Refused as error:
-            if endpoint.token.get("scheme") == "rayft":  # of an earlier life
+            if endpoint.token.get("scheme") == "rayft":  # the secret of an earlier incarnation
                 self.note(f"{endpoint}: {error}")
                 return None
             raise refused(error, endpoint) from None
@@ -286,7 +286,7 @@ class _Search:
 
 
 def refused(error: Refused, endpoint: Endpoint) -> QueryError:
-    """What a program is told that may not log on."""
+    """Make the error that a program gets when its login is rejected."""
     text = error.message
     if error.code == codes.UNAUTHORIZED and endpoint.token.get("scheme") == "none":
         text += (

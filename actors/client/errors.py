@@ -1,4 +1,4 @@
-"""What goes wrong for a program that uses the Python handle.
+"""The errors that the Python handle raises.
 
 ::
 
@@ -23,10 +23,11 @@ __all__ = ["NotReachable", "QueryError", "ResultError"]
 
 
 class QueryError(RayftError):
-    """A query failed. ``code`` is a Neo4j status code, ``message`` says what is wrong.
+    """A query failed. ``code`` is a Neo4j status code, and ``message`` describes the cause.
 
-    ``retryable`` says that it was certainly not done and may succeed when it is run again;
-    ``outcome`` is ``"not done"`` or ``"unknown"``.
+    ``outcome`` is ``"not done"`` if the query certainly had no effect, and ``"unknown"`` if it may
+    have been committed. ``retryable`` is true if it had no effect and may succeed when it is run
+    again.
     """
 
     def __init__(self, code: str, message: str, outcome: str = "") -> None:
@@ -45,8 +46,8 @@ class QueryError(RayftError):
 
 
 class NotReachable(RayftError):
-    """No database was found, or it does not answer. What was asked was certainly not done."""
+    """No database was found, or it does not answer. The request was certainly not executed."""
 
 
 class ResultError(RayftError, ValueError):
-    """One row was expected, and there are none or more."""
+    """A result does not have exactly one row where one was expected, or is incomplete."""

@@ -15,7 +15,7 @@ class MissingPackageError(RayftError, ImportError):
 
 
 def needed(name: str) -> Any:
-    """A module of such a package. Raises ``MissingPackageError``, which names the remedy."""
+    """Import an optional package. Raises ``MissingPackageError``, which says how to install it."""
     try:
         return import_module(name)
     except ImportError as error:

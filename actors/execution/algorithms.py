@@ -1,4 +1,4 @@
-"""Heavy graph algorithms, in processes of their own.
+"""Runs heavy graph algorithms as Ray tasks, in processes of their own.
 
 A server is one Python process, and some of the loops in C that algorithms consist of hold its
 interpreter from beginning to end: connected components of two million relationships do so for
@@ -36,7 +36,7 @@ __all__ = ["TaskRunner"]
 
 log = structlog.get_logger()
 
-# Between two looks at the deadline.
+# The interval at which a waiting statement checks its deadline.
 POLL_SECONDS = 0.05
 # How much less of a contended processor a task gets than a server: nice(2).
 NICENESS = 10
@@ -53,7 +53,7 @@ class TaskRunner:
         self._free = threading.BoundedSemaphore(limits.ALGORITHM_TASKS_MAX)
 
     def __call__(self, job: Job, budget: Budget) -> dict[str, Any]:
-        """The result of the job.
+        """Run an algorithm's job, here or as a task, and return its result.
 
         Raises:
             GraphError: what the algorithm raises; LimitError also if too many run already, or
@@ -101,7 +101,7 @@ class TaskRunner:
 
 
 def _run(job: Job, memory_bytes_max: int) -> tuple[Mapping[str, Any], int] | GraphError:
-    """In the task: the result and the memory it took, or the error that the client is to see.
+    """Run a job inside the Ray task; return its result and memory use, or the client's error.
 
     The work is done in a thread, because a process that has lowered its priority may not raise it
     again, and Ray may use the process for a server next.
@@ -119,7 +119,7 @@ def _run_in_thread(job: Job, memory_bytes_max: int) -> tuple[Mapping[str, Any], 
 
 
 def _step_back() -> None:
-    """Linux gives each thread a priority of its own; elsewhere this is refused, and no loss."""
+    """Lower the calling thread's priority. Only Linux can do so; a refusal is ignored."""
     try:
         os.setpriority(os.PRIO_PROCESS, threading.get_native_id(), NICENESS)
     except OSError:

@@ -42,7 +42,7 @@ ROW_BYTES = 128 * 1024
 
 @dataclass(frozen=True, slots=True)
 class LogPlace:
-    """The entry of a cluster's log as of which a backup shows the graph."""
+    """The position in a cluster's log at which a backup shows the graph."""
 
     index: int
     term: int
@@ -50,7 +50,7 @@ class LogPlace:
 
 
 def backup_rows(root: Root, place: LogPlace, created: str) -> Iterator[Batch]:
-    """The rows of a backup. Its head takes reading all of the graph, so that is done here."""
+    """Return the rows of a backup. The whole graph is read at once, for the digest in its head."""
     head = BackupHead(
         root.database.replace("-", "") or place.cluster_id,
         place.index,

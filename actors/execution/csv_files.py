@@ -36,7 +36,7 @@ csv.field_size_limit(FIELD_CHARS_MAX)
 
 
 class ImportFolder:
-    """The folder in which LOAD CSV finds files.
+    """The import directory, from which LOAD CSV reads its files.
 
     ``lines`` is a ``rayft.graph.cypher.procedures.load_csv.CsvSource``.
     """
@@ -45,7 +45,7 @@ class ImportFolder:
         self._folder = folder
 
     def lines(self, name: str, form: CsvForm) -> Iterator[CsvLines]:
-        """Lines of a file, without empty ones. Raises ``GraphError``."""
+        """Yield the non-empty lines of a CSV file in batches. Raises ``GraphError``."""
         path = self._path(name)
         with self._open(name, path) as file:
             text = io.TextIOWrapper(file, encoding="utf-8-sig", newline="")
@@ -108,7 +108,7 @@ class ImportFolder:
 
 
 def _only_member(name: str, file: IO[bytes]) -> IO[bytes]:
-    """The one file in an archive."""
+    """Open the only file in a ZIP archive."""
     try:
         archive = zipfile.ZipFile(file)
         inside = archive.namelist()
@@ -122,7 +122,7 @@ def _only_member(name: str, file: IO[bytes]) -> IO[bytes]:
 
 
 def _with_doubled_quotes(lines: Iterable[str], form: CsvForm) -> Iterator[str]:
-    """Quotes that a backslash escapes, as MySQL writes them, as two quotes.
+    """Rewrite quotes that a backslash escapes, as MySQL writes them, as doubled quotes.
 
     Only lines in which the backslash can be nothing else are changed: a field may end in one, as
     the names of Windows' folders do.

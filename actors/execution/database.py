@@ -34,9 +34,10 @@ class View:
 
 
 class Database:
-    """The state machine's thread changes a database.
+    """A server's graph with its head, committed view, engine, locks and conflict log.
 
-    Other threads use ``leader_view``, ``engine`` and ``locks``, and look up ``conflicts``.
+    Only the state machine's thread changes it. Other threads use ``leader_view``, ``engine`` and
+    ``locks``, and look up ``conflicts``.
     """
 
     engine: Engine  # holds the plans; ``Executor.set_functions`` makes it
@@ -64,11 +65,11 @@ class Database:
         self.head.changes = self.head.changes.applied(write_set, encoded)
 
     def show_head(self) -> None:
-        """Note that all of the head is committed."""
+        """Make the head the committed view."""
         self._view = None
 
     def show(self, root: Root, version: int) -> None:
-        """Note that a version which this leader has made is committed."""
+        """Make a version that this leader has produced the committed view."""
         self._view, self.view_version = root, version
 
     def lead(self) -> None:

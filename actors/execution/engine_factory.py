@@ -1,4 +1,4 @@
-"""The engine with what is outside of it: users' functions and an operator's files.
+"""Builds the engine with the users' functions and the operator's import directory.
 
 A server makes a new engine each time that a registration is committed. Statements that were
 prepared before keep the old one, so a function that is registered anew is another one for
@@ -45,7 +45,7 @@ _END = object()
 
 
 class GraphReader:
-    """What a procedure may see of the graph: queries that read, over the state it was called on.
+    """Lets a user's procedure run read queries on the state in which it was called.
 
     They have the rights of the user who called the procedure.
     """
@@ -56,7 +56,7 @@ class GraphReader:
         self._run = run
 
     def query(self, text: str, /, **parameters: Any) -> Iterator[dict[str, Any]]:
-        """Rows as dictionaries. Raises ``GraphError``, also if the query would write."""
+        """Run a read query, and yield its rows as dictionaries. Raises ``GraphError``."""
         return self._run(text, parameters)
 
 
@@ -66,7 +66,10 @@ def library_engine(
     surroundings: Callable[[], dict[str, Any]],
     new_engine: NewEngine = Engine,
 ) -> Engine:
-    """An engine that knows these functions; ``surroundings``: what statements see of the world."""
+    """Build an engine with the registered functions and procedures.
+
+    ``surroundings`` gives the time of day and the random numbers for their queries.
+    """
     functions: dict[str, Function] = {}
     procedures: dict[str, Procedure] = {}
 
@@ -130,7 +133,7 @@ def _procedure(
 
 
 def _row(name: str, row: Any, columns: tuple[str, ...]) -> tuple[Any, ...]:
-    """A row may be a map by columns, a tuple, or the value of the only column."""
+    """Convert what a procedure yields to a row: a map, a tuple, or its only column's value."""
     if isinstance(row, dict) and set(row) == set(columns):
         return tuple(row[column] for column in columns)
     if isinstance(row, tuple) and len(row) == len(columns):
@@ -155,7 +158,7 @@ class _Code:
 
     @property
     def function(self) -> Callable[..., Any]:
-        """Raises ``GraphError``: it is not allowed here, or cannot be loaded."""
+        """Load the function once. Raises ``GraphError`` if that is not allowed here, or fails."""
         with self._lock:
             if self._function is None:
                 if not self._allowed:
@@ -165,7 +168,7 @@ class _Code:
 
 
 def _guarded(name: str, check: Callable[[], None], call: Callable[[], Any]) -> Any:
-    """Run users' code within the statement's budget; whatever it raises is an error of theirs."""
+    """Run a user's code under the watchdog, and report what it raises as a ``GraphError``."""
     try:
         return _WATCHDOG.run(check, call)
     except GraphError:

@@ -27,7 +27,7 @@ log = structlog.get_logger()
 
 
 def failure(request: Request, error: BaseException) -> Reply:
-    """The reply that shows ``error``."""
+    """Make the reply that reports an error to the client."""
     shown = for_client(error)
     detail = shown.detail if isinstance(shown, CypherError) else ""
     code, message = shown.code.encode(), shown.message.encode()
@@ -35,7 +35,7 @@ def failure(request: Request, error: BaseException) -> Reply:
 
 
 def for_client(error: BaseException) -> GraphError | BoltError:
-    """The error itself, unless it is a defect: that is logged, and the client gets a number."""
+    """The error that the client sees. An internal error is logged and replaced by its id."""
     if isinstance(error, (GraphError, BoltError)):
         return error
     identity = uuid.uuid4().hex[:12]
@@ -47,7 +47,7 @@ def for_client(error: BaseException) -> GraphError | BoltError:
 
 
 def terminated() -> GraphError:
-    """For TERMINATE TRANSACTIONS, and for a client that went away. Drivers do not retry it."""
+    """The error after TERMINATE TRANSACTIONS or a lost client. Drivers do not retry it."""
     return LimitError(
         "The transaction was terminated. Nothing of it was done.", code=codes.TRANSACTION_TERMINATED
     )
@@ -62,7 +62,7 @@ def timed_out() -> GraphError:
 
 
 def transaction_gone() -> GraphError:
-    """For a transaction that this server has dropped, or never knew. Drivers retry it."""
+    """The error for a transaction that this server does not have. Drivers retry it."""
     return GraphError(
         "The transaction is not open on this server: its server lost the leadership, or it was "
         "terminated, timed out or failed before. Nothing of it was done; begin it again.",
@@ -71,12 +71,12 @@ def transaction_gone() -> GraphError:
 
 
 def no_room(message: str) -> GraphError:
-    """For a limit of the server that other clients have used up. Drivers retry it."""
+    """The error for a limit of the server that other clients have used up. Drivers retry it."""
     return GraphError(message, code="Neo.TransientError.General.MemoryPoolOutOfMemoryError")
 
 
 def rows_lost(reason: str) -> GraphError:
-    """For a write that is committed, so nobody may retry it."""
+    """The error for a committed write whose rows cannot be returned. It must not be retried."""
     return GraphError(
         f"The write was committed, but its rows cannot be returned: {reason} Do not run it again; "
         "read the data with another query.",

@@ -95,7 +95,7 @@ class OpenTransactions:
                 transaction.cursors.add(cursor.id)
 
     def cursor(self, gateway: int, identity: int) -> Cursor:
-        """Raises ``GraphError`` if the cursor is not open."""
+        """Look up an open cursor. Raises ``GraphError`` if there is none."""
         cursor = self._cursors.get((gateway, identity))
         if cursor is None:
             raise GraphError(

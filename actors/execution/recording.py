@@ -1,4 +1,4 @@
-"""What a serializable transaction has asked and was told, so that COMMIT can run it again.
+"""Records a serializable transaction's statements and results, so that COMMIT can replay it.
 
 A transaction runs on a snapshot. If others have committed since, COMMIT runs its statements once
 more on the newest state, with the same times, random numbers and new ids. If the client would have
@@ -55,14 +55,14 @@ class _Rows:
         self.digest.update(encode_records(columns, count, HANDLE_DIALECT))
 
     def note(self, batches: Iterator[Batch]) -> Iterator[Batch]:
-        """The same batches; those that are taken are added."""
+        """Pass batches of rows through, and add each one that is taken to the digest."""
         for batch in batches:
             self.add(*batch)
             yield batch
         self.are_all = True
 
     def are_first_of(self, batches: Iterator[Batch]) -> bool:
-        """Whether these are the first rows there, and the only ones if the end was seen."""
+        """Whether ``batches`` begin with the recorded rows, and end there if the recording did."""
         other = _Rows()
         while self.are_all or other.count < self.count:
             batch = next(batches, None)
@@ -95,7 +95,7 @@ class _Statement:
 
 
 class _Ids(IdAllocator):
-    """Gives a statement the ids that it had before, as long as it asks for as many; notes them."""
+    """Allocates ids and records them, so that a replay of the statement gets the same ones."""
 
     __slots__ = ("_earlier", "_source", "_statement")
 
@@ -127,7 +127,7 @@ def _take(
 
 
 class Recording:
-    """Of one transaction; for one thread at a time.
+    """The recorded statements of one serializable transaction. One thread uses it at a time.
 
     Args:
         now: the time of day.
@@ -152,7 +152,7 @@ class Recording:
         self._bytes = 0
 
     def begin(self, root: Root) -> Transaction:
-        """A transaction on ``root``, whose statements are to be given to ``run``."""
+        """Begin a transaction of the engine on ``root``, for statements that go through ``run``."""
         return Transaction(
             self._engine,
             root,
@@ -200,10 +200,10 @@ class Recording:
         return result
 
     def run_again(self, root: Root) -> WriteSet:
-        """All statements on ``root``, which is changed by that; what they write there.
+        """Replay all statements on ``root``, changing it, and return their write set.
 
         Raises:
-            ConflictError: the client would have been told something else.
+            ConflictError: the client would have got different results.
             LimitError: the time or the memory of the transaction is used up.
         """
         transaction = self.begin(root)

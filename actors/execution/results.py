@@ -96,7 +96,8 @@ class Cursor:
     def next_reply(
         self, request: int, rows: int, bytes_max: int, clock: Callable[[], float]
     ) -> Reply:
-        """At most ``rows`` rows (-1: all), in about ``bytes_max``, and the summary after the last.
+        """Encode up to ``rows`` rows (-1: all) in about ``bytes_max``, and the summary after the
+        last.
 
         Raises ``GraphError`` where the query does, but not before the rows in front of that.
         """

@@ -48,14 +48,14 @@ def terminate(
 
 
 def outcome(transaction: OpenTransaction | None) -> str:
-    """What ``terminate`` has achieved. Only the thread that executes writes can tell."""
+    """The message for a terminated transaction. Only the writes' thread may call this."""
     if transaction is None:
         return NOT_FOUND
     return TOO_LATE if transaction.stage is Stage.EXECUTED else ENDED
 
 
 def _visible(executor: Executor, asker: Request) -> list[OpenTransaction]:
-    """Administrators see all transactions, and other users their own."""
+    """The transactions that a user may see: all for administrators, otherwise their own."""
     guard, transactions = executor.guard, executor.transactions.all()
     if guard.administers(asker):
         return transactions

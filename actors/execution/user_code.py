@@ -1,4 +1,4 @@
-"""Python functions of users on their way to the servers: as bytes, with what must be known of them.
+"""Serializes users' Python functions with their signatures, and loads them on servers.
 
 ``db.register(function)`` makes a registration here: a PackStream map of the function's signature,
 which every server reads, and the function itself as cloudpickle writes it. These bytes are kept in
@@ -44,7 +44,7 @@ Fields = tuple[tuple[str, str], ...]
 
 @dataclass(frozen=True, slots=True)
 class Registration:
-    """What is registered under a name. Kinds of inputs and outputs as in ``analysis_kinds``."""
+    """A registered function or procedure: its signature, its right, and its pickled code."""
 
     name: str
     procedure: bool
@@ -59,7 +59,7 @@ class Registration:
     right: Right  # what a user needs to call it
 
     def load(self) -> Callable[..., Any]:
-        """The function itself. Raises ``GraphError`` if it cannot be had here."""
+        """Unpickle the function. Raises ``GraphError`` if that is not possible on this server."""
         if self.python != _PYTHON:
             raise GraphError(
                 f"`{self.name}` was registered from Python {self.python} and this server runs "
@@ -75,7 +75,7 @@ class Registration:
 
 
 def check_name(name: str) -> str:
-    """Raises ``ValueError`` for what cannot be called in Cypher."""
+    """Return a function's name if Cypher can call it. Otherwise raise ``ValueError``."""
     if not _NAME.match(name) or len(name.encode()) > NAME_BYTES_MAX:
         raise ValueError(f"{name!r} is not a function name: use one such as my.function")
     return name
@@ -87,9 +87,9 @@ def make_registration(
     columns: Sequence[str] | Mapping[str, type] | None,
     right: str = Right.READ.value,
 ) -> tuple[str, bytes]:
-    """The name of a function, and its registration.
+    """Serialize a function, and return its name and its registration.
 
-    Raises ``ValueError``: it cannot be called from Cypher; ``TypeError``: it cannot be shipped.
+    Raises ``ValueError`` if Cypher cannot call it, and ``TypeError`` if it cannot be pickled.
     """
     name = check_name(str(name or getattr(function, "__name__", "")))
     rights = [each.value for each in Right]
@@ -122,7 +122,7 @@ def make_registration(
 def _signature(
     function: Callable[..., Any], name: str, procedure: bool
 ) -> tuple[list[list[str]], list[Any], bool, bool]:
-    """Inputs, defaults of the last ones, whether there may be more, whether it reads the graph."""
+    """Inspect a function: its inputs, defaults, whether it is variadic and reads the graph."""
     try:
         hints = get_type_hints(function)
     except Exception:  # annotations that mean nothing outside of their module
@@ -146,7 +146,7 @@ def _signature(
 
 
 def _code(function: Callable[..., Any]) -> bytes:
-    """By value, so that servers need not have the module in which it was written."""
+    """Pickle a function by value, so that servers need not have its module."""
     module = sys.modules.get(getattr(function, "__module__", None) or "")
     ours = module is not None and "site-packages" not in (getattr(module, "__file__", None) or "")
     by_value = ours and module.__name__ not in (*sys.stdlib_module_names, "__main__")  # type: ignore[union-attr]
@@ -161,7 +161,7 @@ def _code(function: Callable[..., Any]) -> bytes:
 
 
 def read_registration(record: bytes) -> Registration:
-    """Raises ``ValueError`` for bytes that ``make_registration`` did not make."""
+    """Decode a registration. Raises ``ValueError`` if it is malformed."""
     value, _ = unpack(record, 0, RESULTS)
     try:
         body = dict(value).get("restricted") or {"right": Right.READ.value, "code": value["code"]}

@@ -1,4 +1,4 @@
-"""Foreign code that must end in time, though it runs in a thread of ours and asks nobody.
+"""Interrupts users' code that runs in a server's thread beyond its statement's limits.
 
 A thread cannot be ended from outside, but it can be made to raise: the interpreter delivers an
 exception to a thread before its next instruction (``PyThreadState_SetAsyncExc``). The watchdog's
@@ -26,7 +26,7 @@ from typing import TypeVar
 __all__ = ["Watchdog"]
 
 LOOK_SECONDS = 0.05
-# Until code that has caught the exception is given another one.
+# The pause before code that has caught the exception is interrupted again.
 AGAIN_SECONDS = 1.0
 
 T = TypeVar("T")
@@ -55,7 +55,9 @@ class Watchdog:
         self._thread: threading.Thread | None = None
 
     def run(self, check: Callable[[], None], call: Callable[[], T]) -> T:
-        """``call()``; raises what ``check()`` raises as soon as it does."""
+        """Return the result of ``call()``, but interrupt it with the error that
+        ``check()`` raises.
+        """
         me = threading.get_ident()
         watched = _Watched(check, self._calls.get(me), sys._getframe())
         try:
@@ -105,7 +107,7 @@ class Watchdog:
             self.look(time.monotonic())
 
     def look(self, now: float) -> None:
-        """Let those calls raise whose time is up; ``now``: seconds that only grow."""
+        """Interrupt the calls whose check fails. ``now`` is in monotonic seconds."""
         with self._lock:
             frames = sys._current_frames()
             for thread, watched in list(self._calls.items()):

@@ -21,7 +21,7 @@ Resume = Callable[[], None]
 
 @dataclass(slots=True)
 class _Queue:
-    """The owners that wait for one key, oldest first, and since when its holder is the same."""
+    """The owners that wait for one key, oldest first, and since when its holder has had it."""
 
     waiters: dict[object, Resume] = field(default_factory=dict)
     holder: object = None

@@ -102,16 +102,16 @@ class Gateway:
         self._first_handles = FirstHandleEndpoint(self._router, lambda: next(self._numbers))
         self._view.table_seconds = bolt.routing_table_seconds
         self._bolt = bolt
-        self._audit: AuditLog | None = None  # where there are users
+        self._audit: AuditLog | None = None  # only if authentication is on
         self._listener: Listener | None = None
         self._handles: HandleListener | None = None
         self._description: dict[str, Any] | None = None
         self._tasks: set[asyncio.Task[None]] = set()
-        # By server id: the life that was met last, and the way to it.
+        # The newest incarnation of each server and the channel to it, by server id.
         self._channels: dict[int, tuple[Introduction, ServerChannel]] = {}
         self._streams = itertools.count(1)
-        # Gateways that seem to be earlier lives of others, by server id and process. One is a later
-        # life if the host's clock, by which lives are ordered, was set back.
+        # Gateways that seem to be earlier incarnations of others, by server id and process. One may
+        # in fact be later, if the host's clock, which orders incarnations, was set back.
         self._passed_over: dict[tuple[int, int], Introduction] = {}
         self.notice: str | None = None  # see ``GatewayActor.notice``
 
@@ -120,9 +120,10 @@ class Gateway:
     async def start(
         self, host: str, port: int, advertised: str, process: int = 0, first: bool = True
     ) -> dict[str, Any]:
-        """Listen on host:port; clients find it at ``advertised``, another host:port.
+        """Listen on host:port, and advertise the address ``advertised`` to clients.
 
-        ``process``: its number among those that share the port, of which it may be the ``first``.
+        ``process`` numbers the gateway among those that share the port; ``first`` says that no
+        other one listens yet.
 
         Returns the fields of this gateway's ``Introduction``, or ``{"refused": why}``.
         """
@@ -204,7 +205,7 @@ class Gateway:
             await asyncio.sleep(DRAIN_POLL_SECONDS)
 
     async def introduce(self, newcomers: list[Introduction]) -> None:
-        """Meet servers and other gateways."""
+        """Record the servers and gateways that are introduced, and watch the new ones."""
         for newcomer in newcomers:
             if self._meet(newcomer):
                 log.info("met", kind=newcomer.kind, id=newcomer.server_id)
@@ -217,23 +218,23 @@ class Gateway:
                     self._passed_over[place] = newcomer
 
     def deliver(self, data: bytes) -> None:
-        """Replies of a server."""
+        """Pass a server's message of replies to the router."""
         self._router.on_replies(decode_replies(data))
 
     def announce(self, server_id: int, term: int, leader: int, role: int) -> None:
-        """A server says who leads, as far as it knows."""
+        """Record which leader a server has announced."""
         self._router.on_announcement(server_id, term, leader, role)
 
     def announce_readers(self, term: int, readers: tuple[int, ...]) -> None:
-        """The leader says which members may answer reads on their own."""
+        """Record the members that may answer reads, as the leader has announced them."""
         self._view.on_readers(term, readers)
 
     def announce_unheard(self, term: int, members: tuple[int, ...]) -> None:
-        """The leader says which members do not answer it."""
+        """Record the members that do not answer the leader, as it has announced them."""
         self._view.on_unheard(term, members)
 
     def entry(self, ray_host: str) -> Entry:
-        """How handles in the Ray cluster reach this gateway; ``ray_host``: this node's address."""
+        """The address and secret for handles in the Ray cluster. ``ray_host`` is this node's."""
         assert self._handles is not None
         address, secret, certificate = self._router.access
         host, _ = parse_address(address)
@@ -243,7 +244,7 @@ class Gateway:
         return Entry(address, secret, certificate)
 
     async def ask(self, what: str, arguments: dict[str, Any]) -> dict[str, Any]:
-        """A request of a Python handle of the first release; see ``FirstHandleEndpoint``."""
+        """Answer a request of the first release's Python handle (``FirstHandleEndpoint``)."""
         answer = await self._first_handles.ask(what, arguments)
         if self._audit is not None and what == "run":
             code, *_ = answer.get("error", ("",))
@@ -252,7 +253,7 @@ class Gateway:
         return answer
 
     def leadership(self) -> tuple[int, int]:
-        """(leader or 0, term) as known here."""
+        """The leader's id, or 0, and the term, as this gateway knows them."""
         return self._view.leader, self._view.term
 
     def clients(self) -> dict[int, str]:
@@ -260,7 +261,7 @@ class Gateway:
         return addresses_of(self._router.clients)
 
     def metadata(self) -> dict[int, bytes]:
-        """What Bolt clients say of their newest transactions, by the numbers of connections."""
+        """The metadata of each client's newest transaction, by connection number."""
         return metadata_of(self._router.clients)
 
     def connections(self) -> list[dict[str, Any]]:
@@ -283,7 +284,7 @@ class Gateway:
         return True
 
     def _part(self, server: Introduction) -> None:
-        """What an earlier life of it was asked is lost, or this one was."""
+        """Close the channel to a server that is lost or has been restarted."""
         _, channel = self._channels.pop(server.server_id, (None, None))
         if channel is not None:
             channel.close()
@@ -292,10 +293,10 @@ class Gateway:
         self._channels[server.server_id][1].send(data)
 
     async def _watch(self, other: Introduction) -> None:
-        """Ends when the other's process does; the router hears of it at once.
+        """Watch another process, and tell the router as soon as it has ended.
 
-        When only the connection breaks what waits is lost too, for the router; but the other may
-        live beyond a partition, and nobody will introduce it again: it is looked for.
+        A broken connection also counts as a loss for the router. But the process may be alive
+        beyond a partition, and nobody will introduce it again, so this keeps looking for it.
         """
         while True:
             try:
@@ -314,11 +315,11 @@ class Gateway:
             if not unavailable or not await self._is_found_again(other):
                 return
             if not self._meet(other):
-                return  # a newer life of it was met meanwhile
+                return  # a newer incarnation was introduced meanwhile
             log.info("reachable", kind=other.kind, id=other.server_id)
 
     async def _is_found_again(self, other: Introduction) -> bool:
-        """Wait until the other answers (True), or is known to have ended (False)."""
+        """Wait until an unreachable process answers (True), or is known to have ended (False)."""
         while True:
             await asyncio.sleep(LOOK_AGAIN_SECONDS)
             try:
@@ -332,7 +333,7 @@ class Gateway:
                 return False
 
     def _greet(self, visitor: Visitor, first: bytes, encrypted: bool) -> asyncio.Protocol:
-        """What speaks on a new connection, which begins with these bytes."""
+        """Choose the protocol for a new connection, Bolt or HTTP, by its first bytes."""
 
         def new_session() -> BoltProtocol:
             return self._new_session(visitor, self._authenticator)
@@ -370,13 +371,13 @@ class Gateway:
         return QueryApi(new_session, origins)
 
     def _greet_handle(self, visitor: Visitor, local: bool) -> asyncio.Protocol:
-        """The same beside the Bolt port."""
+        """Make the Bolt protocol for a connection to one of the sockets for Python handles."""
         return self._new_session(visitor, self._authenticators[Door.LOCAL if local else Door.RAY])
 
     def _new_session(
         self, visitor: Visitor, authenticator: HandleAuthenticator, *, has_socket: bool = True
     ) -> BoltProtocol:
-        """``has_socket``: the visitor leaves with the session."""
+        """Make a Bolt session. With ``has_socket``, its end also releases the visitor's slot."""
 
         def closed(session: BoltProtocol) -> None:
             self._sessions.discard(session)

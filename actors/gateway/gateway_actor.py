@@ -29,7 +29,7 @@ log = structlog.get_logger()
 
 
 class GatewayActor:
-    """See the module."""
+    """The Ray actor of a gateway, which forwards each call to the gateway's event loop."""
 
     def __init__(
         self,
@@ -53,7 +53,7 @@ class GatewayActor:
     def start(
         self, host: str, port: int, advertised: str, process: int = 0, first: bool = True
     ) -> dict[str, Any]:
-        """See ``Gateway.start``."""
+        """Start the gateway as ``Gateway.start`` does, and publish its address in Ray."""
         answer: dict[str, Any] = self._wait(
             self._gateway.start(host, port, advertised, process, first)
         )
@@ -68,32 +68,32 @@ class GatewayActor:
 
     @ray.method(concurrency_group="control")
     def introduce(self, newcomers: list[Introduction]) -> None:
-        """See ``Gateway.introduce``."""
+        """Introduce servers and other gateways to this gateway."""
         self._wait(self._gateway.introduce(newcomers))
 
     @ray.method(concurrency_group="control")
     def leadership(self) -> tuple[int, int]:
-        """(leader or 0, term) as known here."""
+        """The leader's id, or 0, and the term, as this gateway knows them."""
         return self._gateway.leadership()
 
     @ray.method(concurrency_group="control")
     def notice(self) -> str | None:
-        """What the operator should know of administrators; ``None``: not known yet."""
+        """The start-up message about the first administrator; ``None`` until it is known."""
         return self._gateway.notice
 
     @ray.method(concurrency_group="control")
     def clients(self) -> dict[int, str]:
-        """See ``Gateway.clients``."""
+        """The addresses of this gateway's clients, by connection number."""
         return self._gateway.clients()
 
     @ray.method(concurrency_group="control")
     def metadata(self) -> dict[int, bytes]:
-        """See ``Gateway.metadata``."""
+        """The metadata of each client's newest transaction, by connection number."""
         return self._gateway.metadata()
 
     @ray.method(concurrency_group="control")
     def connections(self) -> list[dict[str, Any]]:
-        """See ``Gateway.connections``."""
+        """The rows of ``dbms.listConnections`` for this gateway's clients."""
         return self._gateway.connections()
 
     @ray.method(concurrency_group="control")
@@ -104,44 +104,45 @@ class GatewayActor:
 
     @ray.method(concurrency_group="control")
     def stop(self, drain: bool = False) -> None:
-        """See ``Gateway.stop``."""
+        """Close all connections; with ``drain``, let running requests finish first."""
         self._wait(self._gateway.stop(drain))
         self._stopping.set()
 
     @ray.method(concurrency_group="watch")
     def watch(self) -> None:
-        """Returns when the gateway stops."""
+        """Block until the gateway stops, so that the caller notices its end."""
         self._stopping.wait()
 
-    # Sent again when the connection breaks: a client waits for each of them. Twice does no harm.
+    # Ray repeats these calls if the connection breaks, since clients wait for them. Duplicates are
+    # harmless.
     @ray.method(concurrency_group="server", num_returns=0, max_task_retries=-1)
     def deliver(self, server_id: int, data: bytes) -> None:
-        """Replies of a server."""
+        """Queue a server's message of replies for the gateway."""
         self._loop.call_soon_threadsafe(self._gateway.deliver, data)
 
     @ray.method(concurrency_group="server", num_returns=0)
     def announce(self, server_id: int, incarnation: int, term: int, leader: int, role: int) -> None:
-        """A server says who leads, as far as it knows."""
+        """Queue a server's announcement of who leads."""
         self._loop.call_soon_threadsafe(self._gateway.announce, server_id, term, leader, role)
 
     @ray.method(concurrency_group="server", num_returns=0)
     def announce_readers(self, term: int, readers: tuple[int, ...]) -> None:
-        """The leader says which members may answer reads on their own."""
+        """Queue the leader's announcement of the members that may answer reads."""
         self._loop.call_soon_threadsafe(self._gateway.announce_readers, term, readers)
 
     @ray.method(concurrency_group="server", num_returns=0)
     def announce_unheard(self, term: int, members: tuple[int, ...]) -> None:
-        """The leader says which members do not answer it."""
+        """Queue the leader's announcement of the members that do not answer it."""
         self._loop.call_soon_threadsafe(self._gateway.announce_unheard, term, members)
 
     @ray.method(concurrency_group="handle")
     def ask(self, what: str, arguments: dict[str, Any]) -> dict[str, Any]:
-        """A request of the first release's handle; see ``FirstHandleEndpoint``."""
+        """Answer a request of the first release's Python handle (``FirstHandleEndpoint``)."""
         answer: dict[str, Any] = self._wait(self._gateway.ask(what, arguments))
         return answer
 
     def _publish(self, name: str) -> None:
-        """Tell programs in the Ray cluster how they get in."""
+        """Publish this gateway's address and secret for programs in the Ray cluster."""
 
         async def entry() -> Entry:
             return self._gateway.entry(str(get_node_ip_address()))  # type: ignore[no-untyped-call]

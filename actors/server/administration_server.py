@@ -1,6 +1,6 @@
 """Statements about the cluster, executed by the leader: changes of membership, transfer, SHOW.
 
-The ``Administrator`` belongs to the server loop's thread and is told of everything there: requests,
+The ``Administrator`` belongs to the server loop's thread and receives all events there: requests,
 introductions of servers and gateways, what the core proposed or refused, and, after each batch of
 events, that time has passed (``turn``). It knows no thread, socket or clock.
 
@@ -14,7 +14,7 @@ membership or never will, so it says what is so, or does it.
 
 ``ADD SERVER`` and ``REPLACE SERVER`` wait until the new server has introduced itself, because its
 data directory's name goes into the membership with its address (``addresses.py``). Whoever starts
-servers finds in ``wanted`` which ones are asked for. One that is to be a witness is told so first
+servers finds in ``wanted`` which ones are asked for. One that is to be a witness is notified first
 (``KindWanted``): it starts again, without a graph, before it is sent any data.
 
 For the members that a cluster began with, whose names are in no entry, the leader adds address and
@@ -104,7 +104,7 @@ class AdminRequest:
 
 @dataclass(frozen=True, slots=True)
 class PeerMet:
-    """A server introduced itself, and was not refused.
+    """The event that a server has introduced itself and was accepted.
 
     ``peers``: directories that it knows; ``format``: the newest that it reads (``formats.py``);
     ``version``: of rayft, for people; ``witness``: it keeps no graph.
@@ -121,7 +121,7 @@ class PeerMet:
 
 @dataclass(frozen=True, slots=True)
 class PeerRefused:
-    """A server introduced itself and must not take part; ``note`` says why."""
+    """The event that a server was refused when it introduced itself. ``note`` is the reason."""
 
     server_id: int
     note: str
@@ -129,9 +129,9 @@ class PeerRefused:
 
 @dataclass(frozen=True, slots=True)
 class GatewayMet:
-    """A gateway in front of a server, and where its clients reach it; ``open`` to everybody.
+    """The event that a server's gateway has started at ``address``; ``open`` if it needs no login.
 
-    ``key``: of its process. One server may have several, at one address.
+    ``key`` identifies the process. One server may have several at one address.
     """
 
     server_id: int
@@ -142,7 +142,7 @@ class GatewayMet:
 
 @dataclass(frozen=True, slots=True)
 class GatewayGone:
-    """A gateway's process has ended."""
+    """The event that a gateway's process has ended."""
 
     key: int
 
@@ -152,7 +152,7 @@ AdministratorEvent = AdminRequest | PeerMet | PeerRefused | GatewayMet | Gateway
 
 @dataclass(slots=True)
 class _Pending:
-    """A statement under way."""
+    """A statement about servers that has not been answered yet."""
 
     gateway: int
     request: Administer
@@ -167,16 +167,16 @@ class _Pending:
 
 
 class Administrator:
-    """See the module.
+    """Executes statements about servers on the leader: membership, transfer and SHOW SERVERS.
 
     Args:
         core: stepped here with changes, reads and transfers.
         reply: sends a reply to a gateway.
         place, incarnation: this server's own.
         silent_ms: after so long without an answer a server is called down.
-        unhealthy: what is the matter with servers, by id.
+        unhealthy: returns the servers' health problems, by id.
         has_users: whether the cluster has any, so that clients should have to log on.
-        preferred: knows who should rather lead.
+        preferred: chooses the preferred leader.
         send: sends a note to another server.
         log_format: the format that all members read (``formats.py``).
     """
@@ -216,7 +216,10 @@ class Administrator:
     # ----------------------------------------------------------------- news
 
     def take(self, event: AdministratorEvent, now: float) -> None:
-        """A request or news; ``now`` in seconds of the server's clock."""
+        """Handle a request or an event about a peer.
+
+        ``now`` is in seconds of the server's clock.
+        """
         self._now = now
         if isinstance(event, AdminRequest):
             self._ask(event)
@@ -243,14 +246,14 @@ class Administrator:
                 known.note = event.note
 
     def connected(self, server_id: int, note: Connected) -> None:
-        """A server says to which lives of others it can send, and how busy it is."""
+        """Record which peers a server can reach, and how many entries it has yet to apply."""
         known = self.met.setdefault(server_id, PeerRecord())
         known.connected, known.unapplied = dict(note.servers), note.unapplied
 
     # ----------------------------------------------------------------- requests
 
     def _ask(self, event: AdminRequest) -> None:
-        """A statement of a client."""
+        """Accept a client's statement if this server leads, and start on it."""
         request = event.request
         if self._core.role is not Role.LEADER or request.term != self._core.term:
             self._not_leader(event.gateway, request)
@@ -270,7 +273,7 @@ class Administrator:
         self._try(pending)
 
     def _try(self, pending: _Pending) -> None:
-        """Do it, or let it wait."""
+        """Pass a pending statement to the Raft core, or let it wait if that is not possible yet."""
         statement = pending.statement
         if isinstance(statement, ShowServers):
             self._core.step(ReadIndex(self._keep(pending)))
@@ -308,7 +311,7 @@ class Administrator:
         self._core.step(TransferLeadership(self._keep(pending), target))
 
     def _change(self, statement: ServerAction) -> MembershipChange | None:
-        """What to ask the core for; None if the new server's directory is not known yet."""
+        """The membership change for a statement; None while the new server has not appeared."""
         match statement:
             case AddServer(server_id, address, learner, witness):
                 role = MemberRole.LEARNER if learner else MemberRole.JOINING
@@ -352,7 +355,7 @@ class Administrator:
         )
 
     def _is_so(self, statement: ServerAction) -> bool:
-        """Whether what an earlier leader may have been asked for is so."""
+        """Whether the membership already shows a statement's effect, from an earlier leader."""
         membership = self._core.membership
         match statement:
             case AddServer(server_id) | ReplaceServer(_, server_id):
@@ -372,13 +375,13 @@ class Administrator:
     # ----------------------------------------------------------------- what the core says
 
     def proposed(self, token: int, index: int, term: int) -> None:
-        """A change was appended."""
+        """Record the index and term at which a membership change was appended."""
         pending = self._pending.get(token)
         if pending is not None:
             pending.index, pending.term = index, term
 
     def refused(self, token: int, reason: RefusalReason) -> None:
-        """A change was not appended, or a transfer was not done."""
+        """Handle the core's refusal of a membership change or a leadership transfer."""
         if token in self._notes:
             self._notes.discard(token)
             self._note_at = self._now + NOTE_RETRY_SECONDS
@@ -397,7 +400,7 @@ class Administrator:
             self._refuse(pending, reason)
 
     def reads_ready(self, tokens: list[int]) -> None:
-        """The leadership was confirmed after these were asked."""
+        """Answer the statements that waited for a majority to confirm the leadership."""
         for token in tokens:
             pending = self._pending.pop(token, None)
             if pending is not None:
@@ -413,11 +416,11 @@ class Administrator:
 
     @property
     def follows_log(self) -> bool:
-        """Whether it wants a ``turn`` after each step of a write or read, too."""
+        """Whether ``turn`` must also be called after events that only concern writes and reads."""
         return bool(self._pending or self._core.log.membership.learners)
 
     def turn(self, now: float) -> None:
-        """After a batch of events: answer what is done, try again what waits, give up."""
+        """Answer, retry or give up the pending statements. It runs after a batch of events."""
         self._now = now
         for token, pending in list(self._pending.items()):
             self._look_after(token, pending)
@@ -487,7 +490,9 @@ class Administrator:
     # ----------------------------------------------------------------- the leader's own notes
 
     def _note_places(self) -> None:
-        """Put into the membership what is known of its members and not in it yet."""
+        """Propose the addresses and directories of members that the membership
+        does not have yet.
+        """
         if self._now < self._note_at or self._notes or not self._is_settled():
             return
         self._note_at = self._now + NOTE_RETRY_SECONDS
@@ -508,7 +513,7 @@ class Administrator:
             return
 
     def membership_changed(self, membership: Membership) -> None:
-        """Another membership is in force."""
+        """Log a new membership, and check its members' addresses again."""
         self._notes.clear()
         self._note_at = 0.0
         log.info("membership", members=_described(membership))
@@ -526,8 +531,7 @@ class Administrator:
 
     @property
     def readers(self) -> tuple[int, ...]:
-        """Members that may answer reads on their own: voters with a graph, and learners that had
-        caught up."""
+        """The members that may answer reads: voters with a graph, and caught-up learners."""
         membership = self._core.membership
         learners = [
             m.server_id

@@ -30,7 +30,7 @@ __all__ = ["PeerRecord", "refusal_text", "server_rows"]
 
 @dataclass(slots=True)
 class PeerRecord:
-    """A server that has introduced itself, in this life of ours."""
+    """What this server knows of another one that has introduced itself."""
 
     place: Place = field(default_factory=Place)
     alive: bool = False  # its process had not ended when we last heard of it
@@ -40,7 +40,8 @@ class PeerRecord:
     note: str = ""  # why a server with this id is refused
     incarnation: int = 0  # how often it has been started
     version: str = ""
-    # To which lives of others it can send, by server id, as it said itself; older versions do not.
+    # The incarnations of others that it can send to, by server id. Older versions do not report
+    # them.
     connected: Mapping[int, int] | None = None
     unapplied: int = 0  # committed entries that it has not applied, as it said itself
     witness: bool = False  # it keeps the log and no graph
@@ -55,9 +56,9 @@ def server_rows(
     *,
     has_users: bool,
 ) -> tuple[list[str], list[list[Any]]]:
-    """(columns, rows): the members by id, then servers that run and are no members.
+    """The columns and rows of SHOW SERVERS: the members by id, then running non-members.
 
-    ``unhealthy``: what is the matter with a server, by id; ``has_users``: whether clients should
+    ``unhealthy`` has the servers' health problems by id. ``has_users`` says whether clients should
     have to log on.
     """
     membership, status = core.membership, core.status()
@@ -131,7 +132,7 @@ def _role(member: MemberEntry, core: RaftCore) -> str:
 def _follower(
     progress: ProgressStatus | None, last_index: int, silent_ms: int, now_ms: int
 ) -> list[Any]:
-    """Health, match index, lag in entries, milliseconds since it was heard."""
+    """A follower's values in SHOW SERVERS: health, match index, lag, and silence in ms."""
     if progress is None:
         return ["unknown", None, None, None]
     silence = max(0, now_ms - progress.heard_ms)
@@ -176,7 +177,7 @@ def refusal_text(
     core: RaftCore,
     met: Mapping[int, PeerRecord],
 ) -> tuple[str, str]:
-    """(status code, message) of a statement that was certainly not done.
+    """The status code and message for a refused statement about servers.
 
     Without a reason the server to be added did not come in time.
     """

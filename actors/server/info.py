@@ -21,7 +21,7 @@ __all__ = ["raft_info", "restarting", "storage_info"]
 
 
 def raft_info(request: Request, core: RaftCore, replica: Replica) -> Reply:
-    """Row (is_leader, term_id) as a PackStream list in ``body``.
+    """The reply to SHOW RAFT INFO: the row (is_leader, term_id) as a PackStream list.
 
     A server is the leader when it can serve as one: its own term's first entry is applied.
     """
@@ -30,7 +30,7 @@ def raft_info(request: Request, core: RaftCore, replica: Replica) -> Reply:
 
 
 def restarting(request: Request, server_id: int) -> Reply:
-    """Columns and rows, as those of ``requests.Administer``."""
+    """The reply to RESTART SERVER, in the form of the replies to ``requests.Administer``."""
     text = f"server {server_id} is restarting; SHOW SERVERS shows when it is back"
     return Reply(request.id, Status.DONE, body=_PACKER.pack([["result"], [[text]]]))
 
@@ -38,7 +38,7 @@ def restarting(request: Request, server_id: int) -> Reply:
 def storage_info(
     request: Request, replica: Replica, directory: DataDirectory, server_id: int, health: str
 ) -> Reply:
-    """Rows (server id, item, value) as a PackStream list of lists in ``body``.
+    """The reply to SHOW STORAGE INFO: rows of (server id, item, value) as PackStream.
 
     ``health`` has a row if it is not empty; a server without a state has no counts to show.
     """

@@ -47,7 +47,7 @@ class ServerMailbox:
         self._receivers: dict[int, Receiver] = {}
 
     def tick(self) -> None:
-        """The Raft core's deadline has come."""
+        """Post a ``Tick`` to the server loop, because the Raft core's deadline has come."""
         self._assembly.inbox.post(Tick(self._assembly.now_ms))
 
     # ----------------------------------------------------------------- servers
@@ -61,7 +61,7 @@ class ServerMailbox:
     # ----------------------------------------------------------------- gateways
 
     def submit(self, gateway: int, data: bytes, stream: int = 0, number: int = 0) -> None:
-        """Requests. Without a number, as older versions send them, they are taken as they come."""
+        """Dispatch a gateway's messages in order. Those of older versions have no ``number``."""
         with self._lock:
             if not number:
                 self._dispatch(gateway, data)
@@ -77,7 +77,7 @@ class ServerMailbox:
         return receiver.taken if receiver is not None else 0
 
     def sweep(self) -> None:
-        """Go on with what has waited too long for an earlier message."""
+        """Dispatch the messages that have waited too long for a missing earlier one."""
         now = self._clock()
         for gateway, receiver in list(self._receivers.items()):
             with self._lock:
@@ -85,7 +85,7 @@ class ServerMailbox:
                     self._dispatch(gateway, message)
 
     def forget(self, gateway: int) -> None:
-        """That gateway has ended."""
+        """Drop the ordering state of a gateway that has ended."""
         self._receivers.pop(gateway, None)
 
     def reply(self, gateway: int, replies: Sequence[Reply]) -> None:

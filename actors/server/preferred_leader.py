@@ -53,7 +53,7 @@ class PreferredLeader:
         unhealthy: Callable[[], Mapping[int, str]],
         now: float,
     ) -> int:
-        """To which server the leader ``core`` should transfer the leadership now; 0: to none."""
+        """The server to which the leader should transfer the leadership now; 0 for none."""
         if not self._order or now < self._look_at:
             return 0
         self._look_at = now + LOOK_SECONDS
@@ -73,7 +73,7 @@ class PreferredLeader:
         return 0
 
     def forget(self) -> None:
-        """This server does not lead."""
+        """Forget how long the followers have been healthy, because this server does not lead."""
         self._well_since.clear()
 
 

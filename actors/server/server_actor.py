@@ -5,7 +5,7 @@ Everything reaches the server as an actor call that only puts something into a q
     deliver    messages of other servers          own thread, so that they never wait for clients
     submit     requests of gateways               parsed and sorted (``dispatch.py``)
     tick       the timer's (``timer.py``), when the core's deadline has come
-    introduce  a new server or gateway, or a new life of one
+    introduce  a new server or gateway, or a new incarnation of one
     watch      returns when the server stops; ends in an error when its process dies
     refused    a member says that this server must not take part, and why
 
@@ -50,22 +50,22 @@ class ServerActor:
 
     @ray.method(concurrency_group="peer", num_returns=0)
     def deliver(self, data: bytes) -> None:
-        """Messages of another server."""
+        """Queue the messages of another server."""
         self._process.deliver(data)
 
     @ray.method(concurrency_group="client", num_returns=0)
     def submit(self, gateway: int, data: bytes, stream: int = 0, number: int = 0) -> None:
-        """Requests of a gateway."""
+        """Queue a message with requests of a gateway."""
         self._process.submit(gateway, data, stream, number)
 
     @ray.method(concurrency_group="control")
     def introduce(self, newcomers: list[Introduction]) -> None:
-        """Meet servers and gateways; older lives of them are forgotten."""
+        """Record the servers and gateways that are introduced, in place of older incarnations."""
         self._process.introduce(newcomers)
 
     @ray.method(concurrency_group="control", num_returns=0)
     def refused(self, by: int, kind: str, reason: str) -> None:
-        """Server ``by`` takes nothing from this one; see the kinds in ``transport.py``."""
+        """Handle the news that server ``by`` rejects this one. ``transport.py`` has the kinds."""
         self._process.refused(by, kind, reason)
 
     @ray.method(concurrency_group="control")
@@ -75,15 +75,15 @@ class ServerActor:
 
     @ray.method(concurrency_group="watch")
     def watch(self) -> dict[str, str] | None:
-        """Why it ended for good, or None: it was told to stop."""
+        """Block until the server stops; return why it must not restart, or None."""
         return self._process.watch()
 
     @ray.method(concurrency_group="watch")
     def restart_wanted(self) -> None:
-        """Returns when an operator wants this server to be restarted (``RESTART SERVER``)."""
+        """Block until an operator asks for this server's restart (``RESTART SERVER``)."""
         self._process.restart_wanted()
 
     @ray.method(concurrency_group="control")
     def status(self) -> dict[str, Any] | None:
-        """What the supervisor and the handle show; ``None`` if it has not started yet."""
+        """The server's status for the supervisor and the handle; ``None`` before its start."""
         return self._process.status()

@@ -1,4 +1,4 @@
-"""Whose turn it is to run the server loop: the thread that brings an event runs it, if it rests.
+"""Runs the server loop in whichever thread brings an event, if the loop is idle.
 
 To wake another thread takes longer than most events do, and a read that waits for a majority passes
 through the loop three times, twice on the leader and once on a follower. So the thread that has put
@@ -45,12 +45,12 @@ class ServerLoop:
         self._is_called = False
 
     def start(self) -> None:
-        """Begin with what waits already."""
+        """Start the loop's own thread, which first takes the events that are already queued."""
         threading.Thread(target=self._run, name="server", daemon=True).start()
         self._calls.put(None)
 
     def posted(self) -> None:
-        """There is an event. For any thread, the one inside included; does not wait."""
+        """Run the loop for a new event unless it is running. Any thread may call this."""
         for _ in range(TURNS_MAX):
             if self._is_empty() or not self._turn(wait=False):
                 return
@@ -59,7 +59,7 @@ class ServerLoop:
             self._calls.put(None)
 
     def _turn(self, *, wait: bool) -> bool:
-        """False if another thread is inside."""
+        """Run one turn of the loop. Returns False if another thread is running it."""
         if not self._inside.acquire(blocking=wait):
             return False
         try:

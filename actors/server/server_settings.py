@@ -1,4 +1,4 @@
-"""What a server is told when it is created; imports little, as the command that creates it does."""
+"""A server's settings, in a module with few imports, since the starting command loads it."""
 
 from __future__ import annotations
 
@@ -13,7 +13,7 @@ __all__ = ["ServerSettings"]
 @formats.appendable
 @dataclass(frozen=True, slots=True)
 class ServerSettings:
-    """What a server is told when it is created."""
+    """The settings with which a server is created."""
 
     server_id: int
     voters: tuple[int, ...]

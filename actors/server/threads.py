@@ -50,7 +50,7 @@ __all__ = ["LogThread", "MachineThread", "Readers", "start_thread"]
 
 log = structlog.get_logger()
 
-# After the last write, before it is noted by itself that it is committed.
+# The delay after the last append before the commit index is written by itself.
 NOTE_SECONDS = 0.1
 # A piece of an image for a server in quarantine: as large as Raft's own for snapshots.
 IMAGE_CHUNK_BYTES = 256 * 1024
@@ -58,7 +58,7 @@ IMAGE_CHUNK_BYTES = 256 * 1024
 # no longer than this: a snapshot takes four times as long, and writes beside it hardly longer.
 PAUSE = 3.0
 PAUSE_SECONDS_MAX = 0.5
-# How often to look whether graphs of neighbours are worth saving; after a failure.
+# How often to check whether HNSW indexes are worth saving, and the pause after a failure.
 NEIGHBOURS_SECONDS = 5.0
 NEIGHBOURS_RETRY_SECONDS = 600.0
 
@@ -126,7 +126,7 @@ class LogThread:
         self._worker.start()
 
     def stop(self) -> None:
-        """Several may ask at once, for example when a server is removed while it is stopped."""
+        """Stop the thread and close the log. Several threads may call this at once."""
         self._worker.stop()
         with self._closing:
             self._wal.close()
@@ -149,14 +149,14 @@ class LogThread:
         self._worker.submit(task)
 
     def committed(self, index: int) -> None:
-        """Only noted: the thread is not woken for it."""
+        """Record the commit index for the next write, without waking the thread."""
         self._committed = index
 
     def _note_committed(self) -> bool:
         return self._may_note() and self._wal.note_committed(self._committed)
 
     def _sync(self) -> float:
-        """After each batch of tasks; the seconds after which to come again if there are none."""
+        """Sync after a batch of tasks. Returns the seconds after which to be called again, or 0."""
         if not self._unsynced:
             if self._note_committed():
                 self._wal.append(None, ())  # the operating system syncs it some time
@@ -203,7 +203,7 @@ class LogThread:
         self._worker.submit(task)
 
     def send_image(self, peer: int, wanted: ImageWanted, on_missing: Callable[[int], None]) -> None:
-        """Send a server in quarantine a piece of a snapshot; ``on_missing`` if none will do."""
+        """Send a peer a chunk of a snapshot, or call ``on_missing`` if none is new enough."""
 
         def task() -> None:
             name = self._snapshots.lend(peer, wanted.index, wanted.term)
@@ -376,7 +376,7 @@ class MachineThread:
             self._saved(meta)
 
     def _paced(self, stream: Iterable[bytes]) -> Iterator[bytes]:
-        """The pieces, with time for others between them."""
+        """Yield the pieces of a snapshot, with pauses that leave time to other threads."""
         begun = self._clock()
         for piece in stream:
             yield piece
@@ -403,7 +403,7 @@ class MachineThread:
                 self._last.set()
 
     def save_neighbours(self) -> None:
-        """Save graphs of neighbours that have grown, in a thread of their own.
+        """Save the HNSW indexes that have grown, in a thread of their own.
 
         They spare the next start time, so a server lives on if they cannot be saved.
         """
@@ -429,7 +429,7 @@ class MachineThread:
         self._spawn("neighbours", save)
 
     def install(self, name: str, mark: SnapshotMark) -> None:
-        """A snapshot from the leader is on the disk: load it, and take its state."""
+        """Load a snapshot that has arrived from the leader, and take its state."""
         files = self._neighbours
 
         def task() -> None:

@@ -34,7 +34,7 @@ class Timer:
         threading.Thread(target=self._run, name="timer", daemon=True).start()
 
     def arm(self, deadline_ms: int) -> None:
-        """When the next tick is wanted."""
+        """Set the deadline of the next tick."""
         self._deadline = deadline_ms / 1000
         if self._deadline < self._sleeps_until:
             with self._changed:

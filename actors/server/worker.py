@@ -29,7 +29,7 @@ STOP_SECONDS_MAX = 10.0
 
 
 class Tasks(Protocol):
-    """What ``Worker`` is to those who use it; a simulator has one without a thread."""
+    """The interface of a ``Worker``. The simulator implements it without a thread."""
 
     def start(self) -> None: ...
 
@@ -86,7 +86,7 @@ class Worker:
         self._thread.start()
 
     def submit(self, task: Task) -> None:
-        """It runs as soon as possible, after those before it."""
+        """Queue a task, to run as soon as those before it have."""
         if leave_to_receiver(self):
             self.submit_later(task)
         else:
@@ -94,26 +94,26 @@ class Worker:
             self.wake()
 
     def submit_later(self, task: Task) -> None:
-        """It may wait for ``PUT_OFF_SECONDS``, but not once another one is submitted behind it."""
+        """Queue a task that may wait ``PUT_OFF_SECONDS``, or until an urgent one follows it."""
         self._tasks.append(task)
         self._put_off = True
         if not self._looks:
             self.wake()
 
     def stop(self) -> None:
-        """Finish what is queued, then end."""
+        """Run the queued tasks, and then end the thread."""
         self._tasks.append(None)
         self.wake()
         self._thread.join(timeout=STOP_SECONDS_MAX)
 
     def wake(self) -> None:
-        """Let its own thread look at once."""
+        """Wake the worker's own thread."""
         if not self._is_called:
             self._is_called = True
             self._calls.put(None)
 
     def run_here(self) -> None:
-        """Run one batch in the calling thread. One that is at it already sees to the rest."""
+        """Run one batch of tasks in the calling thread, unless another thread is running them."""
         if not self._running.acquire(blocking=False):
             return
         try:

@@ -37,7 +37,7 @@ __all__ = ["BatchedRun"]
 
 
 class BatchedRun:
-    """One run of such a statement. It begins when it is made."""
+    """One execution of a CALL IN TRANSACTIONS statement. Creating the object starts it."""
 
     def __init__(self, machine: StateMachine, context: RequestContext, view: View) -> None:
         assert context.prepared is not None and context.transaction is not None
@@ -54,7 +54,7 @@ class BatchedRun:
 
     @property
     def _batch_name(self) -> str:
-        """What the batch at hand is called in its status."""
+        """The transaction id of the current batch, as REPORT STATUS shows it."""
         whole = transaction_name(self._context.gateway, self._context.request.id)
         return f"{whole}.{self._statement.steps + 1}"
 
@@ -88,7 +88,10 @@ class BatchedRun:
         executor.reply(context, reply)
 
     def _answered(self, batch: RequestContext, reply: Reply) -> None:
-        """In the state machine's thread: the batch is committed, or nothing of it was done."""
+        """Continue after a batch was committed or has failed.
+
+        Runs in the state machine's thread.
+        """
         statement = self._statement
         if reply.status is Status.DONE:
             assert batch.result is not None, "what was committed has been executed here"

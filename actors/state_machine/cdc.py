@@ -1,4 +1,4 @@
-"""The change log on the leader: what was there before a write, and what a followed database sends.
+"""Change data capture on the leader: it records before-images, and applies a followed database.
 
 While changes are captured, each transaction runs by itself, and not together with others like it.
 So each one has a write set, a user and a time of its own. What it touches is read from the graph
@@ -53,11 +53,11 @@ class ChangeStream:
 
     @property
     def captures(self) -> bool:
-        """Whether each write is to be executed by itself, and ``capture`` called."""
+        """Whether change data capture is on, so that each write must run by itself."""
         return self._database.head.changes.mode != OFF
 
     def capture(self, before: Root, write_set: WriteSet, transaction: OpenTransaction) -> None:
-        """Note in a transaction's write set what ``before`` has of all that it touches."""
+        """Add the before-images and the transaction's metadata to a write set."""
         request, runtime = transaction.request, self._executor.runtime
         assert isinstance(request, Begin), "no other request begins a transaction that writes"
         now = date_time_of(runtime.now())
@@ -78,12 +78,12 @@ class ChangeStream:
         write_set.capture = captured(before, write_set, metadata.values(format_4=format_4))
 
     def enter(self, write_set: WriteSet, encoded: bytes) -> None:
-        """The head has taken a write set."""
+        """Append a write set that was applied to the head to the head's change log."""
         head = self._database.head
         head.changes = head.changes.applied(write_set, encoded)
 
     def check_writable(self) -> None:
-        """Raises ``GraphError``: clients cannot write while another database is followed."""
+        """Raise ``GraphError`` if this database follows another one, and so takes no writes."""
         source = self._database.head.changes.following
         if source:
             raise GraphError(
@@ -96,7 +96,7 @@ class ChangeStream:
     # ----------------------------------------------------------------- requests
 
     def take(self, context: RequestContext) -> WriteSets:
-        """Do on the head what a ``ChangeLog`` request asks for.
+        """Execute a ``ChangeLog`` request on the head, and return the write sets that it applied.
 
         Raises ``GraphError``; the caller then undoes what the head has taken.
         """
@@ -129,7 +129,7 @@ class ChangeStream:
             )
 
     def _follow(self, since: str, records: list[Any]) -> WriteSets:
-        """Apply transactions of the followed database that come next."""
+        """Apply the followed database's transactions that come right after ``since``."""
         head, ids, found = self._database.head, self._database.ids, []
         if not head.changes.following or identifier(head, head.changes.next - 1) != since:
             raise GraphError(
@@ -149,7 +149,7 @@ class ChangeStream:
 
 
 def _client_metadata(request: Begin) -> dict[str, Any]:
-    """What the client says of its transaction. A write does not fail because of it."""
+    """Decode the client's transaction metadata. Malformed metadata is ignored."""
     try:
         return decode_parameters(request.metadata, HANDLE_DIALECT) if request.metadata else {}
     except BoltError:

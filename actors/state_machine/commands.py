@@ -25,7 +25,10 @@ WAITING_MAX = 256
 
 
 class Commands:
-    """The queue of commands. It belongs to the state machine's thread."""
+    """The queue of requests that change users or functions, or restore a backup.
+
+    It belongs to the state machine's thread.
+    """
 
     def __init__(
         self, replica: Replica, executor: Executor, writer: Writer, restorer: Restorer

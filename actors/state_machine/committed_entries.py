@@ -26,7 +26,7 @@ ENTRIES_MAX = 100_000
 
 @dataclass(frozen=True, slots=True)
 class EntriesFound:
-    """``entries`` follow the index that was asked for. None: that part of the log is gone."""
+    """The answer to ``EntriesAsked``. ``entries`` is None if that part of the log was compacted."""
 
     entries: tuple[Entry, ...] | None
     committed: int  # the newest index that is known to be committed
@@ -48,7 +48,7 @@ class EntriesAsked:
 
 
 def find_entries(log: RaftLog, asked: EntriesAsked) -> EntriesFound:
-    """The answer, which is to be given to ``asked.answer``."""
+    """Look up the committed entries that an ``EntriesAsked`` event asks for."""
     committed = log.commit_index
     begin = committed
     while begin > log.base_index and log.entry(begin).kind == EntryKind.FRAGMENT:
@@ -65,7 +65,10 @@ def find_entries(log: RaftLog, asked: EntriesAsked) -> EntriesFound:
 
 @dataclass(frozen=True, slots=True)
 class Command:
-    """``payload``: for ``log_commands.decode``. ``time_ms``: since 1970; 0 if it is not known."""
+    """A committed command, reassembled from its entries.
+
+    ``log_commands.decode`` reads ``payload``. ``time_ms`` counts from 1970, and is 0 if unknown.
+    """
 
     index: int
     term: int

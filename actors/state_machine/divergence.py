@@ -1,4 +1,4 @@
-"""Digests compared: whether all servers hold the same graph at the same log index.
+"""Detects divergence: servers compare digests of their graphs at the same log index.
 
 Raft makes the logs equal; that equal logs make equal graphs is our own promise, and memory, disks
 and code can break it. So from time to time all servers compare, through the log:
@@ -41,7 +41,7 @@ log = structlog.get_logger()
 
 # Digests that are remembered; a verdict comes long before that many more are asked for.
 KEPT_MAX = 8
-# Between two words of a follower about the same digest, and two proposals of the same verdict.
+# The interval at which a follower repeats its digest, and the leader its verdict.
 REPEAT_SECONDS = 2.0
 # A digest without a verdict holds up the next one for so long.
 PATIENCE_SECONDS = 60.0
@@ -49,7 +49,7 @@ PATIENCE_SECONDS = 60.0
 
 @dataclass(frozen=True, slots=True)
 class Divergence:
-    """This server's graph is not what it should be."""
+    """A finding that this server's graph differs from the majority's."""
 
     index: int  # log index as of which it differs
     since: int  # log index of the verdict: who has applied it and serves is not concerned
@@ -57,7 +57,7 @@ class Divergence:
 
 
 class DigestWatch:
-    """One server's part in comparing. Belongs to the state machine's thread.
+    """One server's part in comparing digests. It belongs to the state machine's thread.
 
     Args:
         server_id: this server.
@@ -115,7 +115,10 @@ class DigestWatch:
         self._run(self._take)
 
     def _take(self) -> None:
-        """In a reader thread: the newest root that waits; one that was overtaken is left out."""
+        """Compute the digest of the newest waiting root, in a reader thread.
+
+        Older ones are skipped.
+        """
         while True:
             with self._lock:
                 if self._root is None:
@@ -132,7 +135,7 @@ class DigestWatch:
                     del self._found[min(self._found)]
 
     def agreed(self, verdict: DigestAgreed, at: int) -> None:
-        """The verdict is entry ``at`` of the log."""
+        """Record the digest that a majority agreed on, which is in the log at index ``at``."""
         self._closed = max(self._closed, verdict.index)
         self._undecided = 0
         self._reports = {i: r for i, r in self._reports.items() if i > self._closed}
@@ -141,14 +144,14 @@ class DigestWatch:
             del self._agreed[min(self._agreed)]
 
     def reset(self) -> None:
-        """The state was replaced by a snapshot's: what was found before says nothing about it."""
+        """Forget all digests, because a snapshot has replaced the state that they describe."""
         with self._lock:
             self._found.clear()
             self._root = None
         self._agreed.clear()
 
     def divergence(self) -> Divergence | None:
-        """Whether an own digest contradicts a verdict."""
+        """The divergence, if a digest of this server differs from the agreed one."""
         for index, (digest, at) in list(self._agreed.items()):
             own = self._own(index)
             if own is None:
@@ -170,7 +173,7 @@ class DigestWatch:
     # ----------------------------------------------------------------- following
 
     def report(self) -> DigestFound | None:
-        """What the leader should be told now, if anything."""
+        """This server's digest, if it is due to be sent to the leader; else None."""
         index = self._asked_at
         own = self._own(index)
         now = self._clock()
@@ -182,7 +185,7 @@ class DigestWatch:
     # ----------------------------------------------------------------- leading
 
     def reported(self, peer: int, found: DigestFound) -> None:
-        """A follower's digest."""
+        """Record the digest that a follower has reported."""
         if found.index <= self._closed:
             return
         self._reports.setdefault(found.index, {})[peer] = found.digest
@@ -200,7 +203,7 @@ class DigestWatch:
         )
 
     def verdict(self, voters: Collection[int]) -> DigestAgreed | None:
-        """What the leader should propose now, if anything."""
+        """The digest on which a majority agrees, if the leader should propose it now; else None."""
         index = self._asked_at
         own = self._own(index)
         if own is None or index <= self._closed:

@@ -14,7 +14,7 @@ __all__ = ["FIRST_TOKEN", "NOBODYS_TOKEN", "Proposal", "ReadRequest"]
 
 # Tokens from here on are the administrator's; those below the state machine's.
 FIRST_TOKEN = 1 << 62
-# Of what a server does of its own accord: those of the administrator are above it.
+# The token of what a server does of its own accord. The administrator's tokens are above it.
 NOBODYS_TOKEN = FIRST_TOKEN
 
 

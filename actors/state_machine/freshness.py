@@ -1,4 +1,4 @@
-"""How old the graph may be that a server shows on its own.
+"""Tracks how stale a follower's graph may be, so that it can serve reads.
 
 A server that does not lead cannot tell by itself whether it is behind: cut off from the leader, or
 back after a while, its graph looks like any other. So it asks the leader for its read index
@@ -23,7 +23,7 @@ from rayft.actors.rpc.peer_messages import FreshnessAsked, FreshnessTold
 
 __all__ = ["Freshness"]
 
-# Between two questions: the first may have been lost.
+# The interval after which a question to the leader is repeated, in case it was lost.
 ASK_SECONDS = 0.2
 # Questions without an answer, and answers whose index is not applied yet, that are remembered.
 QUESTIONS_MAX = 16
@@ -42,7 +42,7 @@ class _Answer(NamedTuple):
 
 
 class Freshness:
-    """What the leader has told of this graph's age. Belongs to the state machine's thread.
+    """The known age of this server's graph. It belongs to the state machine's thread.
 
     Args:
         ask: sends the leader a question; False if there is none.
@@ -52,7 +52,7 @@ class Freshness:
         self._ask = ask
         self._clock = clock
         # Number of the next question. The first is drawn (``assembly.py``), so that what answers an
-        # earlier life of this server answers nothing now.
+        # earlier incarnation of this server answers nothing now.
         self.next_number = 1
         self._asked: dict[int, _Question] = {}  # without an answer, by what travels of the number
         self._answered: deque[_Answer] = deque()  # in the order of the questions
@@ -61,9 +61,9 @@ class Freshness:
         self.confirmed = 0  # number of the newest question whose confirmed answer is applied
 
     def ask(self, wanted: float, number: int = 0) -> bool:
-        """See to it that ``since`` reaches ``wanted``, and ``confirmed`` reaches ``number``.
+        """Ask the leader, if ``since`` is below ``wanted`` or ``confirmed`` below ``number``.
 
-        False if there is nobody to ask.
+        Returns False if there is no leader to ask.
         """
         now = self._clock()
         if now < self._quiet_until:
@@ -83,11 +83,11 @@ class Freshness:
         return True
 
     def ask_anew(self) -> None:
-        """There is another leader: what the last one was asked may never be answered."""
+        """Allow a new question at once, because the old leader may never answer."""
         self._quiet_until = -inf
 
     def on_answer(self, note: FreshnessTold, applied_index: int) -> None:
-        """The leader's answer."""
+        """Record the leader's read index, which counts once the log is applied up to it."""
         question = self._asked.pop(note.question, None)
         if question is None:
             return
@@ -98,7 +98,7 @@ class Freshness:
         self.applied(applied_index)
 
     def applied(self, index: int) -> None:
-        """The log is applied up to ``index``."""
+        """Advance ``since`` and ``confirmed``, now that the log is applied up to ``index``."""
         while self._answered and self._answered[0].log_index <= index:
             question, _, confirmed = self._answered.popleft()
             self.since = max(self.since, question.asked)
@@ -106,6 +106,6 @@ class Freshness:
                 self.confirmed = max(self.confirmed, question.number)
 
     def leads(self) -> None:
-        """This server leads, or did until now: there is nothing newer."""
+        """Mark the graph as current, because this server leads or did until now."""
         self.since = self._clock()
         self._answered.clear()

@@ -13,7 +13,10 @@ __all__ = ["Host"]
 
 
 class Host(Protocol):
-    """Any thread may call ``post``, ``submit`` and ``leased_index``. None of the methods waits."""
+    """The server's services to its state machine. None of the methods blocks.
+
+    Any thread may call ``post``, ``submit`` and ``leased_index``.
+    """
 
     server_id: int
     # The leader takes no new writes while one waits longer than this for its majority.
@@ -39,7 +42,7 @@ class Host(Protocol):
         """The newest format that all members read, and whether all have the same one."""
 
     def free_bytes(self) -> int:
-        """The room on the disk."""
+        """The number of free bytes on the disk of the data directory."""
 
     def new_id(self) -> str:
         """Draw 32 hexadecimal digits, to name a new cluster or a restore."""

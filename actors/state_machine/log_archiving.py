@@ -31,9 +31,9 @@ from rayft.graph.errors import GraphError
 
 __all__ = ["LogArchiving"]
 
-# Of the log in one answer.
+# The greatest number of bytes of the log in one answer.
 PIECE_BYTES = 2 * 2**20
-# Between two notes in the log. Each one is written and synced by all servers.
+# The interval between two ``LogArchived`` entries. All servers write and sync each one.
 NOTE_SECONDS = 20.0
 # An archive that is behind by more is reported, but not for ever: it may have been given up.
 LATE_SECONDS, GIVEN_UP_SECONDS = 300.0, 24 * 3600.0
@@ -100,7 +100,7 @@ class LogArchiving:
 
     @property
     def health(self) -> str:
-        """What the leader says of an archive that is behind; empty if nothing is the matter."""
+        """A warning for the server's health if the log archive lags behind; otherwise empty."""
         archived = self._replica.archived
         behind = self._runtime.time_of_day() - archived.time_ms / 1000
         if not self._replica.leading_term or not LATE_SECONDS < behind < GIVEN_UP_SECONDS:
@@ -116,7 +116,7 @@ class LogArchiving:
 
 
 def _without_users(found: EntriesFound) -> Iterator[Entry]:
-    """The same places in the log, but no hashes of passwords: an archive is for the graph."""
+    """Yield the entries with changes of users blanked out, to keep password hashes out."""
     amid = found.amid
     for entry in found.entries or ():
         # The end of a long command may begin with any bytes.

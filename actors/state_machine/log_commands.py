@@ -124,7 +124,10 @@ _PAIR = struct.Struct("<QQ")
 
 
 class TransactionId(NamedTuple):
-    """Who asked: gateway (one life of it), the request's id there, and what it has answered."""
+    """Identifies a request in the log: its gateway's incarnation and its id there.
+
+    The gateway has answered all its requests with ids below ``acknowledged``.
+    """
 
     gateway: int
     id: int
@@ -133,7 +136,7 @@ class TransactionId(NamedTuple):
 
 @dataclass(frozen=True, slots=True)
 class Named:
-    """What is settled about the transaction that its client calls ``name`` (1 to 255 bytes)."""
+    """The outcome of the transaction with the idempotency key ``name`` (1 to 255 bytes)."""
 
     name: bytes
     done: bool
@@ -148,7 +151,7 @@ class Transactions:
 
 @dataclass(frozen=True, slots=True)
 class ClusterNamed:
-    """The log of a new cluster begins in ``format`` (``formats.py``)."""
+    """The log command that gives a new cluster its id and its first format (``formats.py``)."""
 
     cluster_id: str
     format: int = formats.OLDEST
@@ -167,7 +170,7 @@ class DigestAgreed:
 
 @dataclass(frozen=True, slots=True)
 class RestorePart:
-    """Bytes of a backup file. ``restore`` is the name of the restore: 32 hexadecimal digits."""
+    """The log command with a part of a backup file. ``restore`` is 32 hexadecimal digits."""
 
     restore: str
     offset: int
@@ -176,7 +179,7 @@ class RestorePart:
 
 @dataclass(frozen=True, slots=True)
 class RestoreEnded:
-    """What was gathered, ``size`` bytes, is the graph."""
+    """The log command that replaces the graph by the uploaded backup of ``size`` bytes."""
 
     restore: str
     size: int
@@ -185,14 +188,14 @@ class RestoreEnded:
 
 @dataclass(frozen=True, slots=True)
 class RestoreDropped:
-    """What was gathered is not to be used."""
+    """The log command that discards the uploaded parts of a backup."""
 
     restore: str
 
 
 @dataclass(frozen=True, slots=True)
 class FunctionChanged:
-    """A user's function is registered under a name of 1 to 255 bytes; empty: it is removed."""
+    """The log command that registers a user's function; an empty one removes it."""
 
     name: str
     registration: bytes
@@ -201,7 +204,7 @@ class FunctionChanged:
 
 @dataclass(frozen=True, slots=True)
 class UsersChanged:
-    """Users come, go, or are others from now on."""
+    """The log command that creates, alters or drops users."""
 
     change: UserChange
     transaction: TransactionId
@@ -209,7 +212,7 @@ class UsersChanged:
 
 @dataclass(frozen=True, slots=True)
 class LanguageChanged:
-    """Queries that name no version of Cypher have this one: 5 or 25."""
+    """The log command that sets the default version of Cypher, 5 or 25."""
 
     version: int
     transaction: TransactionId
@@ -217,14 +220,14 @@ class LanguageChanged:
 
 @dataclass(frozen=True, slots=True)
 class FormatRaised:
-    """All members read ``format``: what it brought may be written from here on."""
+    """The log command that raises the log's format, once all members can read the new one."""
 
     format: int
 
 
 @dataclass(frozen=True, slots=True)
 class LogArchived:
-    """An archive outside of the cluster has all entries up to ``index``."""
+    """The log command that records that an external archive has all entries up to ``index``."""
 
     index: int
     time_ms: int  # when that entry was proposed, since 1970
@@ -273,17 +276,17 @@ def encode_format(format: int) -> bytes:
 
 
 def encode_archived(archived: LogArchived) -> bytes:
-    """So far the log is archived."""
+    """Encode the command that records how far the log is archived."""
     return _HEAD.pack(VERSION, _KIND_ARCHIVED) + _PAIR.pack(archived.index, archived.time_ms)
 
 
 def encode_digest(index: int, digest: bytes) -> bytes:
-    """What a majority of the servers found as of ``index``."""
+    """Encode the command with the digest that a majority of the servers found at ``index``."""
     return _HEAD.pack(VERSION, _KIND_DIGEST_AGREED) + _DIGEST.pack(index, digest)
 
 
 def encode_restore(command: RestoreCommand) -> bytes:
-    """A step of a restore."""
+    """Encode the command for one step of a restore."""
     name = bytes.fromhex(command.restore)
     assert len(name) == _RESTORE_NAME_BYTES
     match command:
@@ -300,7 +303,7 @@ def encode_restore(command: RestoreCommand) -> bytes:
 
 
 def encode_function(changed: FunctionChanged) -> bytes:
-    """A user's function comes or goes."""
+    """Encode the command that registers or removes a user's function."""
     name, who = changed.name.encode(), changed.transaction
     identity = _ID.pack(who.gateway, who.id, who.acknowledged)
     head = _HEAD.pack(VERSION, _KIND_FUNCTION) + identity
@@ -308,22 +311,22 @@ def encode_function(changed: FunctionChanged) -> bytes:
 
 
 def encode_users(changed: UsersChanged) -> bytes:
-    """Users come, go, or change."""
+    """Encode the command that creates, alters or drops users."""
     who = changed.transaction
     identity = _ID.pack(who.gateway, who.id, who.acknowledged)
     return _HEAD.pack(VERSION, _KIND_USERS) + identity + changed.change.encode()
 
 
 def encode_language(changed: LanguageChanged) -> bytes:
-    """The database gets a default language."""
+    """Encode the command that sets the default version of Cypher."""
     identity = _ID.pack(*changed.transaction)
     return _HEAD.pack(VERSION, _KIND_LANGUAGE) + identity + bytes((changed.version,))
 
 
 def decode(payload: bytes, newest: int = formats.NEWEST) -> Command:
-    """Raises ``CorruptionError`` for anything but what the functions above made.
+    """Decode a command's payload, of a format up to ``newest``.
 
-    ``newest``: the format up to which entries are read.
+    Raises ``CorruptionError`` if the payload is damaged, or of a newer format.
     """
     try:
         version, kind = _HEAD.unpack_from(payload)
@@ -341,16 +344,16 @@ def decode(payload: bytes, newest: int = formats.NEWEST) -> Command:
 
 
 def decode_about_cluster(data: bytes, newest: int) -> Command | None:
-    """What a whole command says of the cluster itself, its name or its format; else None."""
+    """Decode a command that sets the cluster's id or format; None for any other command."""
     payload, _ = join([data])
     about_cluster = len(payload) >= _HEAD.size and payload[1] in (_KIND_CLUSTER, _KIND_FORMAT)
     return decode(payload, newest) if about_cluster else None
 
 
 def split(payload: bytes, time_ms: int = 0) -> tuple[tuple[EntryKind, bytes], ...]:
-    """The payload as entries: fragments, and a command that ends them.
+    """Split a payload into log entries: any number of fragments, and a final command.
 
-    ``time_ms``: when it is proposed, in milliseconds since 1970; 0 leaves it out.
+    ``time_ms`` is the time of the proposal in milliseconds since 1970; 0 leaves it out.
     """
     time = _TIME.pack(VERSION, _KIND_TIMED, time_ms) if time_ms else b""
     if len(time) + len(payload) <= FRAGMENT_BYTES:
@@ -363,7 +366,7 @@ def split(payload: bytes, time_ms: int = 0) -> tuple[tuple[EntryKind, bytes], ..
 
 
 def join(pieces: Sequence[bytes]) -> tuple[bytes, int]:
-    """The opposite of ``split``: the payload, and its time (0: it has none)."""
+    """Join the entries that ``split`` made, and return the payload and its time, or 0."""
     first = pieces[0]
     if not first.startswith(_TIMED) or len(first) < _TIME.size:
         return (first if len(pieces) == 1 else b"".join(pieces)), 0

@@ -31,7 +31,7 @@ RETRY_SECONDS = 2.0
 
 
 class LogOnlyReplica(Replica):
-    """Follows the log and holds no state."""
+    """A replica that tracks the log's progress and holds no graph."""
 
     def apply(self, entry: Entry) -> Speculation | None:
         assert entry.index == self.applied_index + 1
@@ -45,7 +45,7 @@ class LogOnlyReplica(Replica):
 
 
 class LogOnlyMachine(StateMachine):
-    """Its dispatcher refuses clients. A subclass says what it does with entries and notes."""
+    """The base of state machines without a graph, which refuse all clients' requests."""
 
     has_graph = False
 
@@ -54,7 +54,7 @@ class LogOnlyMachine(StateMachine):
 
     @property
     def _leader(self) -> int:
-        """The server that leads, if it is another one."""
+        """The id of the leader; 0 if there is none, or if this server leads."""
         leader = self.replica.soft_state.leader
         return 0 if leader == self.host.server_id else leader
 
@@ -73,14 +73,14 @@ class SnapshotFetch:
         self._at_least = at_least
         self._store = SnapshotStore(disk, directory)
         for name in self._store.names():
-            self._store.remove(name)  # of an earlier life, or one that was not wanted any more
+            self._store.remove(name)  # left by an earlier incarnation, or an abandoned fetch
         self._mark = (0, 0)  # index, term
         self.offset = 0  # bytes that are here
         self.name = ""
         self._asked_at = float("-inf")
 
     def sweep(self, leader: int, now: float) -> None:
-        """From time to time: ask, or ask again. ``leader`` is another server, or 0."""
+        """Request the next chunk if that is due. ``leader`` is another server, or 0."""
         if leader and not self.name and now - self._asked_at >= RETRY_SECONDS:
             self._ask(leader, now)
 
@@ -90,7 +90,7 @@ class SnapshotFetch:
         self._post(SendNote(leader, wanted))
 
     def take(self, chunk: ImageChunk, leader: int, now: float) -> None:
-        """A piece from the leader; one that does not fit is left out."""
+        """Store a chunk of the leader's snapshot. A chunk that is out of sequence is ignored."""
         if self.name or chunk.index < self._at_least or not chunk.data:
             return
         if chunk.offset == 0 and (chunk.index, chunk.term) != self._mark:
@@ -111,5 +111,5 @@ class SnapshotFetch:
         log.info("fetched a snapshot", name=self.name, bytes=self.offset)
 
     def give_up(self) -> None:
-        """It is not wanted any more."""
+        """Abandon the fetch, and discard the partial file."""
         self._store.abandon()

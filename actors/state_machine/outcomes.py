@@ -1,4 +1,4 @@
-"""What became of transactions: the replicated memory that makes outcomes knowable.
+"""The replicated tables of transaction outcomes, by request id and by idempotency key.
 
 *By our own ids.* Every committed transaction leaves its id here, on every server and in every
 snapshot, until the gateway that sent it says (with a later request) that its client has been
@@ -36,7 +36,7 @@ __all__ = [
     "OutcomeTable",
 ]
 
-# Lives of gateways remembered; the one heard of least recently is forgotten first.
+# The number of gateway incarnations that are remembered; the least recent is forgotten first.
 GATEWAYS_MAX = 1024
 # Unacknowledged ids kept for one gateway: ten seconds of writing at 6,000 a second.
 IDS_PER_GATEWAY_MAX = 65_536
@@ -71,7 +71,7 @@ class _Gateway:
 
 
 class NameTable:
-    """``record`` in log order on every server; the leader asks."""
+    """The outcomes of transactions by idempotency key. All servers record them in log order."""
 
     def __init__(self) -> None:
         self._names: dict[bytes, tuple[int, bool]] = {}  # (log index, done), in log order
@@ -79,7 +79,7 @@ class NameTable:
         self.forgotten_to = 0  # log index; what was settled up to there may be forgotten
 
     def record(self, named: Named, index: int) -> None:
-        """What is settled first stays."""
+        """Record the outcome of a key, unless the key has one already."""
         if named.name in self._names:
             return
         self._names[named.name] = (index, named.done)
@@ -90,7 +90,7 @@ class NameTable:
             self._bytes -= len(oldest)
 
     def find(self, name: bytes) -> tuple[int, bool] | None:
-        """(log index, done) of a name that is settled: not done then means never."""
+        """The log index at which a key was settled and whether it committed, if known."""
         return self._names.get(name)
 
     def may_be_forgotten(self, since: int) -> bool:
@@ -117,9 +117,9 @@ class NameTable:
 
 
 class OutcomeTable:
-    """``record`` in log order on every server; ``find`` on the leader.
+    """The committed transactions by gateway and request id. All servers record them in log order.
 
-    ``names`` is what is known by names; it travels with the rest.
+    ``names`` holds the outcomes by idempotency key, and is saved in snapshots with this table.
     """
 
     def __init__(self) -> None:
@@ -129,7 +129,7 @@ class OutcomeTable:
         self._forgot_gateways = False
 
     def record(self, transactions: Iterable[TransactionId], index: int) -> None:
-        """Those of one log entry."""
+        """Record the transactions that the log entry at ``index`` has committed."""
         heard: dict[int, _Gateway] = {}
         for key, identity, acknowledged in transactions:
             gateway = heard.get(key)
@@ -159,7 +159,7 @@ class OutcomeTable:
         return gateway
 
     def _forget_answered(self, gateway: _Gateway) -> None:
-        """And the oldest of the others, if they are too many."""
+        """Forget the ids that a gateway has acknowledged, and the oldest beyond the limit."""
         committed = gateway.committed
         while True:
             answered = list(takewhile(gateway.floor.__gt__, committed))
@@ -171,7 +171,7 @@ class OutcomeTable:
             gateway.floor = next(iter(committed)) + 1
 
     def find(self, gateway_id: int, transaction_id: int) -> int | bool | None:
-        """Log index if committed; ``None`` if not; ``False`` if it is too long ago to tell."""
+        """The log index of a committed transaction; None if not committed, False if forgotten."""
         gateway = self._gateways.get(gateway_id)
         if gateway is None:
             return False if self._forgot_gateways else None

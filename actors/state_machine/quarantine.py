@@ -1,4 +1,4 @@
-"""A server whose graph is wrong: it stays apart until it has the state of another server.
+"""Quarantine: a server whose graph has diverged serves nobody until it has another one's state.
 
 What is wrong is the *state*, not the log: entries are checksummed on the disk, and that logs agree
 is Raft's own work. So such a server keeps its log, its term and its vote, goes on acknowledging
@@ -61,13 +61,13 @@ class Case:
     closed: bool = False
 
     def membership(self) -> Membership | None:
-        """As of the base. Raises ``ValueError`` if it is damaged."""
+        """The membership at the case's base index. Raises ``ValueError`` if it is damaged."""
         encoded = self.base_membership
         return Membership.decode(bytes.fromhex(encoded)) if encoded else None
 
 
 def open_case(disk: Disk, divergence: Divergence, time: str) -> None:
-    """Write down that this server's state is wrong. ``time``: of day, as in file names."""
+    """Record on disk that this server's state is wrong. ``time`` is formatted as in file names."""
     cases = _read(disk)
     if cases and not cases[-1].closed:
         return
@@ -76,7 +76,7 @@ def open_case(disk: Disk, divergence: Divergence, time: str) -> None:
 
 
 def resume(disk: Disk, snapshots: SnapshotStore) -> Case | None:
-    """Called at every start: the open case, with its files set aside; None for an ordinary start.
+    """At start-up, return the open case and set its files aside; None if there is no such case.
 
     Raises:
         DirectoryRefused: this has happened too often, or the files cannot be used.
@@ -106,7 +106,7 @@ def resume(disk: Disk, snapshots: SnapshotStore) -> Case | None:
 
 
 def is_open_case(disk: Disk) -> bool:
-    """Whether the server of this directory is to stay apart when it is started."""
+    """Whether the server of this data directory must start in quarantine."""
     cases = _read(disk)
     return bool(cases) and not cases[-1].closed
 
@@ -151,13 +151,13 @@ def _too_often(cases: Sequence[Case]) -> str:
 
 
 class QuarantinedMachine(LogOnlyMachine):
-    """The state machine of a server that stays apart: refuses everybody, and fetches an image.
+    """The state machine of a server in quarantine: it refuses all requests and fetches a snapshot.
 
     ``quarantine`` must be called before anything else. Raises ``Restart`` when it has a new state.
     """
 
     def quarantine(self, case: Case, disk: Disk) -> None:
-        """Begin. ``disk`` is the server's."""
+        """Start fetching the snapshot that a case needs onto the server's disk."""
         self._case = case
         # Further than the verdict if the log behind it is gone: the two must meet.
         self._at_least = max(case.since, case.base_index)
@@ -177,7 +177,7 @@ class QuarantinedMachine(LogOnlyMachine):
         self._maybe_close()
 
     def restored(self) -> None:
-        """Raft brought a snapshot: it is in the place of the ones that were set aside."""
+        """Close the case if the snapshot that Raft has installed is new enough."""
         if self.replica.applied_index >= self._at_least:
             self._close("")
 
@@ -190,7 +190,7 @@ class QuarantinedMachine(LogOnlyMachine):
         self._fetch.sweep(self._leader, now)
 
     def _maybe_close(self) -> None:
-        """The log must reach the image: what this server has promised is in the log behind it."""
+        """Close the case once the snapshot is fetched and the log has reached its index."""
         name = self._fetch.name
         if name and mark_of(name)[0] <= self.replica.applied_index:
             self._close(name)

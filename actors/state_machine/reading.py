@@ -1,4 +1,4 @@
-"""Requests on their way to a view: what each must wait for.
+"""Makes requests wait until this server has a view of the graph that is new enough for them.
 
 A request first learns which log index its view must include, and then waits until that is applied.
 
@@ -39,7 +39,7 @@ __all__ = ["Reading"]
 
 
 class Reading:
-    """Calls ``on_view`` of each request, or refuses it.
+    """The requests that wait for a view. Each gets its ``on_view`` called, or is refused.
 
     Any thread may call ``submit``, ``confirmed`` and ``refused``. The rest belongs to the state
     machine's thread.
@@ -73,7 +73,7 @@ class Reading:
             self._confirm(on_leader)
 
     def _is_local(self, context: RequestContext) -> bool:
-        """Whether this server's graph may answer it without a majority, if it is new enough."""
+        """Whether a request can be served from this server's graph without asking a majority."""
         request = context.request_as(StateRequest)
         if not request.read_only or request.linearizable:
             return type(request) is Backup
@@ -126,7 +126,7 @@ class Reading:
         return self._replica.applied_index >= index or self._replica.applied_term > term
 
     def _is_alone(self) -> bool:
-        """Whether there is no leader to say what of the old log's end is committed.
+        """Whether this server has restarted and has waited for a leader in vain.
 
         Then the graph has at least what this server's log was known to be committed to. Only reads
         that allow any staleness are content with that: all others wait for a leader's word.
@@ -175,7 +175,7 @@ class Reading:
             self._refuse_stale(self._too_old)
 
     def _not_before(self, context: RequestContext) -> float:
-        """The graph must show all that was acknowledged by this time."""
+        """The time up to which acknowledged writes must be visible to a request."""
         allowed = _staleness_ms_max(context)
         if allowed == ANY_STALENESS:
             return -inf
@@ -243,7 +243,7 @@ class Reading:
             self._executor.fail(context, error)
 
     def _refuse_stale(self, pairs: list[tuple[int, RequestContext]]) -> None:
-        """Refuse some of ``_too_old``. Their gateways ask another server."""
+        """Refuse waiting requests as stale, so that their gateways ask another server."""
         refused = dict.fromkeys(context for _, context in pairs)
         self._too_old = [pair for pair in self._too_old if pair[1] not in refused]
         self._refuse(list(refused), stale=True)
@@ -262,7 +262,7 @@ def _hand_out(view: View, contexts: list[RequestContext]) -> None:
 
 
 def _bookmark(context: RequestContext) -> int:
-    """A request that only the leader answers is shown all that is committed anyway."""
+    """The log index that a request's view must include; 0 if the leader serves it anyway."""
     request = context.request_as(StateRequest)
     return request.bookmark if request.read_only or type(request) is Backup else 0
 

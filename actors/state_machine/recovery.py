@@ -46,7 +46,7 @@ _PARTS = ("raft", "snapshots")
 
 @dataclass(frozen=True, slots=True)
 class Findings:
-    """What a directory holds."""
+    """What recovery finds in a data directory, for the operator to confirm."""
 
     server_id: int
     cluster_id: str  # "" if it never knew
@@ -63,7 +63,7 @@ class Findings:
 
 @dataclass(frozen=True, slots=True)
 class _Plan:
-    """What is to be done once the new files are complete."""
+    """The new cluster's id, and the folder to which the old files are moved."""
 
     cluster_id: str
     folder: str
@@ -107,7 +107,7 @@ class Recovery:
     # ----------------------------------------------------------------- looking
 
     def look(self) -> Findings:
-        """What is there; nothing is changed."""
+        """Inspect the data directory without changing it."""
         identity = self._identity
         if self._plan() is not None:
             return Findings(
@@ -161,7 +161,10 @@ class Recovery:
     # ----------------------------------------------------------------- doing
 
     def run(self, time: str) -> str:
-        """Make the cluster of one; the new cluster id. ``time``: of day, as in file names."""
+        """Turn the directory into a cluster of one, and return the new cluster id.
+
+        ``time`` is the time of day, as it appears in the name of the folder for the old files.
+        """
         plan = self._plan()
         if plan is None:
             plan = _Plan(secrets.token_hex(16), f"before-recovery-{time}")
@@ -248,7 +251,7 @@ def _newest_membership(restored: Restored) -> Membership | None:
 
 
 def _alone(server_id: int, before: Membership | None) -> Membership:
-    """This server as the only member. Its place is noted anew when it leads."""
+    """A membership with this server as its only voter. Its address is recorded when it leads."""
     me = MemberEntry(server_id, MemberRole.VOTER)
     last_used_id = max(server_id, before.last_used_id if before else 0)
     return Membership((me,), last_used_id)
@@ -263,7 +266,7 @@ def _empty(disk: FileDisk, directory: str) -> None:
 
 
 class _MemoryFile:
-    """Takes what is written and forgets it."""
+    """A file that discards what is written to it."""
 
     def __init__(self, size: int) -> None:
         self._size = size
@@ -282,7 +285,7 @@ class _MemoryFile:
 
 
 class _ReadOnlyDisk(FileDisk):
-    """Reads the real files; whatever would change them does nothing."""
+    """A disk that reads the real files and ignores all changes."""
 
     def make_directory(self, path: str) -> None:
         pass

@@ -115,13 +115,13 @@ class Replica:
 
     @property
     def command_index(self) -> int:
-        """The same graph is there as of this index, and no command is incomplete there."""
+        """The newest applied index that is not in the middle of a fragmented command."""
         return self.applied_index - len(self._fragments)
 
     # ----------------------------------------------------------------- the log
 
     def apply(self, entry: Entry) -> Speculation | None:
-        """Apply one committed entry; the speculation that it completes, if it was ours."""
+        """Apply one committed entry, and return the speculation that it completes, if any."""
         assert entry.index == self.applied_index + 1
         self.applied_index = entry.index
         self.applied_term = entry.term
@@ -169,7 +169,10 @@ class Replica:
             self.outcomes.names.record(named, index)
 
     def _take_note(self, command: Command, index: int, *, ours: bool = False) -> None:
-        """What is no transaction; ``ours``: its graph is in the view already."""
+        """Apply a command that is not a transaction.
+
+        With ``ours``, its graph is in the view already.
+        """
         if isinstance(command, RestorePart):
             self.restore_parts.add(command)
         elif isinstance(command, RestoreEnded):
@@ -208,14 +211,17 @@ class Replica:
         self.name_graph(self.cluster_id, format)
 
     def name_graph(self, cluster_id: str, format: int) -> None:
-        """What an entry does to the graph that brings a format; a leader calls it beforehand."""
+        """Give the graph its UUID if ``format`` has element ids.
+
+        A leader calls this before proposing.
+        """
         if format >= formats.ELEMENT_IDS and cluster_id and not self.database.head.database:
             self.database.head.database = str(UUID(cluster_id))
             if not self.leading_term:
                 self.database.show_head()
 
     def _named(self, root: Root) -> Root:
-        """The graph of a backup, with the UUID and the change log that it has here."""
+        """Give a backup's graph the UUID and the change log that it is to have in this database."""
         root.changes = self.database.head.changes.restored(root.changes)
         root.database = self.database.head.database and (
             root.database or self.database.head.database
@@ -231,7 +237,7 @@ class Replica:
     # ----------------------------------------------------------------- leading
 
     def lead(self, term: int) -> None:
-        """From now on writes are executed here, in ``term``; everything before it is applied."""
+        """Start executing writes as the leader of ``term``. All earlier entries must be applied."""
         assert not self.pending
         self.leading_term = term
         self.database.lead()
@@ -241,7 +247,7 @@ class Replica:
         return term == self.leading_term != 0
 
     def follow(self) -> list[Speculation]:
-        """Stop executing writes; the speculations that are dropped (their outcome is unknown)."""
+        """Stop executing writes, and return the dropped speculations, whose outcome is unknown."""
         dropped, self.pending = list(self.pending), deque()
         self.leading_term = 0
         self.database.follow()
@@ -281,7 +287,7 @@ class Replica:
         ).fork()
 
     def exchange(self, root: Root) -> None:
-        """On the leader: execute writes on another graph from the next speculation on."""
+        """Replace the leader's head by another graph, on which later writes are executed."""
         database = self.database
         assert database.ids is not None
         database.head = self._named(root)
@@ -290,7 +296,7 @@ class Replica:
         database.ids.skip_to(root.next_node_id, root.next_relationship_id)
 
     def key_outcome(self, key: bytes) -> bool | None:
-        """What is committed or proposed about an idempotency key: committed, never, or nothing."""
+        """Whether an idempotency key is committed or ruled out, counting proposals."""
         if (found := self.outcomes.names.find(key)) is not None:
             return found[1]
         return next((s.keys[key] for s in self.pending if key in s.keys), None)
@@ -298,7 +304,7 @@ class Replica:
     # ----------------------------------------------------------------- snapshots
 
     def capture(self) -> tuple[SnapshotMeta, Root] | None:
-        """What a snapshot of this moment holds; ``None`` amid a large command, or a restore."""
+        """The contents of a snapshot of this moment; None amid a command or a restore."""
         if self._fragments or self.restore_parts.name:
             return None
         meta = SnapshotMeta(
@@ -318,7 +324,7 @@ class Replica:
         return meta, self.database.view()
 
     def load(self, meta: SnapshotMeta, stream: Iterable[bytes], saved: Saved | None = None) -> None:
-        """Take the state in a snapshot's file; ``saved`` finds saved graphs of neighbours.
+        """Load the state from a snapshot's file. ``saved`` finds the saved HNSW indexes.
 
         Raises ``DirectoryRefused`` or ``CorruptionError``, and nothing was changed, if it is
         damaged.
@@ -326,7 +332,7 @@ class Replica:
         self.restore(meta, read_snapshot(stream, saved))
 
     def restore(self, meta: SnapshotMeta, root: Root) -> None:
-        """Take a snapshot's state in place of one's own."""
+        """Replace this replica's state by that of a snapshot."""
         assert not self.leading_term
         self.database.head = root
         root.database = meta.database

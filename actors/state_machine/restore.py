@@ -90,7 +90,7 @@ class Restorer:
         self._upload: _Upload | None = None
 
     def sweep(self, now: float) -> None:
-        """Give up a restore that is not gone on with."""
+        """Cancel a restore whose client has been idle for too long."""
         upload = self._upload
         idle = upload is not None and not upload.loading
         if upload is not None and idle and now - upload.used_at > limits.RESTORE_IDLE_SECONDS_MAX:
@@ -104,7 +104,10 @@ class Restorer:
         self._upload = None
 
     def execute(self, context: RequestContext) -> None:
-        """Take one step, now that the earlier ones are committed. Raises ``GraphError``."""
+        """Execute one step of a restore, after the earlier ones are committed.
+
+        Raises ``GraphError``.
+        """
         if self._writer.disk_refusal:
             raise no_room(self._writer.disk_refusal)
         query = context.request_as(Restore).statement.query
@@ -141,7 +144,7 @@ class Restorer:
         self._executor.reply(context, context.reply(body=body))
 
     def _part(self, context: RequestContext, upload: _Upload, part: PartOfRestore) -> None:
-        """As many entries as it takes; the client hears of the last one."""
+        """Propose an uploaded part in entries, and answer when the last one commits."""
         end = part.offset + len(part.data)
         if part.offset != upload.received or end > upload.size:
             raise _refused(
@@ -175,7 +178,7 @@ class Restorer:
         self._executor.runtime.run_reads(load)
 
     def _exchange(self, context: RequestContext, upload: _Upload, found: Root | Exception) -> None:
-        """The backup is loaded, or cannot be: propose the end."""
+        """Propose the end of a restore once the backup is loaded, or report why it could not be."""
         if self._upload is not upload:
             term = self._replica.soft_state.term
             self._executor.reply(context, context.reply(Status.NOT_LEADER, term))

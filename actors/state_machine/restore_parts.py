@@ -1,4 +1,4 @@
-"""Parts of a backup that the log has brought so far (``restore.py``): a function of the log."""
+"""Collects the parts of a backup that arrive through the log during a restore (``restore.py``)."""
 
 from __future__ import annotations
 
@@ -9,7 +9,7 @@ __all__ = ["RestoreParts"]
 
 
 class RestoreParts:
-    """The parts of a backup so far.
+    """The parts of a backup file that have been applied so far.
 
     ``parts`` may be read by another thread once no more come.
     """
@@ -33,7 +33,7 @@ class RestoreParts:
         self.size += len(part.data)
 
     def clear(self) -> None:
-        """It was used, or will not be."""
+        """Discard the parts, because the restore has ended or was dropped."""
         self.name = ""
         self.size = 0
         self.parts = []

@@ -1,4 +1,4 @@
-"""Users on the servers' side: changing them, which the leader does, and telling about them.
+"""The servers' side of users: the leader changes them, and any server reports them.
 
 The leader decides on a change from the users as they are (``user_changes.py``). What they are
 afterwards goes through the log as an entry of its own (``log_commands.UsersChanged``).

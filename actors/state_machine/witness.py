@@ -33,7 +33,7 @@ _FETCHED = "fetched"  # folder for files that are on their way
 
 
 class WitnessReplica(LogOnlyReplica):
-    """Takes from the log the membership, the cluster's id and the log's format."""
+    """A replica that tracks only the membership, the cluster's id and the log's format."""
 
     _amid_command = False
 
@@ -50,8 +50,7 @@ class WitnessReplica(LogOnlyReplica):
         return None
 
     def load(self, meta: SnapshotMeta, stream: Iterable[bytes], saved: Any = None) -> None:
-        """Follow the log behind a snapshot. Its graph is not kept, but another server may need it:
-        reading it to the end checks it."""
+        """Take a snapshot's metadata, and read its graph only to verify it for other servers."""
         for _ in stream:
             pass
         self.applied_index, self.applied_term = meta.index, meta.term
@@ -64,10 +63,11 @@ class WitnessMachine(LogOnlyMachine):
     """The state machine of a witness. ``witness`` must be called before anything else."""
 
     def witness(self, disk: Disk, snapshots: SnapshotStore) -> None:
-        """Begin. ``snapshots``: where those that were fetched belong."""
+        """Set the disk, and the store to which fetched snapshots are moved."""
         self._disk = disk
         self._snapshots = snapshots
-        SnapshotFetch(disk, _FETCHED, self.host.post, 0)  # removes what an earlier life left there
+        # Removes an earlier incarnation's partial files.
+        SnapshotFetch(disk, _FETCHED, self.host.post, 0)
         self._fetch: SnapshotFetch | None = None
         self._fetched: Callable[[SnapshotMeta | None], None] = lambda meta: None
 
@@ -86,7 +86,7 @@ class WitnessMachine(LogOnlyMachine):
         self._maybe_adopt()
 
     def restored(self) -> None:
-        """Raft brought a snapshot, which is newer than what is on its way."""
+        """End a running fetch, because Raft has installed a newer snapshot."""
         self._note_cluster()
         self._end_fetch(None)
 
@@ -111,13 +111,14 @@ class WitnessMachine(LogOnlyMachine):
     def fetch(self, at_least: int, fetched: Callable[[SnapshotMeta | None], None]) -> None:
         """Copy a snapshot of the leader's that stands for the log up to ``at_least`` or further.
 
-        ``fetched`` is told when it is in its place; or None, if Raft has brought another one.
+        ``fetched`` is called with its metadata once it is installed, or with None if Raft has
+        installed another one.
         """
         self._fetch = SnapshotFetch(self._disk, _FETCHED, self.host.post, at_least)
         self._fetched = fetched
 
     def _maybe_adopt(self) -> None:
-        """The log must reach the file, or it would have to begin anew."""
+        """Install the fetched snapshot once this server's log has reached its index."""
         name = self._fetch.name if self._fetch is not None else ""
         if not name or mark_of(name)[0] > self.replica.applied_index:
             return

@@ -53,7 +53,8 @@ __all__ = ["NEVER", "Writer", "done", "transaction_id"]
 
 log = structlog.get_logger()
 
-# A transaction whose outcome was asked for before it came: no driver runs it again by itself.
+# The status code of a transaction that arrives after it was declared "not committed". Drivers do
+# not retry it.
 NEVER = "Neo.ClientError.Transaction.TransactionMarkedAsFailed"
 # The format (``formats.py``) that VECTOR and UUID values came with.
 _NEW_VALUES_SINCE = 2
@@ -100,7 +101,10 @@ class _Batch:
 
 
 class Writer:
-    """Belongs to the state machine's thread, but for ``submit``."""
+    """Queues, executes and proposes the leader's writes.
+
+    It belongs to the state machine's thread; only ``submit`` may be called by others.
+    """
 
     def __init__(self, replica: Replica, executor: Executor, host: Host) -> None:
         self._replica = replica
@@ -254,7 +258,10 @@ class Writer:
     def _final_write_set(
         self, transaction: OpenTransaction, batch: _Batch
     ) -> tuple[WriteSet, ConflictKeys]:
-        """What a transaction may commit now. Raises ``GraphError``."""
+        """The write set that a transaction may commit now, and its conflict keys.
+
+        Raises ``GraphError``.
+        """
         database, view = self._database, transaction.view
         recording, work = transaction.recording, transaction.work
         if work is None or view is None:  # another thread has closed it just now
@@ -318,7 +325,7 @@ class Writer:
         batch.succeed(done(context))
 
     def _enter(self, batch: _Batch, write_set: WriteSet, data: bytes, keys: ConflictKeys) -> None:
-        """Note a write set that the head has taken."""
+        """Add a write set that the head has to the batch, change log and conflict log."""
         self._changes.enter(write_set, data)
         self._database.conflicts.record(self._database.version + 1, keys)
         batch.write_sets.append((write_set, data))
@@ -332,7 +339,10 @@ class Writer:
     # ----------------------------------------------------------------- idempotency keys
 
     def _is_repeated(self, context: RequestContext, key: bytes, batch: _Batch) -> bool:
-        """Answer a transaction whose key is taken. Raises ``GraphError`` if it may never be."""
+        """Answer a transaction whose idempotency key is used already, and return whether it is.
+
+        Raises ``GraphError`` if the key was declared "not committed".
+        """
         committed = self._key_outcome(key, batch)
         if committed is None:
             return False
@@ -353,7 +363,7 @@ class Writer:
         return True
 
     def _settle(self, context: RequestContext, request: Settle, batch: _Batch) -> None:
-        """Answer what became of a key. If nothing has, make sure that nothing will."""
+        """Answer whether an idempotency key was committed. An unused key is ruled out for good."""
         key, table = request.idempotency_key, self._replica.outcomes.names
         if (found := table.find(key)) is not None:
             status = Status.DONE if found[1] else Status.ABSENT
@@ -427,7 +437,7 @@ def _contexts(speculations: Iterable[Speculation]) -> list[RequestContext]:
 
 
 def _encode(write_set: WriteSet, format: int) -> bytes:
-    """Raises ``GraphError`` if a log of that format cannot hold the write set."""
+    """Encode a write set. Raises ``GraphError`` if it is too large, or too new for ``format``."""
     if format < _NEW_VALUES_SINCE and write_set.holds((NumberVector, UUID)):
         formats.require(_NEW_VALUES_SINCE, format, "VECTOR and UUID values")
     if format < formats.SEARCHED_INDEXES and write_set.creates_searched:

@@ -1,4 +1,4 @@
-"""Commands about servers as the leader takes them, and the columns of SHOW SERVERS."""
+"""Parses and validates commands about servers, and lists the columns of SHOW SERVERS."""
 
 from __future__ import annotations
 
@@ -34,7 +34,7 @@ OPEN_NOTE = (
 
 
 def parse_server_action(text: str) -> ServerAction:
-    """What a command about servers asks for, ``checked``. Raises ``CypherSyntaxError``."""
+    """Parse and validate a command about servers. Raises ``CypherSyntaxError``."""
     command = parse(text)
     if not isinstance(command, Command) or not isinstance(command.action, ServerAction):
         raise CypherSyntaxError("This is not a command about servers.")

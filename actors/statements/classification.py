@@ -34,7 +34,7 @@ _MAY_SHOW: Final = re.compile(r"show(?:\s++\w++)?\s*+(?:transaction|database|/[/
 
 @dataclass(frozen=True, slots=True)
 class Invalid(Action):
-    """The text begins as a command, and is wrong."""
+    """The action of a text that begins like a command and has a syntax error."""
 
     error: CypherError
 

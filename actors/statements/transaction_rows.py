@@ -1,4 +1,4 @@
-"""What servers tell gateways about running transactions."""
+"""The rows in which servers report running transactions to gateways, and the ids in them."""
 
 from __future__ import annotations
 
@@ -24,7 +24,10 @@ ROW = (
 
 
 def transaction_name(gateway: int, identity: int) -> str:
-    """The id that clients see. Gateways draw their keys, so their low bits tell them apart."""
+    """The transaction id that clients see.
+
+    The low bits of a gateway's random key make it unique.
+    """
     return f"neo4j-transaction-{gateway & 0xFFFFFF:x}-{identity}"
 
 

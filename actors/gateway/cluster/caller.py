@@ -30,22 +30,23 @@ class Caller:
         self._delivery = router.delivery
 
     async def write(self, request: Request) -> Reply:
-        """Have the leader execute a request exactly once."""
+        """Have the leader execute a request exactly once, and return its reply."""
         self._delivery.check_open()
         answer = await self.router.run(self._delivery.write(self.client, request))
         return _checked(answer.reply)
 
     async def read(self, request: StateRequest) -> Any:
-        """The value with which the leader answers, or any server if the request allows that."""
+        """Return the value that the leader, or any server if allowed, answers with."""
         self._delivery.check_open()
         answer = await self.router.run(self._delivery.read(self.client, request))
         return value_of(_checked(answer.reply))
 
     async def ask(self, server: int, request: Request) -> Any:
-        """The value with which one server answers within a second."""
+        """Ask one particular server, and return the value that it answers with in a second."""
         seconds = limits.INFORMATION_SECONDS_MAX
         reply = await self.router.run(self._delivery.ask(self.client, request, server, 0, seconds))
-        if _checked(reply).status is not Status.DONE:  # it does not know the client's login yet
+        # The server does not know the client's login yet.
+        if _checked(reply).status is not Status.DONE:
             raise ServerLost
         return value_of(reply)
 

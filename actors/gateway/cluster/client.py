@@ -66,7 +66,7 @@ def addresses_of(clients: dict[int, Client]) -> dict[int, str]:
 
 
 def metadata_of(clients: dict[int, Client]) -> dict[int, bytes]:
-    """The metadata of those clients that have some, in the same form."""
+    """The packed transaction metadata of the clients that have some, by client number."""
     return {number: one.metadata for number, one in clients.copy().items() if one.metadata}
 
 

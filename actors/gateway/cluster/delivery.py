@@ -42,7 +42,7 @@ from rayft.actors.rpc.requests import (
 
 __all__ = ["Answer", "Delivery"]
 
-# After a refusal, before the same server is asked again.
+# The pause after a refusal, before the same server is asked again.
 RETRY_SECONDS = 0.02
 # A server that has refused a read gets no other for so long.
 AVOID_SECONDS = 1.0
@@ -61,7 +61,7 @@ class Answer(Struct, gc=False):
 
 
 class Delivery:
-    """Delivers the requests of one gateway. Each request is sent for a ``Client``.
+    """Delivers the requests of one gateway. Each request is sent on behalf of a ``Client``.
 
     ``replication_timeout_s`` limits the wait for a leader, and is the time that an answer may take
     beyond the request's own time limit.
@@ -306,7 +306,7 @@ class Delivery:
         return view.leader, view.term
 
     def _refused(self, server: int, term: int, reply: Reply) -> Steps[None]:
-        """Believe a server that says that it does not lead, unless there is other news."""
+        """Clear the known leader after it has refused a request, and wait briefly for a new one."""
         view = self.view
         if view.leader == server and view.term == term:
             view.leader = 0
@@ -428,7 +428,7 @@ class Delivery:
 
 
 def _is_answered(reply: Reply) -> bool:
-    """False if another leader is to be asked. Raises ``Overloaded`` if nothing was done."""
+    """Whether a reply is final; if not, another leader is asked. Raises ``Overloaded``."""
     if reply.status in ANSWERS:
         return True
     if reply.status is Status.OVERLOADED:

@@ -1,4 +1,4 @@
-"""What a client is told where no server has said anything: what happened, and what to do.
+"""The texts of the errors that a gateway reports itself, when no server has answered.
 
 Each text says whether the thing was done, was not done, or is unknown.
 """
@@ -108,12 +108,12 @@ NOT_ALONE = (
 
 
 def gateway_full(what: str) -> str:
-    """The refusal of a gateway that waits for the answers to too much."""
+    """The error text of a gateway that has too many requests outstanding."""
     return f"This gateway is already waiting for {what}. Nothing was done; try again."
 
 
 def no_leader_because(silent: Mapping[int, int | None]) -> str:
-    """``NO_LEADER``, and which servers are silent, for how many seconds if that is known."""
+    """The text ``NO_LEADER``, followed by the servers that do not answer and since when."""
     if not silent:
         return NO_LEADER
     since = [f"{i} (for {s} s)" if s is not None else str(i) for i, s in silent.items()]

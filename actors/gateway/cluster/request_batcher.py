@@ -20,9 +20,9 @@ LINGER_SECONDS = 0.01
 
 
 class RequestBatcher:
-    """The outbox for one life of a server, which reads formats up to ``server_format``.
+    """The outbox for one incarnation of a server, which reads formats up to ``server_format``.
 
-    ``send`` takes a message, and may raise. ``lost`` is told of each request that was not sent.
+    ``send`` takes a message, and may raise. ``lost`` is called with each request that was not sent.
     """
 
     def __init__(

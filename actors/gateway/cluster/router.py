@@ -141,7 +141,7 @@ class Router:
             self._end(waiting, AnswerLost() if reply.status is _LOST else reply)
 
     def meet(self, newcomer: Introduction) -> bool:
-        """Take note of a server or gateway, and return whether it is new."""
+        """Record a server or gateway that has introduced itself, and return whether it is new."""
         if not self.view.meet(newcomer):
             return False
         if server := newcomer.kind == "server" and self.view.servers.get(newcomer.server_id):

@@ -27,7 +27,7 @@ __all__ = ["home_routing_table", "routing_table"]
 # Seconds a driver may keep the table while nobody leads, or the leader has no gateway, so that it
 # asks again soon. Otherwise the operator's setting holds.
 TTL_AT_A_LOSS_SECONDS = 1
-# For a driver that could not get another one without the server in its URL.
+# The lifetime of a table for a driver that can refresh it only from the server in its URL.
 TTL_LASTING_SECONDS = 7 * 24 * 3600
 
 
@@ -75,7 +75,9 @@ def home_routing_table(table: dict[str, Any], hello: Mapping[str, Any]) -> dict[
 
 
 def _driver(hello: Mapping[str, Any]) -> str:
-    """The product's name; programs may put their own into ``user_agent``, which is all that older
+    """The name of the driver that sent HELLO, in lower case.
+
+    ``bolt_agent`` is preferred: programs may overwrite ``user_agent``, which is all that older
     drivers send.
     """
     agent = hello.get("bolt_agent")

@@ -1,4 +1,4 @@
-"""A gateway's way to one server: a channel while one stands, Ray calls otherwise.
+"""A gateway's link to one server: a socket channel while one is open, Ray calls otherwise.
 
 The gateway always is the end that connects (``actors/rpc/channels.py`` is the other one), so it
 listens nowhere but for clients. Its end lives in the gateway's event loop: replies are handed to
@@ -38,7 +38,7 @@ __all__ = ["ServerChannel"]
 
 log = structlog.get_logger()
 
-# Between two attempts to connect.
+# The pauses between attempts to connect.
 RETRY_SECONDS = (0.1, 0.5, 1.0, 2.0)
 # Replies are acknowledged with the next request, or by themselves when so many bytes came, or so
 # many seconds passed.
@@ -49,7 +49,7 @@ UNREAD_BYTES_MAX = 256 * 2**20
 
 
 class _Protocol(asyncio.Protocol):
-    """The channel itself: proves who it is, then carries frames."""
+    """The gateway's end of the socket: it performs the handshake, and then carries frames."""
 
     def __init__(
         self, greeting: Greeting, secret: bytes, replied: Callable[[bytes], None], sender: Sender
@@ -81,7 +81,7 @@ class _Protocol(asyncio.Protocol):
             self._transport.abort()
 
     def _shake_hands(self, data: bytes) -> bytes:
-        """What came behind the server's answer."""
+        """Complete the handshake if its answer is whole, and return the bytes that follow it."""
         self._answer += data
         answer, rest = self._answer[:ANSWER_BYTES], self._answer[ANSWER_BYTES:]
         if len(answer) == ANSWER_BYTES:
@@ -119,12 +119,12 @@ class _Protocol(asyncio.Protocol):
 
 
 class ServerChannel:
-    """See the module. Belongs to one event loop.
+    """Sends a gateway's requests to one server, and reconnects. It belongs to one event loop.
 
     Args:
         key: the gateway's.
-        server: the life of a server to which this leads.
-        stream: higher than that of an earlier channel to the same life.
+        server: the incarnation of the server at the other end.
+        stream: higher than that of an earlier channel to the same incarnation.
         replied: takes messages of replies.
     """
 
@@ -142,11 +142,11 @@ class ServerChannel:
 
     @property
     def connected(self) -> bool:
-        """Whether there is a channel now."""
+        """Whether a socket channel to the server is open."""
         return self._sender.has_channel
 
     def send(self, message: bytes) -> None:
-        """Requests; raises if they cannot be sent."""
+        """Send a message of requests to the server. Raises an error if it cannot be sent."""
         if not self._server.endpoints:  # an older version, which knows no numbers
             self._server.handle.submit.remote(self._key, message)
             return
@@ -155,7 +155,7 @@ class ServerChannel:
         self._sender.send(message)
 
     def close(self) -> None:
-        """The server is gone, or what it was asked is taken for lost."""
+        """Close the channel and stop reconnecting, because the server is considered lost."""
         if self._keeper is not None:
             self._keeper.cancel()
         if self._protocol is not None:
@@ -182,7 +182,7 @@ class ServerChannel:
                 failures += 1
 
     async def _watch(self, protocol: _Protocol) -> None:
-        """Until the channel ends."""
+        """Acknowledge replies periodically until the channel ends or its handshake times out."""
         deadline = asyncio.get_running_loop().time() + CONNECT_SECONDS_MAX
         while not protocol.ended.done():
             await asyncio.wait([protocol.ended], timeout=ACKNOWLEDGE_SECONDS)

@@ -19,7 +19,7 @@ T = TypeVar("T")
 
 
 class Step(Struct, gc=False):
-    """Something that takes time."""
+    """An operation that a generator waits for; the base class of ``Ask`` and ``Pause``."""
 
 
 class Ask(Step):

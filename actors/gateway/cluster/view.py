@@ -18,7 +18,7 @@ __all__ = ["ClusterView", "Server"]
 
 @dataclass(slots=True, eq=False)
 class Server:
-    """One life of a server."""
+    """One incarnation of a server, and this gateway's load on it."""
 
     introduction: Introduction
     waiting: int = 0  # requests of this gateway that it has not answered
@@ -48,7 +48,7 @@ class ClusterView:
         self._term_leader = 0  # who leads in ``term``, or did
         self._lost_leader: Introduction | None = None  # out of reach when it was last heard of
         self._lost_at: dict[int, float] = {}  # when each lost server was last heard of
-        self._home_leads = False  # by its own word
+        self._home_leads = False  # according to the home server's own announcement
         self._deposed_at: float | None = (
             None  # when ``home`` stepped down, if no leader is in reach
         )
@@ -56,7 +56,7 @@ class ClusterView:
     # ----------------------------------------------------------------- news
 
     def meet(self, newcomer: Introduction) -> bool:
-        """Take note of a server or gateway, and return whether it is new."""
+        """Record a server or gateway that has introduced itself, and return whether it is new."""
         if self._is_foreign(newcomer):
             return False
         if newcomer.kind == "gateway":

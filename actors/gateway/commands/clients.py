@@ -1,4 +1,4 @@
-"""The Bolt clients of all gateways."""
+"""Collects the Bolt clients of all gateways, for commands that list them."""
 
 from __future__ import annotations
 
@@ -21,7 +21,7 @@ class BoltClient(NamedTuple):
 
 
 async def call_actor(process: Introduction, method: str, *arguments: Any) -> Any:
-    """What a method of a server or gateway returns; None if it is gone, silent, or too old."""
+    """Call a method of a server or gateway; None if it is gone, silent or too old."""
     try:
         call = getattr(process.handle, method).remote(*arguments)
         return await asyncio.wait_for(call, limits.INFORMATION_SECONDS_MAX)

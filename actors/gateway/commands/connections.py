@@ -52,7 +52,7 @@ async def _visible(context: Context) -> dict[str, _Connection]:
 
 
 async def list_connections(context: Context) -> Rows:
-    """The oldest first."""
+    """The rows of ``dbms.listConnections``, the oldest connection first."""
     found = sorted((await _visible(context)).items(), key=lambda item: item[1][0]["connected"])
     return [
         [

@@ -1,4 +1,4 @@
-"""What the function that executes a command is given."""
+"""The context that is passed to the function that executes a command."""
 
 from __future__ import annotations
 
@@ -37,7 +37,7 @@ class Context:
         return self.caller.router.delivery.new_id()
 
     def value(self, text: Text) -> Any:
-        """What is written, or the value of the parameter. Raises ``GraphError`` if none."""
+        """Resolve a literal or parameter of a command. Raises ``GraphError`` if it is missing."""
         if not isinstance(text, Parameter):
             return text
         if text.name not in self.parameters:
@@ -48,7 +48,7 @@ class Context:
         return self.parameters[text.name]
 
     def string(self, text: Text) -> str:
-        """``value``, which must be a string. The error does not show the value."""
+        """Resolve a literal or parameter that must be a string. Errors never show its value."""
         value = self.value(text)
         if isinstance(value, str):
             return value

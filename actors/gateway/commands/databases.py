@@ -45,7 +45,7 @@ async def default_language(caller: Caller) -> int | None:
 
 
 def database_rows(view: ClusterView, names: Collection[str], version: int | None = None) -> Table:
-    """All columns for each database and server, or for the databases that ``names`` mean.
+    """The rows of SHOW DATABASES, for all databases or for those in ``names``.
 
     No server is asked, since clients want the answer most when there is no leader.
     """
@@ -65,7 +65,7 @@ def database_rows(view: ClusterView, names: Collection[str], version: int | None
 
 
 def _on_server(view: ClusterView, server: int) -> list[Any]:
-    """The columns from ``access`` to ``statusMessage``."""
+    """One server's values for the columns ``access`` to ``statusMessage`` of SHOW DATABASES."""
     gateway, alive = view.gateways.get(server), server in view.servers
     return [
         "read-write",
@@ -122,7 +122,7 @@ async def _set_language(caller: Caller, version: int) -> int:
 
 
 async def change_log(caller: Caller, change: dict[str, Any]) -> int:
-    """Have the leader make a change of ``state_machine/cdc.py``; gives its index."""
+    """Send the leader a ``ChangeLog`` request (``state_machine/cdc.py``); return its log index."""
     packed = _PACKER.pack({**change, "branch": secrets.randbits(32)})
     return (await caller.write(requests.ChangeLog(change=packed))).index
 

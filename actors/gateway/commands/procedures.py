@@ -49,7 +49,10 @@ _TYPES: Final[Mapping[str, Any]] = {
 
 @dataclass(frozen=True, slots=True)
 class _Procedure:
-    """``inputs`` maps names to types. The last ``optional`` ones may be left out, or be null."""
+    """A procedure that a gateway answers: its function and its signature.
+
+    ``inputs`` maps names to types. The last ``optional`` inputs may be left out, or be null.
+    """
 
     run: Callable[..., Awaitable[Rows]]
     inputs: Mapping[str, str]
@@ -109,7 +112,7 @@ def _run(
 
 
 async def _routing_table(context: Context, routing: Any, database: str | None = None) -> Rows:
-    """For drivers that do not know Bolt's ROUTE (up to 4.2)."""
+    """Return the routing table as a row, for drivers before Bolt 4.3, which lack ROUTE."""
     table = routing_table(context.caller.view, checked_database(database))
     return [[table["ttl"], table["servers"]]]
 

@@ -1,4 +1,4 @@
-"""The rows of a command: what YIELD, WHERE and RETURN leave of them, and their plan."""
+"""Applies YIELD, WHERE and RETURN to the rows of a command, and describes its plan."""
 
 from __future__ import annotations
 
@@ -54,7 +54,10 @@ async def select(
     shown: tuple[str, ...] = (),
     earlier: tuple[str, ...] = (),
 ) -> Table:
-    """What a selection leaves of a table. ``shown`` and ``earlier`` are as for ``Engine.show``."""
+    """Apply YIELD, WHERE and RETURN to a table.
+
+    See ``Engine.show`` for ``shown`` and ``earlier``.
+    """
     fields, rows = table
     if selection is None:
         return (list(shown), [row[: len(shown)] for row in rows]) if shown else table

@@ -51,7 +51,7 @@ _JOINED_ROWS_MAX: Final = 100_000
 
 
 async def _outcome(context: Context, action: c.ShowOutcome) -> Table:
-    """What became of the transaction that a client named with ``rayft.transaction_id``."""
+    """Execute SHOW TRANSACTION OUTCOME for an idempotency key (``rayft.transaction_id``)."""
     if context.step.command.mode is Mode.EXPLAIN:  # asking would decide the outcome
         return _OUTCOME_COLUMNS, []
     name = context.value(action.transaction_id)
@@ -71,7 +71,7 @@ async def _steps(context: Context, action: c.ShowTransactions | c.TerminateTrans
 
 
 async def _join(context: Context, steps: Sequence[c.TransactionStep], *, dry_run: bool) -> Table:
-    """Each step goes on with the rows of those before it, as a MATCH does."""
+    """Run a chain of SHOW and TERMINATE clauses, each on the rows of those before it."""
     names: list[str] = []
     rows: list[list[Any]] = [[]]
     for step in steps:
@@ -184,7 +184,7 @@ def _shown(row: dict[str, Any], server: int, client: BoltClient | None, version:
 
 
 async def _terminate(context: Context, ids: Sequence[str | None]) -> list[list[Any]]:
-    """End transactions wherever they run, and say what came of each."""
+    """Terminate transactions on whichever server they run, and return a row for each."""
     names = [name for name in ids if name is not None]
     answers = await ask_all(context.caller, requests.Terminate, names=names)
     silent = ", ".join(str(server) for server, answer in answers.items() if answer is None)

@@ -43,7 +43,7 @@ _NAMELESS: Final = {"name": "", "roles": [], "change_required": False, "suspende
 
 
 async def own_user(context: Context) -> Mapping[str, Any]:
-    """The client's user. Any server knows it, whoever leads."""
+    """Fetch the record of the client's user from any server."""
     users: Users = await context.caller.read(requests.ShowMyself(read_only=True))
     return users[0] if users else _NAMELESS
 
@@ -60,7 +60,7 @@ def _user_rows(users: Users) -> Table:
 
 
 def _with_auth(users: Users, table: Table) -> Table:
-    """Adds how each user logs on, which is always with a password."""
+    """Add the columns of SHOW USERS WITH AUTH. Every user logs in with a password."""
     fields, rows = table
     ways = [["native", {"password": "***", "changeRequired": u["change_required"]}] for u in users]
     return [*fields, "provider", "auth"], [row + way for row, way in zip(rows, ways, strict=True)]

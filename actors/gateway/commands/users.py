@@ -33,7 +33,7 @@ async def _change_users(context: Context, action: c.Action) -> None:
 
 
 async def _change(context: Context, action: c.Action) -> Change:
-    """The change with the values of its parameters, and a hash in place of its password."""
+    """Turn a command into a change of users, with parameters resolved and passwords hashed."""
     string = context.string
     match action:
         case c.CreateUser(name, settings, replaces, if_not_exists):

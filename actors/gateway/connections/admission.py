@@ -1,18 +1,18 @@
-"""Who may be connected to a gateway: strangers, and clients.
+"""Admission control: limits the connections of a gateway, before and after their login.
 
-A *stranger* has not shown credentials yet. Anybody can come with thousands, so there is room for
-some, and when it is full the newcomer is let in and another one is turned out: the one that has
-waited longest, of the address that has most. Who means to log in does so within milliseconds, and
-is not met by that; who only fills the room empties it of his own.
+A *stranger* has not logged in yet. Anybody can open thousands of such connections, so their number
+is limited. At the limit a new one is accepted, and the oldest one of the address that has most is
+closed. A real client logs in within milliseconds and is not affected; a flood only displaces its
+own connections.
 
-A *client* has logged in and is never turned out for others. When there is no more room, in all or
-for its address, the login is refused, with a reason. So the check comes before the credentials are
-looked at, and counts after.
+A *client* has logged in, and is never closed to make room. When the limit on clients is reached, in
+all or for one address, the login is refused with a reason. The limit is checked before the
+credentials are, and the client is counted afterwards.
 
-Of an IPv6 address the first 64 bits count: whoever has one address there has all of them.
+IPv6 addresses are counted by their first 64 bits, since one host can use all of such a network.
 
-Each connection takes a file descriptor. A process may raise its own limit up to the "hard" one,
-which is the operator's; Linux starts programs with 1,024 and a hard limit far above.
+Each connection takes a file descriptor. A process may raise its own limit up to the hard limit,
+which the operator sets; Linux starts programs with 1,024 and a hard limit far above.
 """
 
 from __future__ import annotations
@@ -49,21 +49,21 @@ class Visitor:
         self.authenticated = False
 
     def refusal(self) -> str:
-        """Why it may not log in; empty if it may."""
+        """The reason why this connection may not log in; empty if it may."""
         return "" if self.authenticated else self._admission.refusal(self.address)
 
     def settle(self) -> None:
-        """It has logged in."""
+        """Count this connection as a client, now that it has logged in."""
         if not self.authenticated:
             self._admission.settle(self)
 
     def leave(self) -> None:
-        """Its socket is gone. May be called more than once."""
+        """Release this connection's slot. It may be called more than once."""
         self._admission.leave(self)
 
 
 class Admission:
-    """The visitors of one gateway. Belongs to one event loop."""
+    """Counts and limits the connections of one gateway. It belongs to one event loop."""
 
     def __init__(
         self, *, strangers_max: int, clients_max: int, clients_per_address_max: int
@@ -76,10 +76,10 @@ class Admission:
         self._strangers_count = 0
         self._clients: set[Visitor] = set()
         self._clients_of: Counter[str] = Counter()
-        self.turned_out = 0  # strangers, for others
+        self.turned_out = 0  # strangers that were closed to make room
 
     def arrive(self, host: str, since: float, abort: Callable[[], None]) -> Visitor:
-        """A connection from ``host`` was accepted; another may be ended for it."""
+        """Register a connection from ``host``. At the limit, an older stranger is closed for it."""
         if self._strangers_count >= self._strangers_max:
             from_address = max(self._strangers.values(), key=len)
             oldest = next(iter(from_address))
@@ -92,7 +92,7 @@ class Admission:
         return visitor
 
     def refusal(self, address: str) -> str:
-        """Why nobody else may log in from there; empty if somebody may."""
+        """The reason why no further client may log in from ``address``; empty if one may."""
         if len(self._clients) >= self._clients_max:
             return f"{self._clients_max} clients are connected to this gateway already"
         if self._clients_of[address] >= self._clients_per_address_max:
@@ -100,14 +100,14 @@ class Admission:
         return ""
 
     def settle(self, visitor: Visitor) -> None:
-        """A stranger has become a client."""
+        """Move a connection that has logged in from the strangers to the clients."""
         if self._forget_stranger(visitor):
             visitor.authenticated = True
             self._clients.add(visitor)
             self._clients_of[visitor.address] += 1
 
     def leave(self, visitor: Visitor) -> None:
-        """A visitor is gone."""
+        """Forget a connection that has closed."""
         if visitor in self._clients:
             self._clients.remove(visitor)
             self._clients_of[visitor.address] -= 1
@@ -117,7 +117,7 @@ class Admission:
             self._forget_stranger(visitor)
 
     def late(self, before: float) -> list[Visitor]:
-        """Strangers that arrived before that time."""
+        """The connections that arrived before the time ``before`` and have not logged in."""
         found = []
         for from_address in self._strangers.values():
             for visitor in from_address:
@@ -127,7 +127,7 @@ class Admission:
         return found
 
     def counts(self) -> tuple[int, int]:
-        """(strangers, clients)"""
+        """The number of connections that have not logged in, and of those that have."""
         return self._strangers_count, len(self._clients)
 
     def _forget_stranger(self, visitor: Visitor) -> bool:
@@ -158,12 +158,12 @@ def neighbourhood(host: str) -> str:
 
 
 def descriptors_needed(clients_max: int) -> int:
-    """What a gateway needs for so many clients."""
+    """The number of file descriptors that a gateway needs for ``clients_max`` clients."""
     return clients_max + limits.STRANGERS_MAX + limits.OTHER_DESCRIPTORS
 
 
 def hard_limit() -> int:
-    """What this process and those that it starts may raise their limit to."""
+    """The hard limit on open files for this process and its children."""
     if sys.platform == "win32":
         return sys.maxsize
     import resource
@@ -173,10 +173,7 @@ def hard_limit() -> int:
 
 
 def descriptors_for(clients_max: int) -> tuple[int, int]:
-    """Raise this process's limit as far as needed.
-
-    Returns how many (strangers, clients) there is room for.
-    """
+    """Raise the limit on open files, and return how many (strangers, clients) it allows."""
     needed = descriptors_needed(clients_max)
     allowed = min(needed, hard_limit())
     if sys.platform != "win32":

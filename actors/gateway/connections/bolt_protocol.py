@@ -39,7 +39,7 @@ class Services:
 
     router: Router
     authenticator: Authenticator
-    # Is told the name of each request's message, its outcome, and the seconds that it took.
+    # Called with the name of each request's message, its outcome, and the seconds that it took.
     measure: Callable[[str, str, float], None] = lambda *_: None
     audit: AuditLog | None = None
 
@@ -192,7 +192,7 @@ class BoltProtocol(asyncio.Protocol):
     # ----------------------------------------------------------------- housekeeping
 
     def keep_alive(self, now: float) -> None:
-        """Give a sign of life to a client that has waited for long. Call this every second."""
+        """Send a keep-alive to a client that has waited for long. Call this every second."""
         session = self.session
         silent = now - max(session.last_used, self._kept_alive)
         if session.busy and session.writable and silent > limits.SILENCE_SECONDS_MAX / 3:

@@ -22,14 +22,17 @@ __all__ = ["CertificateFiles"]
 
 log = structlog.get_logger()
 
-# An operator hears of the end of a certificate so long before.
+# The operator is warned this long before a certificate expires.
 EXPIRY_NOTICE = timedelta(days=14)
-# What is larger is no certificate, nor key.
+# A larger file is neither a certificate nor a key.
 FILE_BYTES_MAX = 1 * 2**20
 
 
 class CertificateFiles:
-    """See the module. Raises ``ConfigurationError`` when made of files that cannot be used."""
+    """The TLS context of a certificate and its key, which is reloaded when the files change.
+
+    The constructor raises ``ConfigurationError`` if the files cannot be used.
+    """
 
     def __init__(self, certificate: str, key: str) -> None:
         self._certificate = certificate
@@ -40,13 +43,13 @@ class CertificateFiles:
 
     @property
     def warning(self) -> str:
-        """That it expires soon; empty if it does not."""
+        """A warning if the certificate expires soon; otherwise empty."""
         if self.expires - datetime.now(UTC) > EXPIRY_NOTICE:
             return ""
         return f"the certificate in {self._certificate} expires on {_shown(self.expires)}"
 
     def refresh(self) -> None:
-        """Look whether the files have changed, and have stayed as they are since the last look."""
+        """Reload the certificate if its files have changed, and were stable since the last call."""
         before, self._seen = self._seen, self._signature()
         if self._seen != before or self._seen == self._loaded:
             return
@@ -59,7 +62,7 @@ class CertificateFiles:
             log.info("a new certificate is in use", expires=self.expires.isoformat())
 
     def _signature(self) -> tuple[tuple[int, ...], ...]:
-        """Changes whenever the files do; symbolic links are followed."""
+        """A fingerprint of the files' status, which changes whenever they do. It follows links."""
         found: list[tuple[int, ...]] = []
         for path in (self._certificate, self._key):
             try:
@@ -72,7 +75,7 @@ class CertificateFiles:
 
 
 def _load(certificate: str, key: str) -> tuple[ssl.SSLContext, datetime]:
-    """A context for a server, and when its certificate expires."""
+    """Load a certificate and key, and return a server's TLS context and the time of expiry."""
     expires = _check_dates(certificate, _read(CERT_FLAG, certificate))
     _read(KEY_FLAG, key)
     context = ssl.SSLContext(ssl.PROTOCOL_TLS_SERVER)

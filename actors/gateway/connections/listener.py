@@ -29,14 +29,14 @@ log = structlog.get_logger()
 BACKLOG = 1_024
 # Connections accepted in one turn of the loop, between which those that are there are served.
 ACCEPTS_MAX = 32
-# When there are no more descriptors or memory, before the next is accepted.
+# The pause in accepting connections when descriptors or memory have run out.
 EXHAUSTED_SECONDS = 1.0
 # How long the other end may take to close its side of TLS.
 TLS_CLOSE_SECONDS = 5.0
 
 TLS_RECORD = 0x16  # a handshake (RFC 8446 section 5.1)
 
-# What speaks on a new connection: (visitor, its first bytes, whether it is encrypted).
+# Makes the protocol of a new connection from its visitor, first bytes, and whether it uses TLS.
 Greeter = Callable[[Visitor, bytes, bool], asyncio.Protocol]
 
 
@@ -44,7 +44,7 @@ class Listener:
     """The sockets on which a gateway listens. Belongs to one event loop."""
 
     def __init__(self, settings: BoltSettings, admission: Admission, greet: Greeter) -> None:
-        """Raises ``ConfigurationError``: the certificate cannot be used."""
+        """Load the certificate, if any. Raises ``ConfigurationError`` if it cannot be used."""
         self.plain = settings.plain
         self.admission = admission
         self.greet = greet
@@ -55,7 +55,7 @@ class Listener:
         self._ended: Counter[str] = Counter()
 
     async def open(self, host: str, port: int, *, shared: bool = False, first: bool = True) -> int:
-        """Listen; returns the port (which is chosen if 0 is given). Raises ``OSError``.
+        """Listen, and return the port, which the system chooses if it is 0. Raises ``OSError``.
 
         ``shared``: other processes of the same user may listen there, too. ``first``: none does
         yet, or it is somebody else's, whose clients must not come here.
@@ -79,14 +79,17 @@ class Listener:
         return int(self._listening[0].getsockname()[1])
 
     def close(self) -> None:
-        """Accept no more connections; those that are there are not touched."""
+        """Stop accepting connections. Open ones stay as they are."""
         listening, self._listening = self._listening, []
         for one in listening:
             asyncio.get_running_loop().remove_reader(one)
             one.close()
 
     def sweep(self) -> None:
-        """To be called every second or so: late strangers, new certificates, the log."""
+        """Close connections that have not logged in in time, reload certificates, and log.
+
+        Call this about once a second.
+        """
         now = asyncio.get_running_loop().time()
         for visitor in self.admission.late(now - limits.AUTHENTICATION_SECONDS_MAX):
             self.ended("did not log in in time", visitor)
@@ -101,7 +104,7 @@ class Listener:
         self._ended.clear()
 
     def ended(self, reason: str, visitor: Visitor | None) -> None:
-        """We end a connection: for the log, which strangers must not fill, so once a second."""
+        """Count a connection that the gateway has closed. The counts are logged once a second."""
         if len(self._ended) < limits.ENDS_LOGGED_MAX:
             self._ended[f"{visitor.address if visitor else ''} {reason}"] += 1
 
@@ -129,7 +132,7 @@ class Listener:
 
 
 class _Arrival:
-    """A connection up to the moment when it is known what it speaks."""
+    """A new connection until its first byte shows whether it uses TLS."""
 
     def __init__(self, listener: Listener, accepted: socket.socket, host: str) -> None:
         self._listener = listener
@@ -160,7 +163,7 @@ class _Arrival:
             self._task = self._loop.create_task(self._connect(encrypted))
 
     async def _connect(self, encrypted: bool) -> None:
-        """Let the event loop have the socket."""
+        """Hand the socket to the event loop, with TLS if it is ``encrypted``."""
         options: dict[str, Any] = {}
         if encrypted:
             assert self._listener.certificates is not None
@@ -205,7 +208,7 @@ class _Arrival:
 
 
 class _FirstByte(asyncio.Protocol):
-    """Hands the connection to who speaks its language."""
+    """Reads a connection's first bytes, and then hands it to the matching protocol."""
 
     def __init__(self, greet: Greeter, visitor: Visitor, encrypted: bool) -> None:
         self._greet = greet
@@ -233,7 +236,7 @@ def is_http(data: bytes) -> bool:
 
 
 def has_body(data: bytes) -> bool:
-    """Whether that request's method is one for requests with a body: POST, PUT, PATCH or DELETE."""
+    """Whether an HTTP request's first bytes begin POST, PUT, PATCH or DELETE."""
     return data[:1] in (b"P", b"D")
 
 

@@ -1,4 +1,4 @@
-"""What a gateway tells Prometheus: its clients, how long it took to answer them, and its server.
+"""A gateway's metrics for Prometheus: its clients, their latencies, and its server's state.
 
 Requests are counted as they are answered. A server is asked for its numbers when somebody wants to
 see them; one that does not answer within a second is down, and has none.
@@ -51,7 +51,7 @@ class RequestTimes(Collector):
         self._created: dict[tuple[str, str], float] = {}
 
     def answered(self, request: str, outcome: str, seconds: float) -> None:
-        """A Bolt request, by the name of its message, was answered after so long."""
+        """Record the latency of a Bolt request under its message's name and its outcome."""
         numbers = self._kinds.get((request, outcome))
         if numbers is None:
             numbers = self._kinds[request, outcome] = [0] * (len(SECONDS) + 2)
@@ -71,7 +71,7 @@ class RequestTimes(Collector):
 
 
 class Metrics:
-    """Of one gateway. Belongs to its event loop."""
+    """The Prometheus metrics of one gateway. It belongs to the gateway's event loop."""
 
     def __init__(self, router: Router) -> None:
         self._router = router
@@ -97,7 +97,7 @@ class Metrics:
         return Gauge(name, text, ("server",), registry=self._registry)
 
     async def text(self) -> str:
-        """All of it, in Prometheus' format."""
+        """Collect all metrics, and return them in Prometheus' text format."""
         storage, raft, members = await self._ask()
         # From here on nothing waits, so two who ask at once cannot mix what they are told.
         for gauge in self._server_gauges:
@@ -120,7 +120,7 @@ class Metrics:
         return generate_latest(self._registry).decode()
 
     async def _ask(self) -> tuple[list[Any], Any, Iterable[dict[str, Any]]]:
-        """Of the own server: its storage and (leads, term), and the members if it leads."""
+        """Ask the home server for its storage, its Raft role and, if it leads, the members."""
         storage: list[Any] = []
         raft, home = None, self._router.view.home
         try:

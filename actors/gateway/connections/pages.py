@@ -52,7 +52,7 @@ _HOST = re.compile(r"[A-Za-z0-9._-]+(:\d{1,5})?|\[[0-9A-Fa-f:.]+\](:\d{1,5})?")
 
 @dataclass(frozen=True, slots=True)
 class Page:
-    """``headers`` take the place of usual ones; the text is plain if they do not say otherwise."""
+    """The response to an HTTP GET. It is plain text unless ``headers`` override the defaults."""
 
     status: int
     text: str
@@ -60,9 +60,9 @@ class Page:
 
 
 class Pages:
-    """See the module. Belongs to a gateway's event loop.
+    """Answers HTTP GET requests at the Bolt port. It belongs to a gateway's event loop.
 
-    ``open_metrics``: they are for everybody, also where there are users.
+    With ``open_metrics``, /metrics needs no login even when authentication is on.
     """
 
     def __init__(
@@ -85,7 +85,7 @@ class Pages:
         self.audit: AuditLog | None = None  # hears of logins that failed
 
     async def answer(self, request: Request, client: str, encrypted: bool) -> Page:
-        """``client``: its address; ``encrypted``: whether it came within TLS."""
+        """Answer a request from the address ``client``, which came over TLS if ``encrypted``."""
         if request.method != "GET":
             return Page(405, "This is the port of a database (Bolt): GET only.\n")
         path = request.path.partition("?")[0]
@@ -100,7 +100,7 @@ class Pages:
         return _discovery(header_of(request, "Host"), encrypted)
 
     async def _numbers(self, authorization: str, client: str) -> Page:
-        """For whoever is a user, if there are users; they say nothing of what is in the graph."""
+        """Answer /metrics, after checking the login unless the metrics are open."""
         try:
             if not self._open_metrics:
                 await self._authenticator.log_on(_token(authorization), client)
@@ -114,12 +114,12 @@ class Pages:
 
 
 def header_of(request: Request, name: str) -> str:
-    """Empty if there is none; several are joined, as one that nobody expects."""
+    """The value of a request's header; empty if it is absent, and joined if it is repeated."""
     return ", ".join(request.headers.get_all(name))
 
 
 def _token(authorization: str) -> dict[str, str]:
-    """Bolt's token for HTTP's (RFC 7617); nobody's if there is none that can be read."""
+    """Convert HTTP basic authentication (RFC 7617) to a Bolt token, anonymous if malformed."""
     scheme, _, encoded = authorization.partition(" ")
     try:
         name, colon, password = base64.b64decode(encoded).decode().partition(":")
@@ -156,7 +156,7 @@ UNAVAILABLE = 503
 
 
 def health(path: str, view: ClusterView) -> tuple[int, str]:
-    """The status of HTTP for ``path``, and a text that says why."""
+    """The HTTP status and the explanation for a path below /health/."""
     question = path.removeprefix("/health/")
     if question not in ("alive", "ready", "writable"):
         return NOT_FOUND, "Below /health/ are alive, ready, writable, server and caught-up.\n"

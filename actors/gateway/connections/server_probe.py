@@ -31,7 +31,10 @@ Row = dict[str, Any]
 
 
 class ServerProbe:
-    """Belongs to a gateway's event loop. Each method returns why not, or "" if all is well."""
+    """Checks the health of a gateway's own server. It belongs to the gateway's event loop.
+
+    Each method returns the reason for a failed check, or "" if the check passes.
+    """
 
     def __init__(self, router: Router) -> None:
         self._caller = Caller(router)
@@ -39,7 +42,7 @@ class ServerProbe:
         self._running: asyncio.Task[str] | None = None
 
     async def why_not_answering(self) -> str:
-        """Asks the own server alone, so the answer does not depend on a leader."""
+        """Check that the home server answers. This does not depend on a leader."""
         try:
             await self._caller.ask(self._view.home, RaftInfo())
         except (RayftError, ServerLost, TimeoutError):
@@ -47,7 +50,7 @@ class ServerProbe:
         return ""
 
     async def why_not_caught_up(self) -> str:
-        """Anybody may ask, so those who ask at the same time share the work."""
+        """Check that the home server has the leader's log. Concurrent callers share one check."""
         if self._running is None or self._running.done():
             self._running = asyncio.create_task(self._look())
         return await asyncio.shield(self._running)
@@ -75,7 +78,7 @@ class ServerProbe:
 
 
 def _problem(servers: list[Row], server_id: int, target: int) -> str:
-    """What the leader's table has against a server whose log should reach ``target``."""
+    """The reason, by the rows of SHOW SERVERS, why a server has not caught up to ``target``."""
     row = next((row for row in servers if row["id"] == server_id), None)
     if row is None or row["role"] in ("joining", "removed", "waiting"):
         return f"Server {server_id} is not a full member of the cluster."

@@ -57,7 +57,7 @@ def web_file(path: str, accept: str) -> tuple[str, dict[str, str]] | None:
 
 @cache
 def _files() -> dict[str, str]:
-    """By name. They are few and small."""
+    """Read the page's files, which are few and small, into a dictionary by name."""
     folder = resources.files("rayft.actors.gateway").joinpath("page")
     found = (file for file in folder.iterdir() if file.name.rpartition(".")[2] in _TYPES)
     return {file.name: file.read_text("utf-8") for file in found}

@@ -52,7 +52,7 @@ def may_connect(origin: str | None, allowed: Sequence[str]) -> bool:
 
 
 class WebSocket(asyncio.Transport, asyncio.Protocol):
-    """See the module.
+    """Carries a Bolt session in WebSocket frames, or answers a plain HTTP request.
 
     Args:
         session: makes what speaks Bolt, once the handshake is done.
@@ -126,7 +126,7 @@ class WebSocket(asyncio.Transport, asyncio.Protocol):
     def eof_received(self) -> bool:
         if self._session is not None:
             self._session.eof_received()
-        # Who has said all may still listen; within TLS there is no such thing.
+        # A client that has closed its side may still read, but TLS has no half-close.
         listens = self._answering is not None and not self._answering.done()
         return listens and not self._encrypted
 
@@ -214,7 +214,7 @@ class WebSocket(asyncio.Transport, asyncio.Protocol):
             self._session.connection_made(self)
 
     async def _answer(self, request: Request) -> None:
-        """To a request that asks for no WebSocket: a page, and the connection ends."""
+        """Answer a plain HTTP request with a page, and close the connection."""
         peer = self.get_extra_info("peername")
         client = str(peer[0]) if isinstance(peer, tuple) else ""
         page = await self._pages.answer(request, client, self._encrypted)
@@ -228,7 +228,7 @@ class WebSocket(asyncio.Transport, asyncio.Protocol):
         self._flush(asked=False)
 
     def _flush(self, *, asked: bool) -> None:
-        """Send what the library has to send; ``asked``: it was the session that wrote it."""
+        """Send the pending frames. ``asked`` says that the session, not the library, wrote them."""
         for data in self._frames.data_to_send():
             if not data:
                 self._transport.close()

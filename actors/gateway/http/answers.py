@@ -24,7 +24,7 @@ _TYPED = re.compile(re.escape(TYPED_JSON) + r"(\.v1\.[0-2])?")
 
 
 def is_typed(media_type: str) -> bool:
-    """Whether JSON of this type has types in it."""
+    """Whether a media type is the Query API's typed JSON."""
     return _TYPED.fullmatch(media_type) is not None
 
 
@@ -38,12 +38,12 @@ class Document:
         self._any_row = False
 
     def head(self, fields: Sequence[str]) -> bytes:
-        """The beginning; not called where there is no result."""
+        """Encode the start of the document, with the column names. Only results have one."""
         self._in_data = True
         return f'{{"data":{{"fields":{_text(fields)},"values":['.encode()
 
     def rows(self, rows: Sequence[Sequence[Any]]) -> bytes:
-        """Some of the rows, in order."""
+        """Encode the next rows of the result."""
         if not rows:
             return b""
         comma = "," if self._any_row else ""
@@ -51,14 +51,14 @@ class Document:
         return (comma + _text([list(map(self._value, row)) for row in rows])[1:-1]).encode()
 
     def end(self, summary: Mapping[str, Any]) -> bytes:
-        """The rest."""
+        """Encode the end of the document, with the summary."""
         text = _text(summary)
         if not self._in_data:
             return text.encode()
         return ("]}" + ("," if summary else "") + text[1:]).encode()
 
     def failure(self, errors: Sequence[Mapping[str, str]]) -> bytes:
-        """The rest, where a query has failed after its first rows."""
+        """Encode the end of the document for a query that has failed after its first rows."""
         return self.end({"errors": errors})
 
 
@@ -83,7 +83,7 @@ class Lines:
 
 
 def answer_form(accept: str) -> Document | Lines | None:
-    """What a client that sends this ``Accept`` gets; None: it wants what there is not."""
+    """The encoder for a request's ``Accept`` header; None if no supported type is accepted."""
     for offer in accept.split(",") if accept else [PLAIN_JSON]:
         name = offer.partition(";")[0].strip().lower()
         if name in ("*/*", "application/*", PLAIN_JSON):
@@ -122,7 +122,7 @@ _ONE_NAME = re.compile("-(.)")
 
 
 def summary_of(metadata: Mapping[str, Any], *, counters: bool) -> dict[str, Any]:
-    """What Bolt says at the end of a result, in the API's words."""
+    """Convert Bolt's summary of a result to the fields of the Query API."""
     found: dict[str, Any] = {}
     notifications = [_notification(s) for s in metadata.get("statuses", ()) if "neo4j_code" in s]
     if notifications:

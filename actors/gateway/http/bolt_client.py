@@ -64,18 +64,18 @@ class BoltClient(asyncio.Transport):
     # ----------------------------------------------------------------- requests
 
     async def log_on(self, token: Mapping[str, str], agent: str) -> None:
-        """Raises ``BoltFailure``, as all requests do."""
+        """Send HELLO and LOGON. Raises ``BoltFailure``, as all requests do."""
         hello = encode_request(RequestTag.HELLO, _pack({"user_agent": agent}))
         self._session.data_received(hello + encode_request(RequestTag.LOGON, _pack(dict(token))))
         await self._succeeded()
         await self._succeeded()
 
     async def begin(self, extra: Mapping[str, Any]) -> None:
-        """An explicit transaction."""
+        """Begin an explicit transaction with the given extra fields."""
         await self._ask(RequestTag.BEGIN, _pack(dict(extra)))
 
     async def commit(self) -> str:
-        """The bookmark."""
+        """Commit the explicit transaction, and return its bookmark."""
         return str((await self._ask(RequestTag.COMMIT)).get("bookmark", ""))
 
     async def rollback(self) -> None:
@@ -87,14 +87,14 @@ class BoltClient(asyncio.Transport):
         await self._ask(RequestTag.RESET)
 
     async def run(self, query: str, parameters: bytes, extra: Mapping[str, Any]) -> list[str]:
-        """Begin a query; the names of its columns. ``rows`` has the rest."""
+        """Start a query, and return the names of its columns. ``rows`` yields its rows."""
         run = encode_request(RequestTag.RUN, _pack(query), parameters, _pack(dict(extra)))
         self._session.data_received(run + _PULL_ALL)
         fields: list[str] = (await self._succeeded())["fields"]
         return fields
 
     async def rows(self) -> AsyncIterator[list[list[Any]]]:
-        """The rows of the query, some at a time; then ``summary`` is there."""
+        """Yield the query's rows in batches. ``summary`` is set after the last one."""
         rows: list[list[Any]] = []
         while True:
             message = await self._next()
@@ -163,7 +163,7 @@ class BoltClient(asyncio.Transport):
         return self._extra_info.get(name, default)
 
     def set_write_buffer_limits(self, high: int | None = None, low: int | None = None) -> None:
-        """There is one limit, that of sockets."""
+        """Ignore the limits, because this transport has a fixed one."""
 
     # Requests come one at a time, so there is nothing to hold back.
 

@@ -26,7 +26,7 @@ log = structlog.get_logger()
 
 
 class Refused(Exception):
-    """The answer is an error: a status of HTTP, and a code and a message as Neo4j has them."""
+    """An error response: an HTTP status, with a status code and a message as Neo4j has them."""
 
     def __init__(
         self, status: int, code: str, message: str, headers: Mapping[str, str] | None = None
@@ -39,12 +39,12 @@ class Refused(Exception):
 
 
 class Exchange(asyncio.Protocol):
-    """See the module.
+    """The asyncio protocol of one HTTP request, and the handler's access to it.
 
     Args:
-        visitor: who has connected.
+        visitor: the connection's slot in the gateway's admission control.
         encrypted: whether this is within TLS.
-        handler: answers; it may raise ``Refused``.
+        handler: answers the request, and may raise ``Refused``.
     """
 
     def __init__(
@@ -72,11 +72,11 @@ class Exchange(asyncio.Protocol):
         return {name: self._transport.get_extra_info(name) for name in ("peername", "sockname")}
 
     def header(self, name: str) -> str:
-        """Empty if there is none; several are joined."""
+        """The value of a request header; empty if it is absent, and joined if it is repeated."""
         return self._headers.get(name.lower(), "")
 
     async def body(self) -> bytes:
-        """All of it. Raises ``Refused``: it is too long, or does not come."""
+        """Read the whole request body. Raises ``Refused`` if it is too long or does not arrive."""
         pieces: list[bytes] = []
         size = 0
         self._takes_body = True
@@ -101,7 +101,7 @@ class Exchange(asyncio.Protocol):
         return b"".join(pieces)
 
     def start(self, status: int, headers: Mapping[str, str]) -> None:
-        """Begin the answer."""
+        """Send the response's status and headers."""
         fields = {
             "Cache-Control": "no-store",
             "X-Content-Type-Options": "nosniff",
@@ -112,14 +112,14 @@ class Exchange(asyncio.Protocol):
         self._write(h11.Response(status_code=status, headers=list(fields.items()), reason=reason))
 
     async def write(self, data: bytes) -> None:
-        """A piece of the answer's body. Waits while the client does not read."""
+        """Send a piece of the response's body, and wait while the client does not read."""
         self._write(h11.Data(data=data))
         async with asyncio.timeout(limits.CURSOR_IDLE_SECONDS_MAX):
             await self._writable.wait()
 
     @property
     def started(self) -> bool:
-        """Whether the client has seen the status."""
+        """Whether the response's status has been sent."""
         return self._http.our_state not in (h11.IDLE, h11.SEND_RESPONSE)
 
     # ----------------------------------------------------------------- asyncio.Protocol

@@ -33,11 +33,11 @@ _COORDINATES = ("INT8", "INT16", "INT32", "INT64", "FLOAT32", "FLOAT64")
 
 
 class ValueRefused(Exception):
-    """A parameter in typed JSON that means nothing; the text says why."""
+    """A parameter in typed JSON is not valid."""
 
 
 def _point_text(point: Point) -> str:
-    """Well-known text, as of PostGIS."""
+    """Format a point in the extended well-known text of PostGIS."""
     numbers = " ".join(float_text(float(number)) for number in point)
     return f"SRID={point.srid};POINT {'Z ' if len(point) == 3 else ''}({numbers})"
 
@@ -46,7 +46,7 @@ def _point_text(point: Point) -> str:
 
 
 def plain(value: Any) -> Any:
-    """What ``json.dumps`` takes, for any value of the engine."""
+    """Convert a value of the engine to plain JSON, as ``json.dumps`` takes it."""
     write = _PLAIN.get(type(value))
     return value if write is None else write(value)
 
@@ -82,7 +82,7 @@ def _plain_relationship(found: Relationship) -> dict[str, Any]:
 
 
 def _steps(path: Path) -> list[Any]:
-    """Nodes and relationships in turn."""
+    """The nodes and relationships of a path, alternating."""
     steps: list[Any] = [path.nodes[0]]
     for relationship, node in zip(path.relationships, path.nodes[1:], strict=True):
         steps += (relationship, node)
@@ -109,7 +109,7 @@ _PLAIN: dict[type, Callable[[Any], Any]] = {
 
 
 def typed(value: Any) -> dict[str, Any]:
-    """The same with the name of each value's type."""
+    """Convert a value of the engine to typed JSON, with ``$type`` and ``_value``."""
     name, write = _TYPED[type(value)]
     return {"$type": name if isinstance(name, str) else name(value), "_value": write(value)}
 
@@ -204,7 +204,7 @@ def value_of(document: Any) -> Any:
 
 @cache
 def _readers() -> dict[str, tuple[type, Callable[[Any], Any]]]:
-    """By the name of the type: which JSON it is written as, and how that is read."""
+    """For each ``$type``, the JSON type of its ``_value`` and the function that reads it."""
     # All of Cypher's functions come along, and few clients send types.
     from rayft.graph.cypher.functions import temporal_parse as parse
 

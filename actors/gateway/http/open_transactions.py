@@ -23,7 +23,7 @@ __all__ = ["OpenTransaction", "OpenTransactions"]
 
 @dataclass(slots=True)
 class OpenTransaction:
-    """One of them. ``client`` has a Bolt session on which it is open."""
+    """An open transaction of the Query API, and the Bolt client whose session has it."""
 
     id: str
     client: BoltClient
@@ -31,20 +31,20 @@ class OpenTransaction:
     timer: asyncio.TimerHandle | None = None  # none while a request uses it
 
     def described(self) -> dict[str, str]:
-        """What each answer says of it."""
+        """The transaction's id and time of expiry, as each response shows them."""
         expires = datetime.now(UTC) + timedelta(seconds=limits.TRANSACTION_IDLE_SECONDS_MAX)
         return {"id": self.id, "expires": f"{expires:%Y-%m-%dT%H:%M:%SZ}"}
 
 
 class OpenTransactions:
-    """See the module. Belongs to a gateway's event loop."""
+    """The open transactions of a gateway's Query API. It belongs to the event loop."""
 
     def __init__(self) -> None:
         self._key = secrets.token_bytes(32)
         self._open: dict[str, OpenTransaction] = {}
 
     def add(self, client: BoltClient, authorization: str) -> OpenTransaction:
-        """For one that is about to begin. Raises ``Refused``."""
+        """Register a transaction that is about to begin. Raises ``Refused`` at the limit."""
         if len(self._open) >= limits.HTTP_TRANSACTIONS_MAX:
             raise Refused(
                 503,
@@ -57,7 +57,7 @@ class OpenTransactions:
         return opened
 
     def take(self, transaction_id: str, authorization: str) -> OpenTransaction:
-        """For a request that uses it. Raises ``Refused``."""
+        """Reserve a transaction for a request. Raises ``Refused`` if it is unknown or in use."""
         opened = self._open.get(transaction_id)
         if opened is None or not hmac.compare_digest(
             opened.credentials, self._digest(authorization)
@@ -80,12 +80,12 @@ class OpenTransactions:
         return opened
 
     def give_back(self, opened: OpenTransaction) -> None:
-        """The request is over, and the transaction goes on."""
+        """Release a transaction after a request, and start its idle timer."""
         loop = asyncio.get_running_loop()
         opened.timer = loop.call_later(limits.TRANSACTION_IDLE_SECONDS_MAX, self.end, opened)
 
     def end(self, opened: OpenTransaction) -> None:
-        """It is over. If it has not been committed, nothing of it is done."""
+        """Forget a transaction and close its session, which rolls back unless it has committed."""
         if opened.timer is not None:
             opened.timer.cancel()
         self._open.pop(opened.id, None)

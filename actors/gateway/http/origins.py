@@ -18,7 +18,7 @@ __all__ = ["Origins"]
 
 
 class Origins:
-    """See the module.
+    """Decides by ``Origin`` and ``Host`` whether a web page may use the Query API.
 
     Args:
         login: whether clients must log in.
@@ -51,7 +51,7 @@ class Origins:
 
 
 def _is_nobodys(host: str) -> bool:
-    """Whether no other site can have that address."""
+    """Whether a ``Host`` is safe from DNS rebinding: localhost or an IP address."""
     name = host.rpartition(":")[0] if not host.endswith("]") and ":" in host else host
     if name.lower() == "localhost":
         return True

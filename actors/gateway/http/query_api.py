@@ -45,9 +45,10 @@ _ASIDE_BYTES = 64 * 1024
 
 
 class QueryApi:
-    """See the module. Belongs to a gateway's event loop.
+    """Answers the requests of the Query API. It belongs to a gateway's event loop.
 
-    ``new_session``: a Bolt session for a visitor; ``origins``: whose pages may ask.
+    ``new_session`` makes a Bolt session for a connection. ``origins`` decides which web pages may
+    ask.
     """
 
     def __init__(
@@ -58,7 +59,7 @@ class QueryApi:
         self._transactions = OpenTransactions()
 
     async def answer(self, exchange: Exchange) -> None:
-        """Raises ``Refused``."""
+        """Route and answer one HTTP request. Raises ``Refused`` for an error response."""
         path = _PATH.fullmatch(exchange.path)
         if path is None:
             raise _invalid(404, "There is nothing here. Queries go to /db/neo4j/query/v2.")
@@ -90,9 +91,10 @@ class QueryApi:
         answer: _Answer,
         end: Callable[[BoltClient], Awaitable[None]] | None,
     ) -> bool:
-        """One request of a transaction, which goes on unless ``end`` is given, or it fails.
+        """Run one request in an explicit transaction, which stays open unless ``end`` is given.
 
-        Without an id it begins one, on ``client``. Returns whether that is needed any longer.
+        A failure ends it, too. Without an id, a transaction is begun on ``client``. Returns whether
+        ``client`` is still needed.
         """
         authorization = answer.exchange.header("Authorization")
         if transaction_id is None:
@@ -117,7 +119,7 @@ class QueryApi:
         return end is None and opened.client is client
 
     async def _log_on(self, exchange: Exchange) -> BoltClient:
-        """Raises ``Refused``."""
+        """Open a Bolt session with a request's credentials. Raises ``Refused`` if that fails."""
         client = BoltClient(self._new_session(exchange.visitor), exchange.ends)
         agent = exchange.header("User-Agent")[:_AGENT_CHARS_MAX]
         try:
@@ -131,7 +133,7 @@ class QueryApi:
 
 
 class _Answer:
-    """The answer to one request, which asks for ``query``."""
+    """Runs the query of one request, and writes the response."""
 
     def __init__(self, exchange: Exchange, query: QueryBody) -> None:
         self.exchange = exchange
@@ -140,18 +142,18 @@ class _Answer:
         self._form = _form(exchange)
 
     async def autocommit(self, client: BoltClient) -> None:
-        """A query in a transaction of its own."""
+        """Run the query in a transaction of its own."""
         if not self.query.statement:
             raise _invalid(400, "The body has no statement.")
         await self._end(await self._result(client, self.query.transaction))
 
     async def go_on(self, opened: OpenTransaction) -> None:
-        """A query in an open transaction, or none, which only keeps it open."""
+        """Run the query in an open transaction. A request without a query only keeps it open."""
         summary = await self._result(opened.client, {})
         await self._end({**summary, "transaction": opened.described()})
 
     async def commit(self, client: BoltClient) -> None:
-        """The end of a transaction, with a last query or without."""
+        """Run the last query of a transaction, if there is one, and commit."""
         summary = await self._result(client, {})
         await self._end({**summary, "bookmarks": [await client.commit()]})
 
@@ -160,14 +162,14 @@ class _Answer:
         self.exchange.start(200, {"Content-Length": "0"})
 
     async def fail(self, failure: BoltFailure) -> None:
-        """Say so: as the status, or behind the rows that the client has already."""
+        """Report a failure: by the HTTP status, or after the rows if some have been sent."""
         if not self.exchange.started:
             raise _refused(failure)
         errors = [{"code": failure.code, "message": failure.message}]
         await self.exchange.write(self._form.failure(errors))
 
     async def _result(self, client: BoltClient, extra: dict[str, Any]) -> dict[str, Any]:
-        """Write the rows, if there is a query; what is known at the end."""
+        """Run the query if there is one, write its rows, and return its summary."""
         if not self.query.statement:
             return {}
         try:
@@ -203,7 +205,7 @@ class _Answer:
 
 
 async def _read(exchange: Exchange, database: str) -> QueryBody:
-    """Raises ``Refused``."""
+    """Read and parse a request's JSON body. Raises ``Refused`` if it is not valid."""
     media_type = exchange.header("Content-Type").partition(";")[0].strip().lower()
     body = await exchange.body()
     if not body:
@@ -222,7 +224,7 @@ def _form(exchange: Exchange) -> Document | Lines:
 
 
 def _token(authorization: str) -> dict[str, str]:
-    """Bolt's token for HTTP's (RFC 7617, RFC 6750); nobody's if there is none."""
+    """Convert an ``Authorization`` header (RFC 7617, RFC 6750) to a Bolt token."""
     if not authorization:
         return {"scheme": "none"}
     scheme, _, encoded = authorization.partition(" ")

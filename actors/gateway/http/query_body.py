@@ -1,4 +1,4 @@
-"""What a request to the Query API asks for, read from its body."""
+"""Parses and validates the body of a request to the Query API."""
 
 from __future__ import annotations
 
@@ -40,7 +40,7 @@ _KINDS = {
 
 @dataclass(frozen=True, slots=True)
 class QueryBody:
-    """``parameters`` are packed; ``transaction`` has what Bolt takes when a transaction begins."""
+    """A parsed request: its statement, packed parameters, and Bolt's fields for BEGIN."""
 
     statement: str = ""
     parameters: bytes = b"\xa0"
@@ -50,7 +50,7 @@ class QueryBody:
 
 
 def read_body(body: bytes, *, typed: bool, database: str) -> QueryBody:
-    """``typed``: parameters come with their types. Raises ``Refused``."""
+    """Parse a request's body, with parameters in typed JSON if ``typed``. Raises ``Refused``."""
     found = _parsed(body) if body.strip() else {}
     mode = found.get("accessMode", "WRITE").upper()
     if mode not in ("READ", "WRITE"):
@@ -104,7 +104,7 @@ def _parsed(body: bytes) -> dict[str, Any]:
 
 
 def _checked(found: dict[str, Any], keys: dict[str, type]) -> dict[str, Any]:
-    """An object without its nulls. Refuses unknown keys, and values of the wrong type."""
+    """Validate the keys and types of a JSON object, and return it without its nulls."""
     for name, value in found.items():
         kind = keys.get(name)
         if kind is None:

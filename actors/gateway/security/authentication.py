@@ -1,4 +1,4 @@
-"""Who a Bolt client is: the gateway's side of HELLO, LOGON and LOGOFF.
+"""Authenticates Bolt clients: the gateway's side of HELLO, LOGON and LOGOFF.
 
 The password never leaves the gateway. Its own server says at once what it knows of the user (the
 hash among it), whether anybody leads or not, and the gateway compares. Only if that fails the
@@ -79,7 +79,7 @@ NOT_NEEDED = (
 
 
 class LoginRefused(RequestFailed):
-    """``user``: who was meant. Empty if there is no such user: the name may be a password."""
+    """A login was refused. ``user`` is empty for an unknown name, which may be a password."""
 
     def __init__(self, code: str, message: str, user: str = "") -> None:
         super().__init__(code, message)
@@ -88,7 +88,7 @@ class LoginRefused(RequestFailed):
 
 @dataclass(frozen=True, slots=True)
 class _Identity:
-    """What a server says of a name: see ``user_registry.py``."""
+    """A server's answer about a user name, as ``user_registry.identity`` makes it."""
 
     password: str | None
     login: int
@@ -98,7 +98,7 @@ class _Identity:
 
 
 class Authenticator:
-    """See the module. One for a gateway; belongs to its event loop."""
+    """Checks the credentials of a gateway's clients. It belongs to the event loop."""
 
     def __init__(
         self,
@@ -117,11 +117,11 @@ class Authenticator:
         self._waiting = 0
 
     async def log_on(self, token: Mapping[str, Any], host: str) -> Login:
-        """Whom a token of HELLO or LOGON stands for; ``host``: where the client is.
+        """Check the token of a client at ``host``, and return its login.
 
         Raises:
-            RequestFailed: nobody.
-            NotDone: that cannot be found out at the moment.
+            RequestFailed: the credentials are wrong.
+            NotDone: no server can verify them at the moment.
         """
         scheme = token.get("scheme", "none")
         if scheme not in ("basic", "none"):
@@ -194,7 +194,7 @@ class Authenticator:
         )
 
     async def _matches(self, identity: _Identity, password: str) -> bool:
-        """A user who does not exist takes as long as a wrong password."""
+        """Check a password against a user's hash. An unknown user takes just as long."""
         right = await matches_aside(password, identity.password or NO_PASSWORD)
         if not right or identity.password is None or identity.suspended:
             return False
@@ -206,7 +206,7 @@ class Authenticator:
     # ----------------------------------------------------------------- servers
 
     async def _identify(self, name: str) -> _Identity:
-        """What the own server knows, or else any other one."""
+        """Look a user up on the home server, or on any other if that does not answer."""
         deadline = self._clock() + FIRST_USER_SECONDS
         while True:
             for server in sorted(self._view.servers, key=lambda i: (i != self._view.home, i)):
@@ -226,7 +226,7 @@ class Authenticator:
             return None
 
     async def _confirm(self, name: str, known: _Identity) -> _Identity:
-        """What the leader knows; ``known`` if there is none, and the own server lacks nothing."""
+        """Look a user up on the leader; fall back on ``known`` if that is current enough."""
         try:
             if self._view.leader or not known.current:
                 async with asyncio.timeout(CONFIRM_SECONDS):
@@ -263,7 +263,7 @@ class Authenticator:
         return "" if found["password"] == named[1] else NOT_NEEDED
 
     async def _offer(self, change: FirstAdministrator) -> str:
-        """Why the leader refuses the change; empty if it does not."""
+        """Ask the leader to create the first administrator; return its refusal, or ""."""
         request = ChangeUsers(change=_PACKER.pack(change_record(change)))
         while True:
             try:
@@ -277,7 +277,7 @@ class Authenticator:
             await asyncio.sleep(RETRY_SECONDS)
 
     async def _ask_until_answered(self, request: StateRequest) -> Any:
-        """What the leader knows."""
+        """Send a read to the leader, and retry until it is answered."""
         while True:
             try:
                 return await self._caller.read(request)
@@ -312,20 +312,20 @@ class _Record:
 
 
 class LoginFailures:
-    """See the module. ``clock``: seconds that only grow."""
+    """Counts wrong passwords, and makes their senders wait. ``clock`` is monotonic."""
 
     def __init__(self, clock: Callable[[], float]) -> None:
         self._clock = clock
         self._records: OrderedDict[tuple[str, str], _Record] = OrderedDict()
 
     def wait(self, name: str, host: str) -> float:
-        """For how many seconds this user must not try again from this address; 0: he may."""
+        """The seconds that a user must wait before the next login from ``host``; 0 for none."""
         now = self._clock()
         records = (self._records.get(key) for key, _ in _keys(name, host))
         return max(0.0, *(record.until - now for record in records if record), 0.0)
 
     def note(self, name: str, host: str) -> None:
-        """A wrong password."""
+        """Count a wrong password against the user at ``host``, and against the host."""
         now = self._clock()
         for key, free in _keys(name, host):
             record = self._records.pop(key, None)
@@ -341,7 +341,7 @@ class LoginFailures:
             self._records.popitem(last=False)
 
     def forgive(self, name: str, host: str) -> None:
-        """The right password. What others did from that address stays."""
+        """Clear a user's failures at ``host`` after a login. The host's own count stays."""
         self._records.pop(_keys(name, host)[0][0], None)
 
 

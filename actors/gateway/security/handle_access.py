@@ -1,4 +1,4 @@
-"""The ways in for Python handles that need no password.
+"""The ways in which Python handles connect without a password.
 
 * A Unix socket (``local_sockets.py``) for the programs of the user who runs the database.
 * A secret, new with each start of a gateway, for programs inside the database's Ray cluster: Ray
@@ -6,7 +6,8 @@
   It is a scheme of Bolt's LOGON, ``rayft``, so it works at the Bolt port. Where that is open to its
   own host alone, and Ray is not, a port of Ray's address is opened that takes nothing but secrets.
 
-Such a client acts for the cluster itself, and may register functions; see ``commands/handles.py``.
+Such a client acts for the cluster itself, and may register functions; see
+``commands/procedures.py``.
 """
 
 from __future__ import annotations
@@ -49,7 +50,7 @@ Greeter = Callable[[Visitor, bool], asyncio.Protocol]
 
 
 class Door(Enum):
-    """By which way a client has come."""
+    """The kind of socket through which a client has connected."""
 
     BOLT = auto()  # with a user and a password, where they are asked for; or with the secret
     LOCAL = auto()  # he is the user who runs the database, unless he names another
@@ -57,7 +58,7 @@ class Door(Enum):
 
 
 class HandleAuthenticator(Authenticator):
-    """Takes the secret beside users and passwords."""
+    """An authenticator that accepts the gateway's secret as well as passwords."""
 
     def __init__(
         self,
@@ -71,7 +72,7 @@ class HandleAuthenticator(Authenticator):
         self._door = door
 
     async def log_on(self, token: Mapping[str, Any], host: str) -> Login:
-        """As ``Authenticator.log_on``."""
+        """Check a token, which may hold the gateway's secret, and return its login."""
         scheme = token.get("scheme", "none")
         if scheme == SECRET_SCHEME:
             given = str(token.get("credentials", "")).encode("utf-8", "replace")
@@ -85,7 +86,7 @@ class HandleAuthenticator(Authenticator):
 
 
 class HandleListener:
-    """Sockets beside the Bolt port. Belongs to one event loop."""
+    """Listens on the sockets for Python handles. It belongs to one event loop."""
 
     def __init__(self, admission: Admission, greet: Greeter) -> None:
         self._admission = admission
@@ -95,7 +96,7 @@ class HandleListener:
         self._tasks: set[asyncio.Task[None]] = set()
 
     def open_local(self, data: Path, port: int) -> None:
-        """Listen for this user's programs; if that cannot be, say so in the log and go on."""
+        """Listen on a Unix socket for this user's programs. A failure is only logged."""
         try:
             path = socket_path(data, port)
             _remove_dead(path.parent, port)
@@ -108,7 +109,10 @@ class HandleListener:
         self._listen(listening)
 
     def open_remote(self, host: str) -> int:
-        """Listen on an address of Ray's for who has the secret; the port. Raises ``OSError``."""
+        """Listen on ``host`` for clients with the secret, and return the port.
+
+        Raises ``OSError``.
+        """
         listening = socket.create_server(
             (host, 0), family=socket.AF_INET6 if ":" in host else socket.AF_INET
         )
@@ -162,7 +166,7 @@ class HandleListener:
 
 
 def _remove_dead(directory: Path, port: int) -> None:
-    """Sockets that gateways left which were killed: nobody listens there any more."""
+    """Remove the Unix sockets that killed gateways have left behind."""
     for path in directory.glob(f"{port}-*"):
         with socket.socket(socket.AF_UNIX) as probe:
             try:
@@ -172,7 +176,7 @@ def _remove_dead(directory: Path, port: int) -> None:
 
 
 def new_secret() -> str:
-    """256 bits that nobody can guess."""
+    """Draw a random secret of 256 bits."""
     return secrets.token_urlsafe(32)
 
 

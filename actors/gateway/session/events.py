@@ -47,7 +47,7 @@ class Apply(Step):
 
 
 class Answered(Struct):
-    """A Bolt request was answered after ``seconds``."""
+    """The record of an answered Bolt request, for the metrics and the audit log."""
 
     request: Any
     seconds: float
@@ -57,7 +57,7 @@ class Answered(Struct):
 
 
 class Ready(Struct):
-    """All that a session wants done, in this order."""
+    """The effects that a session asks for, to be performed in the order of the fields."""
 
     abandon: bool = False  # give up the step that is under way
     output: list[bytes] = []  # for the client

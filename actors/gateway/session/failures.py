@@ -1,4 +1,4 @@
-"""What a Bolt client is told when its request fails: a status code and a sentence.
+"""Translates errors to the status codes and messages of Bolt's FAILURE.
 
 Two codes say more to a driver that routes (``neo4j://``): on ``Cluster.NotALeader`` it forgets this
 server as a writer and asks for a new routing table, on ``General.DatabaseUnavailable`` it forgets
@@ -27,7 +27,7 @@ log = structlog.get_logger()
 
 
 class RequestFailed(Exception):
-    """To be shown to the client as FAILURE; nothing was done."""
+    """An error that the client gets as FAILURE. The request had no effect."""
 
     def __init__(self, code: str, message: str, detail: str = "") -> None:
         super().__init__(message)
@@ -41,7 +41,7 @@ class LeaderGone(RequestFailed):
 
 
 def leader_switched(*, read: bool = False) -> RequestFailed:
-    """``read``: the transaction was in read mode, so its server need not have led."""
+    """The error for a transaction whose server is lost. With ``read``, it need not have led."""
     return (RequestFailed if read else LeaderGone)(
         codes.LEADER_SWITCH,
         "The server that had this transaction was lost or no longer leads. Nothing of the "
@@ -50,14 +50,15 @@ def leader_switched(*, read: bool = False) -> RequestFailed:
 
 
 def rows_lost() -> RequestFailed:
-    """A code that nobody retries: the write is committed."""
+    """The error for a committed write whose rows are lost. Drivers do not retry its code."""
     return RequestFailed(codes.COMMIT_OUTCOME_UNKNOWN, error_texts.ROWS_LOST)
 
 
 def failure_of(error: Exception, *, routed: bool = False, own_timeout: bool = False) -> Failure:
     """The answer to a request that ended with ``error``.
 
-    ``routed``: to a driver that routes. ``own_timeout``: its client has set the time limit.
+    ``routed`` says that the driver routes, and ``own_timeout`` that the client has set the time
+    limit.
     """
     code, message = _code_and_message(error)
     if own_timeout and code == codes.TRANSACTION_TIMED_OUT:

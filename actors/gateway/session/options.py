@@ -64,7 +64,10 @@ _PACKER = Packer()
 
 
 def begin_request(extra: dict[str, Any], defaults: QuerySettings, *, autocommit: bool) -> Begin:
-    """The request that begins such a transaction, without a statement. Raises ``RequestFailed``."""
+    """Build the ``Begin`` request from the extra fields of BEGIN or RUN.
+
+    Raises ``RequestFailed``.
+    """
     request = Begin(autocommit=autocommit)
     for bookmark in extra.get("bookmarks") or ():
         if bookmark is not None:  # some clients send nulls
@@ -99,7 +102,7 @@ def _set_read_level(request: Begin, level: Any, staleness_ms: Any) -> None:
 
 
 def _own_metadata(metadata: dict[str, Any]) -> bytes:
-    """The client's own keys, for the change log; empty if there are none, or too much."""
+    """Pack the client's own metadata for the change log; empty if there is none, or too much."""
     own = {key: value for key, value in metadata.items() if not key.startswith("rayft.")}
     packed = _PACKER.pack(own) if own else b""
     return packed if len(packed) <= limits.METADATA_BYTES_MAX else b""
@@ -122,7 +125,7 @@ def part_request(value: Any, statement: Statement) -> tuple[int, ReadPart]:
 
 
 def checked_key(key: Any) -> bytes:
-    """An idempotency key as servers keep it. Raises ``RequestFailed``."""
+    """Validate and encode an idempotency key. Raises ``RequestFailed``."""
     encoded = key.encode("utf-8", "replace") if isinstance(key, str) else b""
     if not 1 <= len(encoded) <= NAME_BYTES_MAX:
         raise _wrong(KEY, f"a string of 1 to {NAME_BYTES_MAX} bytes")

@@ -1,4 +1,4 @@
-"""The reply to a statement whose rows the gateway has itself."""
+"""Encodes the reply to a statement whose rows the gateway has produced itself."""
 
 from __future__ import annotations
 
