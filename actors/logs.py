@@ -1,6 +1,7 @@
 """Logs of an actor's process: JSON lines into a rotating file of its data directory.
 
-Query texts, parameters and credentials never go into a log.
+Query texts, parameters and credentials never go into this log. The audit log and the query log,
+which have files of their own (``event_file``), show texts only with their values masked.
 
 The same line again within a minute is left out. The next one after that says how often it was so,
 as ``repeated``.
@@ -8,10 +9,12 @@ as ``repeated``.
 
 from __future__ import annotations
 
+import json
 import logging
 import threading
 import time
 from collections.abc import Callable
+from datetime import UTC, datetime
 from logging.handlers import RotatingFileHandler
 from pathlib import Path
 from typing import Any
@@ -19,7 +22,7 @@ from typing import Any
 import structlog
 from structlog.typing import EventDict
 
-__all__ = ["Repetitions", "configure_logs", "rotating_file"]
+__all__ = ["Repetitions", "configure_logs", "event_file"]
 
 # Two old files and the current one: enough to look back some days, bounded.
 LOG_BYTES_MAX = 10 * 2**20
@@ -29,12 +32,26 @@ REPEATED_SECONDS = 60.0
 REPEATED_MAX = 200
 
 
-def rotating_file(path: Path, files_kept: int = LOG_FILES_KEPT) -> RotatingFileHandler:
+def _rotating_file(path: Path, files_kept: int = LOG_FILES_KEPT) -> RotatingFileHandler:
     """A file that begins anew when it is full, while the newest old ones are kept."""
     path.parent.mkdir(mode=0o700, parents=True, exist_ok=True)
     return RotatingFileHandler(
         path, maxBytes=LOG_BYTES_MAX, backupCount=files_kept, encoding="utf-8"
     )
+
+
+def event_file(
+    path: Path, server_id: int, files_kept: int = LOG_FILES_KEPT
+) -> Callable[[dict[str, Any]], None]:
+    """Return a thread-safe function that appends an event to a rotating file as a line of JSON."""
+    handler = _rotating_file(path, files_kept)
+
+    def write(event: dict[str, Any]) -> None:
+        now = datetime.now(UTC).isoformat(timespec="milliseconds").replace("+00:00", "Z")
+        text = json.dumps({"timestamp": now, "server_id": server_id, **event}, ensure_ascii=False)
+        handler.handle(logging.makeLogRecord({"msg": text}))
+
+    return write
 
 
 class Repetitions:
@@ -65,7 +82,7 @@ class Repetitions:
 
 def configure_logs(path: Path, server_id: int) -> None:
     """Send everything that structlog and logging say to ``path``."""
-    handler = rotating_file(path)
+    handler = _rotating_file(path)
     logging.basicConfig(level=logging.INFO, handlers=[handler], format="%(message)s", force=True)
     structlog.configure(
         processors=[

@@ -97,6 +97,7 @@ class RequestContext:
     # finds the batch's result in ``result``.
     on_reply: Callable[[RequestContext, Reply], None] | None = None
     result: Result | None = None
+    run_seconds: float = 0.0  # in the engine; the rest of a request's time is waiting
 
     def request_as(self, kind: type[Kind]) -> Kind:
         """The request, for code that only gets requests of one kind."""

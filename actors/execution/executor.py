@@ -24,6 +24,7 @@ from rayft.actors.execution.database import Database, View
 from rayft.actors.execution.engine_factory import NewEngine, library_engine
 from rayft.actors.execution.failures import failure, for_client, rows_lost, terminated
 from rayft.actors.execution.open_transactions import OpenTransactions
+from rayft.actors.execution.query_log import QueryLog
 from rayft.actors.execution.query_settings import DEFAULT_QUERIES, QuerySettings
 from rayft.actors.execution.recording import Recording
 from rayft.actors.execution.results import Cursor
@@ -67,6 +68,7 @@ class Executor:
         self.runtime = runtime
         self.settings = settings
         self.guard = Guard()
+        self.query_log = QueryLog(settings.slow_seconds, runtime.log_query, self.guard.name)
         self.transactions = OpenTransactions(send)
         self.scheduler = Scheduler(run_short, runtime.run_reads, self.reply_all)
         self._send = send
@@ -140,6 +142,7 @@ class Executor:
         """The reply; DECLINED if the statement is not ``short``; None if it is to run again."""
         transaction = context.transaction
         assert transaction is not None, "the dispatcher has found it"
+        started = self.runtime.clock()
         try:
             with transaction.mutex:
                 work = transaction.work
@@ -160,6 +163,8 @@ class Executor:
                 return self.answer(Cursor(context, result, transaction.view.index, by_row))
         except Exception as error:
             return _failed(context, error)
+        finally:
+            context.run_seconds += self.runtime.clock() - started
 
     def _start(self, transaction: OpenTransaction) -> Transaction:
         """Give a transaction that has shown its client nothing a fresh state to work on."""
@@ -283,7 +288,8 @@ class Executor:
             authorize=authorize,
         )
         statements: list[Any] = [(context.prepared, context.parameters) for context in contexts]
-        return run_batch(
+        started = self.runtime.clock()
+        outcome = run_batch(
             database.engine,
             database.head,
             database.ids,
@@ -292,6 +298,10 @@ class Executor:
             limits_of=lambda position: self.limits_of(transactions[position]),
             **self.surroundings(),
         )
+        share = (self.runtime.clock() - started) / len(contexts)
+        for context in contexts:
+            context.run_seconds += share
+        return outcome
 
     def limits_of(self, transaction: OpenTransaction) -> QueryLimits:
         """What the statements of a transaction may use."""
@@ -343,6 +353,7 @@ class Executor:
 
     def _pull(self, cursor: Cursor, context: RequestContext) -> Reply:
         request, transaction = context.request, cursor.transaction
+        started = self.runtime.clock()
         try:
             with transaction.mutex:
                 transaction.check_not_aborted()
@@ -352,6 +363,8 @@ class Executor:
                 reply = cursor.next_reply(request.id, rows, limits.REPLY_BYTES_MAX, clock)
         except Exception as error:
             return _failed(context, error)
+        finally:
+            context.run_seconds += self.runtime.clock() - started
         if cursor.finished:
             self.transactions.remove_cursor(cursor)
         return reply
@@ -372,6 +385,7 @@ class Executor:
             if context.on_reply is not None:
                 context.on_reply(context, reply)
                 continue
+            self.query_log.record(context, reply, now)
             transaction = context.transaction
             if transaction is not None and _ends(transaction, context, reply):
                 self.transactions.close(transaction)

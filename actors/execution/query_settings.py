@@ -38,6 +38,8 @@ class QuerySettings:
     read_level: str = READ_LEVELS[0]
     # Of explicit transactions that do not name one.
     isolation_level: str = ISOLATION_LEVELS[0]
+    # A statement that takes at least this long is written to the query log.
+    slow_seconds: float = 1.0
 
     def seconds(self, timeout_ms: int) -> float:
         """How long a transaction may run whose client asked for ``timeout_ms`` (0: for nothing)."""

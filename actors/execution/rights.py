@@ -54,6 +54,7 @@ OPERATIONS: Mapping[type[Request], Need] = {
     requests.BackupLog: RULES[commands.BackupLog].need,
     requests.ShowTransactions: RULES[commands.ShowTransactions].need,
     requests.Terminate: RULES[commands.TerminateTransactions].need,
+    requests.QueryStatistics: RULES[commands.ShowQueryStatistics].need,
     requests.Restart: RULES[commands.RestartServer].need,
     requests.ShowUsers: RULES[commands.ShowUsers].need,
     requests.ShowMyself: RULES[commands.ShowCurrentUser].need,

@@ -6,6 +6,7 @@ import random
 import time
 from collections.abc import Callable
 from dataclasses import dataclass, field
+from typing import Any
 
 from rayft.actors.clock import server_clock
 from rayft.graph.cypher.temporal.values import Moment
@@ -22,3 +23,4 @@ class Runtime:
     now: Callable[[], Moment] = time.time_ns  # the time of day, for queries
     time_of_day: Callable[[], float] = time.time  # the same in seconds since 1970, for the log
     rng: random.Random = field(default_factory=random.Random)  # for queries
+    log_query: Callable[[dict[str, Any]], None] = lambda fields: None  # see ``query_log.py``

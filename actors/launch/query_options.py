@@ -12,7 +12,12 @@ import click
 
 from rayft.actors import limits
 from rayft.actors.config import refuse_flag
-from rayft.actors.execution.query_settings import ISOLATION_LEVELS, READ_LEVELS, QuerySettings
+from rayft.actors.execution.query_settings import (
+    DEFAULT_QUERIES,
+    ISOLATION_LEVELS,
+    READ_LEVELS,
+    QuerySettings,
+)
 from rayft.actors.launch.flags import flags, read_number, read_path
 
 __all__ = ["check_import_directory", "query_options", "read_query_options"]
@@ -36,6 +41,13 @@ query_options = flags(
         show_default=True,
         help="Maximum memory of one query for sorting, grouping, collecting and the rows of a "
         "write, in MiB.",
+    ),
+    click.option(
+        "--slow_query_threshold_ms",
+        metavar="MILLISECONDS",
+        default=str(int(DEFAULT_QUERIES.slow_seconds * 1000)),
+        show_default=True,
+        help="Queries that take at least this long are written to log/query.log. 0: all queries.",
     ),
     click.option(
         "--read_level",
@@ -82,6 +94,7 @@ def read_query_options(
     *,
     query_execution_timeout_sec: str,
     query_memory_limit: str,
+    slow_query_threshold_ms: str,
     read_level: str,
     isolation_level: str,
     read_staleness_limit_sec: str,
@@ -93,6 +106,9 @@ def read_query_options(
     mebibytes = read_number("--query_memory_limit", query_memory_limit, MEBIBYTES_MAX)
     directory = read_path(import_directory)
     staleness = read_number("--read_staleness_limit_sec", read_staleness_limit_sec, SECONDS_MAX, 0)
+    slow_ms = read_number(
+        "--slow_query_threshold_ms", slow_query_threshold_ms, SECONDS_MAX * 1000, 0
+    )
     return QuerySettings(
         seconds,
         mebibytes << 20,
@@ -101,6 +117,7 @@ def read_query_options(
         staleness,
         read_level,
         isolation_level,
+        slow_seconds=slow_ms / 1000,
     )
 
 

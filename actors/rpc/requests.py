@@ -28,6 +28,7 @@ __all__ = [
     "Identify",
     "Outcome",
     "Pull",
+    "QueryStatistics",
     "RaftInfo",
     "ReadPart",
     "Register",
@@ -207,6 +208,12 @@ class Terminate(Request, kw_only=True, tag=13):
     """End transactions by their names. The reply maps each name to what came of it."""
 
     names: list[str]
+
+
+class QueryStatistics(Request, kw_only=True, tag=14):
+    """Ask a server for the totals of its statements (``query_totals.py``), or have it drop them."""
+
+    reset: bool = False
 
 
 # --- Servers --------------------------------------------------------------------------------------

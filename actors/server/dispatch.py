@@ -202,6 +202,12 @@ class Dispatcher:
         rows = running_transactions.transaction_rows(self._executor, context.request)
         return _packed(context, rows)
 
+    def _query_statistics(self, context: RequestContext) -> Reply:
+        query_log = self._executor.query_log
+        if context.request_as(requests.QueryStatistics).reset:
+            query_log.reset()
+        return _packed(context, query_log.totals(context.database))
+
     def _terminate(self, context: RequestContext) -> None:
         request = context.request_as(requests.Terminate)
         found = running_transactions.terminate(self._executor, request, request.names)
@@ -281,6 +287,7 @@ _HANDLERS: dict[type[Request], Callable[[Dispatcher, RequestContext], Reply | No
     requests.ReadPart: Dispatcher._read_part,
     requests.ShowTransactions: Dispatcher._show_transactions,
     requests.Terminate: Dispatcher._terminate,
+    requests.QueryStatistics: Dispatcher._query_statistics,
     requests.RaftInfo: lambda self, context: self._inform(context.request),
     requests.StorageInfo: lambda self, context: self._inform(context.request),
     requests.Restart: lambda self, context: self._inform(context.request),

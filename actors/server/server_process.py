@@ -26,7 +26,7 @@ from rayft.actors.errors import DirectoryRefused, DiskFailure, Outdated, Restart
 from rayft.actors.execution.algorithms import TaskRunner
 from rayft.actors.execution.engine_factory import NewEngine
 from rayft.actors.formats import installed_version, outdated_text
-from rayft.actors.logs import configure_logs
+from rayft.actors.logs import configure_logs, event_file
 from rayft.actors.oom_score import take_oom_score_of_parent
 from rayft.actors.raft.messages import PeerDown, TransferLeadership, Unreachable
 from rayft.actors.raft.ready import Role
@@ -122,6 +122,7 @@ class ServerProcess:
             run_reads=self._readers.submit,
             fail=self._fail,
             pause=time.sleep,
+            log_query=event_file(self._directory.path / "log" / "query.log", settings.server_id),
             tell_unheard=self._transport.announce_unheard,
             tell_readers=self._transport.announce_readers,
             removed=self._removed,

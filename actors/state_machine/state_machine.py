@@ -222,6 +222,7 @@ class StateMachine:
         self._look_at_disk()
         database, transactions = self.replica.database, self.executor.transactions
         transactions.sweep(now)
+        self.executor.query_log.sweep(now)
         database.locks.sweep(now)
         # A transaction that another thread begins just now may have the view of the last sweep.
         oldest, swept = transactions.oldest_write_version(), self._swept_version

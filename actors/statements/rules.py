@@ -105,6 +105,8 @@ RULES: Final[Mapping[type[c.Action], Rule]] = {
     c.TerminateTransactions: Rule(
         Executor.ALL_SERVERS, Right.READ, audited=True, event="TERMINATE TRANSACTIONS"
     ),
+    c.ShowQueryStatistics: Rule(Executor.ALL_SERVERS, Right.ADMINISTER),
+    c.ResetQueryStatistics: Rule(Executor.ALL_SERVERS, Right.ADMINISTER, audited=True),
     c.ShowDatabases: _FOR_EVERYBODY,
     c.SetChangeCapture: _DEFERRED,
     c.SetDefaultLanguage: _DEFERRED,

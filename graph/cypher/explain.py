@@ -9,8 +9,9 @@ again, without brackets that do not matter.
 from __future__ import annotations
 
 import re
-from collections.abc import Mapping
+from collections.abc import Callable, Mapping
 from dataclasses import fields
+from functools import partial
 from typing import Any
 
 from rayft.graph.cypher import plan as p
@@ -20,7 +21,7 @@ from rayft.graph.cypher.operators.profile import Measured, Profile
 from rayft.graph.cypher.plan_text import plan_text
 from rayft.graph.cypher.procedures.load_csv import LOAD_CSV
 
-__all__ = ["describe", "shown"]
+__all__ = ["describe", "outline", "shown"]
 
 _NAMES: dict[type, str] = {
     p.Cartesian: "CartesianProduct",
@@ -60,7 +61,7 @@ def describe(
 
     ``literals``: values that stood in the text, by the parameters in their places.
     """
-    below = _operators(plan, literals, profile)
+    below = _operators(plan, partial(_operator, literals=literals), profile)
     arguments = {
         "Details": ", ".join(fields_),
         "planner": "COST",
@@ -82,8 +83,37 @@ def describe(
     return top
 
 
+def outline(plan: p.Plan) -> str:
+    """Return a line for each operator, with the names that it reads but without any value.
+
+    Inputs stand below what reads them, and all but the first are indented.
+    """
+    lines = []
+    stack = [(_operators(plan, _outlined, None), 0)]
+    while stack:
+        node, depth = stack.pop()
+        lines.append("  " * depth + node["line"])
+        stack.extend((child, depth + bool(at)) for at, child in enumerate(node["children"]))
+    return "\n".join(lines)
+
+
+def _outlined(node: p.Plan) -> dict[str, Any]:
+    names = ""
+    if isinstance(node, (p.Expand, p.VariableExpand, p.ShortestPath)):
+        names = _arrow(node)
+    elif isinstance(node, (p.IndexRange, p.IndexSeek)):
+        names = f":{node.label}({', '.join(node.keys)})"
+    elif isinstance(node, _INDEXED):
+        names = f":{node.label}({node.key})"
+    elif isinstance(node, p.NodeLabelScan):
+        names = f":{node.label}"
+    elif isinstance(node, p.ProcedureCall) and node.name != LOAD_CSV:
+        names = node.name
+    return {"line": f"{_name(node)} {names}".rstrip(), "children": []}
+
+
 def _operators(
-    plan: p.Plan, literals: Mapping[str, Any], profile: Profile | None
+    plan: p.Plan, map_of: Callable[[p.Plan], dict[str, Any]], profile: Profile | None
 ) -> dict[str, Any]:
     """The maps of all operators, as one tree in which stages are joined again."""
     numbers = {id(node): number for number, node in enumerate(walk(plan))}
@@ -102,7 +132,7 @@ def _operators(
                 stages = node.parts if isinstance(node, p.Stages) else earlier
                 node, earlier = stages[-1], stages[:-1]
         _add(measured, profile, numbers[id(node)])
-        described = _operator(node, literals)
+        described = map_of(node)
         if profile is not None:
             _show_measured(described, measured, profile)
         siblings.append(described)

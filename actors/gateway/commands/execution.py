@@ -10,7 +10,14 @@ from msgspec import structs
 
 from rayft.actors.gateway.cluster.caller import Caller
 from rayft.actors.gateway.cluster.steps import ServerLost
-from rayft.actors.gateway.commands import databases, servers, transactions, user_tables, users
+from rayft.actors.gateway.commands import (
+    databases,
+    query_statistics,
+    servers,
+    transactions,
+    user_tables,
+    users,
+)
 from rayft.actors.gateway.commands.context import Context
 from rayft.actors.gateway.commands.procedures import call_procedures
 from rayft.actors.gateway.commands.tables import Table, plan_summary, select
@@ -54,6 +61,7 @@ FUNCTIONS: Final[Mapping[type, Callable[[Context, Any], Awaitable[Table | None]]
     **users.FUNCTIONS,
     **user_tables.FUNCTIONS,
     **transactions.FUNCTIONS,
+    **query_statistics.FUNCTIONS,
     **databases.FUNCTIONS,
     ProcedureCalls: call_procedures,
     c.NoEffect: _no_effect,

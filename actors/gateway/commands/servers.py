@@ -21,7 +21,7 @@ __all__ = ["FUNCTIONS", "administer", "ask_all"]
 
 
 async def ask_all(caller: Caller, request: type[requests.Request], **fields: Any) -> dict[int, Any]:
-    """The answer of each server, or None if it is silent for a second.
+    """The answer of each server, or None if it is silent for a second or too old to answer.
 
     Raises ``GraphError`` if the client may not ask.
     """
@@ -30,6 +30,10 @@ async def ask_all(caller: Caller, request: type[requests.Request], **fields: Any
         try:
             return await caller.ask(server, request(**fields))
         except (ServerLost, TimeoutError):
+            return None
+        except GraphError as error:
+            if error.code != codes.DATABASE_UNAVAILABLE:
+                raise
             return None
 
     servers = sorted(caller.view.servers)

@@ -14,18 +14,16 @@ written at once, and how many were like it after a minute.
 
 from __future__ import annotations
 
-import json
-import logging
 import time
 from collections.abc import Callable, Mapping
-from datetime import UTC, datetime
 from pathlib import Path
 from typing import Any
 
-from rayft.actors.logs import rotating_file
+from rayft.actors.logs import event_file
 from rayft.actors.statements.classification import Invalid, QueryWithTables, classify, rules_of
 from rayft.bolt import status as codes
 from rayft.bolt.messages import Begin, Commit, Hello, Logoff, Logon, Reset, Rollback, Run
+from rayft.graph.cypher.masking import masked_text
 from rayft.graph.cypher.parser.commands.grammar import opening
 from rayft.graph.cypher.parser.lexer import tokenize
 from rayft.graph.cypher.syntax import Mode
@@ -99,14 +97,7 @@ class AuditLog:
 
 def open_audit_log(path: Path, server_id: int) -> AuditLog:
     """The log in a file of its own, which is rotated."""
-    handler = rotating_file(path, FILES_KEPT)
-
-    def write(event: dict[str, Any]) -> None:
-        now = datetime.now(UTC).isoformat(timespec="milliseconds").replace("+00:00", "Z")
-        text = json.dumps({"timestamp": now, "server_id": server_id, **event}, ensure_ascii=False)
-        handler.handle(logging.makeLogRecord({"msg": text}))
-
-    return AuditLog(write)
+    return AuditLog(event_file(path, server_id, FILES_KEPT))
 
 
 class Trail:
@@ -230,15 +221,4 @@ def statement_text(text: str, *, show_strings: bool = False) -> str:
     """A statement that could be read, on one line, without its comments and strings."""
     if len(text) > TEXT_CHARS_MAX:
         return ""
-    try:
-        tokens = tokenize(text)
-    except CypherError:
-        return ""
-    parts: list[str] = []
-    end = 0
-    for kind, start, stop in zip(tokens.kinds, tokens.starts, tokens.ends, strict=True):
-        if start > end and parts and kind != "EOF":
-            parts.append(" ")
-        parts.append("'***'" if kind == "STRING" and not show_strings else text[start:stop])
-        end = stop
-    return "".join(parts)
+    return masked_text(text, {} if show_strings else {"STRING": "'***'"})

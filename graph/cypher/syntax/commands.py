@@ -143,6 +143,16 @@ class ShowVersion(Action):
     pass
 
 
+@dataclass(frozen=True, slots=True)
+class ShowQueryStatistics(Action):
+    pass
+
+
+@dataclass(frozen=True, slots=True)
+class ResetQueryStatistics(Action):
+    pass
+
+
 # ----------------------------------------------------------------------------- users
 
 

@@ -174,4 +174,5 @@ class Reader:
 
     def error(self, problem: str) -> NoReturn:
         """Refuse the command; ``problem`` must not quote a secret one."""
-        raise UnquotedError(f"{problem}. Write it as: {self._usage}. Nothing was done.") from None
+        usage = self._usage if self._usage.endswith(".") else f"{self._usage}."
+        raise UnquotedError(f"{problem}. Write it as: {usage} Nothing was done.") from None

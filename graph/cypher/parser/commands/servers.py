@@ -12,6 +12,7 @@
     SET SERVER 2 TO LEADER                           SET INSTANCE instance_2 TO MAIN
                                                      YIELD LEADERSHIP
     SHOW RAFT INFO    SHOW STORAGE INFO    SHOW VERSION
+    SHOW QUERY STATISTICS    RESET QUERY STATISTICS
 
 Memgraph's spellings stand on the right. The number at the end of an instance's name is the server's
 id. Its address is ``coordinator_server`` of the configuration, or else ``management_server``.
@@ -30,7 +31,9 @@ from rayft.graph.cypher.syntax.commands import (
     PromoteServer,
     RemoveServer,
     ReplaceServer,
+    ResetQueryStatistics,
     RestartServer,
+    ShowQueryStatistics,
     ShowRaftInfo,
     ShowServers,
     ShowStorageInfo,
@@ -134,4 +137,6 @@ SERVER_FORMS: Final = (
     Form("SHOW RAFT INFO", _information(ShowRaftInfo())),
     Form("SHOW STORAGE INFO", _information(ShowStorageInfo())),
     Form("SHOW VERSION", _information(ShowVersion())),
+    Form("SHOW QUERY STATISTICS", lambda _: ShowQueryStatistics()),
+    Form("RESET QUERY STATISTICS", lambda _: ResetQueryStatistics()),
 )

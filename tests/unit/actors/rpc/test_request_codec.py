@@ -35,7 +35,9 @@ def test_every_field_arrives(kind):
     assert decode_requests(encode_requests([filled(kind)] * 2)) == [filled(kind)] * 2
 
 
-@pytest.mark.parametrize("kind", [kind for kind in KINDS if kind is not requests.Release])
+@pytest.mark.parametrize(
+    "kind", [k for k in KINDS if k not in (requests.Release, requests.QueryStatistics)]
+)
 def test_a_server_of_format_3_is_asked_the_same(kind):
     since_format_4 = {"only_if_small": False, "client_address": "", "gateway_address": ""}
     request = filled(kind, **(since_format_4 if kind is requests.Begin else {}))
@@ -85,7 +87,8 @@ def test_tags_on_the_wire_do_not_change():
     tags = {kind.__struct_config__.tag: kind.__name__ for kind in KINDS}
     assert " ".join(f"{tag}:{name}" for tag, name in sorted(tags.items())) == (
         "1:Begin 2:Run 3:Pull 4:Discard 5:Commit 6:Rollback 7:Release 8:Cancel 9:Outcome 10:Settle "
-        "11:ReadPart 12:ShowTransactions 13:Terminate 20:RaftInfo 21:StorageInfo 22:Administer "
+        "11:ReadPart 12:ShowTransactions 13:Terminate 14:QueryStatistics "
+        "20:RaftInfo 21:StorageInfo 22:Administer "
         "23:Restart 30:Backup 31:BackupLog 32:Restore 33:ChangeLog 34:Register 35:SetLanguage "
         "36:ShowLanguage 40:Identify 41:ShowUsers 42:ShowMyself 43:ChangeUsers 44:ChangeOwnPassword"
     )

@@ -1,0 +1,133 @@
+"""Finds the indexes that would spare a statement a scan.
+
+The planner is asked: the statement is planned again as if each property that it names had an index.
+The imagined indexes that this plan uses are the advice. So the advice covers whatever the planner
+can do with an index, and never names one that it would ignore.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Iterator
+from dataclasses import replace
+from functools import cache
+from typing import Final, NamedTuple
+
+from rayft.graph.cypher import plan as p
+from rayft.graph.cypher.compiler import walk
+from rayft.graph.cypher.literals import cypher_name
+from rayft.graph.cypher.parser.lexer import ANY_NAMES, tokenize
+from rayft.graph.cypher.planner.context import IndexUse
+from rayft.graph.cypher.planner.planner import plan_query
+from rayft.graph.cypher.planner.statistics import statistics_of
+from rayft.graph.cypher.prepared import Shape
+from rayft.graph.cypher.rules import rewrite_plan
+from rayft.graph.cypher.syntax import Query
+from rayft.graph.storage.keys import key_of
+from rayft.graph.storage.schema import RANGE, TEXT
+from rayft.graph.storage.store import Root
+
+__all__ = ["AdvisedIndex", "advised_indexes"]
+
+# A scan of fewer nodes or relationships takes about as long as a lookup.
+_ENTITIES_MIN: Final = 1_000
+# An index on a property with fewer different values leaves out too little.
+_DISTINCT_MIN: Final = 10
+_SAMPLE_ROWS: Final = 256
+# These bound the time that advice takes.
+_NAMES_MAX: Final = 64
+_TEXT_CHARS_MAX: Final = 16_384
+_SCANS: Final = (p.AllNodesScan, p.NodeLabelScan, p.RelationshipScan)
+
+
+class AdvisedIndex(NamedTuple):
+    """An index on one property of the nodes with a label, or of the relationships of a type."""
+
+    entity: str
+    label: str
+    key: str
+    kind: str
+
+    def exists(self, root: Root) -> bool:
+        indexes = root.indexes()
+        wanted = (self.entity, self.label, (self.key,), self.kind == TEXT)
+        return any((i.entity, i.label, i.properties, i.kind == TEXT) == wanted for i in indexes)
+
+    def __str__(self) -> str:
+        label, key = cypher_name(self.label), cypher_name(self.key)
+        index = "TEXT INDEX" if self.kind == TEXT else "INDEX"
+        if self.entity == "node":
+            return f"CREATE {index} FOR (n:{label}) ON (n.{key})"
+        return f"CREATE {index} FOR ()-[r:{label}]-() ON (r.{key})"
+
+
+def advised_indexes(shape: Shape, root: Root) -> tuple[AdvisedIndex, ...]:
+    """Return the indexes that the root lacks and the statement's plan would use.
+
+    Raises ``GraphError`` if the statement cannot be planned.
+    """
+    if not isinstance(shape.statement, Query) or len(shape.text) > _TEXT_CHARS_MAX:
+        return ()
+    if max(root.node_count, root.relationship_count) < _ENTITIES_MIN:
+        return ()
+    if not any(isinstance(node, _SCANS) for node in walk(shape.executable(root).plan)):
+        return ()
+    actual, tokens = statistics_of(root), tokenize(shape.text)
+    names = [
+        value
+        for at, (kind, value) in enumerate(zip(tokens.kinds, tokens.values, strict=True))
+        if kind in ANY_NAMES and (tokens.kinds[at - 1] == "." or tokens.kinds[at + 1] == ":")
+    ]
+    keys = list(dict.fromkeys(names))[:_NAMES_MAX]
+    kinds = (RANGE, TEXT) if {"CONTAINS", "ENDS"} & set(tokens.kinds) else (RANGE,)
+
+    @cache
+    def indexes(entity: str, label: str) -> tuple[IndexUse, ...]:
+        existing = actual.indexes(entity, label)
+        taken = {(index.keys, index.kind) for index in existing}
+        imagined = _imagined(root, entity, label, keys, kinds)
+        return (*existing, *(one for one in imagined if (one.keys, one.kind) not in taken))
+
+    statistics = replace(actual, indexes=indexes)
+    planned = plan_query(shape.statement, statistics, shape.procedures)
+    plan = rewrite_plan(planned.plan, planned.fields, statistics)
+    used = dict.fromkeys(filter(None, map(_index_of, walk(plan))))
+    return tuple(index for index in used if not index.exists(root))
+
+
+def _imagined(
+    root: Root, entity: str, label: str, keys: list[str], kinds: tuple[str, ...]
+) -> Iterator[IndexUse]:
+    """Yield the indexes worth having on ``keys``, with sizes that are estimated from a sample."""
+    count = root.label_count(label) if entity == "node" else root.type_count(label)
+    if count < _ENTITIES_MIN:
+        return
+    if entity == "node":
+        ids, read = root.some_nodes(label, _SAMPLE_ROWS), root.node_property
+    else:
+        ids = root.scan_relationships(label, 0, _SAMPLE_ROWS)[0][:_SAMPLE_ROWS]
+        read = root.relationship_property
+    for key in keys:
+        values = [key_of(value) for value in read(ids, key).to_list() if value is not None]
+        different = len(set(values))
+        if different >= _DISTINCT_MIN:
+            size = count * len(values) / len(ids)
+            # Where most sampled values repeat, the sample has met nearly all that there are.
+            distinct = different if 2 * different < len(values) else count * different / len(ids)
+            for kind in kinds:
+                yield IndexUse((key,), kind, False, size, distinct)
+
+
+def _index_of(node: p.Plan) -> AdvisedIndex | None:
+    """Return the index on one property with which an operator leaves out or orders rows."""
+    if isinstance(node, p.IndexSearch):
+        kind = TEXT if node.comparison.upper().startswith(("CONTAINS", "ENDS")) else RANGE
+        return AdvisedIndex(node.entity, node.label, node.key, kind)
+    if isinstance(node, p.IndexIn):
+        return AdvisedIndex(node.entity, node.label, node.key, RANGE)
+    if isinstance(node, p.IndexRange) and not (node.ordered or node.branches):
+        limits = (node.range.low, node.range.high, node.range.prefix)
+        if all(limit is None for limit in limits):
+            return None
+    if isinstance(node, (p.IndexSeek, p.IndexRange)) and len(node.keys) == 1:
+        return AdvisedIndex(node.entity, node.label, node.keys[0], RANGE)
+    return None
