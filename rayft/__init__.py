@@ -12,6 +12,8 @@ if TYPE_CHECKING:
     from rayft.actors.client.public_names import (
         ConfigurationError,
         Database,
+        FrameError,
+        ImportSummary,
         MissingPackageError,
         Node,
         NotReachable,
@@ -30,6 +32,8 @@ if TYPE_CHECKING:
 __all__ = [
     "ConfigurationError",
     "Database",
+    "FrameError",
+    "ImportSummary",
     "MissingPackageError",
     "Node",
     "NotReachable",

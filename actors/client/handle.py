@@ -21,23 +21,25 @@ import ast
 import asyncio
 import inspect
 import operator
-import random
 import time
-from collections.abc import Callable, Coroutine, Iterator, Mapping, Sequence
+from collections.abc import Callable, Coroutine, Mapping, Sequence
 from functools import partial
 from pathlib import Path
-from typing import TYPE_CHECKING, Any, Concatenate, ParamSpec, TypeVar, overload
+from typing import TYPE_CHECKING, Any, Concatenate, Literal, ParamSpec, TypeVar, overload
 
 from rayft.actors.backup.files import receive_backup, send_backup
 from rayft.actors.client import embedded_registry
 from rayft.actors.client.asynchronous import Aside
+from rayft.actors.client.batch_writer import write_frame
 from rayft.actors.client.bolt_connection import Endpoint
 from rayft.actors.client.cdc import Changes
 from rayft.actors.client.connection_pool import ConnectionPool
 from rayft.actors.client.discovery import HostPlace, Place, find, secret_endpoint
 from rayft.actors.client.errors import QueryError
 from rayft.actors.client.handle_result import Record, Result
-from rayft.actors.client.query_runner import NOT_OPEN, Options, QueryRunner, Session
+from rayft.actors.client.import_summary import ImportSummary
+from rayft.actors.client.query_runner import NOT_OPEN, Options, QueryRunner, Session, retry_pauses
+from rayft.actors.data_frames.frame import Frame
 from rayft.actors.errors import RayftError
 from rayft.actors.storage.backup_file import BackupHead
 from rayft.graph.cypher.syntax.commands import (
@@ -52,6 +54,7 @@ from rayft.graph.cypher.syntax.commands import (
 )
 
 if TYPE_CHECKING:
+    import networkx
     import ray.data
 
 __all__ = ["Database", "Transaction", "connect"]
@@ -61,6 +64,8 @@ RETRY_SECONDS_MAX = 30.0
 
 T = TypeVar("T")
 P = ParamSpec("P")
+# The nodes at one end of relationships: a label, and a column, columns, or columns by property.
+End = tuple[str, str | Sequence[str] | Mapping[str, str]]
 
 
 class Transaction:
@@ -249,7 +254,7 @@ class Database:
         return self._execute(lambda tx: work(tx, *args, **kwargs), read=True)
 
     def _execute(self, work: Callable[[Transaction], T], *, read: bool) -> T:
-        pauses = _retry_pauses(time.monotonic() + RETRY_SECONDS_MAX)
+        pauses = retry_pauses(time.monotonic() + RETRY_SECONDS_MAX)
         while True:
             try:
                 with self.transaction(read=read) as tx:
@@ -296,7 +301,7 @@ class Database:
 
     def write(
         self,
-        dataset: ray.data.Dataset,
+        dataset: Any,
         statement: str,
         parameters: Mapping[str, Any] | None = None,
         /,
@@ -304,25 +309,121 @@ class Database:
         concurrency: int | None = None,
         **more: Any,
     ) -> None:
-        """Run a statement for each row of a Dataset of Ray Data, in parallel, exactly once.
+        """Run a statement for each row of a frame or of a Dataset of Ray Data, exactly once.
 
         The statement finds the row as a map in ``row``::
 
             db.write(people, "MERGE (p:Person {id: row.id}) SET p.age = row.age")
 
         Args:
-            dataset: its tasks must give the same rows in the same order if Ray runs them again.
+            dataset: a frame as for ``import_nodes``, which is written in order and without Ray; or
+                a Dataset, which is written in parallel. Its tasks must give the same rows in the
+                same order if Ray runs them again.
             statement: Cypher. The rows are written some thousand at a time, and each time all of
                 them or none.
             parameters: as for ``query``.
-            concurrency: the greatest number of write tasks at a time.
+            concurrency: the greatest number of a Dataset's write tasks at a time.
 
-        If it raises, a part may have been written. Raises ``MissingPackageError`` without Ray Data:
-        ``pip install 'ray[data]'``.
+        If it raises, a part may have been written.
         """
+        values = {**(parameters or {}), **more}
+        if not hasattr(dataset, "write_datasink"):
+            write_frame(self._runner, Frame.of(dataset), statement, values)
+            return
         from rayft.actors.client.ray_datasets import write_dataset
 
-        write_dataset(self, dataset, statement, {**(parameters or {}), **more}, concurrency)
+        write_dataset(self, dataset, statement, values, concurrency)
+
+    def import_nodes(
+        self,
+        frame: Any,
+        label: str | Sequence[str],
+        *,
+        key: str | Sequence[str] | None = None,
+        append: bool = False,
+    ) -> ImportSummary:
+        """Make a node of each row of a frame, with its columns as properties, in bulk.
+
+        ::
+
+            db.import_nodes(people, "Person", key="email")
+
+        Args:
+            frame: of pandas, polars (also a lazy one) or Arrow. A named index counts as a column.
+                A missing value is no property.
+            label: one, or several. Nodes are found again by the first.
+            key: the column or columns that identify a node. They get a uniqueness constraint, and
+                a row whose node exists updates it. Without a key, a row adds nothing if the graph
+                had a node with the same properties.
+            append: rows without a key always become new nodes.
+
+        Raises:
+            FrameError: a key is missing or repeats, and nothing was written; or a row cannot be
+                stored, and the rows before it may stay. The message says which.
+            QueryError, NotReachable: a part may have been written. Unless ``append`` is set, the
+                same call completes the import and doubles nothing.
+        """
+        from rayft.actors.client.frame_import import import_nodes
+
+        return import_nodes(self._runner, frame, label, key, append)
+
+    def import_relationships(
+        self,
+        frame: Any,
+        type: str,
+        *,
+        start: End,
+        end: End,
+        key: str | Sequence[str] | None = None,
+        missing_nodes: Literal["raise", "create", "skip"] = "raise",
+        append: bool = False,
+    ) -> ImportSummary:
+        """Make a relationship of each row of a frame, with its other columns as properties.
+
+        ::
+
+            db.import_relationships(saw, "SAW", start=("Person", "who"), end=("Film", "film_id"))
+
+        Args:
+            start, end: ``(label, column)``, where the column holds the key that the label has a
+                uniqueness constraint for; or ``(label, {property: column, ...})``.
+            key: the columns that tell the relationships between two nodes apart, so that a row
+                updates its relationship. Name the columns of both ends if there is one at most.
+                Without a key, a row adds nothing if the graph had an equal relationship.
+            missing_nodes: what happens if a row's node does not exist: an error before the first
+                write, a new node (with the key ``id``, if its label is new), or the row is left
+                out. ``"skip"`` also leaves out rows in which an end is a missing value.
+            frame, append: as for ``import_nodes``, which also says what is raised.
+        """
+        from rayft.actors.client.frame_import import import_relationships
+
+        ends = start, end
+        return import_relationships(self._runner, frame, type, ends, key, missing_nodes, append)
+
+    def import_networkx(
+        self,
+        graph: networkx.Graph,
+        *,
+        label: str | None = None,
+        type: str | None = None,
+        key: str | None = "id",
+    ) -> ImportSummary:
+        """Import a graph of NetworkX, of any of its four kinds. Attributes become properties.
+
+        An undirected edge becomes one relationship. A second import updates what the first has
+        made, except that a changed edge of a multigraph is a new one.
+
+        Args:
+            label: of all nodes. By default each has those in its attribute ``labels``, or ``Node``.
+            type: of all relationships. By default each has its attribute ``type``, or ``RELATED``.
+            key: the property for the node itself, which is a number or becomes text, as a tuple
+                does. With ``None`` it is not stored, and everything is created anew.
+
+        Raises what ``import_nodes`` raises.
+        """
+        from rayft.actors.client.frame_import import import_networkx
+
+        return import_networkx(self._runner, graph, label, type, key)
 
     def outcome(self, transaction_id: str, *, since: int | None = None) -> Record:
         """What became of the write with that ``transaction_id``: (id, outcome, bookmark).
@@ -545,7 +646,7 @@ class Database:
         return await self._aexecute(lambda tx: work(tx, *args, **kwargs), read=True)
 
     async def _aexecute(self, work: Callable[[Transaction], Any], *, read: bool) -> Any:
-        pauses = _retry_pauses(time.monotonic() + RETRY_SECONDS_MAX)
+        pauses = retry_pauses(time.monotonic() + RETRY_SECONDS_MAX)
         while True:
             try:
                 async with self.transaction(read=read) as tx:
@@ -577,7 +678,7 @@ class Database:
 
     async def awrite(
         self,
-        dataset: ray.data.Dataset,
+        dataset: Any,
         statement: str,
         parameters: Mapping[str, Any] | None = None,
         /,
@@ -589,6 +690,47 @@ class Database:
         values = {**(parameters or {}), **more}
         await self._aside.aside(
             lambda: self.write(dataset, statement, values, concurrency=concurrency)
+        )
+
+    async def aimport_nodes(
+        self,
+        frame: Any,
+        label: str | Sequence[str],
+        *,
+        key: str | Sequence[str] | None = None,
+        append: bool = False,
+    ) -> ImportSummary:
+        """``import_nodes`` without blocking the event loop."""
+        return await self._aside.aside(
+            lambda: self.import_nodes(frame, label, key=key, append=append)
+        )
+
+    async def aimport_relationships(
+        self,
+        frame: Any,
+        type: str,
+        *,
+        start: End,
+        end: End,
+        key: str | Sequence[str] | None = None,
+        missing_nodes: Literal["raise", "create", "skip"] = "raise",
+        append: bool = False,
+    ) -> ImportSummary:
+        """``import_relationships`` without blocking the event loop."""
+        work = partial(self.import_relationships, frame, type, start=start, end=end, key=key)
+        return await self._aside.aside(lambda: work(missing_nodes=missing_nodes, append=append))
+
+    async def aimport_networkx(
+        self,
+        graph: networkx.Graph,
+        *,
+        label: str | None = None,
+        type: str | None = None,
+        key: str | None = "id",
+    ) -> ImportSummary:
+        """``import_networkx`` without blocking the event loop."""
+        return await self._aside.aside(
+            lambda: self.import_networkx(graph, label=label, type=type, key=key)
         )
 
     async def aoutcome(self, transaction_id: str, *, since: int | None = None) -> Record:
@@ -698,14 +840,6 @@ class Database:
         except QueryError:
             return None
         return secret_endpoint(*row)
-
-
-def _retry_pauses(deadline: float) -> Iterator[float]:
-    """Seconds to wait before each new attempt: exponential backoff with jitter."""
-    pause = 0.01
-    while time.monotonic() + pause <= deadline:
-        yield pause * random.uniform(0.5, 1.5)  # noqa: S311  # no secret
-        pause = min(2 * pause, 1.0)
 
 
 def _reconnected(place: Place, bookmark: int) -> Database:

@@ -6,25 +6,30 @@ the server sends them one after another, as fast as they are taken; inside, wher
 connection, by the thousand.
 
 Every way to read a result takes rows from one queue. So a program may mix them, and gets each row
-once. A result that lacks rows raises an error at each later read; it never just ends.
+once. A result that lacks rows raises an error at each later read; it never just ends. Only the
+conversions, such as ``to_pandas``, keep what they have taken, so that a second call gives the same.
 """
 
 from __future__ import annotations
 
 import asyncio
+import warnings
 from collections import deque
 from collections.abc import AsyncIterator, Callable, Iterator, Mapping, Sequence
 from contextlib import AbstractContextManager
+from itertools import islice
 from math import inf
 from typing import TYPE_CHECKING, Any, Protocol, TypeVar
 
 from rayft.actors.client.bolt_connection import BoltConnection, has_rows, is_columns
 from rayft.actors.client.errors import ResultError
-from rayft.actors.client.extras import needed
+from rayft.actors.data_frames.extras import needed
+from rayft.actors.data_frames.networkx_graphs import entities_in, networkx_graph
 from rayft.bolt.columns import decode_columns, row_count
 from rayft.bolt.hydration import graph_hook
 from rayft.bolt.limits import RESULTS
 from rayft.bolt.packstream import StructureHook, unpack
+from rayft.graph.values import Node, Relationship
 
 if TYPE_CHECKING:
     import networkx
@@ -32,7 +37,7 @@ if TYPE_CHECKING:
     import polars
     import pyarrow
 
-    from rayft.actors.client.arrow_tables import ArrowColumns
+    from rayft.actors.data_frames.arrow_tables import ArrowColumns
 
 __all__ = ["Record", "Result", "Rows", "Runner"]
 
@@ -132,6 +137,11 @@ class Rows:
     def answers(self) -> int:
         """How many answers are still to come."""
         return int(self._asked)
+
+    @property
+    def is_exhausted(self) -> bool:
+        """Whether ``next`` has given all rows."""
+        return self.done and not self._kept
 
     def _ask_no_more(self, received: bool) -> None:
         """The server is sending rows, or has sent all that it was asked for."""
@@ -242,6 +252,9 @@ class Result:
     _hook: StructureHook
     _unread: deque[Record]  # decoded, and not handed out yet
     _cancelled: bool
+    _taken: int  # rows that have left the connection
+    _columns: ArrowColumns | None  # what a conversion to a table has taken
+    _entities: list[Node | Relationship] | None  # what ``to_networkx`` has taken
 
     @classmethod
     def _made(
@@ -259,6 +272,8 @@ class Result:
         self._hook = graph_hook(rows.connection.dialect)
         self._unread = deque()
         self._cancelled = False
+        self._taken = 0
+        self._columns = self._entities = None
         return self
 
     @property
@@ -292,11 +307,13 @@ class Result:
             )
         with self._lock:
             try:
-                return self._rows.next()
+                bodies = self._rows.next()
             except ResultError:
                 raise
             except Exception as error:
                 raise self._failure(error) from error
+            self._taken += row_count(bodies[0]) if bodies and is_columns(bodies[0]) else len(bodies)
+            return bodies
 
     def _take_unread(self) -> list[Record]:
         with self._lock:
@@ -340,8 +357,24 @@ class Result:
 
         docs/guides/python.md says which type each value gets. Like the next four methods, raises
         ``MissingPackageError`` if a package is not installed.
+        Each later call of this method, ``to_pandas`` or ``to_polars`` gives the same rows again.
         """
-        return next(self._arrow_batches()).take_table()
+        return self._gathered().table()
+
+    def _gathered(self) -> ArrowColumns:
+        with self._lock:
+            if self._columns is None:
+                self._warn_if_read()
+                self._columns = next(self._arrow_batches())
+            return self._columns
+
+    def _warn_if_read(self) -> None:
+        if self._taken and not self._unread and self._rows.is_exhausted:
+            warnings.warn(
+                "all rows of this result have been read, so none is left to convert. Run the "
+                "query again",
+                stacklevel=4,
+            )
 
     def _arrow_batches(
         self, rows: float = inf, types: Sequence[Any] = ()
@@ -350,7 +383,7 @@ class Result:
 
         The caller takes or drops the rows each time. ``types``: see ``ArrowColumns``.
         """
-        from rayft.actors.client.arrow_tables import ArrowColumns
+        from rayft.actors.data_frames.arrow_tables import ArrowColumns
 
         columns = ArrowColumns(self.fields, types)
         yielded = False
@@ -369,7 +402,7 @@ class Result:
     def to_pandas(self) -> pandas.DataFrame:
         """The same as a DataFrame of pandas."""
         needed("pandas")
-        frame: pandas.DataFrame = next(self._arrow_batches()).take_frame()
+        frame: pandas.DataFrame = self._gathered().frame()
         return frame
 
     to_df = to_pandas  # as Neo4j's driver calls it
@@ -379,16 +412,40 @@ class Result:
         frame: polars.DataFrame = needed("polars").from_arrow(self.to_arrow())
         return frame
 
-    def to_networkx(self) -> networkx.MultiDiGraph:
-        """The nodes, relationships and paths in these rows, as a graph of networkx.
+    def to_networkx(self, *, flat: bool = True) -> networkx.MultiDiGraph:
+        """The nodes, relationships and paths in these rows, as a graph of NetworkX.
 
         Keys are ids. Properties are attributes, and so are a node's ``labels`` and a relationship's
-        ``type``; a property of that name gets an underscore: ``type_``.
-        """
-        from rayft.actors.client.networkx_graphs import networkx_graph
+        ``type``; a property of that name gets an underscore: ``type_``. A later call gives the same
+        graph again.
 
+        Args:
+            flat: attributes are only text, numbers and truth values, so that NetworkX can write
+                the graph to files: labels are ``":Person:Writer"``, lists are JSON, and dates are
+                ISO 8601. Otherwise labels are a tuple, and properties are as in a record.
+        """
         needed("networkx")
-        return networkx_graph(value for record in self for value in record)
+        return networkx_graph(self._gathered_entities(), flat=flat)
+
+    def _gathered_entities(self) -> list[Node | Relationship]:
+        with self._lock:
+            if self._entities is None:
+                self._warn_if_read()
+                self._entities = entities_in(value for record in self for value in record)
+            return self._entities
+
+    def _repr_html_(self) -> str:
+        """For notebooks: the first unread rows, and a picture of their nodes. They stay unread."""
+        from rayft.actors.data_frames.notebook import ROWS_MAX, result_html
+
+        with self._lock:
+            self._fetch(ROWS_MAX + 1)
+            rows = [record.values() for record in islice(self._unread, ROWS_MAX + 1)]
+            read = self._taken - len(self._unread)
+        return result_html(self.fields, rows, read, self.summary.get("stats", {}))
+
+    def __repr__(self) -> str:
+        return f"<Result fields={self.fields}>"
 
     def consume(self) -> dict[str, Any]:
         """Skip the rows that have not been read; the ``summary``."""
@@ -443,9 +500,9 @@ class Result:
         """``to_polars`` without blocking the event loop."""
         return await self._read_rest(self.to_polars)
 
-    async def ato_networkx(self) -> networkx.MultiDiGraph:
+    async def ato_networkx(self, *, flat: bool = True) -> networkx.MultiDiGraph:
         """``to_networkx`` without blocking the event loop."""
-        return await self._read_rest(self.to_networkx)
+        return await self._read_rest(lambda: self.to_networkx(flat=flat))
 
     async def aconsume(self) -> dict[str, Any]:
         """``consume`` without blocking the event loop."""

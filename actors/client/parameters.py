@@ -1,50 +1,20 @@
-"""Query parameters of Python programs as PackStream: the types that Neo4j's driver takes, and more.
-
-    datetime.date, time, datetime, timedelta     the temporal types, also of subclasses
-    NumPy scalars and arrays                     numbers, strings, temporal values; lists of them
-    pandas Timestamp, Timedelta, NaT and NA      temporal values, null
-    pandas Series, Index and arrays; DataFrame   lists; a map from columns to lists
-    any Mapping, set, range, generator's list    maps and lists
-
-Neither NumPy nor pandas is imported for it: whoever has such a value has done that.
-"""
+"""Query parameters as PackStream. ``data_frames/python_values.py`` converts other types first."""
 
 from __future__ import annotations
 
-import datetime as native
-import sys
-from collections.abc import Callable, Mapping, Sequence, Set
-from fractions import Fraction
-from functools import cache
+from collections.abc import Mapping
 from typing import Any
 
-from neo4j.spatial import Point
-from neo4j.time import Date, DateTime, Duration, Time
-
+from rayft.actors.data_frames.python_values import plain
 from rayft.actors.errors import RayftError
 from rayft.bolt.errors import EncodingError
 from rayft.bolt.hydration import packer_for
 from rayft.bolt.versions import Dialect
+from rayft.graph.errors import GraphError
 
 __all__ = ["ParameterError", "packed"]
 
-_EPOCH = native.datetime(1970, 1, 1)
-# NumPy's units of time. Its own conversions between them overflow without an error.
-_MONTHS_OF_UNIT = {"Y": 12, "M": 1}
-_SECONDS_OF_UNIT: dict[str, int | Fraction] = {
-    "W": 604_800,
-    "D": 86_400,
-    "h": 3_600,
-    "m": 60,
-    "s": 1,
-    "ms": Fraction(1, 10**3),
-    "us": Fraction(1, 10**6),
-    "ns": Fraction(1, 10**9),
-    "ps": Fraction(1, 10**12),
-    "fs": Fraction(1, 10**15),
-    "as": Fraction(1, 10**18),
-    "generic": Fraction(1, 10**9),
-}
+_UNSENDABLE = (EncodingError, GraphError, TypeError, ValueError, OverflowError)
 
 
 class ParameterError(RayftError, TypeError):
@@ -58,115 +28,18 @@ def packed(parameters: Mapping[str, Any], dialect: Dialect) -> bytes:
         return pack(parameters)  # nearly always
     except EncodingError:
         pass
-    for name, value in parameters.items():
-        if type(name) is not str:
-            raise ParameterError(f"the name of a parameter must be a string, not {name!r:.50}")
-        try:
-            pack(plain(value))
-        except (EncodingError, TypeError, ValueError, OverflowError) as error:
-            reason = getattr(error, "message", None) or error
-            raise ParameterError(f"parameter ${name} cannot be sent: {reason}") from None
-    return pack({name: plain(value) for name, value in parameters.items()})
-
-
-def plain(value: Any) -> Any:
-    """The value with types that PackStream has. Raises ``TypeError``: there is none for it."""
-    kind = type(value)
-    if kind in _PLAIN:
-        return value
-    if kind is list or kind is tuple:
-        return [plain(item) for item in value]
-    if kind is dict:
-        return {key: plain(item) for key, item in value.items()}
-    module = kind.__module__.partition(".")[0]
-    if module in ("numpy", "pandas"):
-        return _of_numpy(value) if module == "numpy" else _of_pandas(value)
-    return _of_other(value)
-
-
-_PLAIN = frozenset((type(None), bool, int, float, str, bytes, bytearray, Date, DateTime, Time))
-
-
-def _of_other(value: Any) -> Any:
-    for kind, convert in _native().items():
-        if isinstance(value, kind):
-            return convert(value)
-    if isinstance(value, Mapping):
-        return {key: plain(item) for key, item in value.items()}
-    if isinstance(value, (Set, Sequence)) and not isinstance(value, (str, bytes, bytearray)):
-        return value if isinstance(value, (Duration, Point)) else [plain(item) for item in value]
-    return value
-
-
-@cache
-def _native() -> dict[type, Callable[[Any], Any]]:
-    return {  # a datetime is a date, too
-        native.datetime: DateTime.from_native,
-        native.date: Date.from_native,
-        native.time: Time.from_native,
-        native.timedelta: _duration,
-    }
-
-
-def _duration(value: native.timedelta, nanoseconds: int = 0) -> Duration:
-    return Duration(
-        days=value.days, seconds=value.seconds, nanoseconds=value.microseconds * 1000 + nanoseconds
-    )
-
-
-def _of_numpy(value: Any) -> Any:
-    """An array becomes a list of its elements, a scalar what Python has for it."""
-    kind, fields = value.dtype.kind, value.dtype.names
-    if kind not in "mM" and not fields:
-        return plain((value.astype("float64") if kind == "f" else value).tolist())
-    if value.ndim:
-        return [_of_numpy(item) for item in value]
-    if fields:
-        return [plain(value[name]) for name in fields]
-    if value != value:  # NaT
-        return None
-    unit, multiple = sys.modules["numpy"].datetime_data(value.dtype)
-    count = int(value.astype("int64")) * multiple
-    if kind == "m" and unit in _MONTHS_OF_UNIT:
-        return Duration(months=count * _MONTHS_OF_UNIT[unit])
-    if kind == "m":
-        return Duration(nanoseconds=_nanoseconds(count, unit))
+    converted, name = {}, ""
     try:
-        return _moment(count, unit)
-    except (OverflowError, ValueError):
-        raise ValueError(f"{value} is not within the years 1 to 9999") from None
-
-
-def _nanoseconds(count: int, unit: str) -> int:
-    seconds = _SECONDS_OF_UNIT[unit]
-    return count * 10**9 * seconds.numerator // seconds.denominator
-
-
-def _moment(count: int, unit: str) -> Date | DateTime:
-    """The moment that is ``count`` units after the start of 1970."""
-    if unit in _MONTHS_OF_UNIT:
-        years, months = divmod(count * _MONTHS_OF_UNIT[unit], 12)
-        return DateTime.from_native(_EPOCH.replace(year=_EPOCH.year + years, month=1 + months))
-    seconds, rest = divmod(_nanoseconds(count, unit), 10**9)
-    moment = _EPOCH + native.timedelta(seconds=seconds)
-    if unit == "D":
-        return Date.from_native(moment.date())
-    return _with_nanoseconds(DateTime.from_native(moment), rest)
-
-
-def _of_pandas(value: Any) -> Any:
-    name = type(value).__name__
-    if name in ("NaTType", "NAType"):
-        return None
-    if name == "Timestamp":
-        moment = DateTime.from_native(value.to_pydatetime(warn=False))
-        return _with_nanoseconds(moment, value.microsecond * 1000 + value.nanosecond)
-    if name == "Timedelta":
-        return _duration(value, value.nanoseconds)
-    if name == "DataFrame":
-        return {str(column): plain(value[column]) for column in value.columns}
-    return [plain(item) for item in value]  # Series, Index, arrays
-
-
-def _with_nanoseconds(moment: DateTime, nanoseconds: int) -> DateTime:
-    return moment.replace(nanosecond=nanoseconds)
+        for name, value in parameters.items():
+            if type(name) is not str:
+                raise TypeError("its name must be a string")
+            converted[name] = plain(value)
+        try:
+            return pack(converted)
+        except EncodingError:
+            for name in converted:  # one of them fails
+                pack(converted[name])
+            raise
+    except _UNSENDABLE as error:
+        reason = getattr(error, "message", None) or error
+        raise ParameterError(f"parameter ${name!s:.200} cannot be sent: {reason}") from None

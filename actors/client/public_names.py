@@ -8,17 +8,21 @@ defined. Every release has these names; what only servers send one another is in
 from __future__ import annotations
 
 from rayft.actors.client.errors import NotReachable, QueryError, ResultError
-from rayft.actors.client.extras import MissingPackageError
 from rayft.actors.client.handle import Database, Transaction, connect
 from rayft.actors.client.handle_result import Record, Result
+from rayft.actors.client.import_summary import ImportSummary
 from rayft.actors.client.parameters import ParameterError
 from rayft.actors.config import ConfigurationError
+from rayft.actors.data_frames.extras import MissingPackageError
+from rayft.actors.data_frames.frame import FrameError
 from rayft.actors.errors import RayftError
 from rayft.graph.values import Node, Path, Relationship
 
 __all__ = [
     "ConfigurationError",
     "Database",
+    "FrameError",
+    "ImportSummary",
     "MissingPackageError",
     "Node",
     "NotReachable",

@@ -13,6 +13,7 @@ from __future__ import annotations
 
 import itertools
 import os
+import random
 import re
 import secrets
 import threading
@@ -32,7 +33,7 @@ from rayft.actors.errors import RayftError
 from rayft.actors.statements.classification import classify, rules_of
 from rayft.bolt import status as codes
 
-__all__ = ["NOT_OPEN", "WORK", "Options", "QueryRunner", "Session", "Work"]
+__all__ = ["NOT_OPEN", "WORK", "Options", "QueryRunner", "Session", "Work", "retry_pauses"]
 
 # How long a database that has gone is waited for: as long as a restart of all its servers takes.
 RECONNECT_SECONDS_MAX = 60.0
@@ -364,6 +365,14 @@ _KEEPS_BREAKING = "The database closes each connection before it answers"
 _TRANSACTION_LOST = (
     "The connection of this transaction was lost. Nothing of the transaction was done; run it again"
 )
+
+
+def retry_pauses(deadline: float) -> Iterator[float]:
+    """Seconds to wait before each new attempt: exponential backoff with jitter."""
+    pause = 0.01
+    while time.monotonic() + pause <= deadline:
+        yield pause * random.uniform(0.5, 1.5)  # noqa: S311  # no secret
+        pause = min(2 * pause, 1.0)
 
 
 def _attempts(deadline: float) -> Iterator[None]:

@@ -21,8 +21,10 @@ import weakref
 from collections.abc import Iterable, Iterator, Mapping, Sequence
 from typing import TYPE_CHECKING, Any, NamedTuple
 
-from rayft.actors.client.extras import needed
+from rayft.actors.client.batch_writer import row_batches
 from rayft.actors.client.query_runner import Options, QueryRunner, Session
+from rayft.actors.data_frames.extras import needed
+from rayft.actors.data_frames.frame import Frame
 from rayft.actors.errors import RayftError
 
 if TYPE_CHECKING:
@@ -41,10 +43,6 @@ from ray.data.datasource import Datasink, Datasource, ReadTask  # noqa: E402
 ALIVE_SECONDS = 15.0
 # Rows of one block that is read.
 BLOCK_ROWS = 100_000
-# Rows of one write: as much as is quick for the leader, since other writes wait for it.
-BATCH_ROWS_MAX = 5_000
-BATCH_BYTES_MAX = 2 * 2**20
-CELL_BYTES = 8  # at least
 
 
 Query = tuple[str, Mapping[str, Any]]  # text and parameters
@@ -272,10 +270,4 @@ def write_dataset(
 def _batches(blocks: Iterable[Any]) -> Iterator[list[dict[str, Any]]]:
     """The same blocks are always cut alike."""
     for block in blocks:
-        table = BlockAccessor.for_block(block).to_arrow()
-        if not table.num_rows:
-            continue
-        row_bytes = max(table.nbytes // table.num_rows, CELL_BYTES * table.num_columns, 1)
-        size = max(1, min(BATCH_ROWS_MAX, BATCH_BYTES_MAX // row_bytes))
-        for start in range(0, table.num_rows, size):
-            yield table.slice(start, size).to_pylist()
+        yield from row_batches(Frame.of(BlockAccessor.for_block(block).to_arrow()))

@@ -8,7 +8,7 @@ from uuid import uuid4
 
 from neo4j.exceptions import Neo4jError
 
-from rayft.actors.transfer.cluster import Database
+from rayft.actors.transfer.cluster import Database, ImportStopped
 from rayft.actors.transfer.entities import FileProblem
 from rayft.actors.transfer.entity_batches import Batch, Source
 from rayft.actors.transfer.importer import Importer, Report
@@ -41,27 +41,36 @@ def import_tables(
     database: Database,
     tables: Sequence[tuple[Table, TableMapping]],
     *,
-    skipped_max: int = 0,
     append: bool = False,
 ) -> Report:
     """Import tables in one go. What was imported stays if it stops, and no record of it.
 
     Args:
-        skipped_max: how many rows may be left out.
         append: rows without a key are new, also if the graph has their like.
 
     Raises:
         FileProblem: a mapping does not fit its table or the graph; no row was written.
-        ImportStopped: too many rows had to be left out, or the cluster does not answer.
+        ImportStopped: a row cannot be imported, or the cluster does not answer.
     """
     mapped = [MappedTable(table, mapping, append=append) for table, mapping in tables]
     constrain_keys(database, mapped)
-    names = ", ".join(table.origin for table, _ in tables)
-    importer = Importer(database, uuid4().hex, names, skipped_max=skipped_max)
+    names = ", ".join(table.origin for table, _ in tables)[:200]
+    importer = Importer(database, uuid4().hex, names, skipped_max=0)
     try:
         return importer.run(sources_of(mapped))
+    except (ImportStopped, FileProblem) as error:
+        raise ImportStopped(_stopped(importer.report, error)) from None
     finally:
         importer.forget()
+
+
+def _stopped(report: Report, error: Exception) -> str:
+    reason = str(error)
+    for row in report.skipped:
+        reason = f"row {row.origin.line} of {row.origin.file}: {row.reason}"
+    written = report.nodes + report.relationships + report.existing
+    outcome = f"{written:,} nodes and relationships were written before that, and stay"
+    return f"{reason.rstrip('.')}. {outcome if written else 'No rows were written'}."
 
 
 def sources_of(tables: Sequence[MappedTable], others: Sequence[Source] = ()) -> list[Source]:
@@ -101,5 +110,5 @@ def constrain_keys(database: Database, tables: Sequence[MappedTable]) -> None:
             if not (error.code or "").endswith(("IndexAlreadyExists", "Forbidden")):
                 raise FileProblem(
                     f"{', '.join(key)} cannot be the key of :{label}: {error.message} Choose "
-                    "another key with --id. No rows were imported"
+                    "another key (--id, or key= in Python). No rows were imported"
                 ) from None

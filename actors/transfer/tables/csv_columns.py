@@ -96,8 +96,14 @@ class Column:
             values = [None if type(value) is ValueError else value for value in values]
         try:
             return Vector.from_values(values), wrong
-        except OverflowError:  # whole numbers of other programs; the database says what is wrong
-            return Vector.objects(values), wrong
+        except OverflowError:  # whole numbers of other programs, beyond 64 bits
+            large = [
+                n for n, v in enumerate(values) if type(v) is int and not -(2**63) <= v < 2**63
+            ]
+            wrong |= {row: f"{values[row]} does not fit into 64 bits" for row in large}
+            return Vector.from_values(
+                [None if n in wrong else v for n, v in enumerate(values)]
+            ), wrong
 
     def _attempt(self, cell: Any) -> Any:
         """The value, or the error."""

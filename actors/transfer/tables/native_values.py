@@ -8,6 +8,7 @@ from typing import Any, Final
 
 from neo4j.time import Date, DateTime, Duration, Time
 
+from rayft.actors.data_frames.arrow_values import decimal_value
 from rayft.graph.errors import GraphError
 from rayft.graph.storage.keys import property_value
 
@@ -18,7 +19,12 @@ PLAIN_TYPES: Final = frozenset({bool, int, float, str, type(None)})
 
 def native_value(cell: Any) -> Any:
     """The value of a cell. Raises ``ValueError`` if no property can hold it."""
-    value = [_converted(member) for member in cell] if type(cell) is list else _converted(cell)
+    if type(cell) is not list:
+        value = _converted(cell)
+    elif PLAIN_TYPES.issuperset(map(type, cell)):
+        value = cell
+    else:
+        value = [_converted(member) for member in cell]
     try:
         return property_value(value)
     except GraphError as error:
@@ -36,6 +42,4 @@ def _converted(cell: Any) -> Any:
         return Time.from_native(cell)
     if isinstance(cell, datetime.timedelta):
         return Duration(seconds=cell.days * 86_400 + cell.seconds, microseconds=cell.microseconds)
-    if isinstance(cell, Decimal):  # databases export their integers so, too
-        return int(cell) if cell.as_tuple().exponent == 0 else float(cell)
-    return cell
+    return decimal_value(cell) if isinstance(cell, Decimal) else cell

@@ -2,7 +2,7 @@
 
 A Parquet file has one schema, and the last row may still widen it: a Float follows Integers, a node
 has one more property. So the rows first go to a temporary file, in batches that each have their own
-types. Then every batch is cast to the types that hold all rows (``client/arrow_types.py``).
+types. Then every batch is cast to the types that hold all rows (``data_frames/arrow_types.py``).
 """
 
 from __future__ import annotations
@@ -46,8 +46,8 @@ def _spool(
     spool: IO[bytes], names: Sequence[str], rows: Iterable[Sequence[Any]]
 ) -> tuple[Any, list[int]]:
     """Write batches of rows; the schema that holds all of them, and the bytes of each batch."""
-    from rayft.actors.client.arrow_tables import ArrowColumns
-    from rayft.actors.client.arrow_types import mixed_paths, storage_type
+    from rayft.actors.data_frames.arrow_tables import ArrowColumns
+    from rayft.actors.data_frames.arrow_types import mixed_paths, storage_type
 
     arrow, _ = import_arrow()
     columns, sizes = ArrowColumns(names), []

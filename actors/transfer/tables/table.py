@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 from collections import Counter
-from collections.abc import Iterable, Iterator, Mapping, Sequence
+from collections.abc import Iterable, Iterator, Sequence
 from dataclasses import dataclass
 from itertools import islice
 from pathlib import Path
@@ -11,10 +11,9 @@ from typing import Any, Final
 
 import numpy as np
 
-from rayft.actors.transfer.entities import FileProblem
 from rayft.actors.transfer.tables.csv_blocks import Block
 
-__all__ = ["BLOCK_ROWS", "ForeignKey", "MemoryTable", "Table", "blocks_of", "table_name"]
+__all__ = ["BLOCK_ROWS", "ForeignKey", "Table", "blocks_of", "table_name"]
 
 BLOCK_ROWS: Final = 10_000
 
@@ -59,23 +58,6 @@ class Table:
     def blocks(self) -> Iterator[Block]:
         """All rows. Raises ``FileProblem`` if the rest of the table cannot be read."""
         raise NotImplementedError
-
-
-class MemoryTable(Table):
-    """Columns of Python values; ``None`` is a missing value."""
-
-    def __init__(self, name: str, columns: Mapping[str, Sequence[Any]]) -> None:
-        lengths = set(map(len, columns.values()))
-        if len(lengths) > 1:
-            raise FileProblem(f"the columns of {name} have different lengths")
-        super().__init__(name, name, list(columns), max(lengths, default=0))
-        self._columns = list(columns.values())
-
-    def blocks(self) -> Iterator[Block]:
-        for start in range(0, self.row_count, BLOCK_ROWS):
-            stop = min(start + BLOCK_ROWS, self.row_count)
-            columns = [list(column[start:stop]) for column in self._columns]
-            yield Block(np.arange(start + 1, stop + 1), columns)
 
 
 def blocks_of(rows: Iterable[tuple[int, Sequence[Any] | str]], width: int) -> Iterator[Block]:

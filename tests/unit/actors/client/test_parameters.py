@@ -82,7 +82,8 @@ def test_pandas() -> None:
     ]
     assert arrived([pandas.NaT, pandas.NA]) == [None, None]
     assert arrived(pandas.Series([1, 2])) == [1, 2]
-    assert arrived(pandas.DataFrame({"a": [1, 2]})) == {"a": [1, 2]}
+    assert arrived(pandas.DataFrame({"a": [1, 2]})) == [{"a": 1}, {"a": 2}]
+    assert arrived(pandas.Series([1, None])) == [1, None]
 
 
 @pytest.mark.parametrize(

@@ -11,6 +11,7 @@ import rayft
 
 ERRORS = [
     rayft.ConfigurationError("file", "entry", "message", "remedy"),
+    rayft.FrameError("no column"),
     rayft.MissingPackageError("pyarrow"),
     rayft.NotReachable("nowhere"),
     rayft.ParameterError("$x"),

@@ -120,9 +120,9 @@ def test_what_cannot_be_read_in_parts(
 def test_a_write_task_that_runs_again_doubles_nothing(
     db: rayft.Database, monkeypatch: pytest.MonkeyPatch
 ) -> None:
-    from rayft.actors.client import ray_datasets
+    from rayft.actors.client import batch_writer, ray_datasets
 
-    monkeypatch.setattr(ray_datasets, "BATCH_ROWS_MAX", 10)
+    monkeypatch.setattr(batch_writer, "BATCH_ROWS_MAX", 10)
     blocks = [pa.table({"x": range(start, start + 25)}) for start in (0, 25)]
     text = "CREATE (:Written {x: row.x, by: $name})"
     sink = ray_datasets.StatementDatasink(db, text, {"name": "Ada"})

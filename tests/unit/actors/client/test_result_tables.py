@@ -161,7 +161,9 @@ def test_large_integers_beside_null_are_not_rounded(db: rayft.Database, rows: in
 
 
 def test_a_graph(db: rayft.Database) -> None:
-    graph = db.run("MATCH p = (:Person {name: 'Ada'})-->() RETURN [p] AS paths").to_networkx()
+    graph = db.run("MATCH p = (:Person {name: 'Ada'})-->() RETURN [p] AS paths").to_networkx(
+        flat=False
+    )
     [(start, end, attributes)] = graph.edges(data=True)
     assert attributes == {"weight": 0.5, "type": "KNOWS"}
     assert graph.nodes[start] == {"name": "Ada", "labels_": 7, "labels": ("Person",)}
@@ -181,6 +183,6 @@ def test_a_package_that_is_missing_is_named(
     db: rayft.Database, monkeypatch: pytest.MonkeyPatch, package: str, method: str
 ) -> None:
     monkeypatch.setitem(sys.modules, package, None)
-    monkeypatch.delitem(sys.modules, "rayft.actors.client.arrow_tables", raising=False)
+    monkeypatch.delitem(sys.modules, "rayft.actors.data_frames.arrow_tables", raising=False)
     with pytest.raises(rayft.MissingPackageError, match=rf"package {package}.*rayft\[data\]"):
         getattr(db.run("RETURN 1 AS x"), method)()

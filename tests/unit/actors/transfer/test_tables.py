@@ -13,11 +13,6 @@ import pytest
 from import_run import Command, command
 from neo4j.time import Date, DateTime, Duration, Time
 
-from rayft.actors.transfer.mapping.model import Reference, TableMapping
-from rayft.actors.transfer.table_import import import_tables
-from rayft.actors.transfer.tables.arrow_tables import ArrowTable
-from rayft.actors.transfer.tables.table import MemoryTable
-
 __all__ = ["command"]
 
 
@@ -204,13 +199,3 @@ def test_a_file_is_what_its_bytes_say(command: Command) -> None:
     Path("t.csv").write_bytes(b"PK\3\4 an archive")
     command("t.csv", status=1)
     assert "unpack it" in command.said
-
-
-def test_tables_in_memory(command: Command) -> None:
-    people = MemoryTable("people", {"id": [1, 2], "name": ["Ada", "Bob"]})
-    knows = ArrowTable("knows", pytest.importorskip("pyarrow").table({"a": [1.0], "b": [2]}))
-    start, end = (Reference((name,), "Person", ("id",)) for name in "ab")
-    for _ in range(2):
-        import_tables(command.graph, [(people, TableMapping(labels=("Person",), key=("id",)))])
-        import_tables(command.graph, [(knows, TableMapping(type="KNOWS", start=start, end=end))])
-    assert (len(command.nodes()), command.relationships()) == (2, ["Ada KNOWS Bob"])

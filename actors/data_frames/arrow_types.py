@@ -33,7 +33,7 @@ from typing import Any
 from neo4j.spatial import Point
 from neo4j.time import Date, DateTime, Duration, Time
 
-from rayft.actors.client.extras import needed
+from rayft.actors.data_frames.extras import needed
 from rayft.graph.values import UUID, Node, NumberVector, Path, Relationship
 
 __all__ = [

@@ -16,7 +16,7 @@ from typing import Any
 
 from neo4j.time import Date, DateTime, Duration
 
-from rayft.actors.client.arrow_types import (
+from rayft.actors.data_frames.arrow_types import (
     fields_of,
     has_large_integers,
     infer_type,
@@ -24,7 +24,7 @@ from rayft.actors.client.arrow_types import (
     join_types,
     storage_type,
 )
-from rayft.actors.client.extras import needed
+from rayft.actors.data_frames.extras import needed
 from rayft.bolt.columns import ColumnKind, WireColumn
 from rayft.graph.values import NumberVector
 
@@ -71,23 +71,29 @@ class ArrowColumns:
         self._pieces = [[] for _ in self._names]
         self.rows = 0
 
-    def take_table(self) -> Any:
-        """The rows that were added since the last table, as a ``pyarrow.Table``."""
+    def table(self) -> Any:
+        """The rows that were added since ``drop_rows``, as a ``pyarrow.Table``."""
         columns = [
             pa.chunked_array([_fitted(piece, kind) for piece in pieces], type=kind)
             for pieces, kind in zip(self._pieces, map(storage_type, self.types), strict=True)
         ]
-        self.drop_rows()
+        self._pieces = [column.chunks for column in columns]  # arrays are smaller than lists
         return pa.Table.from_arrays(columns, names=list(self._names))
 
-    def take_frame(self) -> Any:
-        """Take the added rows as a DataFrame of pandas, in which no integer is rounded.
+    def take_table(self) -> Any:
+        """``table``, and then ``drop_rows``."""
+        table = self.table()
+        self.drop_rows()
+        return table
+
+    def frame(self) -> Any:
+        """The same rows as a DataFrame of pandas, in which no integer is rounded.
 
         pandas makes floats of integers beside a null. Where that would round them, a column gets
         the type ``Int64`` instead, and lists and maps hold Python's own values.
         """
         pandas = needed("pandas")
-        table = self.take_table()
+        table = self.table()
         frame = table.to_pandas()
         for name, column, kind in zip(self._names, table.columns, self.types, strict=True):
             if not has_large_integers(kind):

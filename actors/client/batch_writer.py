@@ -1,0 +1,99 @@
+"""Many writes in a row on a handle, each done once, whichever server fails meanwhile."""
+
+from __future__ import annotations
+
+import time
+from collections.abc import Iterator, Mapping
+from typing import Any, Final
+
+from neo4j.exceptions import Neo4jError
+
+from rayft.actors.client.errors import QueryError
+from rayft.actors.client.parameters import ParameterError, packed
+from rayft.actors.client.query_runner import WORK, Options, QueryRunner, retry_pauses
+from rayft.actors.data_frames.frame import Frame
+from rayft.actors.errors import RayftError
+from rayft.bolt.versions import PROTOCOLS
+
+__all__ = ["BatchWriter", "Refusal", "row_batches", "write_frame"]
+
+# A batch whose outcome is not known is sent again for so long.
+PATIENCE_SECONDS: Final = 120.0
+# Rows of one write: as much as is quick for the leader, since other writes wait for it.
+BATCH_ROWS_MAX = 5_000
+BATCH_BYTES_MAX: Final = 2 * 2**20
+_SAMPLE_ROWS: Final = 16  # that stand for the size of a batch's rows
+_EACH_ROW: Final = "UNWIND $rayft_rows AS row\n"
+
+
+class Refusal(Neo4jError):
+    """A ``QueryError`` as the import pipeline expects it, which otherwise uses Neo4j's driver."""
+
+    code = message = ""
+
+    def __init__(self, error: QueryError) -> None:
+        Exception.__init__(self, error.message)
+        self.error, self.code, self.message = error, error.code, error.message
+
+
+class BatchWriter:
+    """The ``Database`` of ``transfer/cluster.py`` on a handle's connections.
+
+    If the coroutine that waits for it is cancelled, it finishes the batch and refuses the next one.
+    Statements without a name go on working, so that an import can remove its records.
+    """
+
+    def __init__(self, runner: QueryRunner) -> None:
+        self._runner = runner
+        self._work = WORK.get()
+        WORK.set(None)
+
+    def run(self, text: str, parameters: dict[str, Any], name: str = "") -> list[list[Any]]:
+        """All rows of a statement. One without a ``name`` must be harmless if it is done twice.
+
+        Raises ``Refusal`` and ``NotReachable``.
+        """
+        if name and self._work is not None and self._work.given_up:
+            raise RayftError("the coroutine was cancelled; earlier batches stay")
+        pauses = retry_pauses(time.monotonic() + PATIENCE_SECONDS)
+        while True:
+            try:
+                result = self._runner.run(text, parameters, Options(transaction_id=name or None))
+                return [record.values() for record in result]
+            except QueryError as error:
+                may_pass = error.retryable or error.outcome == "unknown"
+                if not may_pass or (pause := next(pauses, None)) is None:
+                    raise Refusal(error) from None
+            time.sleep(pause)
+
+
+def write_frame(
+    runner: QueryRunner, frame: Frame, statement: str, parameters: Mapping[str, Any]
+) -> None:
+    """See ``Database.write``. An error gets a note that says how many rows were written."""
+    writer, done = BatchWriter(runner), 0
+    try:
+        for rows in row_batches(frame):
+            try:
+                values = {**parameters, "rayft_rows": rows}
+                writer.run(_EACH_ROW + statement, values, runner.new_name())
+            except Refusal as refusal:
+                raise refusal.error from None
+            done += len(rows)
+    except RayftError as error:
+        error.add_note(f"The first {done:,} of {frame.row_count:,} rows were written before that.")
+        raise
+
+
+def row_batches(frame: Frame) -> Iterator[list[dict[str, Any]]]:
+    """The rows as maps. The same frame is always cut alike. Raises ``ParameterError``."""
+    for start in range(0, frame.row_count, BATCH_ROWS_MAX):
+        try:
+            rows = frame.rows(start, start + BATCH_ROWS_MAX)
+        except ValueError as error:
+            raise ParameterError(f"the frame cannot be sent: {error}") from None
+        sample = rows[:: max(1, len(rows) // _SAMPLE_ROWS)]
+        columns = {f"row.{name}": [row[name] for row in sample] for name in frame.readers}
+        sample_bytes = len(packed(columns, PROTOCOLS[max(PROTOCOLS)].dialect))
+        size = max(1, BATCH_BYTES_MAX * len(sample) // sample_bytes)
+        yield from (rows[first : first + size] for first in range(0, len(rows), size))
