@@ -30,7 +30,14 @@ from typing import Any
 import numpy as np
 import numpy.typing as npt
 
-from rayft.graph.storage.chunked import CHUNK_BITS, CHUNK_IDS, CHUNK_MASK, Epoch, pieces
+from rayft.graph.storage.chunked import (
+    CHUNK_BITS,
+    CHUNK_IDS,
+    CHUNK_MASK,
+    Epoch,
+    pieces,
+    zeros_with_holes,
+)
 from rayft.graph.storage.relationships import RelationshipTable
 from rayft.graph.values.vector import BoolArray, IntArray
 
@@ -81,6 +88,12 @@ class _Run:
         low, high = self.offsets.item(0), self.offsets.item(CHUNK_IDS)
         local = np.repeat(np.arange(CHUNK_IDS), np.diff(self.offsets))
         return local, self.relationships[low:high], self.neighbours[low:high]
+
+    def copy(self) -> _Run:
+        """The same entries in arrays of their own."""
+        low, high = self.offsets.item(0), self.offsets.item(CHUNK_IDS)
+        neighbours, relationships = self.neighbours[low:high], self.relationships[low:high]
+        return _Run(self.offsets - low, neighbours.copy(), relationships.copy())
 
     @staticmethod
     def of(local: IntArray, relationships: IntArray, neighbours: IntArray) -> _Run:
@@ -602,7 +615,7 @@ class Adjacency:
             return
         parts = {number: self.groups[number].entries(alive) for number in numbers}
         total = sum([len(part[0]) for part in parts.values()])
-        bounds = np.zeros(group_count * CHUNK_IDS + 3, dtype=np.int64)
+        bounds = zeros_with_holes(group_count * CHUNK_IDS + 3, np.int64, len(numbers) / group_count)
         relationships = np.empty(total, dtype=np.int64)
         neighbours = np.empty(total, dtype=np.int64)
         position = 0
@@ -610,7 +623,8 @@ class Adjacency:
             start = number * CHUNK_IDS + 1
             part = parts.pop(number, None)
             if part is None:
-                bounds[start : start + CHUNK_IDS + 1] = position
+                if position:
+                    bounds[start : start + CHUNK_IDS + 1] = position
                 continue
             end = position + len(part[0])
             relationships[position:end] = part[1]
@@ -627,6 +641,22 @@ class Adjacency:
         bounds[-1] = position
         self._flat = _Flat(bounds, relationships, neighbours)
 
+    def stale_part(self) -> float:
+        """How much of the flat form is of no use any more, from 0 to 1."""
+        flat = self._flat
+        if flat is None or not flat.dirty_any:
+            return 0.0
+        viewed = [run for group in list(self.groups.values()) for run in _views(group, flat)]
+        return 1 - sum(map(len, viewed)) / max(len(flat.neighbours), 1)
+
+    def leave_flat(self) -> None:
+        """Give each group entries of its own, so that the flat form can be freed."""
+        flat, self._flat, self._debt = self._flat, None, 0
+        for number, group in list(self.groups.items()):
+            if flat is not None and (views := _views(group, flat)):
+                own = self._own(number)
+                own.runs = tuple(run.copy() if run in views else run for run in own.runs)
+
     def memory_bytes(self) -> int:
         """Bytes of runs and tails, shared ones included."""
         total = 0
@@ -634,6 +664,11 @@ class Adjacency:
             total += len(group.runs) * (CHUNK_IDS + 1) * 8 + group.size * 16
             total += 0 if group.tail is None else group.tail.nbytes
         return total
+
+
+def _views(group: _Group, flat: _Flat) -> list[_Run]:
+    """The runs of a group that lie in the flat form."""
+    return [run for run in group.runs if run.neighbours is flat.neighbours]
 
 
 def _row_order(rows: IntArray, count: int) -> npt.NDArray[Any]:

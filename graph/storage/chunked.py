@@ -24,6 +24,7 @@ call ``own`` immediately before it writes and must not gather in between.
 
 from __future__ import annotations
 
+import mmap
 from itertools import pairwise
 from typing import Any, NamedTuple
 
@@ -41,6 +42,7 @@ __all__ = [
     "Epoch",
     "Piece",
     "pieces",
+    "zeros_with_holes",
 ]
 
 CHUNK_BITS = 12
@@ -50,6 +52,7 @@ CHUNK_MASK = CHUNK_IDS - 1
 # A flat form may be this much larger than the chunks that exist (holes), plus some.
 _FLAT_SPARSENESS_MAX = 8
 _FLAT_SPARE_CHUNKS = 64
+_DENSE_PART = 0.8
 
 Arrays = tuple[npt.NDArray[Any], ...]
 Layout = tuple[tuple[Any, Any], ...]
@@ -123,6 +126,17 @@ def _slice_at(start: int, length: int) -> slice:
     return slice(start, start + length)
 
 
+def zeros_with_holes(length: int, dtype: Any, filled_part: float) -> npt.NDArray[Any]:
+    """Zeros of which so much will be written. If that is little, the rest takes no memory.
+
+    Ids are never reused, so a graph whose contents are replaced again and again is mostly holes.
+    """
+    if filled_part > _DENSE_PART:
+        return np.zeros(length, dtype)
+    pages = mmap.mmap(-1, length * np.dtype(dtype).itemsize, access=mmap.ACCESS_COPY)
+    return np.frombuffer(pages, dtype)
+
+
 _FIRST_ROW = slice(0, 1)
 # Fewer ids are sooner gathered than looked at.
 _SPAN_MIN = 64
@@ -150,15 +164,18 @@ class CellChunk:
 class _Flat:
     """All chunks end to end, with one empty cell before and one after for ids out of range."""
 
-    __slots__ = ("arrays", "dirty", "dirty_any")
+    __slots__ = ("arrays", "chunks", "dirty", "dirty_any")
 
-    def __init__(self, arrays: Arrays, dirty: npt.NDArray[np.bool_], dirty_any: bool) -> None:
+    def __init__(
+        self, arrays: Arrays, dirty: npt.NDArray[np.bool_], dirty_any: bool, chunks: int
+    ) -> None:
         self.arrays = arrays
+        self.chunks = chunks  # that it was made of
         self.dirty = dirty  # index: chunk number + 1; the last one stands for all beyond the end
         self.dirty_any = dirty_any
 
     def copy(self) -> _Flat:
-        return _Flat(self.arrays, self.dirty.copy(), self.dirty_any)
+        return _Flat(self.arrays, self.dirty.copy(), self.dirty_any, self.chunks)
 
     def mark(self, number: int) -> None:
         last = len(self.dirty) - 1
@@ -278,22 +295,33 @@ class Chunked:
             self._debt = -16 * len(order)
             return
         cells = chunk_count * CHUNK_IDS
-        arrays = tuple([np.empty(cells + 2, dtype) for dtype, _ in self.layout])
-        for array, (_, fill) in zip(arrays, self.layout, strict=True):
-            array[0] = array[-1] = fill
-        for number in range(chunk_count):
+        assert not any(fill for _, fill in self.layout), "holes are zeros"
+        filled = len(order) / chunk_count
+        arrays = tuple([zeros_with_holes(cells + 2, dtype, filled) for dtype, _ in self.layout])
+        for number in order:
             start = number * CHUNK_IDS + 1
             views = tuple([array[start : start + CHUNK_IDS] for array in arrays])
-            chunk = self.chunks.get(number)
-            if chunk is None:
-                for view, (_, fill) in zip(views, self.layout, strict=True):
-                    view.fill(fill)
-                continue
+            chunk = self.chunks[number]
             for view, source in zip(views, chunk.arrays, strict=True):
                 view[:] = source
             self.chunks[number] = CellChunk(None, views, chunk.digest, chunk.codes)
             self.chunks[number].counts = chunk.counts
-        self._flat = _Flat(arrays, np.zeros(chunk_count + 2, np.bool_), False)
+        self._flat = _Flat(arrays, np.zeros(chunk_count + 2, np.bool_), False, len(order))
+
+    def stale_part(self) -> float:
+        """How much of the flat form is of no use any more, from 0 to 1."""
+        flat = self._flat
+        if flat is None or not flat.dirty_any:
+            return 0.0
+        return min(int(np.count_nonzero(flat.dirty[:-1])) / flat.chunks, 1.0)
+
+    def leave_flat(self) -> None:
+        """Give each chunk arrays of its own, so that the flat form can be freed."""
+        self._flat, self._debt = None, 0
+        for number, chunk in list(self.chunks.items()):
+            if chunk.arrays[0].base is not None:
+                arrays = tuple([array.copy() for array in chunk.arrays])
+                self.chunks[number] = CellChunk(self.epoch, arrays, chunk.digest, chunk.codes)
 
     def memory_bytes(self) -> int:
         """Bytes of the chunks, shared ones included; views of a flat form count once."""

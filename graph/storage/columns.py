@@ -7,8 +7,8 @@ ordinary, and what a column looks like depends on its contents and not on the or
 came. Counts for each tag tell a read which single type it deals with, as nearly always.
 
 The heap is shared by all roots that share the column and only grows: equal strings are kept
-once, other objects are appended. A write that nobody saw (an aborted transaction) leaves garbage
-in it; when garbage outweighs what a root refers to, that root builds itself a new heap, and
+once, other objects are appended. Values that were overwritten or deleted, and those of aborted
+transactions, stay in it as garbage. ``Column.compact`` moves a root to a new heap without them;
 other roots keep the old one as long as they live. Objects in the heap are never changed.
 
 Lists of floats, as embeddings are, lie there as arrays: 4 bytes a number where that loses nothing,
@@ -20,6 +20,7 @@ needs none: a value is in the array before its number is in any cell.
 
 from __future__ import annotations
 
+import sys
 import threading
 from array import array
 from collections.abc import Iterator
@@ -82,8 +83,12 @@ _CODED_TAGS = (BOOLEAN, INTEGER, STRING)
 _NO_CODES: npt.NDArray[np.uint16] = np.zeros(0, dtype=np.uint16)
 # Fewer values are sooner looked at.
 _CODED_ROWS_MIN = 512
-# A heap is never rebuilt for less garbage than this.
+# A write rebuilds a heap that has this many values more than twice its column's.
 _GARBAGE_SPARE = 4_096
+# What a value takes in a heap besides its contents: its object, and its place in the dictionary.
+_ENTRY_BYTES = 150
+# A heap is not searched for less garbage than this.
+_GARBAGE_BYTES_MIN = 256 * 1024
 # Shorter lists of floats take no less as arrays.
 _PACKED_MIN = 8
 # The interpreter lock is given up between slices of this many objects when a heap grows.
@@ -96,7 +101,7 @@ ObjectArray = npt.NDArray[Any]
 class Heap:
     """Values by number, append-only; number 0 is null."""
 
-    __slots__ = ("_entered", "_lock", "codes", "count", "packs", "values")
+    __slots__ = ("_entered", "_lock", "codes", "count", "packs", "retired", "size_bytes", "values")
 
     def __init__(self) -> None:
         self._lock = threading.Lock()
@@ -106,6 +111,17 @@ class Heap:
         self.count = 1
         self._entered = 0  # how often strings were added: raised when ``codes`` has them
         self.packs = False  # whether some values are packed lists
+        self.size_bytes = 0  # an estimate
+        self.retired = False  # it has forgotten ``codes``, so equal strings may have two numbers
+
+    def retire(self) -> None:
+        """Free the dictionary, which is most of a heap of short strings, for the next heap's."""
+        codes: Layers[str | None, int] = Layers()
+        codes.add(None, 0)
+        with self._lock:
+            self.retired = True
+            self.codes = codes
+            self._entered += 1
 
     def string(self, text: str) -> int:
         """The number of a string, added if it is new."""
@@ -141,6 +157,7 @@ class Heap:
         first = self.count
         self.count += len(texts)
         self._make_room()
+        self.size_bytes += _ENTRY_BYTES * len(texts) + sum(map(len, filter(None, texts)))
         codes = range(first, self.count)
         self.values[first : self.count] = texts
         self.codes.add_many(texts, codes)
@@ -161,7 +178,20 @@ class Heap:
         self.count = number + 1
         self._make_room()
         self.values[number] = value
+        self.size_bytes += _value_bytes(value)
         return number
+
+    def extend(self, values: ObjectArray, are_strings: BoolArray) -> None:
+        """Fill a heap that nobody else has yet with different strings, and objects."""
+        first = self.count
+        self.count += len(values)
+        self._make_room()
+        self.values[first : self.count] = values
+        rows = np.flatnonzero(are_strings)
+        texts = values[rows].tolist()
+        self.codes.add_many(texts, (rows + first).tolist())
+        self.size_bytes += _ENTRY_BYTES * len(texts) + sum(map(len, texts))
+        self.size_bytes += sum(map(_value_bytes, values[~are_strings].tolist()))
 
     def _make_room(self) -> None:
         """For ``count`` values."""
@@ -173,6 +203,14 @@ class Heap:
             stop = min(start + _COPY_SLICE, size)
             grown[start:stop] = self.values[start:stop]
         self.values = grown
+
+
+def _value_bytes(value: Any) -> int:
+    if type(value) is str:
+        return _ENTRY_BYTES + len(value)
+    if type(value) is list and value:
+        return _ENTRY_BYTES + len(value) * (8 + sys.getsizeof(value[-1]))
+    return _ENTRY_BYTES + sys.getsizeof(value)
 
 
 def _packed(numbers: list[float]) -> array[float]:
@@ -193,13 +231,16 @@ def _unpacked(values: ObjectArray) -> ObjectArray:
 class Column(Chunked):
     """The values of one property key."""
 
-    __slots__ = ("_codes", "counts", "heap")
+    __slots__ = ("_codes", "_lost", "_searched_bytes", "counts", "heap")
 
     def __init__(self, epoch: Epoch) -> None:
         super().__init__(epoch, _LAYOUT)
         self._codes: ValueCodes | None = None
         self.heap = Heap()
         self.counts = [0] * TAGS  # cells by tag; that of NULL is not kept
+        # Since the heap was last searched for garbage: the cells that have lost one of its values,
+        # and the size that it had.
+        self._lost = self._searched_bytes = 0
 
     def copy(self, epoch: Epoch) -> Column:
         twin = Column.__new__(Column)
@@ -209,6 +250,7 @@ class Column(Chunked):
         twin.heap = self.heap
         twin._codes = self._codes
         twin.counts = self.counts.copy()
+        twin._lost, twin._searched_bytes = self._lost, self._searched_bytes
         return twin
 
     @property
@@ -266,7 +308,7 @@ class Column(Chunked):
     def _value_codes(self) -> ValueCodes | None:
         """The numbers of this column's values, if it has few of them and all of one type."""
         codes = self._codes
-        if codes is not None and codes.full:
+        if self.heap.retired or (codes is not None and codes.full):
             return None
         present = [tag for tag in range(1, TAGS) if self.counts[tag]]
         if len(present) != 1 or present[0] not in _CODED_TAGS:
@@ -335,6 +377,8 @@ class Column(Chunked):
         ``None`` if cells cannot tell: a float may equal an integer.
         """
         cell = self.heap.codes.get(value) if type(value) is str else value
+        if self.heap.retired:
+            return None
         if type(value) is int and (self.counts[FLOAT] or not -(2**63) <= value < 2**63):
             return None
         return iter(()) if cell is None else self._holding(_TAG_OF_TYPE[type(value)], cell)
@@ -411,6 +455,7 @@ class Column(Chunked):
         self.counts[tag] += 1
         if old:
             self.counts[old] -= 1
+            self._lost += old >= STRING
         if tag >= STRING and self.heap.count > _GARBAGE_SPARE:
             self._sweep()
         return old != NULL
@@ -425,7 +470,9 @@ class Column(Chunked):
             return False
         offset = owner & CHUNK_MASK
         tags, cells = self.own(owner >> CHUNK_BITS)
-        self.counts[tags.item(offset)] -= 1
+        old = tags.item(offset)
+        self.counts[old] -= 1
+        self._lost += old >= STRING
         tags[offset] = NULL
         cells[offset] = 0
         if not np.count_nonzero(tags):
@@ -447,6 +494,7 @@ class Column(Chunked):
             if not fresh:
                 old = np.bincount(own_tags[offsets], minlength=TAGS).tolist()
                 before += count - old[NULL]
+                self._lost += old[STRING] + old[OBJECT]
                 for tag in range(1, TAGS):
                     self.counts[tag] -= old[tag]
             own_tags[offsets] = tags if counts is None else tags[rows]  # type: ignore[index]
@@ -472,6 +520,7 @@ class Column(Chunked):
             if not hits:
                 continue
             removed += hits
+            self._lost += old[STRING] + old[OBJECT]
             for tag in range(1, TAGS):
                 self.counts[tag] -= old[tag]
             tags, cells = self.own(number)
@@ -482,21 +531,66 @@ class Column(Chunked):
         return removed
 
     def _sweep(self) -> None:
-        """Build a new heap for this column if most of the old one is garbage."""
+        """Bound the garbage of a root that nobody compacts."""
         live = self.counts[STRING] + self.counts[OBJECT]
-        if self.heap.count <= 2 * live + _GARBAGE_SPARE:
-            return
-        heap = Heap()
-        values = self.heap.values
+        if self.heap.count > 2 * live + _GARBAGE_SPARE:
+            self._rebuild_heap(self._used(), retire=False)
+
+    def may_have_garbage(self, part: float) -> bool:
+        """Whether more than this part of the heap may have become garbage since it was searched."""
+        heap = self.heap
+        cells = self.counts[STRING] + self.counts[OBJECT] + self._lost
+        lost_bytes = self._searched_bytes * self._lost // max(cells, 1)
+        suspect = heap.size_bytes - self._searched_bytes + lost_bytes
+        if not part and self._lost:
+            suspect = heap.size_bytes
+        return heap.retired or suspect > max(part * heap.size_bytes, _GARBAGE_BYTES_MIN)
+
+    def compact(self, part: float) -> None:
+        """Move to a new heap if more than this part of the present one is garbage."""
+        heap, size = self.heap, self.heap.size_bytes
+        used = self._used()
+        unused = np.flatnonzero(used == NULL)[1:]
+        sample = heap.values.take(unused[:: len(unused) // SLICE_KEYS + 1]).tolist()
+        garbage = sum(map(_value_bytes, sample)) * len(unused) // max(len(sample), 1)
+        if heap.retired or garbage > part * size:
+            self._rebuild_heap(used, retire=True)
+        else:  # the garbage that was found stays under suspicion, by half
+            self._lost, self._searched_bytes = 0, size - garbage // 2
+
+    def _used(self) -> TagArray:
+        """For each number of the heap, the tag of the cells that have it; NULL if none does."""
+        used = np.zeros(self.heap.count, dtype=np.uint8)
+        for chunk in list(self.chunks.values()):
+            tags, cells = chunk.arrays
+            rows = np.flatnonzero(tags >= STRING)
+            used[cells[rows]] = tags[rows]
+        return used
+
+    def _rebuild_heap(self, used: TagArray, *, retire: bool) -> None:
+        """``retire``: the roots that keep the old heap are about to end."""
+        old, heap = self.heap, Heap()
+        numbers = np.zeros(len(used), dtype=np.int64)
+        kept = np.flatnonzero(used)
+        repeated = old.retired
+        if retire:
+            old.retire()
+        for start in range(0, len(kept), SLICE_KEYS):
+            some = kept[start : start + SLICE_KEYS]
+            values, are_strings = old.values.take(some), used[some] == STRING
+            if repeated:
+                numbers[some] = _encode_objects(values.tolist(), heap)[1]
+                continue
+            numbers[some] = np.arange(heap.count, heap.count + len(some))
+            heap.extend(values, are_strings)
+        heap.packs = old.packs
         for number in self.order():
-            tags = self.chunks[number].arrays[0]
-            texts = np.flatnonzero(tags == STRING)
-            others = np.flatnonzero(tags == OBJECT)
-            if texts.size or others.size:
+            rows = np.flatnonzero(self.chunks[number].arrays[0] >= STRING)
+            if rows.size:
                 cells = self.own(number)[1]
-                cells[texts] = heap.strings(values.take(cells[texts]).tolist())
-                cells[others] = [heap.add(values[code]) for code in cells[others].tolist()]
-        self.heap = heap
+                cells[rows] = numbers[cells[rows]]
+        self.heap, self._codes = heap, None
+        self._lost, self._searched_bytes = 0, heap.size_bytes
 
 
 def encode_vector(vector: Vector, heap: Heap) -> tuple[TagArray | int, IntArray]:

@@ -9,6 +9,9 @@ Expressions make values for one chunk, and most are small. Long strings and list
 they are made (``lend``), since a chunk of them could fill the memory. The operator that evaluated
 the expression gives them back (``returned``) when its chunk has been passed on, unless somebody has
 charged for anything meanwhile: then the chunk may be held, and its values stay counted.
+
+A statement also draws on the memory of the whole server (``SharedMemory``). It reports what it
+holds in steps of a MiB, and now and then as it runs, so a small statement never does.
 """
 
 from __future__ import annotations
@@ -17,18 +20,39 @@ from collections.abc import Callable, Iterator
 from contextlib import contextmanager
 from dataclasses import dataclass
 from math import inf
+from typing import Protocol
 
 from rayft.graph.errors import LimitError
 from rayft.graph.rights import Authorize, Right
 from rayft.graph.values.vector import CHUNK_ROWS, Chunk, Kind, Vector
 
-__all__ = ["Budget", "QueryLimits", "chunk_bytes", "vector_bytes"]
+__all__ = ["Budget", "Loan", "QueryLimits", "SharedMemory", "chunk_bytes", "vector_bytes"]
 
 TIMED_OUT = "Neo.ClientError.Transaction.TransactionTimedOut"
 TERMINATED = "Neo.ClientError.Transaction.Terminated"
 # An object in a column: the pointer and a small Python object. An estimate on the low side for
 # long strings, which is why budgets must leave room.
 _OBJECT_BYTES = 64
+# A statement reports to the shared memory when it holds so much more or less, and after so many
+# checks.
+_REPORT_BYTES = 1 << 20
+_REPORT_CHECKS = 8
+
+
+class Loan(Protocol):
+    """A statement's part of the shared memory. It is given back when nothing refers to it."""
+
+    def resize(self, size_bytes: int, /) -> None:
+        """Hold so much from now on. Raises ``GraphError`` if the statement must stop."""
+
+
+class SharedMemory(Protocol):
+    """The memory that all statements of a server draw on."""
+
+    refusing: bool  # whether even a small write must ask ``admit``
+    admit: Callable[[int], None]  # raises ``GraphError`` if the graph may not grow by so many bytes
+
+    def borrow(self, owner: object, /) -> Loan: ...
 
 
 @dataclass(frozen=True, slots=True)
@@ -47,6 +71,9 @@ class QueryLimits:
     chunk_rows: int = CHUNK_ROWS
     # Checks the rights of the user at each call of a procedure; None: everything is allowed.
     authorize: Authorize | None = None
+    # What all statements draw on, and by what it knows this one's transaction.
+    memory: SharedMemory | None = None
+    owner: object = None
 
     def validate(self) -> None:
         """Raises ValueError for limits that make no sense."""
@@ -64,12 +91,18 @@ class Budget:
     __slots__ = (
         "_authorize",
         "_cancelled",
+        "_checks",
         "_clock",
         "_deadline",
         "_max",
+        "_memory",
+        "_owner",
+        "_reported",
         "_time",
+        "_written",
         "holdings",
         "lent_bytes",
+        "loan",
         "used_bytes",
     )
 
@@ -80,7 +113,10 @@ class Budget:
         self._deadline = limits.deadline_s or 0.0
         self._cancelled = limits.cancelled
         self._max = limits.memory_bytes_max
-        self.used_bytes = 0
+        self._memory = limits.memory
+        self._owner = limits.owner
+        self.loan: Loan | None = None
+        self.used_bytes = self._reported = self._written = self._checks = 0
         self.holdings = 0  # how often something was charged
         self.lent_bytes = 0  # of all values that expressions have made
 
@@ -99,6 +135,23 @@ class Budget:
             )
         if self._cancelled is not None and self._cancelled():
             raise LimitError("The transaction was terminated.", code=TERMINATED)
+        self._checks += 1
+        if not self._checks % _REPORT_CHECKS:
+            self._report()
+
+    def _report(self) -> None:
+        self._reported = self.used_bytes
+        if self._memory is not None:
+            self.loan = self.loan or self._memory.borrow(self._owner)
+            self.loan.resize(self.used_bytes + self._written)
+
+    def admit(self, growth_bytes: int) -> None:
+        """Count a write that adds so much to the graph. Raises ``GraphError`` without room."""
+        if self._memory is not None and growth_bytes:
+            self._written += growth_bytes
+            self._memory.admit(self._written)
+            if self._written > _REPORT_BYTES:
+                self._report()
 
     def require(self, right: Right, name: str, /) -> None:
         """Raises GraphError if the user lacks the right that the procedure ``name`` requires."""
@@ -149,16 +202,21 @@ class Budget:
                 f"The query needs more than its memory budget of {self._max} bytes. Return or"
                 " collect less, or split it into batches."
             )
+        if self.used_bytes - self._reported > _REPORT_BYTES:
+            self._report()
 
     def lift(self) -> None:
         """No more limits: the statement has done what it had to do, and must not fail any more."""
         self._clock = None
         self._cancelled = None
+        self._memory = None
         self._max = 1 << 62
 
     def release(self, size_bytes: int, /) -> None:
         """Count memory as given back."""
         self.used_bytes -= size_bytes
+        if self._reported - self.used_bytes > _REPORT_BYTES:
+            self._report()
 
 
 def vector_bytes(vector: Vector) -> int:

@@ -1,0 +1,66 @@
+"""Compaction: a root lets go of memory that its contents no longer need.
+
+Two things outlast the data that they were made for: the garbage in a column's heap (``columns.py``)
+and a flat form whose chunks or groups were written since (``chunked.py``, ``adjacency.py``).
+Compaction changes no contents, so each server does it when it likes. The memory is freed when the
+older roots that share it have ended.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Callable, Iterator
+from functools import partial
+
+from rayft.graph.storage.adjacency import Adjacency
+from rayft.graph.storage.chunked import Chunked
+from rayft.graph.storage.state import RootState
+
+__all__ = ["compact"]
+
+# What may be wasted of a heap, and of a flat form. Readers that scan replace the latter themselves.
+GARBAGE_PART = 0.25
+STALE_PART = 0.5
+
+
+def compact(
+    root: RootState, *, thorough: bool = False, goes_on: Callable[[], bool] = lambda: True
+) -> bool:
+    """Compact the pieces that waste much, or with ``thorough`` anything. Returns whether any did.
+
+    Only the thread that may change ``root`` may call it. It ends early when ``goes_on`` says so.
+    """
+    changed = False
+    for step in _steps(root, 0.0 if thorough else GARBAGE_PART, 0.0 if thorough else STALE_PART):
+        step()
+        changed = True
+        if not goes_on():
+            break
+    return changed
+
+
+def _steps(root: RootState, garbage_part: float, stale_part: float) -> Iterator[Callable[[], None]]:
+    for columns, own in (
+        (root.node_columns, root.own_node_column),
+        (root.relationship_columns, root.own_relationship_column),
+    ):
+        for number, column in enumerate(columns):
+            if column.may_have_garbage(garbage_part):
+                yield partial(own(number).compact, garbage_part)
+            if columns[number].stale_part() > stale_part:
+                yield own(number).leave_flat
+    for piece, own_piece in _other_pieces(root):
+        if piece.stale_part() > stale_part:
+            yield own_piece().leave_flat
+
+
+def _other_pieces(
+    root: RootState,
+) -> Iterator[tuple[Chunked | Adjacency, Callable[[], Chunked | Adjacency]]]:
+    """Each piece that is no column, and what makes it the root's own."""
+    yield root.alive, root.own_alive
+    yield root.table, root.own_table
+    for number, members in enumerate(root.labels_members):
+        yield members, partial(root.own_label, number)
+    for adjacencies in (root.outgoing, root.incoming):
+        for number, adjacency in enumerate(adjacencies):
+            yield adjacency, partial(root.own_adjacency, adjacencies, number)

@@ -1,0 +1,130 @@
+"""How much memory a write set will add to a server, estimated before it is applied.
+
+A write set that only removes things adds nothing. Whatever else it does counts in full, even where
+it overwrites a value: the old one stays until no reader needs it. Long columns are sampled, so an
+estimate takes microseconds.
+"""
+
+from __future__ import annotations
+
+import sys
+from collections.abc import Iterable
+from typing import Any
+
+from rayft.graph.storage.schema import (
+    EXISTS,
+    FULLTEXT,
+    LABEL,
+    LOOKUP,
+    NODE,
+    TYPE,
+    VECTOR,
+    ConstraintSpec,
+    IndexSpec,
+)
+from rayft.graph.storage.state import RootState
+from rayft.graph.storage.write_set import (
+    AddLabel,
+    CreateConstraint,
+    CreateIndex,
+    CreateNodes,
+    CreateRelationships,
+    SetNodeProperty,
+    SetRelationshipProperty,
+    Step,
+    WriteSet,
+)
+from rayft.graph.storage.writes.entity_changes import (
+    LabelAdded,
+    NewNode,
+    NewRelationship,
+    NodeValue,
+    RelationshipValue,
+)
+from rayft.graph.values.vector import Kind, Vector
+
+__all__ = ["growth_bytes"]
+
+# Each of these includes the bytes in the log, which is in memory, too.
+_NODE_BYTES = 16
+_RELATIONSHIP_BYTES = 96
+_CELL_BYTES = 24
+# A place in a column's heap, and in the dictionary that finds equal strings.
+_HEAP_ENTRY_BYTES = 80
+# An entry of an index, with what building it takes.
+_INDEX_ENTRY_BYTES = 64
+_SAMPLE_ROWS = 256
+
+
+def growth_bytes(root: RootState, write_set: WriteSet) -> int:
+    """Bytes that ``root`` and the log grow by; 0 if and only if the write set adds nothing."""
+    return sum([_step_bytes(root, step) for step in write_set.steps])
+
+
+def _step_bytes(root: RootState, step: Step) -> int:
+    match step:
+        case NewNode():
+            return _NODE_BYTES + _values_bytes(step.properties.values())
+        case NewRelationship():
+            return _RELATIONSHIP_BYTES + _values_bytes(step.properties.values())
+        case NodeValue() | RelationshipValue():
+            return _values_bytes([step.value])
+        case LabelAdded():
+            return _NODE_BYTES
+        case CreateNodes() | CreateRelationships():
+            each = _NODE_BYTES if type(step) is CreateNodes else _RELATIONSHIP_BYTES
+            return each * len(step.ids) + sum(map(_column_bytes, step.properties.values()))
+        case SetNodeProperty() | SetRelationshipProperty():
+            return _column_bytes(step.values)
+        case AddLabel():
+            return _NODE_BYTES * len(step.ids)
+        case CreateIndex() | CreateConstraint():
+            return _index_bytes(root, step.spec)
+    return 0
+
+
+def _values_bytes(values: Iterable[Any]) -> int:
+    return sum([_CELL_BYTES + _heap_bytes(value) for value in values if value is not None])
+
+
+def _heap_bytes(value: Any) -> int:
+    kind = type(value)
+    if kind in (int, float, bool):
+        return 0
+    size = sys.getsizeof(value)
+    if kind is list and value:  # floats are packed
+        size += len(value) * (0 if type(value[0]) is float else sys.getsizeof(value[-1]))
+    return _HEAP_ENTRY_BYTES + 2 * size
+
+
+def _column_bytes(vector: Vector) -> int:
+    rows = len(vector)
+    if vector.kind < Kind.STRING:
+        return _CELL_BYTES * (rows if vector.valid is None else int(vector.valid.sum()))
+    sample = vector.data[:: max(rows // _SAMPLE_ROWS, 1)].tolist()
+    size = _values_bytes(sample)
+    if vector.kind is Kind.STRING and 2 * len(set(sample)) < len(sample):  # equal ones share
+        size = sum([_CELL_BYTES + len(text) for text in sample if text is not None])
+    if not size and len(sample) < rows:
+        return _values_bytes(vector.data[~vector.null_mask()].tolist())
+    return size * rows // max(len(sample), 1)
+
+
+def _index_bytes(root: RootState, spec: IndexSpec | ConstraintSpec) -> int:
+    if spec.kind in (LABEL, LOOKUP, EXISTS, TYPE) or spec.resolved_name() in root.schema.indexes:
+        return 1
+    on_nodes = spec.entity == NODE
+    labels = spec.labels if isinstance(spec, IndexSpec) else (spec.label,)
+    names = root.label_names if on_nodes else root.type_names
+    numbers = [names.ids[label] for label in labels if label in names.ids]
+    count = sum(root.labels_members[n].count if on_nodes else root.type_counts[n] for n in numbers)
+    columns = root.node_columns if on_nodes else root.relationship_columns
+    size = 1
+    for key in spec.properties:
+        if (number := root.key_names.ids.get(key)) is not None:
+            column = columns[number]
+            each = _INDEX_ENTRY_BYTES
+            if spec.kind in (VECTOR, FULLTEXT):  # they hold about as much again as the values
+                each += _heap_bytes(column.heap.values[column.heap.count - 1]) // 2
+            size += each * min(count, column.count)
+    return size
