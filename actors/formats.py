@@ -26,7 +26,7 @@ format
          rows by columns (``bolt/columns.py``); leases for reads; witnesses; a change log;
          serializable transactions; a default language
 4        users' functions that require a right; addresses and nested metadata in the change log;
-         typed requests between gateways and servers (``rpc/codec.py``)
+         typed requests between gateways and servers (``rpc/codec.py``); vouching
 =======  ===========================================================================================
 
 What travels as a Python object, because it holds handles of actors, is a dataclass whose fields are
@@ -63,6 +63,7 @@ __all__ = [
     "SERIALIZABLE_TRANSACTIONS",
     "TIMED_ENTRIES",
     "TYPED_MESSAGES",
+    "VOUCHING",
     "WITNESSES",
     "appendable",
     "installed_version",
@@ -106,6 +107,8 @@ CHANGE_METADATA = 4
 
 # From here on a server reads typed requests, and a gateway hears which members are silent.
 TYPED_MESSAGES = 4
+# From here on a server understands a gateway that vouches for another one (``raft/stalls.py``).
+VOUCHING = 4
 
 
 def require(needed: int, in_force: int, what: str) -> None:

@@ -112,6 +112,9 @@ STALE_SECONDS_MAX = 5.0
 # other one in dozens needs a round.
 READ_LEASE_MS = 50
 READ_LEASE_MS_MAX = 1_000
+# For so long a gateway vouches for its stalled server. Then that counts as dead: a leader that is
+# stalled serves nobody, and may be stalled for good.
+STALL_SECONDS_MAX = 30.0
 # How long a server that has just started, and finds no leader, refuses to show what it has: others
 # may have more. Longer than an election, and shorter than a gateway goes on asking.
 ALONE_SECONDS = 3.0

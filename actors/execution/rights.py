@@ -40,6 +40,7 @@ OPERATIONS: Mapping[type[Request], Need] = {
     requests.Release: Whoever.GATEWAY,
     requests.Outcome: Whoever.GATEWAY,
     requests.Cancel: Whoever.GATEWAY,
+    requests.Vouch: Whoever.GATEWAY,
     requests.Unknown: Whoever.GATEWAY,  # nothing comes of it
     requests.Identify: Whoever.GATEWAY,
     requests.ShowLanguage: Whoever.USER,

@@ -20,6 +20,7 @@ from ray.exceptions import ActorUnavailableError
 
 from rayft.actors import driver_without_pandas, formats, limits  # noqa: F401  # before neo4j
 from rayft.actors.addresses import parse_address, write_host_port
+from rayft.actors.clock import server_clock
 from rayft.actors.compat.first_handle import FirstHandleEndpoint
 from rayft.actors.config import ConfigurationError, is_loopback
 from rayft.actors.execution.query_settings import QuerySettings
@@ -32,6 +33,7 @@ from rayft.actors.gateway.cluster.client import (
 )
 from rayft.actors.gateway.cluster.router import Router
 from rayft.actors.gateway.cluster.server_channel import ServerChannel
+from rayft.actors.gateway.cluster.vouching import vouch_for
 from rayft.actors.gateway.connections.admission import Admission, Visitor, descriptors_for
 from rayft.actors.gateway.connections.bolt_protocol import BoltProtocol, Services
 from rayft.actors.gateway.connections.listener import Listener, has_body, is_http
@@ -48,6 +50,7 @@ from rayft.actors.logs import configure_logs
 from rayft.actors.oom_score import take_oom_score_of_parent
 from rayft.actors.rpc.codec import decode_replies
 from rayft.actors.rpc.introduction import Introduction
+from rayft.actors.rpc.pulse import PulseReader
 from rayft.actors.rpc.ray_registry import Entry, uses_tls
 from rayft.actors.rpc.transport import LOOK_AGAIN_SECONDS
 
@@ -281,7 +284,17 @@ class Gateway:
             self._part(newcomer)
             channel = ServerChannel(self.key, newcomer, next(self._streams), self.deliver)
             self._channels[newcomer.server_id] = newcomer, channel
+            if newcomer.server_id == self._home and newcomer.pulse:
+                self._vouch_for(newcomer)
         return True
+
+    def _vouch_for(self, server: Introduction) -> None:
+        try:
+            pulse = PulseReader(server.pulse, server.pid)
+        except (OSError, ValueError) as error:
+            log.warning("no pulse of the server: a stall may cause an election", error=str(error))
+            return
+        self._background(vouch_for(server, pulse, self._router, server_clock))
 
     def _part(self, server: Introduction) -> None:
         """Close the channel to a server that is lost or has been restarted."""

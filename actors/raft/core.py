@@ -24,6 +24,7 @@ from rayft.actors.raft import (
     leader,
     lease,
     membership_changes,
+    stalls,
     transfers,
 )
 from rayft.actors.raft.config import CoreConfig, Randomness
@@ -39,6 +40,7 @@ from rayft.actors.raft.messages import (
     Heartbeat,
     HeartbeatReply,
     Message,
+    PeerBusy,
     PeerDown,
     PeerMessage,
     PeerReset,
@@ -53,6 +55,7 @@ from rayft.actors.raft.messages import (
     SnapshotReply,
     SnapshotRestored,
     SnapshotSaved,
+    Stalled,
     Tick,
     TimeoutNow,
     TransferLeadership,
@@ -419,6 +422,8 @@ _LOCAL_HANDLERS: dict[type, _Handler] = {
     SnapshotChunkRead: transfers.handle_chunk_read,
     PeerReset: leader.handle_peer_reset,
     PeerDown: _handle_peer_down,
+    PeerBusy: stalls.handle_peer_busy,
+    Stalled: stalls.handle_stalled,
     Unreachable: _handle_unreachable,
 }
 

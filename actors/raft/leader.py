@@ -66,7 +66,6 @@ def become_leader(state: State) -> None:
 
 _REPLICATE = ProgressState.REPLICATE
 _match_index = attrgetter("match_index")
-_heard_ms = attrgetter("heard_ms")
 _context_acked = attrgetter("context_acked")
 _lease_until_ms = attrgetter("lease_until_ms")
 
@@ -80,10 +79,14 @@ def _reached(state: State, leadership: Leadership, own: int, of: Callable[[Progr
     )
 
 
+def _contact_ms(progress: Progress) -> int:
+    return max(progress.heard_ms, progress.vouched_ms)
+
+
 def quorum_contact_ms(state: State) -> int:
-    """When a majority, this leader included, had last been heard."""
+    """When a majority, this leader included, had last been heard or vouched for."""
     assert state.leadership is not None
-    return _reached(state, state.leadership, state.now_ms, _heard_ms)
+    return _reached(state, state.leadership, state.now_ms, _contact_ms)
 
 
 def tick(state: State, leadership: Leadership) -> None:

@@ -33,6 +33,7 @@ __all__ = [
     "LocalMessage",
     "MembershipChange",
     "Message",
+    "PeerBusy",
     "PeerDown",
     "PeerMessage",
     "PeerReset",
@@ -50,6 +51,7 @@ __all__ = [
     "SnapshotReply",
     "SnapshotRestored",
     "SnapshotSaved",
+    "Stalled",
     "Tick",
     "TimeoutNow",
     "TransferLeadership",
@@ -415,6 +417,25 @@ class PeerDown:
 
 
 @dataclass(frozen=True, slots=True)
+class PeerBusy:
+    """Another process of a peer's host vouches that the peer runs, but is stalled (``stalls.py``).
+
+    ``term`` and ``leader`` are what the peer knew when it stalled.
+    """
+
+    peer: int
+    term: int
+    leader: int
+
+
+@dataclass(frozen=True, slots=True)
+class Stalled:
+    """This server could not take messages for the last ``lost_ms`` (``stalls.py``)."""
+
+    lost_ms: int
+
+
+@dataclass(frozen=True, slots=True)
 class Unreachable:
     """A message to that peer could not be delivered."""
 
@@ -449,6 +470,8 @@ LocalMessage: TypeAlias = (
     | SnapshotChunkRead
     | PeerReset
     | PeerDown
+    | PeerBusy
+    | Stalled
     | Unreachable
 )
 

@@ -68,6 +68,11 @@ class Persistence:
         for write in self._writes:
             write.last_index = min(write.last_index, index - 1)
 
+    def postpone(self, lost_ms: int, now_ms: int) -> None:
+        """Count the writes under way as issued so much later, but not after ``now_ms``."""
+        for write in self._writes:
+            write.issued_ms = min(write.issued_ms + lost_ms, now_ms)
+
     def oldest_ms(self, now_ms: int) -> int:
         """When the oldest write under way was issued; ``now_ms`` if there is none."""
         return self._writes[0].issued_ms if self._writes else now_ms

@@ -58,6 +58,7 @@ class Progress:
         "probe_sent",
         "state",
         "transfer",
+        "vouched_ms",
     )
 
     def __init__(self, peer: int, next_index: int, now_ms: int) -> None:
@@ -81,6 +82,8 @@ class Progress:
         # Until when it has promised to elect nobody else, as far as the leader relies on it.
         self.lease_until_ms = 0
         self.heard_ms = now_ms
+        # When its host last said that it is stalled. Only CheckQuorum counts that as contact.
+        self.vouched_ms = 0
         self.appended_ms = now_ms
         self.transfer: Transfer | None = None
 

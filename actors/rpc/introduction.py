@@ -41,6 +41,9 @@ class Introduction:
     endpoints: tuple[str, ...] = ()
     secret: bytes = field(default=b"", repr=False)
     witness: bool = False  # server: it has no graph, and answers no queries
+    # Server: its process id, and where processes of its host find its pulse (``pulse.py``).
+    pid: int = 0
+    pulse: str = ""
 
     @staticmethod
     def of(handle: Any, description: Mapping[str, Any]) -> Introduction:

@@ -49,6 +49,7 @@ __all__ = [
     "StorageInfo",
     "Terminate",
     "Unknown",
+    "Vouch",
 ]
 
 # The ``staleness_ms_max`` of a read that takes whatever its server has, however old it is.
@@ -236,6 +237,17 @@ class Administer(Request, kw_only=True, tag=22):
 
 class Restart(Request, tag=23):
     """Have a server end in good order and be started again."""
+
+
+class Vouch(Request, kw_only=True, tag=24):
+    """Say that the gateway's own server runs, but is stalled (``raft/stalls.py``). It has no reply.
+
+    ``server_term`` and ``leader`` are what that server knew when it stalled.
+    """
+
+    server: int
+    server_term: int
+    leader: int
 
 
 # --- The database as a whole ----------------------------------------------------------------------

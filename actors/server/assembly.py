@@ -39,6 +39,7 @@ from rayft.actors.server.dispatch import Dispatcher
 from rayft.actors.server.event_loop import FromPeer, RaftServer
 from rayft.actors.server.preferred_leader import PreferredLeader
 from rayft.actors.server.server_settings import ServerSettings
+from rayft.actors.server.stall_detector import StallDetector, WritePulse
 from rayft.actors.server.threads import LogThread, MachineThread, start_thread
 from rayft.actors.server.worker import NewWorker, Worker
 from rayft.actors.state_machine.divergence import DigestWatch, Divergence
@@ -111,6 +112,7 @@ class Surroundings(Runtime):
     removed: Callable[[], None] = lambda: None
     dismiss: Callable[[int], None] | None = None
     pause: Callable[[float], None] = lambda _: None  # of the thread that writes snapshots
+    write_pulse: WritePulse | None = None  # None: no timer runs the loop, so it is never late
     new_engine: NewEngine = Engine
     core: Mapping[str, Any] = field(default_factory=dict)  # further fields of ``CoreConfig``
     neighbours: NeighbourFiles | None = None  # saved graphs of vector indexes
@@ -197,6 +199,8 @@ class Assembly:
         self._unheard_due = False  # once for each sweep, since it takes some time to find out
         self._open()
         self._build(inform)
+        write_pulse, interval_ms = surroundings.write_pulse, settings.heartbeat_interval_ms
+        self._stalls = StallDetector(self.core, interval_ms, write_pulse) if write_pulse else None
 
     @property
     def now_ms(self) -> int:
@@ -448,12 +452,16 @@ class Assembly:
 
     def advance(self) -> int:
         """Wait for events and take all that are there; when the next tick is wanted."""
-        if self.server.advance(self.inbox.take(), self.now_ms):
+        events, now_ms, stalls = self.inbox.take(), self.now_ms, self._stalls
+        if stalls is not None:
+            stalls.begin_turn(events, now_ms)
+        if self.server.advance(events, now_ms):
             own = self.core.membership.get(self.settings.server_id)
             if own is not None and own.witness != self.is_witness:
                 self._switch(own.witness)
             self._announce()
-        return self.server.deadline_ms
+        deadline_ms = self.server.deadline_ms
+        return deadline_ms if stalls is None else stalls.end_turn(deadline_ms)
 
     def _become(self, witness: bool) -> None:
         """The leader wants to add this server as a witness, or as one with a graph."""

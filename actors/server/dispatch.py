@@ -23,6 +23,7 @@ from rayft.actors.execution.backup import Backups, LogPlace
 from rayft.actors.execution.context import OpenTransaction, RequestContext
 from rayft.actors.execution.database import View
 from rayft.actors.execution.failures import failure
+from rayft.actors.raft.messages import PeerBusy
 from rayft.actors.rpc import requests
 from rayft.actors.rpc.replies import Reply, Status
 from rayft.actors.rpc.requests import Request
@@ -263,6 +264,10 @@ class Dispatcher:
         request = context.request_as(requests.Administer)
         self._machine.host.post(AdminRequest(context.gateway, request, context.deadline))
 
+    def _vouch(self, context: RequestContext) -> None:
+        request = context.request_as(requests.Vouch)
+        self._machine.host.post(PeerBusy(request.server, request.server_term, request.leader))
+
     def _unknown(self, context: RequestContext) -> None:
         raise GraphError(OLDER, code=codes.DATABASE_UNAVAILABLE)
 
@@ -292,6 +297,7 @@ _HANDLERS: dict[type[Request], Callable[[Dispatcher, RequestContext], Reply | No
     requests.StorageInfo: lambda self, context: self._inform(context.request),
     requests.Restart: lambda self, context: self._inform(context.request),
     requests.Administer: Dispatcher._administer,
+    requests.Vouch: Dispatcher._vouch,
     requests.Backup: Dispatcher._backup,
     requests.BackupLog: Dispatcher._command,
     requests.Restore: Dispatcher._command,

@@ -26,6 +26,7 @@ from rayft.actors.raft.core import RaftCore
 from rayft.actors.raft.messages import (
     Applied,
     Entry,
+    PeerBusy,
     PeerDown,
     PeerMessage,
     PeerReset,
@@ -37,6 +38,7 @@ from rayft.actors.raft.messages import (
     SnapshotRefused,
     SnapshotRestored,
     SnapshotSaved,
+    Stalled,
     Tick,
     Unreachable,
 )
@@ -96,6 +98,8 @@ _OtherEvent = (
     | SnapshotChunkRead
     | PeerReset
     | PeerDown
+    | PeerBusy
+    | Stalled
     | Unreachable
     | SendNote
     | EntriesAsked

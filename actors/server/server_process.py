@@ -35,6 +35,7 @@ from rayft.actors.rpc.bridge import Switchboard, bridge_secret
 from rayft.actors.rpc.channels import Channels
 from rayft.actors.rpc.envelope import lost_directory_text
 from rayft.actors.rpc.introduction import Introduction
+from rayft.actors.rpc.pulse import Pulse
 from rayft.actors.rpc.replies import Reply
 from rayft.actors.rpc.requests import Request
 from rayft.actors.rpc.transport import FOREIGN, LOST, OUTDATED, REMOVED, Transport
@@ -118,11 +119,13 @@ class ServerProcess:
             channels=self._channels,
         )
         self._readers = Readers(limits.READER_THREADS, self._fail)
+        self._pulse = Pulse(self._directory.path)
         surroundings = Surroundings(
             run_reads=self._readers.submit,
             fail=self._fail,
             pause=time.sleep,
             log_query=event_file(self._directory.path / "log" / "query.log", settings.server_id),
+            write_pulse=self._pulse.write,
             tell_unheard=self._transport.announce_unheard,
             tell_readers=self._transport.announce_readers,
             removed=self._removed,
@@ -284,6 +287,8 @@ class ServerProcess:
             "witness": self._assembly.is_witness,
             "endpoints": self._channels.endpoints,
             "secret": self._channels.secret,
+            "pid": os.getpid(),
+            "pulse": self._pulse.path,
         }
 
     def watch(self) -> dict[str, str] | None:

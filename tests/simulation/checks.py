@@ -281,6 +281,8 @@ class Checks:
             self._leader(process, core)
         if log.commit_index > self.committed_index:
             self._commits(core)
+        if 0 <= process.assembly.leased_index() < self.committed_index:
+            fail("Stale lease", f"server {core.server_id} would read at {log.commit_index}")
         last = log.commit_index
         if last > log.base_index and log.term_at(last) != self.committed[last]:
             fail(

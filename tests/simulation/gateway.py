@@ -6,6 +6,7 @@ the product's. When a gateway is killed, its clients lose their answers.
 
 from __future__ import annotations
 
+import asyncio
 import itertools
 from collections.abc import AsyncIterator
 from contextlib import asynccontextmanager
@@ -13,6 +14,7 @@ from typing import TYPE_CHECKING, Any
 
 from rayft.actors.execution.query_settings import QuerySettings
 from rayft.actors.gateway.cluster.router import Router
+from rayft.actors.gateway.cluster.vouching import vouch_for
 from rayft.actors.gateway.connections.bolt_protocol import BoltProtocol, Services
 from rayft.actors.gateway.http.bolt_client import BoltClient, BoltFailure
 from rayft.actors.gateway.security.authentication import Authenticator
@@ -56,6 +58,7 @@ class SimulatedGateway:
         self._met: dict[Process, Introduction] = {}
         self._channels: dict[Process, SimulatedChannel] = {}
         self._streams = itertools.count(1)
+        self._vouching: asyncio.Task[None] | None = None
 
     # ----------------------------------------------------------------- for servers
 
@@ -77,7 +80,13 @@ class SimulatedGateway:
         # What was asked before is taken for lost, so its numbers count no more.
         stream = next(self._streams)
         self._channels[process] = SimulatedChannel(self.world, self.home, self.key, process, stream)
-        self._soon(self.router.meet, introduction)
+        self._soon(self._meet, introduction)
+
+    def _meet(self, server: Introduction) -> None:
+        if self.router.meet(server) and server.server_id == self.home and self.world.swarm.stalls:
+            clock = self.world.hosts[self.home].clock.seconds
+            vouching = vouch_for(server, server.handle, self.router, clock)
+            self._vouching = self.world.loop.create_task(vouching)
 
     def lost(self, process: Process) -> None:
         """The server's process is noticed to be dead, or the connection to it broke."""
@@ -131,6 +140,8 @@ class SimulatedGateway:
 
     def kill(self) -> None:
         self.alive = False
+        if self._vouching is not None:
+            self._vouching.cancel()
         for client in (*self._idle, *self._in_use):
             self.world.loop.call_soon(client.close)
 

@@ -31,10 +31,11 @@ from rayft.actors.errors import DiskFailure
 from rayft.actors.execution import recording
 from rayft.actors.execution.conflicts import ConflictLog
 from rayft.actors.execution.database import Database
-from rayft.actors.raft import follower, leader, quorum
-from rayft.actors.raft.core import _PEER_HANDLERS
+from rayft.actors.gateway.cluster import vouching
+from rayft.actors.raft import follower, leader, quorum, stalls
+from rayft.actors.raft.core import _LOCAL_HANDLERS, _PEER_HANDLERS
 from rayft.actors.raft.log import RaftLog
-from rayft.actors.raft.messages import PreVoteRequest, SnapshotChunk, VoteRequest
+from rayft.actors.raft.messages import PreVoteRequest, SnapshotChunk, Stalled, VoteRequest
 from rayft.actors.raft.ready import SnapshotMark
 from rayft.actors.raft.state import Leadership, Receiving, State
 from rayft.actors.rpc.message_order import Receiver
@@ -53,7 +54,8 @@ from rayft.graph.storage.store import Root
 from rayft.graph.storage.write_set import DeleteRelationships
 from rayft.graph.storage.writes import apply
 from rayft.graph.storage.writes.entity_changes import RelationshipDeleted
-from tests.simulation.simulation import Result, run_seed, run_with_witness
+from tests.simulation.process import Process
+from tests.simulation.simulation import Result, run_seed, run_with_stalls, run_with_witness
 from tests.simulation.world import SimulationFailure
 
 __all__ = ["MUTATIONS", "Caught", "Mutation", "hunt", "main"]
@@ -105,6 +107,34 @@ def sync_tried_again(patch: Patch) -> None:
 
 def damage_taken_for_torn_tail(patch: Patch) -> None:
     patch.setattr(WriteAheadLog, "_refuse_unless_torn", lambda *_, **__: None)
+
+
+# ----------------------------------------------------------------- stalls
+
+
+def nobody_vouches(patch: Patch) -> None:
+    patch.setattr(vouching, "_is_vouched_for", lambda *_: False)
+
+
+def stopped_server_vouched_for(patch: Patch) -> None:
+    patch.setattr(Process, "is_running", lambda process: process.alive)
+
+
+def vouching_without_end(patch: Patch) -> None:
+    patch.setattr(vouching, "_is_vouched_for", lambda late_ms, beat: late_ms > beat.interval_ms)
+
+
+def lost_time_counted(patch: Patch) -> None:
+    patch.setitem(_LOCAL_HANDLERS, Stalled, lambda *_: None)
+
+
+def lease_extended_by_stall(patch: Patch) -> None:
+    def handle_stalled(state: State, message: Stalled) -> None:
+        stalls.handle_stalled(state, message)
+        if state.leadership is not None and state.leadership.lease_until_ms:
+            state.leadership.lease_until_ms += message.lost_ms
+
+    patch.setitem(_LOCAL_HANDLERS, Stalled, handle_stalled)
 
 
 # ----------------------------------------------------------------- elections and commitment
@@ -554,6 +584,38 @@ _ALL = (
         "a witness cuts its log before it has the snapshot",
         "paper, 7: a snapshot takes the place of the log",
         run=run_with_witness,
+    ),
+    Mutation(
+        nobody_vouches,
+        "a server whose interpreter is held counts as lost",
+        "any Raft whose heartbeats share a thread or a lock with queries",
+        quick=True,
+        run=run_with_stalls,
+    ),
+    Mutation(
+        stopped_server_vouched_for,
+        "a gateway vouches for a server that a signal has stopped",
+        "a process that exists need not run",
+        run=run_with_stalls,
+    ),
+    Mutation(
+        vouching_without_end,
+        "a gateway vouches for a server that is stalled for good",
+        "a deadlock looks like a long call",
+        run=run_with_stalls,
+    ),
+    Mutation(
+        lost_time_counted,
+        "a server that wakes from a stall takes the others for silent",
+        "any time-out that is checked before the messages that wait",
+        quick=True,
+        run=run_with_stalls,
+    ),
+    Mutation(
+        lease_extended_by_stall,
+        "a leader adds the time that it lost to its read lease",
+        "dissertation, 6.4.1: a lease rests on real time",
+        run=run_with_stalls,
     ),
 )
 

@@ -191,7 +191,7 @@ class Nemesis:
         if host is None or host.process is None:
             return False
         process = host.process
-        process.paused = True
+        process.pause(stall=self.world.swarm.stalls and self.world.random.random() < 0.5)
         self._happened("pause")
         self._later(20_000, 3 * self._election_us(), process.resume)
         return True

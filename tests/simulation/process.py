@@ -21,6 +21,7 @@ from rayft.actors.errors import DiskFailure, Restart
 from rayft.actors.raft.messages import PeerDown, Tick
 from rayft.actors.rpc.codec import encode_replies
 from rayft.actors.rpc.peer_messages import FreshnessAsked, FreshnessTold, SendNote
+from rayft.actors.rpc.pulse import Beat
 from rayft.actors.rpc.replies import Reply, Status
 from rayft.actors.rpc.requests import RaftInfo, Request
 from rayft.actors.server.administration_server import GatewayGone, GatewayMet, PeerMet
@@ -206,6 +207,8 @@ class Process:
         self.random: Random = self.world.random
         self.alive = True
         self.paused = False
+        self.stopped = False  # it is paused by a signal, and not by a stall
+        self._beat = Beat(0, 0, 0, 0)
         self.parked: list[Callable[[], None]] = []
         self.links = _Links(self)
         self.inbox = _Inbox(self)
@@ -273,6 +276,7 @@ class Process:
             tell_readers=self.links.tell_readers,
             removed=self._removed,
             dismiss=self._dismiss,
+            write_pulse=self._write_pulse,
             spawn=lambda name, task: self.after(random.randint(0, 20 * swarm.disk_us), task),
             new_engine=partial(_engine, self.host.id),
             core={
@@ -333,8 +337,23 @@ class Process:
             raise SimulationFailure("crash", "server", repr(error)) from error
         raise Ended
 
+    def _write_pulse(self, *beat: int) -> None:
+        self._beat = Beat(*beat)
+
+    def read(self) -> Beat:
+        """``PulseReader.read``."""
+        return self._beat
+
+    def is_running(self) -> bool:
+        """``PulseReader.is_running``."""
+        return self.alive and not self.stopped
+
+    def pause(self, *, stall: bool) -> None:
+        """Run nothing until ``resume``. In a stall the process still counts as running."""
+        self.paused, self.stopped = True, not stall
+
     def resume(self) -> None:
-        self.paused = False
+        self.paused = self.stopped = False
         parked, self.parked = self.parked, []
         for action in parked:
             self.after(self.random.randint(0, 200), action)

@@ -1,7 +1,8 @@
 """One run: a world drawn from a seed, faults, healing, and what must be true at the end.
 
     phase 1, safety       clients work while everything fails that the swarm promised to fail
-    phase 2, liveness     all is healed; within a bound a leader serves and all servers agree
+    phase 2, liveness     all is healed; within a bound a leader serves and all servers agree;
+                          in some runs, servers then stall (``stalls.py``)
     phase 3, durability   the power goes everywhere; what is on the disks must be all that was
                           acknowledged and nothing that was refused
 
@@ -32,10 +33,11 @@ from tests.simulation.nemesis import Nemesis
 from tests.simulation.network import Network
 from tests.simulation.operator import add_witness
 from tests.simulation.process import Process
+from tests.simulation.stalls import check_stalls
 from tests.simulation.swarm import Swarm
-from tests.simulation.world import Scheduler, SimulationFailure, Trace
+from tests.simulation.world import US, Scheduler, SimulationFailure, Trace
 
-__all__ = ["Options", "Result", "World", "run_seed", "run_with_witness"]
+__all__ = ["Options", "Result", "World", "run_seed", "run_with_stalls", "run_with_witness"]
 
 NOTICE_US = 15_000  # from the death of a process to its notice (measured)
 INTRODUCTION_US = 5_000
@@ -207,6 +209,8 @@ class World:
         self.nemesis.start()
         self._phase_safety()
         self._phase_liveness()
+        if self.swarm.stalls:
+            check_stalls(self)
         self._phase_durability()
 
     def _add_witness(self) -> None:
@@ -301,6 +305,7 @@ def _tuned(swarm: Swarm) -> Any:
     tuned = [
         (log_commands, "FRAGMENT_BYTES", swarm.fragment_bytes),
         (limits, "SNAPSHOT_LEASE_SECONDS", 0.3),
+        (limits, "STALL_SECONDS_MAX", swarm.stall_us_max / US),
     ]
     before = [getattr(module, name) for module, name, _ in tuned]
     for module, name, value in tuned:
@@ -353,3 +358,8 @@ def run_seed(seed: int, options: Options | None = None) -> Result:
 def run_with_witness(seed: int) -> Result:
     """Run a seed on two servers and a witness."""
     return run_seed(seed, Options(swarm=Swarm.with_witness(seed)))
+
+
+def run_with_stalls(seed: int) -> Result:
+    """Run a seed with servers that stall."""
+    return run_seed(seed, Options(swarm=Swarm.with_stalls(seed)))

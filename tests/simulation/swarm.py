@@ -93,6 +93,8 @@ class Swarm:
     witness: bool = False
     # Of explicit transactions. Servers of the first format know snapshot isolation alone.
     serializable: bool = False
+    # Gateways vouch for their servers, some pauses are stalls, and ``stalls.py`` has a phase.
+    stalls: bool = False
 
     @classmethod
     def draw(cls, random: Random) -> Swarm:
@@ -146,12 +148,28 @@ class Swarm:
             upgrades=random.random() < UPGRADES,
             read_lease_ms=random.choice((0, election_ms, 2 * election_ms)) if even else 0,
         )
-        return replace(swarm, serializable=not swarm.upgrades and swarm.duration_us % 2 == 0)
+        return replace(
+            swarm,
+            serializable=not swarm.upgrades and swarm.duration_us % 2 == 0,
+            stalls=not swarm.upgrades and swarm.duration_us % 3 == 0,
+        )
 
     @classmethod
     def with_witness(cls, seed: int) -> Swarm:
         """As that seed draws it, with two servers and a witness. An older version knows none."""
         return replace(cls.draw(Random(seed)), servers=3, upgrades=False, witness=True)
+
+    @classmethod
+    def with_stalls(cls, seed: int) -> Swarm:
+        """As that seed draws it, with pauses and stalls. An older version vouches for nobody."""
+        swarm = cls.draw(Random(seed))
+        faults = tuple(dict.fromkeys((*swarm.faults, "pause")))
+        return replace(swarm, faults=faults, upgrades=False, stalls=True)
+
+    @property
+    def stall_us_max(self) -> int:
+        """For so long a gateway vouches for its server."""
+        return 8 * self.election_timeout_max_ms * 1_000
 
     def show(self) -> str:
         return "\n".join(f"    {name} = {value!r}" for name, value in asdict(self).items())

@@ -36,7 +36,8 @@ def test_every_field_arrives(kind):
 
 
 @pytest.mark.parametrize(
-    "kind", [k for k in KINDS if k not in (requests.Release, requests.QueryStatistics)]
+    "kind",
+    [k for k in KINDS if k not in (requests.Release, requests.QueryStatistics, requests.Vouch)],
 )
 def test_a_server_of_format_3_is_asked_the_same(kind):
     since_format_4 = {"only_if_small": False, "client_address": "", "gateway_address": ""}

@@ -1,0 +1,45 @@
+"""Stalls: a server runs, but takes no messages for a while, since one call holds its interpreter.
+
+To its peers a stalled server is as silent as a dead one, and when it wakes they seem to have been
+silent, too. Neither is a reason for an election:
+
+* **Its host vouches for it** (``PeerBusy``). Followers then go on waiting for their leader, and a
+  leader goes on counting its follower for CheckQuorum. Whoever vouches must stop after a bounded
+  time, and must not do it for a server that is dead or stopped (``gateway/cluster/vouching.py``).
+* **It does not count the time that it lost** (``Stalled``) against others, or against its disk.
+
+Both only put off time-outs, on which Raft's safety does not rest. Neither confirms a read, and
+neither extends a lease: a leader that was stalled may have been replaced meanwhile.
+"""
+
+from __future__ import annotations
+
+from rayft.actors.raft.messages import PeerBusy, Stalled
+from rayft.actors.raft.state import State
+
+__all__ = ["handle_peer_busy", "handle_stalled"]
+
+
+def handle_peer_busy(state: State, message: PeerBusy) -> None:
+    """Count a stalled peer as present, if it agrees with this server on the term and its leader."""
+    if not state.leader or (message.term, message.leader) != (state.term, state.leader):
+        return
+    if state.leadership is not None:
+        if progress := state.leadership.progress.get(message.peer):
+            progress.vouched_ms = state.now_ms
+    elif message.peer == state.leader:
+        state.leader_heard_ms = state.now_ms
+        state.reset_election_deadline()
+
+
+def handle_stalled(state: State, message: Stalled) -> None:
+    """Put off the time-outs that wait for others by the time in which none could be heard."""
+    lost_ms, now_ms = message.lost_ms, state.now_ms
+    state.persistence.postpone(lost_ms, now_ms)
+    if state.leadership is None:
+        state.election_deadline_ms += lost_ms
+        state.leader_heard_ms = min(state.leader_heard_ms + lost_ms, now_ms)
+        return
+    for progress in state.leadership.progress.values():
+        progress.heard_ms = min(progress.heard_ms + lost_ms, now_ms)
+        progress.vouched_ms = min(progress.vouched_ms + lost_ms, now_ms)

@@ -1,0 +1,47 @@
+"""Notices that the server loop was stalled, and publishes when its next turn is due.
+
+The loop has a turn at least every two heartbeat intervals: if no event brings one, the timer does.
+A turn that comes much later than it was due shows a stall, which the Raft core is told before any
+other event (``raft/stalls.py``). During the stall, the gateway sees the same in the server's pulse.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Callable
+from math import inf
+from typing import Any
+
+from rayft.actors.raft.core import RaftCore
+from rayft.actors.raft.messages import Stalled, Tick
+
+__all__ = ["StallDetector", "WritePulse"]
+
+# Takes the fields of a ``rpc.pulse.Beat``.
+WritePulse = Callable[[int, int, int, int], None]
+
+
+class StallDetector:
+    """Belongs to the server loop. ``interval_ms`` is the time between two heartbeats."""
+
+    def __init__(self, core: RaftCore, interval_ms: int, write_pulse: WritePulse) -> None:
+        self._core = core
+        self._interval_ms = interval_ms
+        self._write_pulse = write_pulse
+        self._turn_ms = 0  # when the last turn began
+        self._stalled_after_ms = inf
+
+    def begin_turn(self, events: list[Any], now_ms: int) -> None:
+        """If the loop was stalled, add that to the events of a turn."""
+        if now_ms > self._stalled_after_ms:
+            # One interval counts, so that a server which stalls again and again still times out.
+            events.insert(0, Stalled(max(now_ms - self._turn_ms - self._interval_ms, 0)))
+            events.append(Tick(now_ms))  # the timer's thread may be the last one to wake
+        self._turn_ms = now_ms
+
+    def end_turn(self, deadline_ms: int) -> int:
+        """Take the core's deadline, and return when the next turn is due."""
+        core, interval_ms = self._core, self._interval_ms
+        due_ms = min(deadline_ms, self._turn_ms + 2 * interval_ms)
+        self._stalled_after_ms = due_ms + interval_ms
+        self._write_pulse(due_ms, interval_ms, core.term, core.leader)
+        return due_ms

@@ -1,0 +1,93 @@
+"""Stalls in a healthy cluster: they cause no election, and hide no leader that is lost.
+
+First the leader, all followers or all servers stall for several election time-outs, and the same
+server must lead afterwards, in the same term. Then the leader is lost in one of the ways in which
+nobody may vouch for it, and another server must be elected in time.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Callable
+from typing import TYPE_CHECKING
+
+from rayft.actors.raft.ready import Role
+from tests.simulation.world import SimulationFailure
+
+if TYPE_CHECKING:
+    from tests.simulation.process import Process
+    from tests.simulation.simulation import World
+
+__all__ = ["check_stalls"]
+
+# In longest election time-outs: how long a stall lasts, and an election with a split vote or two.
+STALL = 3
+ELECTION = 5
+
+
+def check_stalls(world: World) -> None:
+    """Raises ``SimulationFailure``. All faults are over, and the servers agree."""
+    voters = world.membership().voters
+    processes = [process for process in world.processes() if process.host.id in voters]
+    if len(processes) < max(len(voters), 3):
+        return  # too few are left to do without one more
+    for process in processes:
+        if process.host.id not in world.gateways:
+            world.open_gateway(process.host.id)
+    _wait(world, 2)
+    leader = _leader(processes)
+    if leader is not None and not leader.assembly.is_witness:
+        _stall(world, leader, processes)
+        _lose(world, leader, processes)
+
+
+def _stall(world: World, leader: Process, processes: list[Process]) -> None:
+    term = leader.assembly.core.term
+    followers = [process for process in processes if process is not leader]
+    who, stalled = world.random.choice(
+        (("the leader", [leader]), ("the followers", followers), ("all servers", processes))
+    )
+    world.trace.note("stall", who)
+    world.trace.count[f"stall of {who}"] += 1
+    for process in stalled:
+        process.pause(stall=True)
+    _wait(world, STALL)
+    for process in stalled:
+        world.scheduler.after(world.random.randint(0, _timeout_us(world)), process.resume)
+    _wait(world, 2)
+    if _leader(processes) is not leader or leader.assembly.core.term != term:
+        cores = [process.assembly.core for process in processes]
+        raise SimulationFailure("liveness", "Needless election", f"{who} stalled: {cores}")
+
+
+def _lose(world: World, leader: Process, processes: list[Process]) -> None:
+    others = [process for process in processes if process is not leader]
+    how = world.random.choice(("stopped", "cut off", "dead", "stalled for good"))
+    world.trace.note("stall", how)
+    world.trace.count[f"leader {how}"] += 1
+    leader.pause(stall=how != "stopped")
+    _wait(world, 1)
+    if how == "cut off":
+        world.network.cut([(leader.host.id, other.host.id) for other in others])
+    elif how == "dead":
+        leader.host.down = True
+        leader.host.die("in a stall")
+    elif how == "stalled for good":
+        _wait(world, world.swarm.stall_us_max / _timeout_us(world) - 1)
+    if not _wait(world, ELECTION, lambda: _leader(others) is not None):
+        raise SimulationFailure("liveness", "Fail-over", f"the leader is {how}, and not replaced")
+    world.network.cut(())
+    leader.host.down = False
+    leader.host.start()
+    leader.resume()
+
+
+def _leader(processes: list[Process]) -> Process | None:
+    return next((p for p in processes if p.assembly.core.role is Role.LEADER), None)
+
+
+def _timeout_us(world: World) -> int:
+    return world.swarm.election_timeout_max_ms * 1_000
+
+
+def _wait(world: World, timeouts: float, stop: Callable[[], bool] | None = None) -> bool:
+    return world.scheduler.run(world.scheduler.now_us + int(timeouts * _timeout_us(world)), stop)
