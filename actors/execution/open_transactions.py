@@ -36,8 +36,8 @@ class OpenTransactions:
         self._open: dict[tuple[int, int], OpenTransaction] = {}
         self._explicit = 0
         self._cursors: dict[tuple[int, int], Cursor] = {}
-        # The last ones that were closed because their time was up.
-        self._late: deque[tuple[int, int]] = deque(maxlen=limits.TRANSACTIONS_MAX)
+        # Why the last transactions and cursors were closed whose time was up, or that were evicted.
+        self._reasons: deque[tuple[tuple[int, int], Reason]] = deque(maxlen=limits.TRANSACTIONS_MAX)
 
     def open(self, context: RequestContext) -> OpenTransaction:
         """Open the transaction that a request begins. Raises ``GraphError`` if there is no room."""
@@ -67,8 +67,11 @@ class OpenTransactions:
 
     def why_gone(self, gateway: int, identity: int) -> GraphError:
         """The error for a transaction that is not found."""
+        return (self._reason(gateway, identity) or transaction_gone)()
+
+    def _reason(self, gateway: int, identity: int) -> Reason | None:
         with self._mutex:
-            return timed_out() if (gateway, identity) in self._late else transaction_gone()
+            return dict(self._reasons).get((gateway, identity))
 
     def all(self) -> list[OpenTransaction]:
         with self._mutex:
@@ -98,6 +101,8 @@ class OpenTransactions:
         """Look up an open cursor. Raises ``GraphError`` if there is none."""
         cursor = self._cursors.get((gateway, identity))
         if cursor is None:
+            if reason := self._reason(gateway, identity):
+                raise reason()
             raise GraphError(
                 "The result is no longer open: it was not read for too long, or its transaction "
                 "ended. Run the query again.",
@@ -125,6 +130,18 @@ class OpenTransactions:
         if transaction.unwritten:  # or its gateway would answer COMMIT by itself
             self._send(transaction.gateway, [Reply(transaction.request.id, Status.ABORTED)])
 
+    def evict(self, transaction: OpenTransaction, reason: Reason) -> None:
+        """Abort a transaction, and let go of what it holds before its client asks again."""
+        self.abort(transaction, reason)
+        if transaction.running is None and transaction.is_aborted():
+            self._remember(transaction, reason)
+            self.close(transaction)
+
+    def _remember(self, transaction: OpenTransaction, reason: Reason) -> None:
+        with self._mutex:
+            for identity in {transaction.request.id, *transaction.cursors}:
+                self._reasons.append(((transaction.gateway, identity), reason))
+
     def close(self, transaction: OpenTransaction, reason: Reason = transaction_gone) -> None:
         """Forget a transaction with its cursors and locks, and stop what it is running."""
         transaction.aborted = transaction.aborted or reason
@@ -136,7 +153,7 @@ class OpenTransactions:
                 for identity in transaction.cursors:
                     self._cursors.pop((transaction.gateway, identity), None)
         # Their limits refer to the transaction, and a cycle would keep the root for longer.
-        transaction.work = transaction.recording = None
+        transaction.work = transaction.recording = transaction.parameters_loan = None
         if transaction.may_write:
             transaction.database.locks.release(transaction)
 
@@ -166,8 +183,7 @@ class OpenTransactions:
             if transaction.running is not None:
                 idle_since, idle_max = max(idle_since, transaction.deadline), FORGET_SECONDS
             if late:
-                with self._mutex:
-                    self._late.append((transaction.gateway, transaction.request.id))
+                self._remember(transaction, timed_out)
             if late or idle_since + idle_max < now:
                 self.abort(transaction, timed_out if late else transaction_gone)
                 self.close(transaction)
