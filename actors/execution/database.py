@@ -8,11 +8,13 @@ when its log entry is committed.
 
 from __future__ import annotations
 
-from dataclasses import dataclass
+from collections.abc import Callable
+from dataclasses import dataclass, replace
 
 from rayft.actors.execution.conflicts import ConflictLog
 from rayft.actors.execution.write_locks import WriteLocks
 from rayft.graph.engine import Engine
+from rayft.graph.storage.compaction import compact
 from rayft.graph.storage.store import IdAllocator, Root
 from rayft.graph.storage.write_set import WriteSet
 
@@ -63,6 +65,16 @@ class Database:
         """Apply a write set to the head, and enter it into the change log."""
         self.head.apply(write_set)
         self.head.changes = self.head.changes.applied(write_set, encoded)
+
+    def compact(self, thorough: bool, goes_on: Callable[[], bool]) -> bool:
+        """Have the head let go of memory (``graph/storage/compaction.py``); whether it has."""
+        if not compact(self.head, thorough=thorough, goes_on=goes_on):
+            return False
+        if self.version == self.view_version:  # otherwise the next commit replaces the view
+            self._view = None if self.ids is None else self.head.fork()
+            if self.leader_view is not None:
+                self.leader_view = replace(self.leader_view, root=self.view())
+        return True
 
     def show_head(self) -> None:
         """Make the head the committed view."""
