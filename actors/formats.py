@@ -26,7 +26,7 @@ format
          rows by columns (``bolt/columns.py``); leases for reads; witnesses; a change log;
          serializable transactions; a default language
 4        users' functions that require a right; addresses and nested metadata in the change log;
-         typed requests between gateways and servers (``rpc/codec.py``); vouching
+         typed requests between gateways and servers (``rpc/codec.py``); reports of memory; vouching
 =======  ===========================================================================================
 
 What travels as a Python object, because it holds handles of actors, is a dataclass whose fields are
@@ -55,6 +55,7 @@ __all__ = [
     "COMMITTED_RECORDS",
     "DEFAULT_LANGUAGE",
     "ELEMENT_IDS",
+    "MEMORY_REPORTS",
     "NEWEST",
     "OLDEST",
     "READ_LEASES",
@@ -107,6 +108,8 @@ CHANGE_METADATA = 4
 
 # From here on a server reads typed requests, and a gateway hears which members are silent.
 TYPED_MESSAGES = 4
+# From here on a leader understands what servers report of their memory.
+MEMORY_REPORTS = 4
 # From here on a server understands a gateway that vouches for another one (``raft/stalls.py``).
 VOUCHING = 4
 
