@@ -11,6 +11,7 @@ it from them::
     0xD6 answered      question u32, unconfirmed u32, index u64
     0xD7 connected     entries to apply u64, servers u8, then of each: id u32, incarnation u64
     0xD8 kind wanted   witness u8: 0 or 1
+    0xD9 memory        data bytes u64, limit bytes u64, index u64
 
 Notes may be lost, doubled or late, as all messages between servers; whoever needs one asks again.
 """
@@ -29,6 +30,7 @@ __all__ = [
     "ImageChunk",
     "ImageWanted",
     "KindWanted",
+    "MemoryRoom",
     "Note",
     "SendNote",
     "decode_note",
@@ -36,11 +38,12 @@ __all__ = [
     "is_note",
 ]
 
-_DIGEST, _WANTED, _CHUNK, _DISK, _ASKED, _ANSWERED, _CONNECTED, _KIND = range(0xD1, 0xD9)
+_DIGEST, _WANTED, _CHUNK, _DISK, _ASKED, _ANSWERED, _CONNECTED, _KIND, _MEMORY = range(0xD1, 0xDA)
 _DIGEST_FORM = struct.Struct("<BQ16s")
 _WANTED_FORM = struct.Struct("<BQQQQ")
 _CHUNK_FORM = struct.Struct("<BQQQQ")
 _DISK_FORM = struct.Struct("<BQ")
+_MEMORY_FORM = struct.Struct("<BQQQ")
 _ASKED_FORM = struct.Struct("<BII")
 _ANSWERED_FORM = struct.Struct("<BIIQ")
 _CONNECTED_HEAD = struct.Struct("<BQB")
@@ -85,6 +88,15 @@ class DiskRoom:
     """To the leader: what the sender's disk can still take."""
 
     free_bytes: int
+
+
+@dataclass(frozen=True, slots=True)
+class MemoryRoom:
+    """To the leader: the memory of the sender's data, with the log applied up to ``index``."""
+
+    data_bytes: int
+    limit_bytes: int
+    index: int
 
 
 @dataclass(frozen=True, slots=True)
@@ -134,6 +146,7 @@ Note = (
     | ImageWanted
     | ImageChunk
     | DiskRoom
+    | MemoryRoom
     | FreshnessAsked
     | FreshnessTold
     | Connected
@@ -151,7 +164,7 @@ class SendNote:
 
 def is_note(data: bytes) -> bool:
     """Whether a message between servers is one of these, and not one of Raft's."""
-    return _DIGEST <= data[0] <= _KIND if data else False
+    return _DIGEST <= data[0] <= _MEMORY if data else False
 
 
 def encode_note(note: Note) -> bytes:
@@ -165,6 +178,8 @@ def encode_note(note: Note) -> bytes:
             return head + note.data
         case DiskRoom():
             return _DISK_FORM.pack(_DISK, note.free_bytes)
+        case MemoryRoom():
+            return _MEMORY_FORM.pack(_MEMORY, note.data_bytes, note.limit_bytes, note.index)
         case FreshnessAsked():
             return _ASKED_FORM.pack(_ASKED, note.question, note.term)
         case FreshnessTold():
@@ -185,6 +200,8 @@ def decode_note(data: bytes) -> Note:
             return ImageWanted(*_WANTED_FORM.unpack(data)[1:])
         if data[0] == _DISK and len(data) == _DISK_FORM.size:
             return DiskRoom(_DISK_FORM.unpack(data)[1])
+        if data[0] == _MEMORY and len(data) == _MEMORY_FORM.size:
+            return MemoryRoom(*_MEMORY_FORM.unpack(data)[1:])
         if data[0] == _ASKED and len(data) == _ASKED_FORM.size:
             return FreshnessAsked(*_ASKED_FORM.unpack(data)[1:])
         if data[0] == _ANSWERED and len(data) == _ANSWERED_FORM.size:
