@@ -16,7 +16,7 @@ import time
 from collections.abc import Callable, Mapping, Sequence
 from typing import Any, Protocol
 
-from rayft.actors.statements.administration import OPEN_NOTE
+from rayft.actors.statements.administration import obstacles
 
 __all__ = ["ClusterPort", "NotHealthy", "restart_servers"]
 
@@ -116,7 +116,7 @@ def _problem(rows: Sequence[Row]) -> str:
             return f"{server} is {row['health']}: bring it back first, or remove it"
         if row["role"] == "joining":
             return f"{server} is joining: wait until it votes"
-        troubles = [note for note in row["note"].split("; ") if note not in ("", OPEN_NOTE)]
+        troubles = obstacles(row["note"])
         if troubles:
             return f"{server}: {'; '.join(troubles)}"
     return ""

@@ -10,7 +10,14 @@ from rayft.graph.cypher.parser.parser import parse
 from rayft.graph.cypher.syntax.commands import AddServer, Command, ReplaceServer, ServerAction
 from rayft.graph.errors import CypherSyntaxError
 
-__all__ = ["OPEN_NOTE", "SERVER_COLUMNS", "checked", "parse_server_action"]
+__all__ = [
+    "MEMORY_NOTE",
+    "OPEN_NOTE",
+    "SERVER_COLUMNS",
+    "checked",
+    "obstacles",
+    "parse_server_action",
+]
 
 # What SHOW SERVERS shows of each server; docs/guides/membership.md explains them.
 SERVER_COLUMNS = [
@@ -31,6 +38,16 @@ OPEN_NOTE = (
     "treats every client as an administrator, although there are users: start it with "
     "--auth_enabled"
 )
+# How a note begins that says that a server is short of memory.
+MEMORY_NOTE = "its memory is nearly full"
+
+
+def obstacles(notes: str) -> list[str]:
+    """The notes of a server because of which no other one should be stopped.
+
+    Lack of memory is none: all servers have it at once, and a higher limit takes a restart of each.
+    """
+    return [n for n in notes.split("; ") if n and n != OPEN_NOTE and not n.startswith(MEMORY_NOTE)]
 
 
 def parse_server_action(text: str) -> ServerAction:

@@ -17,7 +17,7 @@ from rayft.actors.gateway.cluster.steps import ServerLost
 from rayft.actors.gateway.commands.servers import administer
 from rayft.actors.gateway.session.failures import RequestFailed
 from rayft.actors.rpc.requests import RaftInfo
-from rayft.actors.statements.administration import OPEN_NOTE
+from rayft.actors.statements.administration import obstacles
 from rayft.graph.cypher.syntax.commands import ShowServers
 from rayft.graph.errors import GraphError
 
@@ -84,7 +84,7 @@ def _problem(servers: list[Row], server_id: int, target: int) -> str:
         return f"Server {server_id} is not a full member of the cluster."
     if row["health"] != "up":
         return f"The leader does not hear server {server_id}."
-    if troubles := [note for note in row["note"].split("; ") if note not in ("", OPEN_NOTE)]:
+    if troubles := obstacles(row["note"]):
         return f"Server {server_id}: {'; '.join(troubles)}."
     if (lacking := target - (row["match_index"] or 0)) > 0:
         return f"Server {server_id} lacks {lacking} entries of the log."
