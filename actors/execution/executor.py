@@ -23,6 +23,7 @@ from rayft.actors.execution.context import OpenTransaction, RequestContext, Stag
 from rayft.actors.execution.database import Database, View
 from rayft.actors.execution.engine_factory import NewEngine, library_engine
 from rayft.actors.execution.failures import failure, for_client, rows_lost, terminated
+from rayft.actors.execution.memory_pool import MemoryPool
 from rayft.actors.execution.open_transactions import OpenTransactions
 from rayft.actors.execution.query_log import QueryLog
 from rayft.actors.execution.query_settings import DEFAULT_QUERIES, QuerySettings
@@ -70,6 +71,9 @@ class Executor:
         self.guard = Guard()
         self.query_log = QueryLog(settings.slow_seconds, runtime.log_query, self.guard.name)
         self.transactions = OpenTransactions(send)
+        self.memory = MemoryPool(
+            runtime.process_memory, runtime.clock, self.transactions, settings.server_bytes_max
+        )
         self.scheduler = Scheduler(run_short, runtime.run_reads, self.reply_all)
         self._send = send
         self._new_engine = new_engine
@@ -102,7 +106,11 @@ class Executor:
         prepared = context.database.engine.prepare(context.statement.query)
         for right, procedure in rights_for(prepared).items():
             self._authorize(context.transaction, context.request.login, right, procedure)
-        context.prepared, context.parameters = prepared, self.parameters(context)
+        if context.request.size > limits.SHORT_REQUEST_BYTES_MAX:
+            context.parameters = self.memory.decode(context, self.parameters)
+        else:
+            context.parameters = self.parameters(context)
+        context.prepared = prepared
         return prepared
 
     @staticmethod
@@ -311,6 +319,8 @@ class Executor:
             cancelled=transaction.is_aborted,
             memory_bytes_max=self.settings.bytes_max,
             authorize=partial(self._authorize, transaction, transaction.request.login),
+            memory=self.memory,
+            owner=transaction,
         )
 
     def _authorize(

@@ -40,6 +40,8 @@ class QuerySettings:
     isolation_level: str = ISOLATION_LEVELS[0]
     # A statement that takes at least this long is written to the query log.
     slow_seconds: float = 1.0
+    # The resident memory of a server (``memory_pool.py``); 0: its share of the machine.
+    server_bytes_max: int = 0
 
     def seconds(self, timeout_ms: int) -> float:
         """How long a transaction may run whose client asked for ``timeout_ms`` (0: for nothing)."""

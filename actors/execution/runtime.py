@@ -9,6 +9,7 @@ from dataclasses import dataclass, field
 from typing import Any
 
 from rayft.actors.clock import server_clock
+from rayft.actors.process_memory import ProcessMemory
 from rayft.graph.cypher.temporal.values import Moment
 
 __all__ = ["Runtime", "Task"]
@@ -23,4 +24,5 @@ class Runtime:
     now: Callable[[], Moment] = time.time_ns  # the time of day, for queries
     time_of_day: Callable[[], float] = time.time  # the same in seconds since 1970, for the log
     rng: random.Random = field(default_factory=random.Random)  # for queries
+    process_memory: ProcessMemory = field(default_factory=ProcessMemory)
     log_query: Callable[[dict[str, Any]], None] = lambda fields: None  # see ``query_log.py``

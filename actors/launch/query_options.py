@@ -24,6 +24,8 @@ __all__ = ["check_import_directory", "query_options", "read_query_options"]
 
 SECONDS_MAX = 86_400
 MEBIBYTES_MAX = 1 << 20
+# An empty server takes about half of this.
+SERVER_MEBIBYTES_MIN, SERVER_MEBIBYTES_MAX = 256, 1 << 26
 
 # A decorator: the command takes these flags; give them to ``read_query_options``.
 query_options = flags(
@@ -33,6 +35,14 @@ query_options = flags(
         default=str(int(limits.QUERY_SECONDS_MAX)),
         show_default=True,
         help="Maximum duration of a transaction. Clients may ask for less.",
+    ),
+    click.option(
+        "--memory_limit",
+        metavar="MIB",
+        default="0",
+        help="Maximum memory of each server, in MiB. Near it, writes that add data are refused, "
+        "and the largest queries are stopped. By default, the servers of a machine share the "
+        "memory of their cgroup or host.",
     ),
     click.option(
         "--query_memory_limit",
@@ -93,6 +103,7 @@ query_options = flags(
 def read_query_options(
     *,
     query_execution_timeout_sec: str,
+    memory_limit: str,
     query_memory_limit: str,
     slow_query_threshold_ms: str,
     read_level: str,
@@ -118,7 +129,14 @@ def read_query_options(
         read_level,
         isolation_level,
         slow_seconds=slow_ms / 1000,
+        server_bytes_max=_memory_limit(memory_limit) << 20,
     )
+
+
+def _memory_limit(text: str) -> int:
+    if text == "0":  # the default, as in Memgraph
+        return 0
+    return read_number("--memory_limit", text, SERVER_MEBIBYTES_MAX, SERVER_MEBIBYTES_MIN)
 
 
 def check_import_directory(directory: str) -> None:

@@ -1,0 +1,316 @@
+"""One limit on a server's memory, on which all running statements and open results draw.
+
+The limit is on what the operating system counts, the resident memory. Estimates only decide whom to
+stop. Parts of the limit are reserved in this order::
+
+    70%   LARGE_WRITES_PART   data may grow to here (``state_machine/room_watch.py``)
+    78%   SMALL_WRITES_PART   small writes may add data to here
+    88%   QUERIES_PART        above, the transaction that holds most is stopped
+    95%   LAST_PART           above, whoever asks for more is stopped
+
+A statement takes a *loan* when it holds a MiB, or has run for some chunks, and reports to it from
+then on (``graph/cypher/runtime/budget.py``). So small statements never come here, and are never
+stopped. A loan ends when its statement's objects are freed, which is when the memory is.
+
+*Data* is what stays when no statement runs: the graph, its indexes, the log and the program. It is
+measured twice a second, after freed memory was returned to the operating system.
+"""
+
+from __future__ import annotations
+
+import threading
+from collections.abc import Callable
+from dataclasses import dataclass
+from math import inf
+from typing import Any, TypeVar
+from weakref import WeakSet
+
+import structlog
+
+from rayft.actors.execution.context import OpenTransaction, RequestContext, Stage
+from rayft.actors.execution.failures import no_room
+from rayft.actors.execution.open_transactions import OpenTransactions
+from rayft.actors.process_memory import ProcessMemory
+from rayft.graph.errors import GraphError
+
+__all__ = [
+    "LARGE_WRITES_PART",
+    "SMALL_WRITES_PART",
+    "Loan",
+    "Measurement",
+    "MemoryPool",
+    "default_limit",
+]
+
+log = structlog.get_logger()
+
+T = TypeVar("T")
+
+LARGE_WRITES_PART = 0.70
+SMALL_WRITES_PART = 0.78
+QUERIES_PART = 0.88
+LAST_PART = 0.95
+
+_MIB = 2**20
+# Of a machine's memory, a tenth stays for the system, and this for Ray's processes and a gateway.
+_MACHINE_PART = 0.9
+_OTHER_PROCESSES_BYTES = 384 * _MIB
+# A statement that asks for nothing more has the memory measured at most this often.
+_MEASURE_SECONDS = 0.002
+# Returning memory, and collecting garbage, each take at most one part in so many of the time; more
+# when memory is short.
+_REST_TIMES, _REST_TIMES_WHEN_SHORT = 100, 4
+# The most that a byte of the log adds to the data, as far as it can be told beside running queries.
+_DATA_PER_LOG_BYTE = 16
+# What a byte of parameters becomes as Python objects, if they are small maps.
+_DECODED_PER_BYTE = 12
+# An uncommitted change of one entity.
+_STEP_BYTES = 512
+# A transaction that holds less, and is younger, is not closed to make room.
+_LARGE_BYTES = _MIB
+_OLD_SECONDS = 2.0
+
+
+def default_limit(machine_bytes: int, servers: int) -> int:
+    """The share of each of the servers that run on one machine."""
+    usable = max(int(machine_bytes * _MACHINE_PART) - _OTHER_PROCESSES_BYTES, machine_bytes // 2)
+    return usable // max(servers, 1)
+
+
+@dataclass(frozen=True, slots=True)
+class Measurement:
+    """The bytes of a server's data, measured after it had applied the log up to ``index``."""
+
+    data_bytes: int
+    limit_bytes: int
+    index: int
+
+
+class Loan:
+    """The memory that one statement, or one request's parameters, holds."""
+
+    __slots__ = ("__weakref__", "_pool", "size_bytes", "transaction")
+
+    def __init__(self, pool: MemoryPool, transaction: OpenTransaction | None) -> None:
+        self._pool = pool
+        self.transaction = transaction
+        self.size_bytes = 0
+
+    def resize(self, size_bytes: int, /) -> None:
+        """Hold so much from now on. Raises ``GraphError`` if the statement must stop."""
+        more, self.size_bytes = size_bytes - self.size_bytes, size_bytes
+        if more >= 0:
+            self._pool.make_room(self, more)
+
+
+class _Chore:
+    """Work that may take long, and therefore rests for a multiple of the time that it took."""
+
+    def __init__(self, work: Callable[[], None], clock: Callable[[], float]) -> None:
+        self._work = work
+        self._clock = clock
+        self._ended_at, self._seconds = -inf, 0.0
+        self.due = False
+
+    def run(self, rest_times: float) -> None:
+        started = self._clock()
+        if self.due and started - self._ended_at >= rest_times * self._seconds:
+            self.due, self._ended_at = False, inf  # no other thread begins it meanwhile
+            self._work()
+            self._ended_at = self._clock()
+            self._seconds = self._ended_at - started
+
+
+class MemoryPool:
+    """Thread-safe. ``limit_bytes`` is the operator's; 0 takes a share of the machine."""
+
+    def __init__(
+        self,
+        process: ProcessMemory,
+        clock: Callable[[], float],
+        transactions: OpenTransactions,
+        limit_bytes: int = 0,
+    ) -> None:
+        self._process = process
+        self._clock = clock
+        self._transactions = transactions
+        self._given_limit = limit_bytes
+        self.limit_bytes = limit_bytes or default_limit(process.machine_bytes, 1)
+        self.measured = Measurement(0, self.limit_bytes, 0)
+        self.stopped = 0  # transactions, for lack of memory
+        self.log_bytes = 0  # that the state machine has applied; it counts them
+        # The state machine's ``RoomWatch`` sets these two: whether even a small write needs to ask,
+        # and what refuses so many more bytes of data.
+        self.refusing = False
+        self.admit: Callable[[int], None] = lambda _: None
+        self._mutex = threading.Lock()
+        self._loans: WeakSet[Loan] = WeakSet()
+        self._trim = _Chore(process.trim, clock)
+        self._collect = _Chore(process.collect, clock)
+        self._measured_at = -inf
+        self._quiet = 0, 0  # resident bytes and ``log_bytes``, when no statement held memory
+        self._swept = 0, 0  # the same at the last sweep
+
+    def share_machine(self, servers: int) -> None:
+        """Take note of how many servers run on this machine."""
+        self.limit_bytes = self._given_limit or default_limit(self._process.machine_bytes, servers)
+
+    def resident_bytes(self) -> int:
+        return self._process.resident_bytes()
+
+    def lent_bytes(self) -> int:
+        """What running statements, open results and transactions say that they hold."""
+        return sum(loan.size_bytes for loan in self._all_loans())
+
+    def has_room_for_graph(self) -> bool:
+        """Whether another graph of any size that the servers admit fits beside the present one."""
+        room = (LAST_PART - SMALL_WRITES_PART) * self.limit_bytes
+        return self.measured.data_bytes - self._process.empty_bytes <= room
+
+    def _all_loans(self) -> list[Loan]:
+        with self._mutex:
+            return list(self._loans)
+
+    # ----------------------------------------------------------------- statements
+
+    def borrow(self, transaction: Any, /) -> Loan:
+        """A new loan of no bytes, for a statement of an ``OpenTransaction`` or for other work."""
+        loan = Loan(self, transaction)
+        with self._mutex:
+            self._loans.add(loan)
+        return loan
+
+    def decode(self, context: RequestContext, decode: Callable[[RequestContext], T]) -> T:
+        """Decode a large request if there is room, and count what it takes for its transaction."""
+        bytes_max = _DECODED_PER_BYTE * context.request.size
+        loan, before = self.borrow(context.transaction), self.resident_bytes()
+        loan.resize(bytes_max)
+        decoded = decode(context)
+        loan.size_bytes = min(max(self.resident_bytes() - before, context.request.size), bytes_max)
+        if context.transaction is not None:
+            context.transaction.parameters_loan = loan
+        return decoded
+
+    def make_room(self, asking: Loan, more_bytes: int) -> None:
+        """Let a loan grow, at the cost of a larger one if need be, or raise ``GraphError``."""
+        now = self._clock()
+        if not more_bytes and now - self._measured_at < _MEASURE_SECONDS:
+            return
+        self._measured_at, self._trim.due = now, True
+        if self._excess(more_bytes) <= 0:
+            return
+        self._release(_REST_TIMES_WHEN_SHORT)
+        excess = self._excess(more_bytes)
+        ending = [loan for loan in self._all_loans() if _is_ending(loan)]
+        fits = self.resident_bytes() + more_bytes <= LAST_PART * self.limit_bytes
+        excess -= sum(loan.size_bytes for loan in ending)
+        for transaction, size in self._holders():
+            if excess <= 0 or size <= max(asking.size_bytes, _LARGE_BYTES):
+                break
+            self._stop(transaction, size)
+            excess -= size
+            if transaction is asking.transaction:
+                break
+        if excess > 0 or not fits:
+            size, asking.size_bytes = asking.size_bytes, asking.size_bytes - more_bytes
+            self._note_stop(size)
+            raise self._error(size)
+
+    def _excess(self, more_bytes: int) -> float:
+        """Bytes above the part for queries. A loan may be taken before its memory is, or after."""
+        promised = self.measured.data_bytes + self.lent_bytes()
+        return max(self.resident_bytes() + more_bytes, promised) - QUERIES_PART * self.limit_bytes
+
+    def _holders(self) -> list[tuple[OpenTransaction, int]]:
+        """Transactions that can be stopped, and their bytes: the largest first, then by age."""
+        sizes = {
+            transaction: _pending_bytes(transaction) for transaction in self._transactions.all()
+        }
+        for loan in self._all_loans():
+            if loan.transaction in sizes:
+                sizes[loan.transaction] += loan.size_bytes
+        found = [(t, size) for t, size in sizes.items() if not t.aborted and not _is_committing(t)]
+        return sorted(found, key=lambda item: (-item[1], item[0].began_at))
+
+    def _stop(self, transaction: OpenTransaction, size_bytes: int) -> None:
+        self._note_stop(size_bytes)
+        self._transactions.evict(transaction, lambda: self._error(size_bytes))
+
+    def _note_stop(self, size_bytes: int) -> None:
+        self.stopped += 1
+        self._collect.due = self._trim.due = True
+        log.warning(
+            "a transaction is stopped for lack of memory",
+            held_mib=size_bytes // _MIB,
+            resident_mib=self.resident_bytes() // _MIB,
+            limit_mib=self.limit_bytes // _MIB,
+        )
+
+    def _error(self, size_bytes: int) -> GraphError:
+        return no_room(
+            f"The server has no memory left for this transaction, which needed {size_bytes // _MIB}"
+            f" MiB or more: its data takes {self.measured.data_bytes // _MIB} MiB of the limit of "
+            f"{self.limit_bytes // _MIB} MiB (--memory_limit), and all running queries share the "
+            "rest. Nothing of it was done. Try again later, return or collect less, or divide the "
+            "work with CALL { ... } IN TRANSACTIONS."
+        )
+
+    # ----------------------------------------------------------------- from time to time
+
+    def release(self) -> None:
+        """Return all memory that is not in use, however long that takes."""
+        self._collect.due = self._trim.due = True
+        self._release(0)
+
+    def _release(self, rest_times: float) -> None:
+        self._collect.due |= any(map(_is_ending, self._all_loans()))
+        self._trim.due |= self._collect.due
+        self._collect.run(rest_times)
+        self._trim.run(rest_times)
+
+    def freed(self) -> None:
+        """Take note that much may have been freed, which the next sweeps should return."""
+        self._trim.due = True
+
+    def sweep(self, index: int) -> None:
+        """Return freed memory, and measure the data. The log is applied up to ``index``."""
+        log_bytes, resident = self.log_bytes, self.resident_bytes()
+        self._trim.due |= self._swept != (resident, log_bytes) or bool(self._loans)
+        short = resident > LARGE_WRITES_PART * self.limit_bytes
+        self._release(_REST_TIMES_WHEN_SHORT if short else _REST_TIMES)
+        resident, loans = self.resident_bytes(), self._all_loans()
+        self._swept = resident, log_bytes
+        lent = sum(loan.size_bytes for loan in loans)
+        if not loans or resident < self._quiet[0]:
+            self._quiet = resident, log_bytes
+        before, log_before = self._quiet
+        data = min(
+            max(resident - lent, before), before + _DATA_PER_LOG_BYTE * (log_bytes - log_before)
+        )
+        self.measured = Measurement(data, self.limit_bytes, index)
+        if resident > QUERIES_PART * self.limit_bytes:
+            self._evict(resident - QUERIES_PART * self.limit_bytes)
+
+    def _evict(self, excess: float) -> None:
+        """Stop transactions that ask for nothing, since they are idle or consist of small steps.
+
+        Even one that holds little keeps the state of the graph at which it began.
+        """
+        old = self._clock() - _OLD_SECONDS
+        for transaction, size in self._holders():
+            if excess > 0 and (size >= _LARGE_BYTES or transaction.began_at < old):
+                self._stop(transaction, size)
+                excess -= max(size, _LARGE_BYTES)
+
+
+def _is_ending(loan: Loan) -> bool:
+    return loan.transaction is not None and loan.transaction.aborted is not None
+
+
+def _is_committing(transaction: OpenTransaction) -> bool:
+    return transaction.stage is Stage.EXECUTED
+
+
+def _pending_bytes(transaction: OpenTransaction) -> int:
+    work = transaction.work
+    return 0 if work is None else _STEP_BYTES * len(work.write_set.steps)
