@@ -19,7 +19,7 @@ from rayft.graph.cypher.apoc.support.definition import Namespace
 from rayft.graph.cypher.apoc.support.formatting import formatted
 from rayft.graph.cypher.apoc.support.values import check_chars, properties_from, text_of
 from rayft.graph.cypher.expressions.basic import type_names
-from rayft.graph.cypher.expressions.regex_java import JavaPattern
+from rayft.graph.cypher.expressions.regex_matching import JavaPattern
 from rayft.graph.cypher.literals import cypher_name
 from rayft.graph.cypher.runtime.evaluation import Context
 from rayft.graph.cypher.runtime.references import NodeRef, RelationshipRef
@@ -38,7 +38,7 @@ _STEPS_CHECKED = 100_000
 def _pattern(text: str) -> JavaPattern:
     try:
         return JavaPattern(text)
-    except regex.error as error:
+    except ValueError as error:
         raise ValueError(f"Invalid regex pattern: {error}") from None
 
 

@@ -1,11 +1,15 @@
-"""``=~``: whole-string match of a regular expression; see ``regex`` for the language."""
+"""The operator ``=~``, which matches a whole string against a regular expression."""
 
 from __future__ import annotations
 
 from collections.abc import Callable
 from typing import Any
 
-from rayft.graph.cypher.expressions.regex_matching import compile_pattern
+from rayft.graph.cypher.expressions.regex_matching import (
+    JavaPattern,
+    compile_pattern,
+    invalid_pattern,
+)
 from rayft.graph.cypher.runtime.evaluation import BinaryNode, Context, bool_vector
 from rayft.graph.cypher.runtime.references import boxed
 from rayft.graph.values.vector import Chunk, Kind, Vector
@@ -26,7 +30,7 @@ class RegexNode(BinaryNode):
             (pattern,) = boxed(patterns)
             if not isinstance(pattern, str):
                 return Vector.nulls(Kind.BOOL, chunk.length)
-            matches = compile_pattern(pattern).matches
+            matches = _strict_pattern(pattern).matches
             return bool_vector([matches(t, check) if isinstance(t, str) else None for t in left])
         right = boxed(patterns, chunk.length)
         pairs = zip(left, right, strict=True)
@@ -34,7 +38,16 @@ class RegexNode(BinaryNode):
 
 
 def matches_regex(text: Any, pattern: Any, deadline_check: Callable[[], None]) -> bool | None:
-    """``text =~ pattern`` of two single values."""
+    """Evaluate ``text =~ pattern`` for two single values."""
     if isinstance(text, str) and isinstance(pattern, str):
-        return compile_pattern(pattern).matches(text, deadline_check)
+        return _strict_pattern(pattern).matches(text, deadline_check)
     return None
+
+
+def _strict_pattern(pattern: str) -> JavaPattern:
+    """Compile a pattern, and refuse a brace that begins no repeat, as Neo4j does."""
+    compiled = compile_pattern(pattern)
+    if compiled.has_stray_brace:
+        reason = r"a { begins no repeat such as {2,5}: write \{ for the character"
+        raise invalid_pattern(pattern, reason)
+    return compiled

@@ -4,12 +4,9 @@ from __future__ import annotations
 
 import unicodedata
 from collections.abc import Callable, Sequence
-from functools import lru_cache
 from typing import Any
 
-import regex
-
-from rayft.graph.cypher.expressions.regex_java import JavaPattern
+from rayft.graph.cypher.expressions.regex_matching import compile_pattern
 from rayft.graph.cypher.functions.definition import (
     Family,
     VectorImplementation,
@@ -22,7 +19,7 @@ from rayft.graph.cypher.functions.definition import (
 from rayft.graph.cypher.runtime.evaluation import Context, counted
 from rayft.graph.cypher.runtime.references import tighten
 from rayft.graph.cypher.runtime.value_arithmetic import STRING_CHARS_MAX
-from rayft.graph.errors import CypherArgumentError, too_large
+from rayft.graph.errors import too_large
 from rayft.graph.values.vector import Kind, Vector
 
 __all__ = ["FAMILY"]
@@ -180,16 +177,6 @@ def join(value: Any, delimiter: Any) -> str:
     return between.join(parts)
 
 
-@lru_cache(maxsize=256)
-def _pattern(text: str) -> JavaPattern:
-    try:
-        return JavaPattern(text)
-    except (regex.error, ValueError, OverflowError, RecursionError) as error:
-        raise CypherArgumentError(
-            f"Invalid Regex: {error}", code="Neo.ClientError.Statement.SemanticError"
-        ) from None
-
-
 @FAMILY.add("string.regexReplace", 3, needs_context=True)
 def regex_replace(context: Context, value: Any, pattern: Any, replacement: Any) -> str:
     name = "string.regexReplace"
@@ -197,7 +184,7 @@ def regex_replace(context: Context, value: Any, pattern: Any, replacement: Any) 
     parts: list[str] = []
     size = 0
     try:
-        for part in _pattern(expect_string(name, pattern)).replace(
+        for part in compile_pattern(expect_string(name, pattern)).replace(
             text, new, context.deadline_check
         ):
             parts.append(part)

@@ -1,4 +1,4 @@
-"""Regular expressions: the automaton agrees with ``re``, and no pattern runs away."""
+"""Regular expressions: Java's syntax is translated, and no pattern runs away."""
 
 import re
 
@@ -6,8 +6,10 @@ import pytest
 from hypothesis import given, settings
 from hypothesis import strategies as st
 
-from rayft.graph.cypher.expressions import regex_java, regex_matching
-from rayft.graph.cypher.expressions.regex_matching import Pattern, compile_pattern
+from rayft.graph.cypher.expressions import regex_matching
+from rayft.graph.cypher.expressions.regex import matches_regex
+from rayft.graph.cypher.expressions.regex_matching import JavaPattern, compile_pattern
+from rayft.graph.cypher.expressions.regex_translation import RUN_ATOMS_MAX, translate
 from rayft.graph.errors import CypherArgumentError, LimitError
 
 
@@ -53,24 +55,25 @@ MATCHES = [
 
 @pytest.mark.parametrize(("pattern", "text", "expected"), MATCHES)
 def test_match(pattern, text, expected):
-    compiled = Pattern(pattern)
-    assert compiled.matches(text, nothing) is expected
-    assert compiled.run(text, nothing) is expected
+    assert matches_regex(text, pattern, nothing) is expected
 
 
-ERRORS = ["(", ")", "a)", "[a", "*", "a{3,2}", "(?z)a", "\\", "[z-a]", "a" * 20_000]
+ERRORS = ["(", ")", "a)", "[a", "*", "a{3,2}", "(?z)a", "\\", "[z-a]", "a" * 30_000]
+ERRORS += ["(?R)", "(?1)(a)", "(*SKIP)a", r"\x{110000}", "(" * 2_000 + ")" * 2_000]
+# Compiling these would fill the memory.
+ERRORS += ["((a{1000}){1000}){1000}", "a{999999999}", "(" * 40 + "a" + ")+" * 40]
 
 
 @pytest.mark.parametrize("pattern", ERRORS)
 def test_error(pattern):
     with pytest.raises(CypherArgumentError, match="Invalid Regex"):
-        Pattern(pattern)
+        compile_pattern(pattern)
 
 
 @pytest.mark.parametrize("pattern", ["point({x: 1}).*", "x{,2}", "{a}", "(a{b)"])
 def test_a_brace_that_repeats_nothing_is_a_mistake(pattern):
     with pytest.raises(CypherArgumentError, match=r"write .{ for the character"):
-        compile_pattern(pattern)
+        matches_regex("a", pattern, nothing)
 
 
 atoms = st.sampled_from(["a", "b", "c", ".", "[ab]", "[^a]", r"\w", r"\b", "^", "$", ""])
@@ -90,69 +93,89 @@ patterns = st.recursive(atoms, compounds, max_leaves=8)
 
 @given(patterns, st.text("abc \n", max_size=7))
 @settings(max_examples=200, deadline=None)
-def test_the_automaton_agrees_with_re(pattern, text):
-    expected = re.fullmatch(pattern.replace("$", r"\Z"), text, re.ASCII) is not None
-    compiled = Pattern(pattern)
-    assert compiled.run(text, nothing) is expected
-    assert compiled.matches(text, nothing) is expected
+def test_the_translation_agrees_with_re(pattern, text):
+    expected = re.fullmatch(pattern, text, re.ASCII) is not None
+    assert matches_regex(text, pattern, nothing) is expected
+
+
+class Recorder:
+    """Stands in for a compiled pattern that never ends, and records how it is called."""
+
+    def __init__(self):
+        self.calls = []
+
+    def fullmatch(self, text, pos=None, endpos=None, concurrent=None, timeout=None):
+        self.calls.append((concurrent, timeout))
+        if timeout is not None:
+            raise TimeoutError
+
+
+def recorded(pattern):
+    compiled = JavaPattern(pattern)
+    compiled._compiled = recorder = Recorder()
+    return compiled, recorder.calls
 
 
 @pytest.mark.parametrize(
     ("pattern", "text"),
     [
-        ("(a+)+b", "a" * 5_000),
-        ("(a|aa)+b", "a" * 5_000),
+        ("(a+)+b", "a" * 40),
+        ("(a|aa)+b", "a" * 40),
+        ("a+*b", "a" * 40),
         ("(a?){100}a{100}b", "a" * 150),
-        (".*.*.*.*=.*", "x" * 5_000),
-        ("(.*a){20}", "b" * 2_000),
-        (r"(\w+\s?)+!", "word " * 1_000),
+        ("a?" * 40 + "a" * 40, "a" * 40),
+        ("(a|a)" * 40 + "b", "a" * 40),
+        (".*.*.*.*=.*", "x" * 500),
+        (r"(.*)\1b", "a" * 5_000),
+        (".*a.*", "b" * 1_000_000),
     ],
+    ids=range(9),
 )
-def test_patterns_that_make_backtracking_explode_are_run_by_the_automaton(pattern, text):
-    compiled = Pattern(pattern)
-    compiled.backtracking = None  # were it asked, the test would fail by an AttributeError
-    assert compiled.matches(text, nothing) is False
-
-    class Trap:
-        def fullmatch(self, text):
-            raise AssertionError("this pattern must not go to the backtracking matcher")
-
-    compiled.backtracking = Trap()
-    assert compiled.matches(text, nothing) is False
+def test_a_match_that_may_take_long_has_a_time_limit_and_lets_other_threads_run(pattern, text):
+    compiled, calls = recorded(pattern)
+    with pytest.raises(LimitError):
+        compiled.matches(text, nothing)
+    assert calls[-1] == (True, regex_matching.SECONDS_MAX)
+    assert calls[:-1] in ([], [(False, regex_matching.LOCKED_SECONDS_MAX)])
 
 
-def test_ordinary_patterns_go_to_re():
-    seen = []
-
-    class Spy:
-        def fullmatch(self, text):
-            seen.append(text)
-
-    for pattern in ("abc", "a.*b", r"\d+-\d+", "(?i)foo.*", "(ab|cd)x?", ".*foo.*"):
-        compiled = Pattern(pattern)
-        compiled.backtracking = Spy()
-        compiled.matches("some text of ordinary length", nothing)
-    assert len(seen) == 6
+@pytest.mark.parametrize("pattern", ["abc", "a.*b", r"\d+-\d+", "(ab|cd)x?", "(?i).*foo.*"])
+def test_ordinary_matches_need_no_timer(pattern):
+    compiled, calls = recorded(pattern)
+    compiled.matches("some text of ordinary length", nothing)
+    assert calls == [(False, None)]
 
 
-def test_the_deadline_interrupts_a_long_text():
+def test_the_deadline_is_checked_before_a_match_that_may_take_long():
     def over():
         raise LimitError("time is up")
 
-    with pytest.raises(LimitError):
-        Pattern("(a+)+b").matches("a" * 100, over)
+    with pytest.raises(LimitError, match="time is up"):
+        matches_regex("a" * 100, "(a+)+b", over)
 
 
-def test_caches_are_bounded(monkeypatch):
-
-    monkeypatch.setattr(regex_matching, "CACHE_ENTRIES_MAX", 10)
-    compiled = Pattern("(.*a.*|b)*c")
-    assert compiled.run("".join(map(chr, range(100, 400))), nothing) is False
-    assert len(compiled.steps) <= 10
-    assert len(compiled.closures) <= 10
+@pytest.mark.parametrize("atom", ["a", r"\x61", "[a]", "(?:a)", r"\Qa\E"])
+def test_long_literals_are_broken_up_and_still_match(atom):
+    pattern = f".*{atom * 500}"
+    runs = translate(pattern).text.split(r"(?:\b|\B)")
+    assert len(runs) > 500 // RUN_ATOMS_MAX
+    assert matches_regex("b" + "a" * 500, pattern, nothing)
+    assert not matches_regex("b" + "a" * 499, pattern, nothing)
 
 
 JAVA = [
+    ("a{2}{3}", "a" * 6, True),
+    ("a{1", "a{1", True),
+    ("{1}", "{1}", True),
+    ("[a||b]+", "a|b", True),
+    ("[+--]+", "+,-", True),
+    ("[--/]+", "-./", True),
+    ("[.(]+", ".(", True),
+    ("[.]", "a", False),
+    ("(?s:a.)b.", "a\rb\r", False),
+    ("(?d)a.b", "a\rb", True),
+    ("(?x) a + # no ( group {\n b", "aab", True),
+    (r"(?U:\w)\w", "\u00e9\u00e9", False),
     (r"\p{L}+", "\u00c9a", True),
     ("(?iu)\u00e9", "\u00c9", True),
     ("(?i)\u00e9", "\u00c9", False),
@@ -179,6 +202,6 @@ def test_the_rest_of_javas_language(pattern, text, expected):
 
 
 def test_a_pattern_that_takes_too_long_ends(monkeypatch):
-    monkeypatch.setattr(regex_java, "SECONDS_MAX", 0.05)
+    monkeypatch.setattr(regex_matching, "SECONDS_MAX", 0.05)
     with pytest.raises(LimitError, match="exponential"):
         compile_pattern(r"(?=a)(a|aa)+\1b").matches("a" * 100, nothing)
