@@ -59,7 +59,7 @@ if TYPE_CHECKING:
 
 __all__ = ["Database", "Transaction", "connect"]
 
-# How long a transaction that may succeed when it is run again is run again.
+# How long a transaction is retried after retryable errors.
 RETRY_SECONDS_MAX = 30.0
 
 T = TypeVar("T")
@@ -69,12 +69,12 @@ End = tuple[str, str | Sequence[str] | Mapping[str, str]]
 
 
 class Transaction:
-    """An explicit transaction; use it in ``with`` (or ``async with``).
+    """An explicit transaction, for use in a ``with`` or ``async with`` block.
 
     It commits at the end of the block and rolls back if the block raises. Its queries see its own
     writes; others see them when it is committed. A conflict with another transaction, or the loss
-    of the leader, raises ``QueryError`` with ``retryable``: run the whole block again, or let
-    ``Database.execute_write`` do that.
+    of the leader, raises ``QueryError`` whose ``retryable`` is true: run the whole block again, or
+    let ``Database.execute_write`` do that.
     """
 
     _runner: QueryRunner
@@ -90,7 +90,11 @@ class Transaction:
     def query(
         self, text: str, parameters: Mapping[str, Any] | None = None, /, **more: Any
     ) -> Result:
-        """Run a statement of the transaction."""
+        """Run a query in this transaction, and return its result.
+
+        The query's ``$`` parameters are given as a mapping, as keywords, or both. Raises
+        ``QueryError`` if the query fails, which also ends the transaction.
+        """
         if self._session is None:
             raise RayftError(NOT_OPEN)
         return self._session.run(text, {**(parameters or {}), **more})
@@ -100,11 +104,11 @@ class Transaction:
     async def aquery(
         self, text: str, parameters: Mapping[str, Any] | None = None, /, **more: Any
     ) -> Result:
-        """``query`` without blocking the event loop."""
+        """Run a query as ``query`` does, without blocking the event loop."""
         return await self._runner.asynchronous.aside(lambda: self.query(text, parameters, **more))
 
     def _check_has_run(self, returned: object) -> None:
-        """Raise ``TypeError`` if a transaction function has not run its queries itself."""
+        """Raise ``TypeError`` if a transaction function returned a coroutine or a generator."""
         if inspect.iscoroutine(returned):
             returned.close()
             raise TypeError(
@@ -138,10 +142,11 @@ class Transaction:
 
 
 class Database:
-    """A handle to a running database; see ``connect``. Threads may share it.
+    """A handle to a running database, as ``connect`` returns it.
 
-    It can be sent to Ray's tasks and actors, which then have a handle of their own. Each method has
-    a twin for ``await``, whose name begins with ``a``: ``await db.aquery("RETURN 1")``.
+    Threads may share a handle. It can be passed to Ray's tasks and actors, which then open
+    connections of their own. Methods that wait for the database have an asynchronous version whose
+    name begins with ``a``: ``await db.aquery("RETURN 1")``.
     """
 
     _pool: ConnectionPool
@@ -160,9 +165,10 @@ class Database:
 
     @property
     def bookmark(self) -> int:
-        """The newest log index that this handle has read or written; see ``outcome``.
+        """The newest log index that this handle has read or written.
 
-        Set it to another handle's bookmark to read that handle's writes.
+        Set it to another handle's bookmark to be sure to read that handle's writes. ``outcome``
+        takes it as ``since``.
         """
         return self._runner.bookmark
 
@@ -171,7 +177,7 @@ class Database:
         self._runner.bookmark = operator.index(index)
 
     def seen(self, index: int) -> None:
-        """Raise the ``bookmark`` to ``index``: later reads are at least as new."""
+        """Advance ``bookmark`` to at least ``index``, so that later reads are at least that new."""
         self.bookmark = max(self.bookmark, index)
 
     def check_open(self) -> None:
@@ -190,28 +196,29 @@ class Database:
         transaction_id: str | None = None,
         **more: Any,
     ) -> Result:
-        """Run a query in a transaction of its own.
+        """Run a query in a transaction of its own, and return its result.
 
-        If its connection is lost, it is sent again to another server, and still happens once.
+        If the connection is lost, the query is sent again to another server, and is still executed
+        only once.
 
         Args:
-            text: Cypher.
+            text: the query in Cypher.
             parameters: the query's ``$`` parameters, as a mapping, or as keywords.
-            read: it only reads, and any server may answer; otherwise the leader does. Also how new
-                the answer must be, in a word: ``"linearizable"``, as without one, shows everything
-                that was acknowledged before, ``"bookmark"`` all that this handle has seen or
-                written, and ``"local"`` what the server has.
+            read: True if the query only reads, so that any server may answer it. A string also sets
+                the consistency: ``"linearizable"`` (the default) sees every acknowledged write,
+                ``"bookmark"`` all that this handle has seen or written, and ``"local"`` whatever
+                the server has applied.
             max_staleness: how many seconds the server that answers a read may be behind;
-                ``math.inf`` for any. By default what the servers were told, 30.
-            timeout: seconds.
-            transaction_id: your own name for this write, 1 to 128 bytes: a second one of the same
-                name is not executed (its rows are not repeated), and ``outcome`` tells what became
-                of it.
+                ``math.inf`` for any. By default the servers' setting, which is 30 unless it was
+                changed.
+            timeout: the time limit in seconds.
+            transaction_id: an idempotency key of 1 to 128 bytes. A second write with the same key
+                is not executed and returns no rows. ``outcome`` looks a key up.
 
         Raises:
-            QueryError: see its ``retryable`` and ``outcome``.
+            QueryError: the query failed; see its ``retryable`` and ``outcome``.
             ParameterError: a parameter cannot be sent.
-            NotReachable: no server answers, for a minute.
+            NotReachable: no server has answered for a minute.
         """
         options = Options(read, max_staleness, timeout, transaction_id)
         return self._runner.run(text, {**(parameters or {}), **more}, options)
@@ -227,10 +234,10 @@ class Database:
         transaction_id: str | None = None,
         isolation: str | None = None,
     ) -> Transaction:
-        """An explicit transaction, for ``with`` or ``async with``.
+        """Return an explicit transaction, for use in a ``with`` or ``async with`` block.
 
         Args:
-            isolation: "snapshot" or "serializable"; None: as ``--isolation_level`` says.
+            isolation: "snapshot" or "serializable"; by default the servers' ``--isolation_level``.
             read, max_staleness, timeout, transaction_id: as for ``query``.
         """
         self.check_open()
@@ -241,16 +248,18 @@ class Database:
     def execute_write(
         self, work: Callable[Concatenate[Transaction, P], T], *args: P.args, **kwargs: P.kwargs
     ) -> T:
-        """Call ``work(transaction, ...)`` in a transaction, and again if it may succeed then.
+        """Call ``work(transaction, *args, **kwargs)`` in a transaction, and return its result.
 
-        Raises ``TypeError`` if ``work`` is a coroutine function or a generator function.
+        After a retryable error, such as a conflict or the loss of the leader, ``work`` is called
+        again in a new transaction, for up to 30 seconds. Raises ``TypeError`` if ``work`` is a
+        coroutine function or a generator function.
         """
         return self._execute(lambda tx: work(tx, *args, **kwargs), read=False)
 
     def execute_read(
         self, work: Callable[Concatenate[Transaction, P], T], *args: P.args, **kwargs: P.kwargs
     ) -> T:
-        """``execute_write`` for a function that only reads: any server may answer."""
+        """Call ``work`` as ``execute_write`` does, in a read-only transaction on any server."""
         return self._execute(lambda tx: work(tx, *args, **kwargs), read=True)
 
     def _execute(self, work: Callable[[Transaction], T], *, read: bool) -> T:
@@ -276,7 +285,7 @@ class Database:
         timeout: float | None = None,
         **more: Any,
     ) -> ray.data.Dataset:
-        """The rows of a query as a Dataset of Ray Data, which reads them in parallel.
+        """Return the rows of a query as a Dataset of Ray Data, which reads them in parallel.
 
         All read tasks see one state of the graph: that of the moment when the Dataset is executed.
         A follower answers them, where there is one. Columns have the types of ``to_arrow``, in all
@@ -426,12 +435,14 @@ class Database:
         return import_networkx(self._runner, graph, label, type, key)
 
     def outcome(self, transaction_id: str, *, since: int | None = None) -> Record:
-        """What became of the write with that ``transaction_id``: (id, outcome, bookmark).
+        """Find out whether the write with this ``transaction_id`` was committed.
 
-        ``outcome`` is ``"committed"``; ``"not committed"``, and then it never will be, even if it
-        is still on its way; or ``"unknown"``, if it is too long ago to tell. ``since``: the
-        handle's ``bookmark`` from before the write, with which "unknown" is seldom the answer.
-        Statement over Bolt: SHOW TRANSACTION OUTCOME. Raises ``QueryError`` if nobody answers.
+        Returns a record with the id, ``outcome`` and ``bookmark``. ``outcome`` is ``"committed"``,
+        ``"not committed"`` or ``"unknown"``. "Not committed" is final: the write is refused if it
+        still arrives. "Unknown" means that the servers may have forgotten it. Pass the handle's
+        ``bookmark`` from before the write as ``since`` to make that answer rare.
+
+        The same in Cypher is SHOW TRANSACTION OUTCOME. Raises ``QueryError`` if no leader answers.
         """
         return self._runner.outcome(transaction_id, since).single()
 
@@ -442,16 +453,17 @@ class Database:
         *,
         wait: float | None = None,
     ) -> Changes:
-        """Committed changes of nodes and relationships, each once, whichever server is lost.
+        """Iterate over committed changes of nodes and relationships, each once even across
+        failovers.
 
-        Capturing must be on: ``ALTER DATABASE neo4j SET OPTION txLogEnrichment 'FULL'``.
+        Change data capture must be on: ``ALTER DATABASE neo4j SET OPTION txLogEnrichment 'FULL'``.
 
         Args:
             since: the ``id`` of the last change that was seen, or ``"earliest"`` for all that are
                 kept. By default changes from now on.
-            selectors: which changes are wanted, as for ``db.cdc.query``; none: all.
-            wait: end after so many seconds without a change; 0: at the newest one. By default it
-                goes on for ever.
+            selectors: which changes to return, as for ``db.cdc.query``. By default all.
+            wait: end after so many seconds without a change; with 0, at the newest change. By
+                default it goes on for ever.
 
         Raises:
             QueryError: capturing is off, or ``since`` is not valid or too old.
@@ -461,18 +473,20 @@ class Database:
         return Changes._made(query, self._aside, since, selectors, wait)
 
     def backup(self, path: str | Path) -> BackupHead:
-        """Write the graph to a file, while everything goes on; what the file holds.
+        """Write a backup of the graph to a file, and return a description of its contents.
 
-        It shows one moment, and all that this handle has seen or written; a file that is there is
-        replaced once the new one is whole. Raises ``QueryError`` or ``BackupRefused``.
+        The database stays in service. The backup shows one moment, and includes all that this
+        handle has seen or written. An existing file is replaced only when the new one is complete.
+        Raises ``QueryError`` or ``BackupRefused``.
         """
         return receive_backup(Path(path), (row["part"] for row in self.query("BACKUP DATABASE")))
 
     def restore(self, path: str | Path, *, replace: bool = False) -> BackupHead:
-        """Make the graph in a backup file the database's, on all servers at once; all or nothing.
+        """Restore the graph from a backup file, atomically on all servers.
 
-        ``replace``: there may be a graph already, which is lost. Raises ``BackupRefused``
-        for a damaged file, or ``QueryError``: with ``outcome`` "not done" the graph is untouched.
+        The database must be empty, unless ``replace`` allows its graph to be overwritten. Returns a
+        description of the backup. Raises ``BackupRefused`` if the file is damaged, or
+        ``QueryError``; if its ``outcome`` is "not done", the graph is unchanged.
         """
 
         def run(statement: str, parameters: dict[str, Any]) -> list[list[Any]]:
@@ -489,7 +503,7 @@ class Database:
         columns: Sequence[str] | Mapping[str, type] | None = None,
         right: str = "read",
     ) -> str:
-        """Let queries call a Python function, on whichever server they run; its name in Cypher.
+        """Make a Python function callable from Cypher on all servers, and return its name there.
 
         A generator function becomes a procedure (``CALL name(...) YIELD ...``), any other a scalar
         function, called once for each row. It replaces what has the same name, for statements that
@@ -497,13 +511,14 @@ class Database:
         and whatever the function imports.
 
         Args:
-            name: the function's own, if none is given; may have dots.
-            columns: a procedure's, or a mapping of them to their types; each row is a tuple of
-                values, or a dictionary. Without them there is one, ``value``.
+            name: the name in Cypher, which may have dots. By default the function's own.
+            columns: a procedure's column names, or a mapping of them to types; each row is a tuple
+                of values, or a dictionary. Without them there is one, ``value``.
             right: what a user needs to call it: read, write, load, schema or administer.
 
         Raises:
-            ValueError: it cannot be called from Cypher. QueryError: it was not registered.
+            ValueError: the function cannot be called from Cypher. QueryError: the database refused
+                the registration.
         """
         from rayft.actors.execution.user_code import make_registration
 
@@ -514,7 +529,7 @@ class Database:
         return name
 
     def unregister(self, name: str) -> None:
-        """Forget a function. Raises ``QueryError`` if there is none of that name."""
+        """Remove a registered function. Raises ``QueryError`` if there is none of that name."""
         self._register(name, b"")
 
     def _register(self, name: str, registration: bytes) -> None:
@@ -522,51 +537,56 @@ class Database:
         self.query("CALL rayft.handle.register($name, $registration)", values)
 
     def storage_info(self) -> list[Record]:
-        """SHOW STORAGE INFO: (server id, item, value) of all servers."""
+        """Return the rows of SHOW STORAGE INFO: the server id, an item and its value, for all
+        servers.
+        """
         return self.query("SHOW STORAGE INFO").all()
 
     def raft_info(self) -> list[dict[str, Any]]:
-        """One dictionary for each server that answers: role, term, leader, indexes, pid."""
+        """Return a dictionary for each server that answers, with its role, term, leader and
+        indexes.
+        """
         rows = self.query("CALL rayft.handle.servers()", read=True)
         return [ast.literal_eval(row["status"]) for row in rows]
 
     def servers(self) -> list[Record]:
-        """SHOW SERVERS: one record for each server, as the leader sees it."""
+        """Return the rows of SHOW SERVERS: one record for each server, as the leader sees it."""
         return self.query("SHOW SERVERS").all()
 
     def add_server(
         self, server_id: int, address: str, *, learner: bool = False, witness: bool = False
     ) -> str:
-        """Add a server that runs and waits to be added, at host:rpc_port; what was done.
+        """Add a waiting server at ``address`` (host:rpc_port), and return a message about the
+        change.
 
-        It votes as soon as it has caught up (``servers`` shows how far it is); a ``learner`` never
-        does. A ``witness`` votes and keeps the log, but no graph.
+        The server votes as soon as it has caught up; ``servers`` shows its progress. A ``learner``
+        never votes. A ``witness`` votes and keeps the log, but holds no graph.
 
-        Like the five methods below it raises ``QueryError``: with ``outcome`` "not done" if the
-        change was refused, with "unknown" if the leader was lost on the way.
+        Like all changes of membership, this raises ``QueryError``. Its ``outcome`` is "not done" if
+        the change was refused, and "unknown" if the leader was lost meanwhile.
         """
         return self._changed(AddServer(server_id, address, learner, witness))
 
     def remove_server(self, server_id: int) -> str:
-        """Remove a server for ever: its id is not used again."""
+        """Remove a server from the cluster for good. Its id cannot be used again."""
         return self._changed(RemoveServer(server_id))
 
     def replace_server(
         self, old_id: int, server_id: int, address: str, *, witness: bool = False
     ) -> str:
-        """Put a server that runs and waits to be added in the place of an old or dead one."""
+        """Replace the server ``old_id``, which may be dead, by a waiting server at ``address``."""
         return self._changed(ReplaceServer(old_id, server_id, address, witness))
 
     def promote_server(self, server_id: int) -> str:
-        """Let a learner vote."""
+        """Make a learner a voter."""
         return self._changed(PromoteServer(server_id))
 
     def demote_server(self, server_id: int) -> str:
-        """Make a learner of a server that votes."""
+        """Make a voter a learner, which receives the log and does not vote."""
         return self._changed(DemoteServer(server_id))
 
     def transfer_leadership(self, server_id: int = 0) -> str:
-        """Let another server lead; 0: the one that has come farthest."""
+        """Make another server the leader; by default the one whose log is most up to date."""
         return self._changed(TransferTo(server_id))
 
     def _changed(self, statement: ServerAction) -> str:
@@ -574,7 +594,7 @@ class Database:
         return str(self.query(str(statement)).single()["result"])
 
     def close(self) -> None:
-        """Let go of what this handle has open; stop the database if ``connect`` started it."""
+        """Close the handle's connections, and stop the database if ``connect`` started it."""
         self._pool.close()
         self._aside.close()
         owned, self._owned = self._owned, None
@@ -602,7 +622,7 @@ class Database:
         transaction_id: str | None = None,
         **more: Any,
     ) -> Result:
-        """``query`` without blocking the event loop."""
+        """Run a query as ``query`` does, without blocking the event loop."""
         options = Options(read, max_staleness, timeout, transaction_id)
         values = {**(parameters or {}), **more}
         return await self._aside.aside(lambda: self._runner.run(text, values, options))
@@ -623,7 +643,10 @@ class Database:
     async def aexecute_write(
         self, work: Callable[Concatenate[Transaction, P], Any], *args: P.args, **kwargs: P.kwargs
     ) -> Any:
-        """``execute_write`` for an ``async def``, or for a function that then runs in a thread."""
+        """Call ``work`` as ``execute_write`` does.
+
+        It is an ``async def``, or else runs in a thread.
+        """
         return await self._aexecute(lambda tx: work(tx, *args, **kwargs), read=False)
 
     @overload
@@ -642,7 +665,10 @@ class Database:
     async def aexecute_read(
         self, work: Callable[Concatenate[Transaction, P], Any], *args: P.args, **kwargs: P.kwargs
     ) -> Any:
-        """``execute_read`` for an ``async def``, or for a function that then runs in a thread."""
+        """Call ``work`` as ``execute_read`` does.
+
+        It is an ``async def``, or else runs in a thread.
+        """
         return await self._aexecute(lambda tx: work(tx, *args, **kwargs), read=True)
 
     async def _aexecute(self, work: Callable[[Transaction], Any], *, read: bool) -> Any:
@@ -670,7 +696,7 @@ class Database:
         timeout: float | None = None,
         **more: Any,
     ) -> ray.data.Dataset:
-        """``read`` without blocking the event loop."""
+        """Return a Dataset as ``read`` does, without blocking the event loop."""
         values, blocks = {**(parameters or {}), **more}, override_num_blocks
         return await self._aside.aside(
             lambda: self.read(text, values, override_num_blocks=blocks, timeout=timeout)
@@ -686,7 +712,7 @@ class Database:
         concurrency: int | None = None,
         **more: Any,
     ) -> None:
-        """``write`` without blocking the event loop."""
+        """Write a Dataset as ``write`` does, without blocking the event loop."""
         values = {**(parameters or {}), **more}
         await self._aside.aside(
             lambda: self.write(dataset, statement, values, concurrency=concurrency)
@@ -734,7 +760,7 @@ class Database:
         )
 
     async def aoutcome(self, transaction_id: str, *, since: int | None = None) -> Record:
-        """``outcome`` without blocking the event loop."""
+        """Look up a write's outcome as ``outcome`` does, without blocking the event loop."""
         return await self._aside.aside(lambda: self.outcome(transaction_id, since=since))
 
     async def achanges(
@@ -744,15 +770,17 @@ class Database:
         *,
         wait: float | None = None,
     ) -> Changes:
-        """``changes`` without blocking the event loop, for ``async for``."""
+        """Return the changes as ``changes`` does, for ``async for``, without blocking the event
+        loop.
+        """
         return await self._aside.aside(lambda: self.changes(since, selectors, wait=wait))
 
     async def abackup(self, path: str | Path) -> BackupHead:
-        """``backup`` without blocking the event loop."""
+        """Write a backup as ``backup`` does, without blocking the event loop."""
         return await self._aside.aside(lambda: self.backup(path))
 
     async def arestore(self, path: str | Path, *, replace: bool = False) -> BackupHead:
-        """``restore`` without blocking the event loop."""
+        """Restore a backup as ``restore`` does, without blocking the event loop."""
         return await self._aside.aside(lambda: self.restore(path, replace=replace))
 
     async def aregister(
@@ -764,61 +792,61 @@ class Database:
         columns: Sequence[str] | Mapping[str, type] | None = None,
         right: str = "read",
     ) -> str:
-        """``register`` without blocking the event loop."""
+        """Register a function as ``register`` does, without blocking the event loop."""
         return await self._aside.aside(
             lambda: self.register(function, name, columns=columns, right=right)
         )
 
     async def aunregister(self, name: str) -> None:
-        """``unregister`` without blocking the event loop."""
+        """Remove a function as ``unregister`` does, without blocking the event loop."""
         await self._aside.aside(lambda: self.unregister(name))
 
     async def astorage_info(self) -> list[Record]:
-        """``storage_info`` without blocking the event loop."""
+        """Return the rows of ``storage_info`` without blocking the event loop."""
         return await self._aside.aside(self.storage_info)
 
     async def araft_info(self) -> list[dict[str, Any]]:
-        """``raft_info`` without blocking the event loop."""
+        """Return the dictionaries of ``raft_info`` without blocking the event loop."""
         return await self._aside.aside(self.raft_info)
 
     async def aservers(self) -> list[Record]:
-        """``servers`` without blocking the event loop."""
+        """Return the records of ``servers`` without blocking the event loop."""
         return await self._aside.aside(self.servers)
 
     async def aadd_server(
         self, server_id: int, address: str, *, learner: bool = False, witness: bool = False
     ) -> str:
-        """``add_server`` without blocking the event loop."""
+        """Add a server as ``add_server`` does, without blocking the event loop."""
         return await self._aside.aside(
             lambda: self.add_server(server_id, address, learner=learner, witness=witness)
         )
 
     async def aremove_server(self, server_id: int) -> str:
-        """``remove_server`` without blocking the event loop."""
+        """Remove a server as ``remove_server`` does, without blocking the event loop."""
         return await self._aside.aside(lambda: self.remove_server(server_id))
 
     async def areplace_server(
         self, old_id: int, server_id: int, address: str, *, witness: bool = False
     ) -> str:
-        """``replace_server`` without blocking the event loop."""
+        """Replace a server as ``replace_server`` does, without blocking the event loop."""
         return await self._aside.aside(
             lambda: self.replace_server(old_id, server_id, address, witness=witness)
         )
 
     async def apromote_server(self, server_id: int) -> str:
-        """``promote_server`` without blocking the event loop."""
+        """Promote a learner as ``promote_server`` does, without blocking the event loop."""
         return await self._aside.aside(lambda: self.promote_server(server_id))
 
     async def ademote_server(self, server_id: int) -> str:
-        """``demote_server`` without blocking the event loop."""
+        """Demote a voter as ``demote_server`` does, without blocking the event loop."""
         return await self._aside.aside(lambda: self.demote_server(server_id))
 
     async def atransfer_leadership(self, server_id: int = 0) -> str:
-        """``transfer_leadership`` without blocking the event loop."""
+        """Change the leader as ``transfer_leadership`` does, without blocking the event loop."""
         return await self._aside.aside(lambda: self.transfer_leadership(server_id))
 
     async def aclose(self) -> None:
-        """``close`` without blocking the event loop."""
+        """Close the handle as ``close`` does, without blocking the event loop."""
         await asyncio.to_thread(self.close)
 
     async def __aenter__(self) -> Database:
@@ -830,11 +858,13 @@ class Database:
     # ----------------------------------------------------------------- inside
 
     def __reduce__(self) -> tuple[Any, ...]:
-        """For another process, which may be on another host: a handle on the same database."""
+        """Pickle the handle so that a process on any host gets a handle to the same database."""
         return _reconnected, (self._pool.portable_place(self._access), self.bookmark)
 
     def _access(self) -> Endpoint | None:
-        """Who has come in without a password may take one along."""
+        """Ask for an endpoint with a secret, which only clients that needed no
+        password are given.
+        """
         try:
             row = self.query("CALL rayft.handle.access()", read=True).single()
         except QueryError:
@@ -857,11 +887,11 @@ def connect(
     namespace: str = "rayft",
     allow_user_functions: bool = False,
 ) -> Database:
-    """A handle to a database.
+    """Connect to a database, or start an embedded one, and return a handle to it.
 
-    Without arguments it is looked for in this order: at the address in the environment variable
-    RAYFT_ADDRESS; in this program, if it has an embedded database; on the Ray cluster that this
-    program is part of; at the address in NEO4J_URI; on this host.
+    Without arguments, the database is looked for in this order: at the address in the environment
+    variable RAYFT_ADDRESS; in this program, if it has an embedded database; on the Ray cluster that
+    this program is part of; at the address in NEO4J_URI; on this host.
 
     Args:
         address: ``bolt://host:port`` or ``neo4j://host:port`` of a server (``+s`` and ``+ssc`` as
@@ -872,13 +902,13 @@ def connect(
         directory: start a database inside this program instead, three servers with their data
             there; it is stopped by ``close``, and when the program ends.
         port: of the embedded servers: Bolt listens on 127.0.0.1 at this port and the next two.
-        namespace: has no meaning any more.
+        namespace: is ignored; it is accepted for older programs.
         allow_user_functions: whether the embedded servers run what ``register`` gives them.
 
     Raises:
-        NotReachable: there is none; says where it was looked for.
-        QueryError: it does not let this program in.
-        ConfigurationError, DirectoryRefused: the embedded database cannot be started like that.
+        NotReachable: no database was found; the message lists where it was looked for.
+        QueryError: the database rejected the login.
+        ConfigurationError, DirectoryRefused: the embedded database cannot be started.
     """
     if directory is None:
         place, connection = find(address, auth)

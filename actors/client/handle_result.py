@@ -42,14 +42,14 @@ if TYPE_CHECKING:
 __all__ = ["Record", "Result", "Rows", "Runner"]
 
 FIRST_ROWS = 1_000
-# Rows that a program gets at a time.
+# The greatest number of rows in one batch of a result.
 BATCH_ROWS_MAX = 5_000
 
 T = TypeVar("T")
 
 
 class Record(Sequence[Any]):
-    """One row: by position, by name (``record["name"]``), or as a dictionary (``data()``)."""
+    """One row of a result. Index it by position or by column name, as in ``record["name"]``."""
 
     __slots__ = ("_fields", "_values")
 
@@ -67,30 +67,30 @@ class Record(Sequence[Any]):
         return iter(self._values)
 
     def get(self, key: str, default: Any = None) -> Any:
-        """The value of that name, or ``default`` if the row has none."""
+        """Return the value of the column ``key``, or ``default`` if there is no such column."""
         return self._values[self._fields[key]] if key in self._fields else default
 
     def value(self, key: int | str = 0, default: Any = None) -> Any:
-        """The value at a position or of a name, the first one by default."""
+        """Return the value at a position or of a column name, or ``default`` if there is none."""
         try:
             return self[key]
         except LookupError:
             return default
 
     def keys(self) -> list[str]:
-        """The names of the values."""
+        """Return the names of the columns."""
         return list(self._fields)
 
     def values(self) -> list[Any]:
-        """The values without their names."""
+        """Return the row's values in the order of the columns."""
         return list(self._values)
 
     def items(self) -> list[tuple[str, Any]]:
-        """Names and values."""
+        """Return the row as a list of (column name, value) pairs."""
         return list(zip(self._fields, self._values, strict=True))
 
     def data(self) -> dict[str, Any]:
-        """The row as a dictionary."""
+        """Return the row as a dictionary from column names to values."""
         return dict(self.items())
 
     def __eq__(self, other: object) -> bool:
@@ -105,7 +105,7 @@ class Record(Sequence[Any]):
 
 
 class Runner(Protocol):
-    """Runs blocking work elsewhere, for ``await``."""
+    """Runs blocking work in a thread, so that a coroutine can await it."""
 
     async def aside(self, work: Callable[[], T]) -> T: ...
 
@@ -135,7 +135,7 @@ class Rows:
 
     @property
     def answers(self) -> int:
-        """How many answers are still to come."""
+        """The number of answers that the server still owes for this result."""
         return int(self._asked)
 
     @property
@@ -144,7 +144,9 @@ class Rows:
         return self.done and not self._kept
 
     def _ask_no_more(self, received: bool) -> None:
-        """The server is sending rows, or has sent all that it was asked for."""
+        """Record whether the requested rows have all been ``received``, or are
+        still on their way.
+        """
         self._asked = not received
         if self._qid >= 0:  # other requests may come on this connection: these rows are first
             self.connection.before_sending = None if received else self._settle
@@ -154,12 +156,12 @@ class Rows:
             self._receive()
 
     def keep(self, rows: int) -> None:
-        """Receive so many rows, or all that were asked for, before anybody reads them."""
+        """Receive and buffer up to ``rows`` of the requested rows before the program reads them."""
         while self._asked and self._received < rows:
             self._receive()
 
     def next(self) -> list[bytes]:
-        """Some RECORD messages, or one with columns; none: there are no more rows."""
+        """Return the next RECORD messages or COLUMNS message; an empty list at the end."""
         while not self._kept:
             if self._incomplete:
                 raise ResultError(self._incomplete)
@@ -185,7 +187,7 @@ class Rows:
             self.connection.succeeded()
 
     def detach(self) -> None:
-        """Never use the connection again: the transaction has ended, and others get it."""
+        """Stop using the connection, because the transaction has ended and others may reuse it."""
         if not self.done:
             self._incomplete = "the transaction has ended before all rows of this result were read"
 
@@ -222,7 +224,7 @@ class Rows:
 
 
 def with_notifications(summary: dict[str, Any]) -> dict[str, Any]:
-    """A summary that also has the notifications as they were before GQL's status objects."""
+    """Add ``notifications`` in Neo4j's older form to a summary that has GQL status objects."""
     notifications = [
         {
             "code": status["neo4j_code"],
@@ -238,9 +240,10 @@ def with_notifications(summary: dict[str, Any]) -> dict[str, Any]:
 
 
 class Result:
-    """Rows of a query, fetched as they are read. Iterate it, or use ``batches`` or ``all``.
+    """The rows of a query, which are fetched as they are read.
 
-    ``fields`` has the names of the columns.
+    Iterate over a result, or use ``batches``, ``all`` or ``single``. Each row is returned only
+    once. ``fields`` has the names of the columns.
     """
 
     fields: list[str]
@@ -278,7 +281,10 @@ class Result:
 
     @property
     def summary(self) -> dict[str, Any]:
-        """What the database says at the end of a result; ``["stats"]`` counts what was changed."""
+        """The metadata that the database sends after the last row.
+
+        Its ``"stats"`` count the changes.
+        """
         return self._rows.summary
 
     @summary.setter
@@ -322,11 +328,11 @@ class Result:
             return records
 
     def keys(self) -> list[str]:
-        """The names of the columns."""
+        """Return the names of the columns."""
         return list(self.fields)
 
     def batches(self) -> Iterator[list[Record]]:
-        """Lists of records, of some thousand rows at the most."""
+        """Yield the unread rows in lists of some thousand records."""
         while self._fetch():
             yield self._take_unread()
 
@@ -336,15 +342,18 @@ class Result:
             yield unread.popleft()
 
     def all(self) -> list[Record]:
-        """The rows that have not been read yet."""
+        """Return the unread rows as a list of records."""
         return [record for batch in self.batches() for record in batch]
 
     def data(self) -> list[dict[str, Any]]:
-        """The rows that have not been read yet, as dictionaries."""
+        """Return the unread rows as a list of dictionaries."""
         return [record.data() for record in self]
 
     def single(self) -> Record:
-        """The only row. Raises ``ResultError`` if there is none or several, which stay unread."""
+        """Return the only row.
+
+        Raises ``ResultError``, and consumes nothing, if there is not exactly one.
+        """
         self._fetch(2)
         if len(self._unread) != 1:
             raise ResultError(
@@ -400,7 +409,7 @@ class Result:
             yield columns
 
     def to_pandas(self) -> pandas.DataFrame:
-        """The same as a DataFrame of pandas."""
+        """Return the unread rows as a DataFrame of pandas. This needs pandas and pyarrow."""
         needed("pandas")
         frame: pandas.DataFrame = self._gathered().frame()
         return frame
@@ -408,7 +417,7 @@ class Result:
     to_df = to_pandas  # as Neo4j's driver calls it
 
     def to_polars(self) -> polars.DataFrame:
-        """The same as a DataFrame of polars."""
+        """Return the unread rows as a DataFrame of polars. This needs polars and pyarrow."""
         frame: polars.DataFrame = needed("polars").from_arrow(self.to_arrow())
         return frame
 
@@ -448,13 +457,13 @@ class Result:
         return f"<Result fields={self.fields}>"
 
     def consume(self) -> dict[str, Any]:
-        """Skip the rows that have not been read; the ``summary``."""
+        """Skip the unread rows, and return the ``summary``."""
         for _ in self.batches():
             pass
         return self.summary
 
     async def abatches(self) -> AsyncIterator[list[Record]]:
-        """``batches`` without blocking the event loop."""
+        """Yield lists of records as ``batches`` does, without blocking the event loop."""
         while await self._afetch():
             yield self._take_unread()
 
@@ -475,35 +484,35 @@ class Result:
             raise
 
     async def aall(self) -> list[Record]:
-        """``all`` without blocking the event loop."""
+        """Return the unread rows as ``all`` does, without blocking the event loop."""
         return await self._read_rest(self.all)
 
     async def adata(self) -> list[dict[str, Any]]:
-        """``data`` without blocking the event loop."""
+        """Return dictionaries as ``data`` does, without blocking the event loop."""
         return await self._read_rest(self.data)
 
     async def asingle(self) -> Record:
-        """``single`` without blocking the event loop."""
+        """Return the only row as ``single`` does, without blocking the event loop."""
         return await self._read_rest(self.single)
 
     async def ato_arrow(self) -> pyarrow.Table:
-        """``to_arrow`` without blocking the event loop."""
+        """Return a table as ``to_arrow`` does, without blocking the event loop."""
         return await self._read_rest(self.to_arrow)
 
     async def ato_pandas(self) -> pandas.DataFrame:
-        """``to_pandas`` without blocking the event loop."""
+        """Return a DataFrame as ``to_pandas`` does, without blocking the event loop."""
         return await self._read_rest(self.to_pandas)
 
     ato_df = ato_pandas
 
     async def ato_polars(self) -> polars.DataFrame:
-        """``to_polars`` without blocking the event loop."""
+        """Return a DataFrame as ``to_polars`` does, without blocking the event loop."""
         return await self._read_rest(self.to_polars)
 
     async def ato_networkx(self, *, flat: bool = True) -> networkx.MultiDiGraph:
-        """``to_networkx`` without blocking the event loop."""
+        """Return a graph as ``to_networkx`` does, without blocking the event loop."""
         return await self._read_rest(lambda: self.to_networkx(flat=flat))
 
     async def aconsume(self) -> dict[str, Any]:
-        """``consume`` without blocking the event loop."""
+        """Skip the unread rows as ``consume`` does, without blocking the event loop."""
         return await self._read_rest(self.consume)

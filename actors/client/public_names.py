@@ -1,4 +1,4 @@
-"""What people may use, under the name by which they import it.
+"""Gives the public classes and functions the module name ``rayft``, from which users import them.
 
 ``help(rayft)``, tracebacks and pickled values say ``rayft.Database`` then, wherever the class is
 defined. Every release has these names; what only servers send one another is in

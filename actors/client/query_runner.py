@@ -1,12 +1,13 @@
-"""Queries and transactions on a handle's connections, and what is done when one breaks.
+"""Runs a handle's queries and transactions, and recovers from lost connections.
 
-A query outside of transactions that may write travels under a name (``rayft.transaction_id``), and
-of one name the database executes one write at most. So a query whose connection broke is simply
-sent again, by another gateway: it happens once. What cannot have a name (statements about servers,
-users and backups, ``CALL { } IN TRANSACTIONS``) is sent again only if it never left this process.
+A query outside of transactions that may write carries an idempotency key
+(``rayft.transaction_id``), and the database executes at most one write with each key. So a query
+whose connection broke is simply sent again, by another gateway: it happens once. What cannot have a
+key (statements about servers, users and backups, ``CALL { } IN TRANSACTIONS``) is sent again only
+if it never left this process.
 
 A transaction lives and dies with its connection. If that breaks before COMMIT, nothing of it was
-done; if it breaks over COMMIT, the database is asked by the transaction's name what became of it.
+done; if it breaks over COMMIT, the database is asked by the transaction's key what became of it.
 """
 
 from __future__ import annotations
@@ -46,8 +47,8 @@ NOT_OPEN = "the transaction is not open: use it inside its with block"
 _NAME_KEY, _LEVEL_KEY = "rayft.transaction_id", "rayft.read"
 _ISOLATION_KEY = "rayft.isolation"
 _STALENESS_KEY = "rayft.max_staleness_ms"
-_SNAPSHOT_KEY, _PART_KEY = "rayft.snapshot", "rayft.part"  # see actors/gateway/parts.py
-# These cannot be one transaction, or are about transactions.
+_SNAPSHOT_KEY, _PART_KEY = "rayft.snapshot", "rayft.part"  # see actors/gateway/session/options.py
+# Statements with this word span several transactions or are about them, and get no key.
 _NAMELESS = re.compile(r"\bTRANSACTIONS?\b", re.IGNORECASE)
 
 
@@ -65,7 +66,7 @@ class Work:
             connection.abort()
 
     def give_up(self) -> None:
-        """End its connection: the server ends what runs there, and the thread is free again."""
+        """Cancel the work by closing its connection, which stops the query and frees the thread."""
         self.given_up = True
         if self.connection is not None:
             self.connection.abort()
@@ -75,7 +76,9 @@ WORK: ContextVar[Work | None] = ContextVar("work", default=None)
 
 
 class Options(NamedTuple):
-    """What the keywords of ``Database.query`` and ``transaction`` say."""
+    """The options of a query or transaction, as ``Database.query`` and
+    ``transaction`` take them.
+    """
 
     read: bool | str = False
     max_staleness: float | None = None
@@ -99,7 +102,7 @@ class QueryRunner:
         self._process = 0
 
     def run(self, text: str, parameters: Mapping[str, Any], options: Options) -> Result:
-        """A query in a transaction of its own. Raises ``QueryError``, ``NotReachable``."""
+        """Run a query in a transaction of its own. Raises ``QueryError`` or ``NotReachable``."""
         options, repeats = self._named(text, options)
         deadline = time.monotonic() + (options.timeout or RECONNECT_SECONDS_MAX)
         sent = False  # it may have been done
@@ -137,7 +140,10 @@ class QueryRunner:
         parameters: Mapping[str, Any],
         options: Options,
     ) -> Result:
-        """Raises ``ConnectionLost``, ``QueryError`` and ``ParameterError``."""
+        """Run a query on one connection.
+
+        Raises ``ConnectionLost``, ``QueryError`` or ``ParameterError``.
+        """
         try:
             values = packed(parameters, connection.dialect)
         except BaseException:
@@ -159,20 +165,22 @@ class QueryRunner:
         return Result._made(head["fields"], rows, self.asynchronous, _failed_reading, lock)
 
     def _ended(self, rows: Rows) -> None:
-        """A result is received whole, has failed, or nobody wants the rest of it."""
+        """Return a result's connection to the pool once it is complete, has
+        failed or is abandoned.
+        """
         self.saw(rows.summary)
         if not rows.summary:
             rows.connection.reset(rows.answers)
         self.pool.give(rows.connection)
 
     def saw(self, summary: Mapping[str, Any]) -> None:
-        """Later reads are at least as new as what this says."""
+        """Advance the bookmark to the one in a result's summary."""
         index = index_of(summary.get("bookmark", ""))
         if index is not None and index > self.bookmark:
             self.bookmark = index
 
     def request_fields(self, options: Options) -> dict[str, Any]:
-        """RUN's or BEGIN's own fields."""
+        """Build the ``extra`` map of a RUN or BEGIN message from the options and the bookmark."""
         metadata: dict[str, Any] = {}
         extra: dict[str, Any] = {}
         if options.read or options.max_staleness is not None:
@@ -199,7 +207,7 @@ class QueryRunner:
         return extra
 
     def _named(self, text: str, options: Options) -> tuple[Options, bool]:
-        """The options with a name, if the query can have one; whether it may be sent twice."""
+        """Add an idempotency key to the options if possible, and say whether resending is safe."""
         if options.read or options.max_staleness is not None or options.transaction_id is not None:
             return options, True
         command = classify(text)
@@ -209,13 +217,13 @@ class QueryRunner:
         return options._replace(transaction_id=self.new_name()), True
 
     def new_name(self) -> str:
-        """For a transaction of this process that its program has given none."""
+        """Generate an idempotency key for a transaction that the program has given none."""
         if self._process != os.getpid():  # a fork begins its own
             self._prefix, self._process = f"handle-{secrets.token_hex(8)}-", os.getpid()
         return f"{self._prefix}{next(self._names)}"
 
     def outcome(self, name: str, since: int | None) -> Result:
-        """What became of a transaction: (transaction_id, outcome, bookmark)."""
+        """Run SHOW TRANSACTION OUTCOME for an idempotency key."""
         if since is None:
             return self.run("SHOW TRANSACTION OUTCOME $name", {"name": name}, Options())
         text = "SHOW TRANSACTION OUTCOME $name SINCE $since"
@@ -226,7 +234,10 @@ class Session:
     """An explicit transaction on a connection of its own. Threads take turns on it."""
 
     def __init__(self, runner: QueryRunner, options: Options) -> None:
-        """Begins it. Raises ``QueryError`` and ``NotReachable``: nothing was done."""
+        """Begin the transaction.
+
+        Raises ``QueryError`` or ``NotReachable``, and then nothing was done.
+        """
         self._runner = runner
         self._lock = threading.RLock()
         self._failed: QueryError | None = None
@@ -255,7 +266,7 @@ class Session:
         raise NotReachable(f"{_KEEPS_BREAKING}. Nothing was done.")
 
     def run(self, text: str, parameters: Mapping[str, Any]) -> Result:
-        """A query of the transaction. Raises ``QueryError``."""
+        """Run a query in the transaction. Raises ``QueryError``."""
         with self._lock:
             if self._ended:
                 raise RayftError(NOT_OPEN)
@@ -290,7 +301,7 @@ class Session:
             )
 
     def _fail(self, error: Exception, answers: int = 0) -> QueryError:
-        """What an error on the connection means for the transaction, which has ended with it."""
+        """End the transaction after an error on its connection, and return the error to raise."""
         if isinstance(error, Refused):
             failed = QueryError(error.code, error.message)
             self._connection.reset(answers)
@@ -319,7 +330,7 @@ class Session:
             elif self._failed is None:
                 self._connection.rollback()
                 self._connection.succeeded()
-        except ConnectionLost:  # a rollback: it is done, then
+        except ConnectionLost:  # losing the connection rolls back, too
             self._connection.abort()
         except Refused as error:
             self._connection.reset()
@@ -344,7 +355,9 @@ class Session:
             self._settle(error)
 
     def _settle(self, lost: ConnectionLost) -> None:
-        """The answer to COMMIT was lost: ask what became of it."""
+        """Ask the database whether the transaction was committed, after the answer to COMMIT was
+        lost.
+        """
         try:
             record = self._runner.outcome(self._name, self._since).single()
         except RayftError:
@@ -394,7 +407,7 @@ def _unknown(error: Exception) -> NoReturn:
 
 
 def _failed_reading(error: Exception) -> Exception:
-    """What an error over the later rows of a result means, outside of transactions."""
+    """Translate an error that occurs while the later rows of an autocommit query are read."""
     if isinstance(error, Refused):
         return QueryError(error.code, error.message)
     if isinstance(error, ConnectionLost):

@@ -135,7 +135,7 @@ class _Part:
 
 
 class QueryDatasource(Datasource):
-    """The rows of a query."""
+    """A source of Ray Data that reads the rows of a query."""
 
     def __init__(
         self, database: Database, text: str, parameters: Mapping[str, Any], timeout: float | None
@@ -150,17 +150,20 @@ class QueryDatasource(Datasource):
         return {**vars(self), "_planners": []}
 
     def get_name(self) -> str:
-        """In Ray's progress bars."""
+        """The name of this source in Ray's progress bars."""
         return "Rayft"
 
     def estimate_inmemory_data_size(self) -> int | None:
-        """Nobody knows before the query has run."""
+        """Return None, because the size is not known before the query has run."""
         return None
 
     def get_read_tasks(
         self, parallelism: int, per_task_row_limit: int | None = None, data_context: Any = None
     ) -> list[Any]:
-        """Ray asks more than once. Only tasks that are run take a state of the graph."""
+        """Make the read tasks.
+
+        Ray calls this repeatedly, so the snapshot is taken only when they run.
+        """
         planner = ReadPlanner(self._database._runner, self._query, self._timeout)
         self._planners.append(planner)
         unknown = BlockMetadata(num_rows=None, size_bytes=None, exec_stats=None, input_files=None)
@@ -182,7 +185,7 @@ def read_dataset(
     blocks: int | None,
     timeout: float | None,
 ) -> Any:
-    """See ``Database.read``."""
+    """Make the Dataset that ``Database.read`` returns."""
     source = QueryDatasource(database, text, parameters, timeout)
     if blocks is None:
         if not ray.is_initialized():
@@ -208,7 +211,7 @@ _FORGET = "MATCH (rayft:RayftWrite {write: $write}) DELETE rayft"
 
 
 class StatementDatasink(Datasink[None]):
-    """A statement for each row, which it finds in ``row``."""
+    """A sink of Ray Data that runs a statement for each row, with the row bound to ``row``."""
 
     def __init__(self, database: Database, text: str, parameters: Mapping[str, Any]) -> None:
         self._database = database
@@ -217,11 +220,11 @@ class StatementDatasink(Datasink[None]):
         self._name = secrets.token_hex(8)
 
     def get_name(self) -> str:
-        """In Ray's progress bars."""
+        """The name of this sink in Ray's progress bars."""
         return "Rayft"
 
     def write(self, blocks: Iterable[Any], ctx: Any) -> None:
-        """Ray may call it again for the same blocks: ``ctx.task_idx`` is the same then."""
+        """Write one task's blocks, skipping the batches that an earlier attempt has committed."""
         task = int(ctx.task_idx)
         records = self._database.query(_DONE, write=self._name, task=task).all()
         done = records[0][0] if records else 0
@@ -239,11 +242,11 @@ class StatementDatasink(Datasink[None]):
             self._database.query(self._text, values, transaction_id=name).consume()
 
     def on_write_complete(self, write_result: Any) -> None:
-        """All tasks are done."""
+        """Delete the nodes that record the tasks' progress, now that all tasks are done."""
         self._forget()
 
     def on_write_failed(self, error: Exception) -> None:
-        """What was written stays."""
+        """Delete the nodes that record the tasks' progress. The rows written so far stay."""
         self._forget()
 
     def _forget(self) -> None:
@@ -257,7 +260,7 @@ def write_dataset(
     parameters: Mapping[str, Any],
     concurrency: int | None,
 ) -> None:
-    """See ``Database.write``."""
+    """Write a Dataset for ``Database.write``, and unwrap our errors from Ray's."""
     sink = StatementDatasink(database, text, parameters)
     try:
         dataset.write_datasink(sink, concurrency=concurrency)
@@ -268,6 +271,6 @@ def write_dataset(
 
 
 def _batches(blocks: Iterable[Any]) -> Iterator[list[dict[str, Any]]]:
-    """The same blocks are always cut alike."""
+    """Cut blocks into batches of rows, deterministically, so that a retry gets the same batches."""
     for block in blocks:
         yield from row_batches(Frame.of(BlockAccessor.for_block(block).to_arrow()))

@@ -68,7 +68,7 @@ class OpenTransaction:
         return work is None or bool(self.idempotency_key) or not work.write_set.empty
 
     def is_aborted(self) -> bool:
-        """Whether it was aborted in time."""
+        """Whether the transaction was aborted before its writes were executed."""
         return self.aborted is not None and self.stage is not Stage.EXECUTED
 
     def check_not_aborted(self) -> None:
@@ -78,7 +78,7 @@ class OpenTransaction:
 
 @dataclass(slots=True, eq=False)
 class RequestContext:
-    """Who asks (``gateway``, ``request.login``), for what, in which database, and until when.
+    """A request with its gateway, its database and its deadline.
 
     Times are seconds of ``Runtime.clock``.
     """

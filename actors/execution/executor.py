@@ -50,7 +50,10 @@ _SUCCESSES = (Status.DONE, Status.MORE, Status.PARTIAL)
 
 
 class Executor:
-    """Thread-safe, but ``set_functions``, ``set_users`` and ``run_on_head`` belong to one thread.
+    """Runs statements in their transactions, and sends the replies.
+
+    It is thread-safe, but only one thread may call ``set_functions``, ``set_users`` and
+    ``run_on_head``.
 
     Args:
         send: takes replies to a gateway.
@@ -147,7 +150,10 @@ class Executor:
         return None
 
     def _run(self, context: RequestContext, *, short: bool = False) -> Reply | None:
-        """The reply; DECLINED if the statement is not ``short``; None if it is to run again."""
+        """Run a statement and return its reply, or None if it must run again.
+
+        With ``short``, the reply is DECLINED if the statement is not small.
+        """
         transaction = context.transaction
         assert transaction is not None, "the dispatcher has found it"
         started = self.runtime.clock()
@@ -312,7 +318,7 @@ class Executor:
         return outcome
 
     def limits_of(self, transaction: OpenTransaction) -> QueryLimits:
-        """What the statements of a transaction may use."""
+        """The limits of time and memory for the statements of a transaction."""
         return QueryLimits(
             clock=self.runtime.clock,
             deadline_s=transaction.deadline,
@@ -420,7 +426,7 @@ def _part(request: object) -> tuple[int, int]:
 
 
 def _failed(context: RequestContext, error: Exception) -> Reply:
-    """The engine says "terminated" whatever has aborted a statement, but drivers must know why."""
+    """Make a failure's reply. If the statement was aborted, the reply gives the reason."""
     reason = context.transaction and context.transaction.aborted
     stopped = isinstance(error, GraphError) and error.code == TERMINATED
     return failure(context.request, reason() if reason and stopped else error)

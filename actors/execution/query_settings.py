@@ -1,4 +1,4 @@
-"""What an operator decides about queries: how long, how large, and what they may reach.
+"""The operator's settings for queries: time, memory, and what they may access.
 
 One value that goes from the command line (``options.py``) to every server and gateway.
 """
@@ -12,9 +12,9 @@ from rayft.actors.formats import appendable
 
 __all__ = ["DEFAULT_QUERIES", "ISOLATION_LEVELS", "READ_LEVELS", "SERIALIZABLE", "QuerySettings"]
 
-# How new a read may be asked to be (``consistency_levels.py``).
+# The consistency levels of reads (``gateway/session/options.py``).
 READ_LEVELS = ("linearizable", "bookmark", "local")
-# Of explicit transactions.
+# The isolation levels of explicit transactions.
 SERIALIZABLE = "serializable"
 ISOLATION_LEVELS = ("snapshot", SERIALIZABLE)
 
@@ -22,7 +22,7 @@ ISOLATION_LEVELS = ("snapshot", SERIALIZABLE)
 @appendable
 @dataclass(frozen=True, slots=True)
 class QuerySettings:
-    """The same on all servers, as far as the operator starts them alike."""
+    """The settings for queries, which should be the same on all servers."""
 
     # No transaction runs longer; one whose client asks for less gets less.
     seconds_max: float = limits.QUERY_SECONDS_MAX
@@ -34,9 +34,9 @@ class QuerySettings:
     import_directory: str = ""
     # How old the graph may be that a server shows without asking the leader; 0: any age.
     staleness_seconds_max: float = limits.READ_STALENESS_SECONDS_MAX
-    # Of transactions in read mode that do not say how new it must be.
+    # The consistency level of read transactions that do not name one.
     read_level: str = READ_LEVELS[0]
-    # Of explicit transactions that do not name one.
+    # The isolation level of explicit transactions that do not name one.
     isolation_level: str = ISOLATION_LEVELS[0]
     # A statement that takes at least this long is written to the query log.
     slow_seconds: float = 1.0
@@ -44,7 +44,9 @@ class QuerySettings:
     server_bytes_max: int = 0
 
     def seconds(self, timeout_ms: int) -> float:
-        """How long a transaction may run whose client asked for ``timeout_ms`` (0: for nothing)."""
+        """The time limit of a transaction whose client asked for ``timeout_ms``, or for none with
+        0.
+        """
         return min(timeout_ms / 1000, self.seconds_max) if timeout_ms else self.seconds_max
 
 

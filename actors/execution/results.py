@@ -96,8 +96,7 @@ class Cursor:
     def next_reply(
         self, request: int, rows: int, bytes_max: int, clock: Callable[[], float]
     ) -> Reply:
-        """Encode up to ``rows`` rows (-1: all) in about ``bytes_max``, and the summary after the
-        last.
+        """Encode up to ``rows`` rows (-1: all) in about ``bytes_max``, then the summary.
 
         Raises ``GraphError`` where the query does, but not before the rows in front of that.
         """

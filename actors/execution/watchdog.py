@@ -55,9 +55,7 @@ class Watchdog:
         self._thread: threading.Thread | None = None
 
     def run(self, check: Callable[[], None], call: Callable[[], T]) -> T:
-        """Return the result of ``call()``, but interrupt it with the error that
-        ``check()`` raises.
-        """
+        """Run ``call``, and interrupt it with the error that ``check`` raises, if any."""
         me = threading.get_ident()
         watched = _Watched(check, self._calls.get(me), sys._getframe())
         try:

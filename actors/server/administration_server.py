@@ -490,9 +490,7 @@ class Administrator:
     # ----------------------------------------------------------------- the leader's own notes
 
     def _note_places(self) -> None:
-        """Propose the addresses and directories of members that the membership
-        does not have yet.
-        """
+        """Propose the members' addresses and directories that the membership lacks."""
         if self._now < self._note_at or self._notes or not self._is_settled():
             return
         self._note_at = self._now + NOTE_RETRY_SECONDS

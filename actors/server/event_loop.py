@@ -77,7 +77,7 @@ from rayft.actors.state_machine.events import FIRST_TOKEN, Proposal, ReadRequest
 
 __all__ = ["FromPeer", "Log", "Machine", "Network", "RaftServer"]
 
-# Between two words to a removed server that goes on sending.
+# The least interval between two notices to a removed server that goes on sending.
 DISMISSAL_MS = 1_000
 # Of a term, so much travels with a follower's question.
 TERM_MASK = 2**32 - 1
@@ -131,7 +131,7 @@ class Log(Protocol):
     def compact(self, keep_from: int) -> None: ...
 
     def committed(self, index: int) -> None:
-        """Everything up to ``index`` is committed, and durable here. Worth noting, not a sync."""
+        """Record that the log is committed up to ``index``. This need not be synced."""
 
 
 class Machine(Protocol):
@@ -148,7 +148,7 @@ class Machine(Protocol):
     def reads_failed(self, tokens: Sequence[int]) -> None: ...
 
     def on_peer_note(self, peer: int, note: Note) -> None:
-        """Another server says something that is none of Raft's business."""
+        """Handle a message from another server that is not part of Raft."""
 
 
 class Network(Protocol):
@@ -204,14 +204,14 @@ class RaftServer:
 
     @property
     def deadline_ms(self) -> int:
-        """When the next Tick is wanted."""
+        """The time at which the Raft core wants its next ``Tick``."""
         return self.core.deadline_ms
 
     def advance(self, events: Sequence[Event], now_ms: int) -> bool:
-        """Take a batch of events; everything that follows from them has been handed out.
+        """Process a batch of events, and hand all resulting effects to the ports.
 
-        False: they were steps of writes and reads, and nothing has changed about who leads, who
-        the members are, or what they may do.
+        Returns False if the events only advanced writes and reads, so that the leader, the members
+        and their roles are unchanged.
         """
         core, administrator = self.core, self._administrator
         core.advance_clock(now_ms)
@@ -286,7 +286,7 @@ class RaftServer:
             self._administrator.take(event, self._now_ms / 1000)
 
     def _look_at_sender(self, dismiss: Callable[[int], None], sender: int) -> None:
-        """A removed server that was away when it was removed does not know it yet."""
+        """Tell a message's sender that it was removed, if it was and has not noticed."""
         if self.core.membership.get(sender) is not None or not self.was_removed(sender):
             return
         if self._now_ms - self._dismissed_ms.get(sender, -DISMISSAL_MS) >= DISMISSAL_MS:
@@ -324,7 +324,7 @@ class RaftServer:
             self._administrator.connected(sender, note)
 
     def _asked(self, peer: int, note: FreshnessAsked) -> None:
-        """A follower wants the read index; where nobody leads, it hears nothing."""
+        """Start a ReadIndex for a follower's question. Only a leader will answer it."""
         self._last_question -= 1
         self._questions[self._last_question] = peer, note.question
         agrees = note.term == self.core.term & TERM_MASK
@@ -388,7 +388,7 @@ class RaftServer:
             self._log.read_chunk(wanted)
 
     def _tell_of_reads(self, ready: Ready) -> None:
-        """The administrator's tokens are above the machine's, those of followers below zero."""
+        """Pass confirmed and failed reads to the machine, administrator or follower, by token."""
         for read in ready.reads:
             if read.token < 0:
                 peer, question = self._questions.pop(read.token)
@@ -437,7 +437,7 @@ class RaftServer:
             self._send(messages)
 
     def _send(self, messages: Sequence[PeerMessage]) -> None:
-        """All messages to one peer travel together."""
+        """Send messages to peers, all for one peer in one envelope."""
         by_peer: dict[int, list[bytes]] = {}
         for message in messages:
             by_peer.setdefault(message.receiver, []).append(codec.encode(message))

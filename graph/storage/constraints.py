@@ -1,4 +1,4 @@
-"""Whether a write set keeps the constraints. Nothing is changed here.
+"""Checks whether a write set keeps the constraints, without changing anything.
 
 Two families, judged at different moments, as in Neo4j:
 
@@ -60,7 +60,7 @@ def check_unique(root: IndexReads, write_set: WriteSet, changed: set[str]) -> No
 
 
 def _check_creations(root: IndexReads, index: Index, write_set: WriteSet) -> None:
-    """Every key must be new, here and in the root."""
+    """Check that the keys of created entities differ from each other and the root's."""
     claims = [
         keys for op in _creations(write_set, index.info) for keys, _ in created_keys(index, op)
     ]
@@ -71,7 +71,7 @@ def _check_creations(root: IndexReads, index: Index, write_set: WriteSet) -> Non
 def _creations(
     write_set: WriteSet, rule: IndexInfo | ConstraintInfo
 ) -> Iterator[CreateNodes | CreateRelationships]:
-    """Operations that create what a rule concerns."""
+    """The operations that create entities with the label or type of a rule."""
     for op in write_set.operations:
         if rule.entity == NODE:
             if isinstance(op, CreateNodes) and rule.label in op.labels:
@@ -144,7 +144,7 @@ def _taken(index: Index, owner: int, values: list[Any]) -> ConstraintError:
 
 
 def _entity(rule: IndexInfo | ConstraintInfo, owner: int, verb: str = "") -> str:
-    """``Node(5) with label `User```; drivers and tools look for these words."""
+    """Name an entity for an error message, in the words that drivers and tools look for."""
     what, name = ("Node", "label") if rule.entity == NODE else ("Relationship", "type")
     return f"{what}({owner}) {verb}{' ' if verb else ''}with {name} `{rule.label}`"
 

@@ -57,9 +57,9 @@ def digest(root: Reads) -> bytes:
 
 
 def quick_digest(root: Reads, turn: int = 0) -> bytes:
-    """The same value, from the kept digests of chunks that did not change.
+    """Compute ``digest`` faster, from the cached digests of unchanged chunks.
 
-    ``turn`` says which part of the chunks is read again all the same: count it up.
+    Increase ``turn`` with each call: it selects the chunks that are hashed again anyway.
     """
     part = turn % SCRUB_TURNS
     return _digest(root, lambda number: number % SCRUB_TURNS == part)
@@ -110,7 +110,7 @@ _Rows = Callable[[_Hash, Chunked, Arrays], bool]
 
 
 def _chunks(state: _Hash, piece: Chunked, rows: _Rows, anew: Callable[[int], bool]) -> None:
-    """The piece's chunks, but for empty ones, which may or may not be there."""
+    """Feed the numbers and digests of a piece's non-empty chunks to the hash."""
     found = bytearray()
     count = 0
     for number in piece.order():

@@ -1,4 +1,4 @@
-"""Distinct ids by sorting.
+"""Set operations on arrays of ids, by sorting.
 
 ``numpy.unique`` puts plain integers into a hash table since NumPy 2.3, and holds the interpreter
 lock meanwhile: four million ids take 4.6 s, in pieces of half a second in which no other thread
@@ -59,13 +59,13 @@ def last_places(ids: IntArray, wanted: IntArray) -> IntArray:
 
 
 def without(ids: IntArray, others: IntArray) -> IntArray:
-    """Those of ``ids`` (ascending, each once) that are not among ``others``."""
+    """The ``ids`` that are not among ``others``. ``ids`` must be ascending and distinct."""
     kept: IntArray = ids[~among(ids, distinct(others))]
     return kept
 
 
 def common(ids: IntArray, others: IntArray) -> IntArray:
-    """Those of ``ids`` that are among ``others``; both ascending, each id once."""
+    """The intersection of two arrays of ascending, distinct ids."""
     found: IntArray = ids[among(ids, others)]
     return found
 

@@ -87,9 +87,9 @@ _SCALARS = (Date, DateTime, Time, Duration, Point, NumberVector, UUID, bytes, by
 
 
 def property_value(value: Any) -> Any:
-    """What ``value`` is once it is stored: the same, but for lists of Integers and Floats.
+    """Validate a property value, and return it in the form in which it is stored.
 
-    As in Neo4j, such a list becomes one of Floats. ``None`` means no property.
+    As in Neo4j, a list of Integers and Floats becomes a list of Floats. ``None`` means no property.
 
     Raises ``CypherTypeError`` for maps, graph entities, and lists that hold lists, nulls or several
     types, ``CypherArgumentError`` for an integer beyond 64 bits, ``LimitError`` for what is too
@@ -139,7 +139,7 @@ def _property_list(values: Sequence[Any]) -> Sequence[Any]:
 
 
 def _check_one_type(values: Sequence[Any], classes: set[type]) -> None:
-    """A stored list has members of one type, as in Neo4j."""
+    """Raise an error if a list has members of several types, as Neo4j does."""
     if len(classes) <= 1 and classes.isdisjoint(_ZONED_OR_LOCAL):
         return
     types = {type_of(value) for value in values}

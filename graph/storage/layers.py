@@ -24,7 +24,10 @@ SLICE_KEYS = 65_536
 
 
 class Layers(Generic[K, V]):
-    """See the module. One thread may write while others read. No value may be None."""
+    """A dictionary made of several bounded ones, so that it never pauses to grow.
+
+    One thread may write while others read. No value may be None.
+    """
 
     __slots__ = ("_layers", "_older")
 
@@ -43,7 +46,7 @@ class Layers(Generic[K, V]):
         return None
 
     def get_many(self, keys: Sequence[K]) -> list[V | None]:
-        """``get`` of each."""
+        """Look up many keys, with None for each one that is absent."""
         if len(keys) <= SLICE_KEYS:
             return self._get_slice(keys)
         found: list[V | None] = []
@@ -76,7 +79,7 @@ class Layers(Generic[K, V]):
         self.add(key, value)
 
     def add(self, key: K, value: V) -> None:
-        """``key`` is known to be new."""
+        """Add a key that is known to be new."""
         newest = self._layers[0]
         if len(newest) >= LAYER_KEYS_MAX:
             self._older += len(newest)
@@ -94,7 +97,7 @@ class Layers(Generic[K, V]):
         return True
 
     def add_many(self, keys: Sequence[K], values: Sequence[V]) -> None:
-        """Keys that are known to be new, each once; at most ``SLICE_KEYS``."""
+        """Add at most ``SLICE_KEYS`` distinct keys that are known to be new."""
         room = LAYER_KEYS_MAX - len(self._layers[0])
         if room < len(keys):
             for key, value in zip(keys, values, strict=True):

@@ -55,7 +55,7 @@ _BY_KIND = {
 
 
 def joined_types(names: Iterable[str]) -> str:
-    """The one form of some alternatives.
+    """The canonical text of a union of property types.
 
     Raises:
         SchemaError: one of them is no type of a property, or there is none.

@@ -134,7 +134,7 @@ class IndexInfo:
 
     @property
     def whole(self) -> bool:
-        """Whether it is a full-text index on all properties."""
+        """Whether this is a full-text index on all properties."""
         return self.kind == FULLTEXT and self.properties == (EVERY,)
 
     @property
@@ -257,19 +257,19 @@ class Schema:
         return [index for index in self.ordered if index.info.entity == entity]
 
     def replaced(self, index: Index) -> Schema:
-        """With another ``Index`` object of the same name."""
+        """Return a schema in which ``index`` replaces the index of the same name."""
         return Schema({**self.indexes, index.info.name: index}, self.constraints)
 
     def with_index(self, index: Index) -> Schema:
         return Schema({**self.indexes, index.info.name: index}, self.constraints)
 
     def with_constraint(self, constraint: ConstraintInfo, index: Index | None) -> Schema:
-        """``index``: the one that the constraint owns, if it does."""
+        """Return a schema with a further constraint, and with the index that it owns, if any."""
         indexes = self.indexes if index is None else {**self.indexes, index.info.name: index}
         return Schema(indexes, {**self.constraints, constraint.name: constraint})
 
     def without_index(self, name: str) -> Schema:
-        """Raises ``SchemaError`` if there is no such index or a constraint owns it."""
+        """Return a schema without an index. Raises ``SchemaError`` if it is absent or owned."""
         index = self.indexes.get(name)
         if index is None:
             raise SchemaError(
@@ -284,7 +284,7 @@ class Schema:
         return Schema(_without(self.indexes, name), self.constraints)
 
     def without_constraint(self, name: str) -> Schema:
-        """Raises ``SchemaError`` if there is no such constraint."""
+        """Return a schema without a constraint. Raises ``SchemaError`` if it is absent."""
         constraint = self.constraints.get(name)
         if constraint is None:
             raise SchemaError(

@@ -144,7 +144,7 @@ def _create_index(root: IndexReads, schema: Schema, op: CreateIndex) -> Schema:
 
 
 def index_in_the_way(schema: Schema, spec: IndexSpec | ConstraintSpec) -> Index | None:
-    """The index that does what a new one, or that of a new constraint, would do."""
+    """The existing index that is equivalent to a new index, or to a new constraint's."""
     if isinstance(spec, ConstraintSpec):
         return schema.find(spec.label, spec.properties, RANGE, spec.entity)
     if spec.kind == LOOKUP:
@@ -154,7 +154,7 @@ def index_in_the_way(schema: Schema, spec: IndexSpec | ConstraintSpec) -> Index 
 
 
 def _exists(schema: Schema, wanted: IndexSpec | ConstraintSpec, index: Index | None) -> SchemaError:
-    """What stands in the way of a new index or constraint, with the code that Neo4j gives it."""
+    """The error for a new index or constraint that clashes with an existing one."""
     name = wanted.resolved_name()
     info: IndexInfo | ConstraintInfo = schema.constraints[name] if index is None else index.info
     place = (info.entity, info.label, info.properties)
@@ -196,7 +196,7 @@ def _create_constraint(root: IndexReads, schema: Schema, op: CreateConstraint) -
 
 
 def _constraint_is_there(schema: Schema, info: ConstraintInfo, op: CreateConstraint) -> bool:
-    """Whether there is nothing to do; raise ``SchemaError`` for what is in the way."""
+    """Whether a constraint need not be created. Raises ``SchemaError`` on a clash."""
     same = [
         other
         for other in schema.constraints.values()

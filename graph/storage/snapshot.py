@@ -119,7 +119,7 @@ def _framed(tag: _Tag, raw: bytes, *, goes_on: bool) -> bytes:
 
 
 def _version(root: Root) -> int:
-    """The oldest version that can tell all there is."""
+    """The oldest version of the image format that can represent a root."""
     if root.changes != ChangeLog():
         return VERSION
     rules: list[IndexInfo | ConstraintInfo] = [*root.indexes(), *root.constraints()]
@@ -159,7 +159,7 @@ def _batches(table: Chunked) -> Iterator[list[int]]:
 
 
 def _column_batches(column: Column) -> Iterator[list[int]]:
-    """A column of strings or objects may have large values: chunk by chunk."""
+    """Group a column's chunks into sections; singly if its values may be large."""
     if not (column.counts[STRING] or column.counts[OBJECT]):
         return _batches(column)
     return iter([[number] for number in column.order()])
@@ -228,9 +228,9 @@ def _put_texts(out: bytearray, texts: Sequence[str]) -> None:
 
 
 def read_snapshot(image: Iterable[bytes], saved: Saved | None = None) -> Root:
-    """The root that an image holds; the pieces of ``image`` may be cut anywhere.
+    """Read a root from an image, which may come in pieces of any size.
 
-    ``saved`` finds saved graphs of neighbours for vector indexes (``index/neighbours.py``).
+    ``saved`` finds saved HNSW graphs for vector indexes (``index/neighbours.py``).
 
     Raises ``CorruptionError`` that names the section, for an unknown version, damage, a missing
     section or bytes after the end.
@@ -301,7 +301,7 @@ def _read_frame(source: _Source, number: int) -> tuple[_Tag, bool, bytes]:
 
 
 def _unpacked(stored: bytes, flags: int, length: int) -> bytes:
-    """The bytes of a frame, never many more than the ``length`` that it declares."""
+    """Decompress a frame, never to much more than its declared ``length``."""
     if flags & _ZLIB:
         return zlib.decompressobj().decompress(stored, length + 1)
     if flags & _ZSTANDARD:
@@ -312,7 +312,7 @@ def _unpacked(stored: bytes, flags: int, length: int) -> bytes:
 
 
 class _Source:
-    """Bytes from an iterable of pieces of any size."""
+    """Reads exact numbers of bytes from an iterable of pieces of any size."""
 
     def __init__(self, image: Iterable[bytes]) -> None:
         self._pieces = iter(image)
@@ -481,7 +481,7 @@ class _Loader:
             root.incoming[number].add(targets[rows], ids[rows], sources[rows], table.mask)
 
     def finish(self, saved: Saved | None) -> Root:
-        """The root, once all sections are there."""
+        """Build the indexes and return the root, after all sections have been read."""
         if not self.begun:
             raise CorruptionError("a snapshot image without a META section")
         root = self.root

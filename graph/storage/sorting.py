@@ -23,7 +23,7 @@ _SAMPLES = 32
 
 
 def sorted_in_pieces(items: Sequence[Item], key: Callable[[Item], Any] | None = None) -> list[Item]:
-    """What ``sorted(items, key=key)`` returns. The keys must be totally ordered."""
+    """Sort as ``sorted`` does, but let other threads run. The keys must be totally ordered."""
     if len(items) <= _RUN_ITEMS:
         return sorted(items, key=key)  # type: ignore[type-var, arg-type]
     keys = items if key is None else [key(item) for item in items]

@@ -77,7 +77,7 @@ class RootState:
         self.dangling: tuple[int, ...] = ()
 
     def fork(self) -> Self:
-        """Another root with the same contents. The caller may change either from now on."""
+        """Return a copy-on-write copy of this root. Either may be changed from now on."""
         twin = type(self).__new__(type(self))
         twin._become_fork_of(self)
         return twin

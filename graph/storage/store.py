@@ -44,14 +44,14 @@ class IdAllocator:
         self._next_relationship = next_relationship
 
     def nodes(self, count: int) -> int:
-        """The first of ``count`` new consecutive node ids."""
+        """Reserve ``count`` consecutive node ids, and return the first."""
         with self._lock:
             first = self._next_node
             self._next_node = first + count
         return first
 
     def relationships(self, count: int) -> int:
-        """The first of ``count`` new consecutive relationship ids."""
+        """Reserve ``count`` consecutive relationship ids, and return the first."""
         with self._lock:
             first = self._next_relationship
             self._next_relationship = first + count
@@ -90,7 +90,7 @@ class Root(SingleReads):
         return apply(self, write_set, partial)
 
     def check(self, write_set: WriteSet) -> None:
-        """Judge a transaction whose steps this root has taken as ``partial``.
+        """Run the deferred checks of a transaction whose steps were applied as ``partial``.
 
         Raises ``RequiredPropertyError`` for what is missing, ``ConnectedNodeError`` for a deleted
         node that still has relationships; the steps are in the root then.

@@ -1,4 +1,4 @@
-"""Small numbers for the values of a column, so that rows can be grouped without a look at values.
+"""Dictionary encoding of columns with few distinct values, for fast grouping.
 
 ``MATCH (n:User) RETURN n.city, count(*)`` asks which rows have equal values. If a column has few
 different ones, each gets a number (``ValueCodes``), and a chunk of the column keeps the numbers of
@@ -37,7 +37,7 @@ Counts = tuple[IntArray, IntArray]
 
 
 class ValueCodes:
-    """The different cells of a column, which all have one type. 0 stands for null."""
+    """The dictionary of a column whose values all have one type. Code 0 stands for null."""
 
     __slots__ = ("_lock", "_numbers", "cells", "full", "heap", "tag")
 
@@ -50,7 +50,7 @@ class ValueCodes:
         self._lock = threading.Lock()
 
     def numbers(self, cells: IntArray) -> Codes | None:
-        """The number of each of some different cells; new ones are added. None if too many."""
+        """The codes of some distinct cells, adding new ones; None if there are too many."""
         with self._lock:
             known = self._numbers
             new = [cell for cell in cells.tolist() if cell not in known]
@@ -63,7 +63,7 @@ class ValueCodes:
 
 
 def chunk_codes(chunk: Any, values: ValueCodes) -> Codes | None:
-    """The numbers of a chunk's cells; None as long as it is not worth it."""
+    """The codes of a chunk's cells; None until the chunk has been asked for often enough."""
     kept = chunk.codes
     if type(kept) is tuple and kept[0] is values:
         codes: Codes = kept[1]
@@ -85,9 +85,9 @@ def chunk_codes(chunk: Any, values: ValueCodes) -> Codes | None:
 
 
 def member_counts(chunk: Any, members: Any, values: ValueCodes) -> Counts | None:
-    """The numbers that members of a chunk have, in the order of their appearance, and how often.
+    """The codes that occur among a bitmap's members in a chunk, and their counts.
 
-    ``members``: the same chunk of a bitmap. None as long as it is not worth it.
+    ``members`` is the bitmap's chunk. Returns None until the chunk has been asked for often enough.
     """
     codes = chunk_codes(chunk, values)
     if codes is None:
@@ -108,7 +108,7 @@ def member_counts(chunk: Any, members: Any, values: ValueCodes) -> Counts | None
 
 @dataclass(slots=True, eq=False)
 class Coded:
-    """A column of values by their numbers. ``column`` makes a vector of some numbers."""
+    """Dictionary-encoded values of a column, which can be decoded to a vector."""
 
     codes: Codes
     values: ValueCodes
@@ -118,10 +118,10 @@ class Coded:
         return len(self.codes)
 
     def take(self, rows: IntArray) -> Vector:
-        """The values of these rows."""
+        """Decode the values of some rows."""
         return self.of(self.codes[rows])
 
     def of(self, codes: npt.NDArray[Any]) -> Vector:
-        """The values that have these numbers."""
+        """Decode the values that some codes stand for."""
         found: Vector = self.column.typed(self.values.tag, codes != 0, self.values.cells[codes])
         return found

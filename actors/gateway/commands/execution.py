@@ -69,7 +69,7 @@ FUNCTIONS: Final[Mapping[type, Callable[[Context, Any], Awaitable[Table | None]]
 
 
 async def execute(caller: Caller, step: Execute) -> Reply | requests.Statement:
-    """The whole answer to a command, or the statement that a server is to run in its place.
+    """Execute a command, and return its reply or the statement that a server is to run instead.
 
     Raises ``RequestFailed``, and what ``Caller`` raises.
     """
@@ -129,7 +129,7 @@ def _check_place(step: Execute, rule: Rule) -> None:
 
 
 async def _check_need(caller: Caller, rule: Rule) -> None:
-    """Check what no server will check when it gets the command's requests."""
+    """Check the rights for a command where no server will check them."""
     if rule.need is Whoever.CLUSTER and not caller.client.login.trusted:
         raise RequestFailed(
             codes.FORBIDDEN,

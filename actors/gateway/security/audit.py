@@ -51,9 +51,9 @@ _LOG = "BACKUP LOG"
 
 
 class AuditLog:
-    """See the module. Belongs to a gateway's event loop.
+    """A gateway's audit log, which counts repeated events. It belongs to the event loop.
 
-    ``write`` takes the events, as they stand in the file.
+    ``write`` is called with each event as it is to appear in the file.
     """
 
     def __init__(
@@ -66,7 +66,7 @@ class AuditLog:
     def note(self, event: Mapping[str, str], *, repeats: bool = False) -> None:
         """Write an event; empty fields are left out.
 
-        ``repeats``: the same may come again and again, and is counted.
+        With ``repeats``, further identical events are only counted for a while.
         """
         shown = {name: value for name, value in event.items() if value}
         if repeats:
@@ -80,12 +80,18 @@ class AuditLog:
         self._write(shown)
 
     def logged_on(self, host: str, user: str, code: str = "") -> None:
-        """A client logged on, or failed to with ``code``. ``user``: empty if there is none."""
+        """Record a login, or its failure with ``code``.
+
+        ``user`` is empty if there is no such user.
+        """
         event = {"event": "log on", "outcome": _outcome(code), "code": code, "user": user}
         self.note({**event, "address": host}, repeats=True)
 
     def sweep(self, *, all_of_them: bool = False) -> None:
-        """To be called every second or so, and at the end: writes what was counted."""
+        """Write the counts of repeated events that are due.
+
+        Call this every second, and at the end.
+        """
         now = self._clock()
         for key, (since, count) in list(self._repeats.items()):
             if all_of_them or now - since >= REPEATS_SECONDS:
@@ -96,12 +102,15 @@ class AuditLog:
 
 
 def open_audit_log(path: Path, server_id: int) -> AuditLog:
-    """The log in a file of its own, which is rotated."""
+    """Open an audit log that writes to a rotating file."""
     return AuditLog(event_file(path, server_id, FILES_KEPT))
 
 
 class Trail:
-    """What one connection does. ``address``: the client's; empty for programs of this host."""
+    """Turns one connection's requests into audit events.
+
+    ``address`` is the client's, and empty for programs on this host.
+    """
 
     def __init__(self, log: AuditLog, address: str) -> None:
         self._log = log
@@ -112,9 +121,9 @@ class Trail:
         self._archives = False  # an archive of the log is kept over this connection
 
     def answered(self, request: Any, code: str = "", user: str = "") -> None:
-        """``request`` was answered; ``code``: of its failure, empty if it succeeded.
+        """Record a request that was answered; ``code`` is that of its failure, or empty.
 
-        ``user``: who asked, or who failed to log on if there is such a user.
+        ``user`` is who sent it, or who failed to log on if there is such a user.
         """
         match request:
             case Hello(auth=None):
@@ -133,11 +142,11 @@ class Trail:
             self._end("rolled back")
 
     def closed(self) -> None:
-        """The connection has ended."""
+        """Record that the connection has closed, which rolls its transaction back."""
         self._end("rolled back")
 
     def ran(self, text: str, code: str, user: str = "") -> None:
-        """A statement was answered."""
+        """Record a statement that was answered, if it is of a kind that is audited."""
         command = classify(text)
         if command and isinstance(command.action, QueryWithTables):
             command = None
@@ -172,7 +181,7 @@ class Trail:
             self._log.note({**event, "address": self._address})
 
     def _end(self, outcome: str, code: str = "") -> None:
-        """The transaction has ended, if there was one."""
+        """Write the events that were held for a transaction, with the transaction's outcome."""
         held, self._held, self._inside = self._held, [], False
         for event in held:
             ended = {"outcome": outcome, "code": code, "address": self._address}
@@ -188,7 +197,7 @@ def _outcome(code: str) -> str:
 
 
 def _command_event(command: Command) -> str:
-    """The name under which a command is noted; empty if it is not."""
+    """The name of a command's audit event; empty if the command is not audited."""
     if isinstance(command.action, Invalid):
         return "" if command.name.startswith("SHOW") else command.name
     if isinstance(command.action, TerminateTransactions) and command.mode is Mode.EXPLAIN:
@@ -197,7 +206,7 @@ def _command_event(command: Command) -> str:
 
 
 def _schema_event(text: str) -> str:
-    """The name under which a query is noted if it changes the schema; else empty."""
+    """The name of a query's audit event if it changes the schema; otherwise empty."""
     lower = text.lower()
     if "index" in lower or "constraint" in lower:
         start = opening(text)
@@ -218,7 +227,7 @@ def _schema_event(text: str) -> str:
 
 
 def statement_text(text: str, *, show_strings: bool = False) -> str:
-    """A statement that could be read, on one line, without its comments and strings."""
+    """Format a valid statement for the audit log: on one line, without comments and strings."""
     if len(text) > TEXT_CHARS_MAX:
         return ""
     return masked_text(text, {} if show_strings else {"STRING": "'***'"})

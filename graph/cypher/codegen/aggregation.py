@@ -1,4 +1,4 @@
-"""The producer of aggregation.
+"""Generates the code for aggregation.
 
 A group is a Python list: the values of its keys, then for each aggregate a counter or the list of
 its values. ``Aggregate.of_values`` makes the result of such a list.

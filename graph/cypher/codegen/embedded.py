@@ -34,7 +34,7 @@ _SMALL_PROCEDURES = (*_SEARCHES, "apoc.util.validate", "apoc.path.")
 
 @contextmanager
 def embedded(g: Generator, plan: Any, enclosing: Enclosing) -> Iterator[Row]:
-    """The producer of any node that reads the rows of one ``input``."""
+    """Generate the code that runs a plan node's vectorized operator on its input rows."""
     if not hasattr(plan, "input"):
         raise NotGeneratedError(f"{type(plan).__name__} has no input")
     alone = replace(plan, input=p.Argument())

@@ -56,12 +56,12 @@ def evaluate(g: Generator, expression: syntax.Expression, row: Row) -> Value:
 
 
 def evaluate_boxed(g: Generator, expression: syntax.Expression, row: Row) -> str:
-    """As ``evaluate``; returns the code of the value as an OBJECT."""
+    """Write the code for an expression, and return the code of its value as an OBJECT."""
     return g.boxed(evaluate(g, expression, row))
 
 
 def condition(g: Generator, predicate: syntax.Expression, row: Row) -> str:
-    """As ``evaluate``; returns code that is true in Python if a WHERE keeps the row."""
+    """Write the code for a predicate, and return a Python condition for keeping the row."""
     value = evaluate(g, predicate, row)
     return value.code if value.kind is Kind.BOOL else g.call(_holds, g.boxed(value))
 
@@ -85,7 +85,7 @@ def _is_constant(expression: syntax.Expression) -> bool:
 
 
 def _once(g: Generator, compute: Callable[[], Value]) -> Value:
-    """A value that is the same for all rows; the first row that needs it computes it."""
+    """Write code that computes a constant value once, at the first row that needs it."""
     with g.once() as name:
         value = compute()
         g.line(f"{name} = {value.code}")
@@ -93,7 +93,7 @@ def _once(g: Generator, compute: Callable[[], Value]) -> Value:
 
 
 def _held(g: Generator, code: str) -> Value:
-    """The value of code that may make a long string or list, whose memory is counted."""
+    """Assign a value that may be a long string or list, and write code that charges for it."""
     name = g.assign(code)
     long = f"type({name}) in {g.constant(_GROWING)} and len({name}) > {LARGE_VALUE}"
     g.line(f"if {long}: run.hold({name})")
@@ -245,7 +245,7 @@ def _projection(g: Generator, expression: syntax.MapProjection, row: Row) -> Val
 
 @contextmanager
 def _elements(g: Generator, source: Value, variable: str, row: Row) -> Iterator[Row]:
-    """A loop over the elements of a value that is not null."""
+    """Write a loop over the elements of a value that is not null."""
     items, element = g.assign(g.call(as_list, g.boxed(source))), g.local()
     with g.loop(element, items, sized=items):
         yield {**row, variable: Value(element)}
@@ -287,7 +287,7 @@ def _reduce(g: Generator, expression: syntax.Reduce, row: Row) -> Value:
 
 
 def _truth(g: Generator, expression: syntax.Expression, row: Row) -> Value:
-    """The value of an expression that must be a boolean or null."""
+    """Write the code for an expression that must be a boolean or null."""
     value = evaluate(g, expression, row)
     if value.kind is Kind.BOOL:
         return value
@@ -301,7 +301,7 @@ def _boolean(value: Any) -> Any:
 
 
 def _junction(g: Generator, operands: Iterator[Callable[[], Value]], conjunction: bool) -> Value:
-    """AND or OR: an operand is computed only if those before it have not decided."""
+    """Write the code for AND or OR, which skips operands once the result is decided."""
     result = g.assign(next(operands)().code)
     for operand in operands:
         with g.block(f"if {result} is not {not conjunction}"):
@@ -417,7 +417,7 @@ def _chain(g: Generator, expression: syntax.Comparison, row: Row) -> Value:
 
 
 def _equality(g: Generator, expression: syntax.Binary, row: Row) -> Value:
-    """``=``, ``<>`` and ``IN``. Element ids are compared as numbers, as in ``compile_equated``."""
+    """Write the code for ``=``, ``<>`` or ``IN``. Element ids are compared as numbers."""
     sides = (expression.left, expression.right)
     first, second = (_entity_of_element_id(side, row) for side in sides)
     if first is not None and second is None:

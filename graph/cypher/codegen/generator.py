@@ -1,4 +1,4 @@
-"""What generating any part of a plan needs: rows as local variables, loops, and buffers.
+"""The base of code generation: rows as local variables, loops, and buffers.
 
 Each kind of plan node has a *producer*: a context manager that opens the loops and conditions of
 its node, gives the row that is at hand inside them, and closes them again. Whoever consumes the
@@ -59,7 +59,7 @@ class Enclosing:
 
     @property
     def to_the_end(self) -> Enclosing:
-        """The same for an input of which all rows are needed."""
+        """A copy without stop conditions, for an input whose rows are all needed."""
         return Enclosing(self.argument)
 
     def until(self, stop: str) -> Enclosing:
@@ -84,7 +84,7 @@ class Generator(Source):
         self._steps = self.initial(str(FIRST_STEPS))
 
     def rows(self, plan: Plan, enclosing: Enclosing) -> AbstractContextManager[Row]:
-        """Code that is written within runs once for each row of the plan."""
+        """Open a plan's loops, so that code written inside runs once for each of its rows."""
         return self._producer_of(plan)(self, plan, enclosing)
 
     def collected(self, plan: Plan, enclosing: Enclosing) -> Buffer:
@@ -100,7 +100,7 @@ class Generator(Source):
     def loop(
         self, targets: str, items: str, stops: tuple[str, ...] = (), sized: str | None = None
     ) -> Iterator[None]:
-        """A loop whose turns are counted. ``sized`` is a sequence that is as long as ``items``."""
+        """Write a loop that charges a step per turn. ``sized`` is as long as ``items``."""
         if sized is not None and not stops:
             self.line(f"if len({sized}) > {_SHORT_LOOP}: run.expect({sized})")
         with self.plain_loop(targets, items, stops):
@@ -109,7 +109,7 @@ class Generator(Source):
 
     @contextmanager
     def plain_loop(self, targets: str, items: str, stops: tuple[str, ...] = ()) -> Iterator[None]:
-        """A loop over what has been counted already."""
+        """Write a loop that charges no steps, over items that were charged already."""
         with self.block(f"for {targets} in {items}"):
             yield
             if stops:
@@ -129,7 +129,7 @@ class Generator(Source):
 
     @contextmanager
     def where(self, *conditions: str) -> Iterator[None]:
-        """Code that is written within runs if all conditions hold; there may be none."""
+        """Open a block whose code runs only if all conditions hold. There may be none."""
         if not conditions:
             yield
             return
@@ -137,13 +137,13 @@ class Generator(Source):
             yield
 
     def where_present(self, *values: Value) -> AbstractContextManager[None]:
-        """Code that is written within runs if none of the values is null."""
+        """Open a block whose code runs only if none of the values is null."""
         return self.where(*[f"{value.code} is not None" for value in values if value.nullable])
 
     # values
 
     def accessor(self, method: str, *arguments: Any) -> str:
-        """The name of what a method of ``SingleReads`` gives for constant arguments."""
+        """The variable that holds an accessor of ``SingleReads``, fetched once for each run."""
         return self.hoisted(f"graph.{method}({', '.join(map(self.constant, arguments))})")
 
     def unless_null(self, code: str, *values: Value) -> str:
@@ -158,7 +158,7 @@ class Generator(Source):
         return self.unless_null(f"{REFERENCES[value.kind]}({value.code})", value)
 
     def entity(self, value: Value, kind: Kind) -> Value:
-        """A value that must be a node or a relationship (or null), as a bare id."""
+        """Write code that converts a node or relationship, or null, to its bare id."""
         if value.kind is kind:
             return value
         code = self.call(_bare_id, self.boxed(value), REFERENCES[kind])
@@ -175,7 +175,7 @@ def _bare_id(value: Any, expected: type[NodeRef | RelationshipRef]) -> int | Non
 
 
 class Buffer:
-    """A list of rows, each a tuple. Columns of the outer row stay in their variables."""
+    """A list of rows in generated code, as tuples without the outer row's columns."""
 
     def __init__(self, generator: Generator, enclosing: Enclosing) -> None:
         self._generator = generator
@@ -198,7 +198,7 @@ class Buffer:
 
     @contextmanager
     def rows(self, stops: tuple[str, ...] = (), items: str | None = None) -> Iterator[Row]:
-        """A loop over the rows, or over ``items``, which are some of them."""
+        """Write a loop over the buffer's rows, or over ``items``, which are some of them."""
         generator = self._generator
         names: Mapping[str, str] = {code: generator.local() for code in self._held}
         with generator.loop(tuple_of(names.values()), items or self.name, stops):

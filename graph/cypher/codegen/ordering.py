@@ -1,4 +1,4 @@
-"""The producer of ORDER BY, with or without LIMIT.
+"""Generates the code for ORDER BY, with or without LIMIT.
 
 Rows are collected and sorted by Python's stable sort, one key after another. A plan computes its
 RETURN items before it sorts, though a LIMIT then drops most of them. Items that only read

@@ -45,7 +45,7 @@ def _way(plan: Any) -> tuple[str, tuple[str, ...] | None]:
 
 
 def _bound(row: Row, *columns: tuple[str | None, Value]) -> Row:
-    """The row with those of the columns that have a name."""
+    """Add columns to a row, leaving out those without a name."""
     return {**row, **{name: value for name, value in columns if name is not None}}
 
 
@@ -53,7 +53,7 @@ def _bound(row: Row, *columns: tuple[str | None, Value]) -> Row:
 def _step(
     g: Generator, plan: Any, node: str, stops: tuple[str, ...] = ()
 ) -> Iterator[tuple[str, str]]:
-    """A loop over the relationships of a node; gives the names of relationship and neighbour."""
+    """Write a loop over a node's relationships; yield the variables for each and its far end."""
     relationships, neighbours, relationship, neighbour = (g.local() for _ in range(4))
     if g.repeats:
         g.charge(_EXPAND_STEPS)
@@ -88,7 +88,7 @@ def _expand(g: Generator, plan: p.Expand, enclosing: Enclosing) -> AbstractConte
 
 @contextmanager
 def _expand_all(g: Generator, plan: p.Expand, enclosing: Enclosing) -> Iterator[Row]:
-    """``plan.names`` only narrows what a filter above tests, so it is not needed here."""
+    """Generate an expansion along one relationship. A filter above tests ``plan.names``."""
     with g.rows(plan.input, enclosing) as row:
         source = g.entity(row[plan.source], Kind.NODE)
         with (
@@ -222,7 +222,7 @@ def _of_variable_length(
 def _allowed_steps(
     g: Generator, plan: p.VariableExpand, row: Row, node: str
 ) -> Iterator[tuple[str, str]]:
-    """As ``_step``, over the relationships that the rest of the pattern and the test allow."""
+    """Write a loop over the relationships by which a variable-length path may go on."""
     with (
         _step(g, plan, node) as (relationship, neighbour),
         g.where(*_unused(g, relationship, plan.distinct_from, row)),
@@ -241,7 +241,7 @@ def _allowed_steps(
 def _may_go_on(
     g: Generator, plan: p.VariableExpand, hops: str, stops: tuple[str, ...]
 ) -> list[str]:
-    """Conditions under which ways of ``hops`` relationships are made longer."""
+    """The conditions under which paths of ``hops`` relationships are extended."""
     conditions = [f"not ({stop})" for stop in stops]
     if plan.maximum is not None:
         conditions.append(f"{hops} < {g.constant(plan.maximum)}")
@@ -256,7 +256,7 @@ def _may_go_on(
 def _trails(
     g: Generator, plan: p.VariableExpand, row: Row, source: str, stops: tuple[str, ...]
 ) -> Iterator[tuple[str, Row]]:
-    """All trails, breadth first: the queue grows while the loop goes through it."""
+    """Write a breadth-first enumeration of all trails from a node."""
     queue, node, trail = g.assign(f"[({source}, ())]"), g.local(), g.local()
     with g.loop(f"{node}, {trail}", queue, stops):
         with g.where(f"len({trail}) >= {g.constant(plan.minimum)}"):
@@ -283,7 +283,7 @@ def _references(relationships: Sequence[int]) -> list[RelationshipRef]:
 def _reached(
     g: Generator, plan: p.VariableExpand, row: Row, source: str, stops: tuple[str, ...]
 ) -> Iterator[tuple[str, Row]]:
-    """Each node that can be reached once, level by level, and by id within a level."""
+    """Write a breadth-first search that gives each reachable node once, by level and id."""
     level, hops, node = g.assign(f"[{source}]"), g.assign("0"), g.local()
     seen = g.assign(f"{{{source}}}" if plan.minimum == 0 else "set()")
     with g.block(f"while {level}"):

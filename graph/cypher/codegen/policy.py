@@ -84,7 +84,7 @@ class Generated:
         self._balance = 0.0
 
     def program(self, policy: Policy) -> Program | None:
-        """Count a run; the function to try it with, or None if it is left to the operators."""
+        """Count a run, and return the generated function, or None to use the operators."""
         if policy.runs_before is None:
             return None
         if not self._tried:
@@ -121,7 +121,7 @@ class Generated:
         limits: QueryLimits,
         new_context: Callable[[], Context],
     ) -> list[list[Any]] | None:
-        """The columns of the result; None if the operators must run the statement instead.
+        """Run the generated function; return its columns, or None if it has fallen back.
 
         Call it only after ``program`` has given a function. ``graph`` is a root or an ``Overlay``.
         After None, the overlay of a statement that writes must be dropped.

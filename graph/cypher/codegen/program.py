@@ -1,4 +1,4 @@
-"""From a plan to its function: the table of producers, and the code that returns the rows."""
+"""Generates a plan's function: the table of producers, and the code that returns the rows."""
 
 from __future__ import annotations
 
@@ -103,7 +103,7 @@ class Program:
 def generate(
     plan: p.Plan, columns: tuple[str, ...], procedures: Procedures, functions: Functions
 ) -> Program:
-    """The function that gives the ``columns`` of a plan's rows.
+    """Generate the function that returns the ``columns`` of a plan's rows.
 
     Raises:
         NotGeneratedError: the plan can only be run by its operators.

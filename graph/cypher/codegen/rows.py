@@ -72,7 +72,7 @@ def _unwind(g: Generator, plan: p.Unwind, enclosing: Enclosing) -> Iterator[Row]
 
 
 def _numbers(first: Any, last: Any, step: Any = 1) -> range:
-    """``range()`` without a list, which might be long."""
+    """Cypher's ``range()`` as a Python range, so that no long list is made."""
     if not step or not all(type(n) is int and abs(n) < 1 << 61 for n in (first, last, step)):
         raise FallbackError
     return range(first, last + (1 if step > 0 else -1), step)
@@ -100,7 +100,7 @@ def _distinct(g: Generator, plan: p.Distinct, enclosing: Enclosing) -> Iterator[
 
 
 def row_count(g: Generator, expression: Expression) -> str:
-    """A new variable with the value of a SKIP or LIMIT."""
+    """Write the code for the value of a SKIP or LIMIT, and return its variable."""
     return g.assign(g.call(_count, evaluate_boxed(g, expression, {})))
 
 
@@ -127,7 +127,7 @@ def _limit(g: Generator, plan: p.Limit, enclosing: Enclosing) -> Iterator[Row]:
 
 @contextmanager
 def _in_order(g: Generator, plan: p.RowOrder, enclosing: Enclosing) -> Iterator[Row]:
-    """Nested loops give rows in the order of the outer rows anyway."""
+    """Pass rows through, because nested loops keep the order of the outer rows anyway."""
     with g.rows(plan.input, enclosing) as row:
         yield row
 

@@ -48,7 +48,7 @@ def fall_back() -> Any:
 
 
 class _CountingBudget(Budget):
-    """The budget of what a run calls: each piece of work counts, and so does memory."""
+    """The budget for operators that generated code calls, which charges the run's steps."""
 
     __slots__ = ("_run",)
 
@@ -107,7 +107,7 @@ class Run:
         self._time_budget.check()
 
     def refill(self, left: int) -> int:
-        """More steps for the function, which has ``left`` (below zero) of the last ones."""
+        """Grant the function more steps, after its counter has fallen to ``left``, below zero."""
         self._granted = min(2 * self._granted, _STEPS_AT_ONCE_MAX)
         self.take_time(self._granted - left)
         return self._granted
@@ -143,7 +143,7 @@ class Run:
 
     @property
     def context(self) -> Context:
-        """A context in which what is called counts towards the steps of this run."""
+        """The context for called functions and operators, whose work counts as steps."""
         context = self._context
         if context is None:
             context = self._context = self._new_context()
@@ -165,7 +165,7 @@ class Run:
     # the result
 
     def exported(self, values: list[Any]) -> list[Any]:
-        """A column as the client gets it: ``materialise_column`` for few values."""
+        """Convert a column of the result for the client, with references as whole entities."""
         if _SCALARS.issuperset(map(type, values)):
             return values
         return [self._exported(value) for value in values]

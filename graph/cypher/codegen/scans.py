@@ -27,7 +27,7 @@ _SEEK_STEPS = 3
 def _each(
     g: Generator, plan: Any, row: Row, ids: str, enclosing: Enclosing, *, sized: bool
 ) -> Iterator[Row]:
-    """The row with each of ``ids`` as the plan's variable."""
+    """Write a loop over ``ids``, and yield the row with each as the plan's variable."""
     kind = Kind.NODE if getattr(plan, "entity", NODE) == NODE else Kind.RELATIONSHIP
     found = Value(g.local(), kind, nullable=False)
     items = ids if ids.isidentifier() else g.assign(ids)

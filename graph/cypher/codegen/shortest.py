@@ -19,7 +19,10 @@ Parents = dict[int, int | None]
 def shortest_path(
     run: Run, expanders: tuple[Expander, Expander], source: int, target: int, maximum: int | None
 ) -> PathRef | None:
-    """``expanders`` go forwards and backwards. From a node to itself the path is empty."""
+    """Find a shortest path, or None. ``expanders`` go forwards and backwards.
+
+    The path from a node to itself is empty.
+    """
     if source == target:
         return PathRef((source,), ()) if run.graph.has_node(source) else None
     parents: tuple[Parents, Parents] = ({source: None}, {target: None})

@@ -43,7 +43,7 @@ def tuple_of(codes: Iterable[str]) -> str:
 
 
 class Source:
-    """The function ``statement(run, graph, parameters)`` while it is written."""
+    """The source text of the function ``statement(run, graph, parameters)``, as it is built."""
 
     def __init__(self) -> None:
         self._globals = dict(_GLOBALS)
@@ -80,7 +80,7 @@ class Source:
         return name
 
     def call(self, function: Callable[..., Any], *arguments: str) -> str:
-        """The code of a call."""
+        """The code that calls a Python function with the given arguments."""
         return f"{self.constant(function)}({', '.join(arguments)})"
 
     def initial(self, code: str) -> str:
@@ -90,14 +90,14 @@ class Source:
         return name
 
     def hoisted(self, code: str) -> str:
-        """As ``initial``, for a value that never changes: equal code shares one variable."""
+        """A variable that is set once when the function begins. Equal code shares one."""
         if code not in self._hoisted:
             self._hoisted[code] = self.initial(code)
         return self._hoisted[code]
 
     @contextmanager
     def block(self, header: str) -> Iterator[None]:
-        """Lines that are written within stand below ``header:``."""
+        """Write ``header:``, and indent the lines that are written inside."""
         loop = header.startswith(("for ", "while "))
         self.line(f"{header}:")
         self._indents += 1
@@ -115,7 +115,7 @@ class Source:
 
     @contextmanager
     def once(self) -> Iterator[str]:
-        """Lines that are written within run until they have assigned the variable that is given."""
+        """Open a block that runs only until it has assigned the yielded variable."""
         unknown = self.constant(_NOT_COMPUTED)
         name = self.initial(unknown)
         with self.block(f"if {name} is {unknown}"):
@@ -127,7 +127,7 @@ class Source:
         return "\n".join(["def statement(run, graph, parameters):", *self._prologue, *self._body])
 
     def function(self) -> Callable[..., Any]:
-        """The compiled function."""
+        """Compile the source, and return the function."""
         made: dict[str, Callable[..., Any]] = {}
         exec(compile(self.text, "<generated statement>", "exec"), self._globals, made)  # noqa: S102
         return made["statement"]

@@ -28,7 +28,7 @@ __all__ = ["PRODUCERS"]
 def _or_nulls(
     g: Generator, inner: p.Plan, argument: Row, names: Iterable[str], stops: tuple[str, ...]
 ) -> Iterator[Row]:
-    """The columns ``names`` of the rows of an inner plan; one row of nulls if it has none."""
+    """Generate an optional inner plan: its rows' columns ``names``, or one row of nulls."""
     held = g.assign("[]")
     with g.rows(inner, Enclosing(argument)) as row:
         added = {name: row[name] for name in names}
@@ -101,7 +101,7 @@ def _reading_apply(g: Generator, plan: p.Apply, enclosing: Enclosing) -> Iterato
 
 @contextmanager
 def _writing_apply(g: Generator, plan: p.Apply, enclosing: Enclosing) -> Iterator[Row]:
-    """The clauses before see nothing of what the inner plan does, and those after see all."""
+    """Generate a subquery that writes, after all earlier clauses and before all later ones."""
     before = g.collected(plan.input, enclosing)
     after = Buffer(g, enclosing)
     within, g.results_wait = g.results_wait, True
@@ -114,7 +114,7 @@ def _writing_apply(g: Generator, plan: p.Apply, enclosing: Enclosing) -> Iterato
 
 @contextmanager
 def _applied(g: Generator, plan: p.Apply, row: Row, stops: tuple[str, ...]) -> Iterator[Row]:
-    """The outer row with each row that the inner plan gives for it."""
+    """Generate an inner plan, and yield the outer row joined with each of its rows."""
     argument = {name: row[name] for name in plan.imports}
     names = [name for name, _ in plan.names]
     if plan.unit:
@@ -131,7 +131,7 @@ def _applied(g: Generator, plan: p.Apply, row: Row, stops: tuple[str, ...]) -> I
 
 @contextmanager
 def _cartesian(g: Generator, plan: p.Cartesian, enclosing: Enclosing) -> Iterator[Row]:
-    """The right side runs when the first row comes, which is after all writes below."""
+    """Generate a Cartesian product. Its right side runs at the first row, after all writes."""
     known = g.assign("False")
     with g.rows(plan.input, enclosing) as row:
         with g.where(f"not {known}"):

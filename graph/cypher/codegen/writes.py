@@ -153,7 +153,7 @@ def _update(g: Generator, plan: p.Update, enclosing: Enclosing) -> Iterator[Row]
 
 
 def _update_row(g: Generator, items: tuple[p.UpdateItem, ...], row: Row) -> None:
-    """Properties of one entity that are set one after the other are computed first, then set."""
+    """Write the code of SET for a row, which computes an entity's values before setting them."""
     groups = groupby(items, lambda i: i.subject if i.action in _SINGLE_PROPERTY else object())
     for group in (list(members) for _, members in groups):
         subject = evaluate(g, group[0].subject, row)

@@ -1,4 +1,4 @@
-"""What was there before a transaction, for the change log.
+"""Captures the before-images of what a transaction touches, for the change log.
 
 ``captured`` is called with the graph before the transaction. It gives the nodes and relationships
 that the transaction touches as a write set that would create them, in columns like any other. So a
@@ -39,7 +39,7 @@ KeyRule = tuple[str, str, tuple[str, ...]]
 
 @dataclass(frozen=True, slots=True)
 class Before:
-    """What a write set's ``capture`` says.
+    """A decoded ``capture`` of a write set: the state before its transaction.
 
     ``metadata``: of the transaction, as whoever captured it gave it; ``keys``: the key constraints
     that there were; ``graph``: creates what the transaction touches, as it was.
@@ -67,7 +67,7 @@ def captured(root: Root, write_set: WriteSet, metadata: list[Any]) -> bytes:
 
 
 def read_capture(data: bytes) -> Before:
-    """Raises ``CorruptionError``."""
+    """Decode a write set's ``capture``. Raises ``CorruptionError``."""
     try:
         metadata, position = read_value(data, 0)
         (count,), position = read_value(data, position)
@@ -90,7 +90,7 @@ class _Capturing:
         self._found = WriteSet()
 
     def before(self) -> WriteSet:
-        """What the write set touches, as it is now."""
+        """A write set that creates the touched entities as they are before the transaction."""
         root, footprint = self._root, self._footprint
         everything = root.changes.mode == FULL
         relationships = footprint.relationships[root.relationships_alive(footprint.relationships)]
@@ -141,7 +141,7 @@ class _Capturing:
     def _columns(
         self, read: Callable[[IntArray, str], Vector], names: set[str] | None, ids: IntArray
     ) -> dict[str, Vector]:
-        """The properties that one of the entities has; ``names``: which are wanted, if not all."""
+        """The property columns that any of ``ids`` has a value in, of ``names`` or of all keys."""
         found = {}
         for name in self._root.key_names.names if names is None else sorted(names):
             column = read(ids, name)

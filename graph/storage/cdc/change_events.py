@@ -1,4 +1,4 @@
-"""What a transaction of the change log did, one event for each node and relationship.
+"""Turns a transaction of the change log into an event for each node and relationship.
 
 The graph that was captured before the transaction is made anew, small as it is, and the transaction
 is applied to it. An event compares the two states of an entity. So what an event says cannot differ
@@ -50,18 +50,18 @@ class LoggedTransaction:
     """A transaction as the change log has it. Raises ``CorruptionError``."""
 
     def __init__(self, data: bytes, database: str) -> None:
-        """``database``: the UUID in element ids."""
+        """Decode a transaction. ``database`` is the UUID for the element ids in its events."""
         self._write_set: WriteSet = decode(data)
         self._before: Before = read_capture(self._write_set.capture)
         self._database = database
 
     @property
     def metadata(self) -> list[Any]:
-        """As it was captured."""
+        """The transaction's metadata, as the list that was captured with it."""
         return self._before.metadata
 
     def events(self, *, whole: bool) -> Iterator[Event]:
-        """Changes in an order in which they could be repeated: ends before relationships.
+        """Yield the transaction's events in an order in which they could be replayed.
 
         ``whole``: states have all properties and labels, and not only those that differ.
         """
@@ -186,7 +186,7 @@ def _relationship_state(relationship: Relationship | None) -> dict[str, Any] | N
 def _states(
     before: dict[str, Any] | None, after: dict[str, Any] | None, whole: bool
 ) -> dict[str, Any] | None:
-    """Both states of an entity; None: they are equal."""
+    """The ``before`` and ``after`` states of an entity's event; None if they are equal."""
     if before is not None and after is not None:
         less, more = _difference(before, after), _difference(after, before)
         if not any([*less.values(), *more.values()]):
@@ -197,7 +197,7 @@ def _states(
 
 
 def _difference(state: dict[str, Any], other: dict[str, Any]) -> dict[str, Any]:
-    """What of a state is otherwise in another one."""
+    """The properties and labels of one state that the other one does not share."""
     theirs = other["properties"]
     found: dict[str, Any] = {
         "properties": {

@@ -52,7 +52,7 @@ _LENGTH = struct.Struct("<I")
 
 @dataclass(frozen=True, slots=True)
 class Segment:
-    """Transactions from number ``first`` on; ``size`` is that of their bytes uncompressed."""
+    """A compressed run of transactions from number ``first`` on, of ``size`` bytes unpacked."""
 
     first: int
     count: int
@@ -66,7 +66,7 @@ class Segment:
         return Segment(first, len(transactions), len(raw), packed)
 
     def transactions(self) -> list[bytes]:
-        """Raises ``CorruptionError``."""
+        """Decompress the segment's transactions. Raises ``CorruptionError``."""
         try:
             raw = zstandard.ZstdDecompressor().decompress(self.packed)
         except zstandard.ZstdError as error:
@@ -83,7 +83,7 @@ class Segment:
 
 @dataclass(frozen=True, slots=True)
 class LogSettings:
-    """What an entry of the cluster's log says of the change log from then on.
+    """New settings for the change log, as an entry of the Raft log carries them.
 
     ``following``: the address of the database that this one is to follow; ``branch``: a random
     number below 2**32, the name of the branch that begins where one does.
@@ -98,7 +98,7 @@ class LogSettings:
 
     @staticmethod
     def decode(data: bytes) -> LogSettings:
-        """Raises ``CorruptionError``."""
+        """Decode the settings of a change log. Raises ``CorruptionError``."""
         mode, following, branch = decode_value(data)
         if mode not in MODES or type(following) is not str or type(branch) is not int:
             raise CorruptionError("the settings of the change log are damaged")
@@ -107,7 +107,7 @@ class LogSettings:
 
 @dataclass(frozen=True, slots=True)
 class ChangeLog:
-    """See the module. ``next`` is the number of the next transaction."""
+    """An immutable log of captured transactions. ``next`` numbers the next one."""
 
     mode: str = OFF
     following: str = ""
@@ -158,11 +158,11 @@ class ChangeLog:
         return changed
 
     def interrupted(self) -> ChangeLog:
-        """The log after changes that it does not have: no position from before is valid."""
+        """Return the log after uncaptured changes, which invalidate all earlier positions."""
         return replace(self, next=self.next + 1, segments=(), newest=())
 
     def branched(self, name: int) -> ChangeLog:
-        """The log of a copy that goes on by itself."""
+        """Return the log with a new branch, for a copy of the database that diverges."""
         if self.mode == OFF:
             return self  # no position is valid
         return replace(self, branches=(*self.branches, (self.next, name))[-_BRANCHES_MAX:])
@@ -177,11 +177,11 @@ class ChangeLog:
         return self if self.mode == OFF else self.interrupted()
 
     def without_transactions(self) -> ChangeLog:
-        """Where the log stands, for a backup."""
+        """Return the log with its position and no transactions, as a backup stores it."""
         return replace(self, following="", segments=(), newest=())
 
     def transactions(self, after: int) -> Iterator[tuple[int, bytes]]:
-        """Numbers and write sets behind number ``after``."""
+        """Yield the number and the encoded write set of each transaction after ``after``."""
         for segment in self.segments:
             if segment.first + segment.count > after + 1:
                 for number, data in enumerate(segment.transactions(), segment.first):
@@ -222,7 +222,7 @@ def log_parts(log: ChangeLog) -> Iterator[bytes]:
 
 
 def with_part(log: ChangeLog, part: bytes) -> ChangeLog:
-    """The log with the next of its parts; ``ChangeLog()`` has none.
+    """Add the next part of a snapshot to a log. The first is added to ``ChangeLog()``.
 
     Raises ``CorruptionError``, ``ValueError`` or ``struct.error``.
     """

@@ -22,7 +22,10 @@ _PLAIN: Final = "value"  # then the value
 
 @dataclass(frozen=True, slots=True)
 class ChangeMetadata:
-    """The times are in UTC, without a zone. An address that is not known is empty."""
+    """Who made a captured transaction, when and from where.
+
+    The times are in UTC, without a zone. An address that is not known is empty.
+    """
 
     user: str
     server: int
@@ -34,7 +37,7 @@ class ChangeMetadata:
     gateway_address: str = ""
 
     def values(self, *, format_4: bool) -> list[Any]:
-        """The list for the log. Without ``format_4``, servers of format 3 can read it."""
+        """Encode the metadata for the log. Without ``format_4``, format 3 can read it."""
         common = [self.user, self.server, self.mode, self.started, self.committed]
         if format_4:
             flat = list(_flattened(dict(self.client_metadata)))
@@ -46,7 +49,7 @@ class ChangeMetadata:
 
     @staticmethod
     def of(values: list[Any]) -> ChangeMetadata:
-        """Read a list of either format."""
+        """Decode the metadata from a list of either format."""
         user, server, mode, started, committed, flat, *addresses = values
         items = iter(flat)
         own = _nested(items) if addresses else dict(zip(items, items, strict=True))

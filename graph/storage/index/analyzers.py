@@ -158,7 +158,7 @@ def _stemmed(language: str, algorithm: str, stop_words: frozenset[str]) -> Split
 
 @dataclass(frozen=True)
 class Analyzer:
-    """``make`` returns what gives the terms of a text, those of ``stop_words`` included.
+    """A full-text analyzer. ``make`` returns its tokenizer, which keeps the ``stop_words``.
 
     ``normalize`` is applied to wildcard, fuzzy and regular terms of a query, and to its ranges.
     """
@@ -263,7 +263,7 @@ ANALYZERS: Final = {
 
 @cache
 def find_analyzer(name: str) -> Split:
-    """What cuts texts into terms. Raises ``KeyError`` if there is no such analyzer."""
+    """The function that cuts texts into terms for an analyzer. Raises ``KeyError``."""
     analyzer = ANALYZERS[name]
     split, left_out = analyzer.make(), analyzer.stop_words
 

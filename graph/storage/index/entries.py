@@ -55,7 +55,7 @@ _waiting = threading.BoundedSemaphore(_WAITING_MAX)
 
 
 class Index:
-    """Ids by key: an int for one entity, a list (with repeats, unordered) for several."""
+    """The base class of indexes, which maps keys to ids: one int, or an unordered list."""
 
     partial = False  # whether an entity without the first property may have an entry
     ordered = False  # whether it is a range index, whose entries are in the root
@@ -155,17 +155,17 @@ class Index:
 
     @property
     def memory_bytes(self) -> int:
-        """An estimate."""
+        """An estimate of the index's memory in bytes."""
         return self.size * 120
 
     @property
     def left(self) -> int:
-        """Entries that are not yet where they are found fastest."""
+        """The number of entries that still wait to enter the fast search structure."""
         return 0
 
     @property
     def built(self) -> float:
-        """Per cent of the entries that are where they are found fastest."""
+        """The percentage of the entries that are in the fast search structure."""
         total = max(self.size, self.expected)
         left = total - self.size + self.left
         percent = 100.0 * (1 - left / total) if left else 100.0
@@ -173,13 +173,13 @@ class Index:
 
     @property
     def state(self) -> str:
-        """As Neo4j calls it."""
+        """The index's state as SHOW INDEXES shows it: ONLINE, POPULATING or FAILED."""
         if self.failure is not None:
             return "FAILED"
         return "ONLINE" if self.filled.is_set() else "POPULATING"
 
     def wait(self, check: Callable[[], None]) -> None:
-        """Until the index has been filled.
+        """Wait until the index has been populated.
 
         Args:
             check: called now and then; raises when the caller's time is up.
@@ -218,7 +218,7 @@ class Index:
         return owners
 
     def order(self) -> Order:
-        """The order over all keys so far; which one it is depends on the kind of the index."""
+        """The search structure over the distinct keys, brought up to date first."""
         with self._order_lock:
             if self._fresh:
                 with self._lock:

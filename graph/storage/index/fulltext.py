@@ -1,4 +1,4 @@
-"""Full-text search in a root: what a query finds, the best first.
+"""Runs a full-text query in a root, and yields the hits with the best first.
 
 Each part of a query (``lucene.py``) gives documents of the index with scores (``words.py``), and
 the parts are joined as Lucene joins them: a text that is asked of several properties has the sum of
@@ -86,7 +86,7 @@ def _present(
     seen: set[int],
     check: Check,
 ) -> Iterator[Documents]:
-    """Those documents that are still what their entities have, the best first, without ``seen``."""
+    """Yield the documents whose entities still have their text, best first, unless ``seen``."""
     ids, scores = index.owners[found.numbers], found.scores.astype(np.float32).astype(np.float64)
     for rows in _best_first(ids, scores, size):
         check()
@@ -124,7 +124,7 @@ def _best_first(ids: IntArray, scores: Scores, size: int) -> Iterator[IntArray]:
 
 
 class _Term(NamedTuple):
-    """``worth``: what a document scores at most for having it; ``documents``: how many do."""
+    """A term of a query, with its greatest possible score and its document frequency."""
 
     of: Field
     term: str
@@ -133,7 +133,7 @@ class _Term(NamedTuple):
 
 
 class _Search:
-    """One query. What finds nothing gives ``_NONE``; what has no terms at all gives None."""
+    """Evaluates one full-text query. No hits give ``_NONE``, and no terms give None."""
 
     def __init__(self, index: FulltextIndex, check: Check, analyzer: str | None) -> None:
         self._index = index
@@ -158,7 +158,7 @@ class _Search:
         return found if found is None else _times(found, query.boost)
 
     def _with(self, query: q.Query, found: Documents) -> Documents:
-        """Those documents of an index on all properties that answer by the property asked for."""
+        """In an index on all properties, keep the hits that match in the query's property."""
         kept: list[IntArray] = []
         for start in range(0, len(found.numbers), _COMMON):
             numbers = found.numbers[start : start + _COMMON]
@@ -196,7 +196,7 @@ class _Search:
         return found, True
 
     def _any_of(self, query: q.Query, boost: float) -> list[_Term] | None:
-        """The terms of a query that asks for any of them; None: it asks for something else."""
+        """The terms of a query that is a plain disjunction; None for any other query."""
         boost *= query.boost
         if isinstance(query, q.Group):
             parts = [
@@ -268,7 +268,7 @@ class _Search:
         return Documents(numbers, of.weighed(numbers, frequencies, of.rarity(len(numbers))))
 
     def _alike(self, field: str, terms: Iterable[str]) -> Documents:
-        """Documents with any of the terms; each scores 1."""
+        """The documents that have any of the terms, each with the score 1."""
         of = self._index.fields[field]
         found = []
         for place, term in enumerate(terms):
@@ -332,7 +332,7 @@ def _sum(parts: Sequence[Documents]) -> Documents:
 
 
 def _only(documents: Documents, numbers: IntArray) -> Documents:
-    """Those of ``numbers``, ascending, that are among the documents."""
+    """Keep the documents whose numbers are among ``numbers``, which must be ascending."""
     kept = among(documents.numbers, numbers)
     return Documents(documents.numbers[kept], documents.scores[kept])
 
@@ -354,7 +354,7 @@ def _matcher(expression: str) -> Callable[[str], bool]:
 
 
 def _together(words: list[str], terms: list[str], slop: int) -> float:
-    """How often the terms stand together; a place that is off by n counts as 1 / (1 + n)."""
+    """The frequency of a phrase in a text. A match off by n counts as 1 / (1 + n)."""
     size = len(terms)
     if not slop:
         first = terms[0]

@@ -32,7 +32,7 @@ Normalize = Callable[[str], str]
 
 
 class Occur(Enum):
-    """What a clause is for."""
+    """Whether a clause of a query is optional, required or prohibited."""
 
     SHOULD = 0
     MUST = 1
@@ -41,7 +41,7 @@ class Occur(Enum):
 
 @dataclass(frozen=True)
 class Query:
-    """``field``: the property that is asked; None: all of them."""
+    """A node of a Lucene query. ``field`` is the property searched, or None for all."""
 
     field: str | None = None
     boost: float = 1.0
@@ -49,14 +49,14 @@ class Query:
 
 @dataclass(frozen=True)
 class Words(Query):
-    """A text whose terms are looked for, any of them."""
+    """A query for any of the terms of a text."""
 
     text: str = ""
 
 
 @dataclass(frozen=True)
 class Phrase(Query):
-    """Terms that stand together; ``slop``: how many places they may be moved in all."""
+    """A query for adjacent terms, which may be moved by ``slop`` positions in all."""
 
     text: str = ""
     slop: int = 0
@@ -64,7 +64,7 @@ class Phrase(Query):
 
 @dataclass(frozen=True)
 class Fuzzy(Query):
-    """Terms that become ``text`` by so many changes of one character."""
+    """A query for the terms within ``edits`` single-character edits of ``text``."""
 
     text: str = ""
     edits: int = 2
@@ -72,7 +72,7 @@ class Fuzzy(Query):
 
 @dataclass(frozen=True)
 class Pattern(Query):
-    """Terms that match a regular expression; those of ``prefix`` begin with it."""
+    """A query for the terms that match a regular expression and begin with ``prefix``."""
 
     expression: str = ""
     prefix: str = ""
@@ -80,7 +80,7 @@ class Pattern(Query):
 
 @dataclass(frozen=True)
 class Range(Query):
-    """Terms between two; None: no bound."""
+    """A query for the terms between two bounds. None leaves a side open."""
 
     low: str | None = None
     high: str | None = None
@@ -90,7 +90,7 @@ class Range(Query):
 
 @dataclass(frozen=True)
 class Everything(Query):
-    """``*:*``."""
+    """The query ``*:*``, which matches every document."""
 
 
 @dataclass(frozen=True)
@@ -140,7 +140,7 @@ def parse_query(text: str, normalize: Normalize) -> Query:
 
 
 class _Parser:
-    """``kind``, ``value``: the token that is next."""
+    """Parses a Lucene query by recursive descent. ``kind`` and ``value`` are the next token."""
 
     def __init__(self, text: str, normalize: Normalize) -> None:
         self._normalize = normalize
@@ -172,7 +172,7 @@ class _Parser:
         )
 
     def group(self, field: str | None, depth: int) -> Query:
-        """Clauses up to a closing bracket or the end."""
+        """Parse clauses up to a closing bracket or the end."""
         if depth > _DEPTH_MAX:
             raise CypherArgumentError(f"A query may be nested {_DEPTH_MAX} levels deep.")
         clauses: list[Clause] = []
@@ -199,7 +199,7 @@ class _Parser:
         return Group(field, clauses=tuple(clauses))
 
     def _clause(self, field: str | None, depth: int, *, named: bool = False) -> Query:
-        """``named``: the name of the field stands right before."""
+        """Parse one clause. ``named`` says that its field's name has just been read."""
         kind, value = self.kind, self.value
         if kind not in ("term", "quoted", "regex", "range", "open"):
             raise self.unexpected()

@@ -1,12 +1,12 @@
-"""Vectors of one length, and a graph of neighbours that finds the nearest of them.
+"""Nearest-neighbour search over vectors of one length: exact blocks and an HNSW graph.
 
 *Blocks and the graph.* New vectors go to blocks of 1,024, which NumPy compares with the given one
 by one. That is exact, and faster than any structure for a few thousand vectors. When there are more
-than ``GRAPH_ROWS_MIN``, a thread enters full blocks in a graph of neighbours (HNSW, Malkov and
-Yashunin 2018) and drops them. Until then they are searched exactly, so an index is complete from
-its first moment on, and a write costs no more than copying its vector. While many are written, the
-thread lets some thousand wait, so that it does not take a processor from the writes. It holds the
-interpreter only between pieces, and ends when it has caught up.
+than ``GRAPH_ROWS_MIN``, a thread enters full blocks in an HNSW graph (Malkov and Yashunin 2018) and
+drops them. Until then they are searched exactly, so an index is complete from its first moment on,
+and a write costs no more than copying its vector. While many are written, the thread lets some
+thousand wait, so that it does not take a processor from the writes. It holds the interpreter only
+between pieces, and ends when it has caught up.
 
 *Quantisation.* The graph keeps a byte for each number instead of four. That is exact enough to find
 candidates; the reader scores them by the vectors that the entities have. Only directions are
@@ -87,7 +87,7 @@ class Found(NamedTuple):
 
 
 class SavedNeighbours(NamedTuple):
-    """A graph of neighbours, and what is in it: the owner, mark and digest of each node."""
+    """A saved HNSW graph, with the owner, mark and digest of each of its nodes."""
 
     graph: Any  # voyager.Index
     owners: IntArray
@@ -103,7 +103,7 @@ class _Nodes:
     """
 
     def __init__(self, digests: IntArray) -> None:
-        """``digests``: those of the nodes of a saved graph, which have the first places."""
+        """Start with the nodes of a saved graph, whose ``digests`` take the first places."""
         self.places: IntArray = np.arange(len(digests))  # of the first vector of each node
         self._copies: dict[int, list[int]] = {}  # the places of the others
         self._by_digest: IntArray = np.argsort(digests)
@@ -145,7 +145,7 @@ class _Nodes:
 
 
 class Space:
-    """Vectors of one length, in the order in which they came: first the graph's, then the rest."""
+    """The vectors of one length in an index: an HNSW graph, then blocks of newer ones."""
 
     def __init__(self, length: int, cosine: bool, options: dict[str, Any]) -> None:
         self.length = length
@@ -208,18 +208,18 @@ class Space:
         return len(owners)
 
     def _full(self) -> bool:
-        """Whether there is a full block."""
+        """Whether a full block waits to enter the HNSW graph."""
         return self._count - self._entered >= _BLOCK_ROWS
 
     @property
     def memory_bytes(self) -> int:
-        """In the graph a vector has its numbers, two rows of links, an owner and a mark."""
+        """An estimate of the memory of the HNSW graph and the blocks, in bytes."""
         entered = (1 if self._quantised else 4) * self.length + 8 * self._links + 24
         return self._entered * entered + len(self._blocks) * _BLOCK_ROWS * (4 * self.length + 8)
 
     @property
     def left(self) -> int:
-        """Vectors that wait for the graph."""
+        """The number of vectors that wait to enter the HNSW graph."""
         with self._lock:
             if self._count <= GRAPH_ROWS_MIN or not self._full():
                 return 0
@@ -227,13 +227,13 @@ class Space:
 
     @property
     def growing(self) -> bool:
-        """Whether many vectors have come since this was asked last, and the graph may wait."""
+        """Whether so many vectors came since the last call that the HNSW graph should wait."""
         with self._lock:
             grown, self._seen = self._count - self._seen, self._count
             return grown > _GROWING_ROWS and self._count - self._entered <= GRAPH_ROWS_MIN
 
     def enter_block(self) -> bool:
-        """Enter the oldest block in the graph. False: there was no full one, and ``settled``."""
+        """Move the oldest full block into the HNSW graph. Returns False if there is none."""
         with self._changing:
             return self._enter_block()
 
@@ -283,9 +283,9 @@ class Space:
         )
 
     def _stored(self, vectors: Floats) -> Floats:
-        """Vectors as the graph takes them.
+        """Scale and round vectors for the HNSW graph, if it is quantised.
 
-        It cuts off what is less than a step, so all would be shorter and seem nearer than they are.
+        The library truncates, which would make all vectors shorter and seem nearer than they are.
         """
         if not self._quantised:
             return vectors
@@ -310,7 +310,7 @@ class Space:
             return SavedNeighbours(self._graph, owners, marks, self._nodes.digests(), self._scale)
 
     def resume(self, saved: SavedNeighbours) -> None:
-        """Begin with a saved graph. Nothing has been added yet."""
+        """Start from a saved HNSW graph. No vector may have been added yet."""
         assert not self._count, "a saved graph comes first"
         self._graph, self._scale = saved.graph, saved.scale
         self._owners, self._marks = saved.owners, saved.marks
@@ -361,7 +361,7 @@ class Space:
         return Found(ids, 1 + worst / 2 if self._cosine else 1 / (1 - worst))
 
     def _neighbours(self, vector: Floats, wanted: int) -> tuple[npt.NDArray[Any], Floats]:
-        """What the graph finds: places and distances, the nearest first."""
+        """Search the HNSW graph, and return nodes and distances, the nearest first."""
         breadth = max(_BREADTH_MIN, _BREADTH * wanted)
         vector = self._stored(vector)
         while True:
@@ -378,7 +378,7 @@ class Space:
 
 
 def _enter_blocks(reference: weakref.ref[Space], settled: threading.Event) -> None:
-    """What the thread does; it ends when nobody has the index any more.
+    """Move full blocks into the HNSW graph, in a thread that ends with the index.
 
     When there is nothing left, ``enter_block`` has said so under the lock, and from then on another
     thread may be at work: two at once would take a block out that neither has entered.
@@ -400,7 +400,7 @@ def _enter_blocks(reference: weakref.ref[Space], settled: threading.Event) -> No
 
 
 class _Turns:
-    """Many search the graph at once, or one changes it.
+    """A readers-writer lock: many search the HNSW graph at once, or one changes it.
 
     Whoever came while it was changed has a turn before the next change, and nobody else delays it.
     """
@@ -444,20 +444,20 @@ class _Turns:
 
 
 def _longer(numbers: IntArray, count: int, size: int) -> IntArray:
-    """The first ``count`` numbers, with room for ``size``."""
+    """Copy the first ``count`` numbers into a new array of length ``size``."""
     found = np.empty(size, dtype=np.int64)
     found[:count] = numbers[:count]
     return found
 
 
 def _digests(vectors: npt.NDArray[Any]) -> IntArray:
-    """A number for each row; only equal rows have equal ones."""
+    """A 64-bit hash of each vector, by which duplicates are recognised."""
     hashes = [hashlib.blake2b(row.tobytes(), digest_size=8).digest() for row in vectors]
     return np.frombuffer(b"".join(hashes), np.int64)
 
 
 def _marks(matrix: Floats, owners: IntArray) -> IntArray:
-    """A number for each pair of vector and owner; equal pairs have equal ones."""
+    """A 64-bit hash of each vector together with its owner."""
     factors = np.full(matrix.shape[1] + 1, _MARK_FACTOR, dtype=np.uint64).cumprod(dtype=np.uint64)
     words = np.ascontiguousarray(matrix).view(np.uint32).astype(np.uint64)
     found: IntArray = (words @ factors[1:] + owners.astype(np.uint64) * factors[0]).view(np.int64)

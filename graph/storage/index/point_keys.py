@@ -1,4 +1,4 @@
-"""The points of an index, by where they lie.
+"""The distinct points of a point index, searched by bounding box.
 
 Points of one coordinate system stand in an array, so that a box is a few comparisons of whole
 columns. A distance is looked up as the box around it; on the globe that box is reckoned with a
@@ -37,7 +37,7 @@ class Points:
         self._runs: dict[tuple[str, int], list[tuple[list[Any], npt.NDArray[np.float64]]]] = {}
 
     def add(self, keys: list[Any]) -> None:
-        """Take in points that are not here yet."""
+        """Add points that the index does not have yet."""
         by_system: dict[tuple[str, int], list[Any]] = {}
         for key in keys:
             by_system.setdefault((key[1], len(key) - 2), []).append(key)

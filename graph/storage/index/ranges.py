@@ -1,6 +1,6 @@
 """Range indexes: their keys, and the part of an index that a query asks for.
 
-The ``RangeIndex`` in a schema only makes keys. Each root has its own entries (``State.ranges``,
+The ``RangeIndex`` in a schema only makes keys. Each root has its own entries (``RootState.ranges``,
 ``sorted_entries.py``). An entity has an entry if it has the first property. Its key is the sort
 keys of all properties end to end, with that of null for a missing one, so entries are in the order
 of ``ORDER BY`` over the properties.
@@ -52,7 +52,7 @@ def complete(key: Key | None) -> bool:
 
 
 def complete_keys(keys: list[Any]) -> list[bytes]:
-    """Those of ``keys`` that are ``complete``."""
+    """The keys without null or NaN, which are the ones that uniqueness concerns."""
     return keys if set(map(type, keys)) == {bytes} else list(filter(complete, keys))
 
 

@@ -1,4 +1,4 @@
-"""The nearest vectors of a root.
+"""Finds the nearest vectors among the entities of a root.
 
 An index gives candidates (``vectors.py``). They are scored by the vectors that they have in the
 reading root, so a search sees no deleted entity and nothing that others have not committed, and it
@@ -80,6 +80,6 @@ def _present(
 
 
 def _best(ids: IntArray, scores: Floats, count: int) -> tuple[IntArray, Floats]:
-    """Of equal scores the lowest ids."""
+    """The ``count`` best ids and their scores. Among equal scores the lowest ids win."""
     order = np.lexsort((ids, -scores))[:count]
     return ids[order], scores[order]

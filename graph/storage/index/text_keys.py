@@ -44,7 +44,7 @@ class _Run:
 
 
 class Texts:
-    """Strings, by what they contain."""
+    """The distinct strings of a text index, searchable by prefix, suffix and substring."""
 
     __slots__ = ("_runs",)
 
@@ -52,7 +52,7 @@ class Texts:
         self._runs: tuple[_Run, ...] = ()
 
     def add(self, keys: list[Any]) -> None:
-        """Take in strings that are not here yet."""
+        """Add strings that the index does not have yet."""
         runs = self._runs
         if runs and len(runs[-1].text) < _RUN_CHARS:
             keys = runs[-1].keys + keys

@@ -31,7 +31,7 @@ COSINE, EUCLIDEAN = "COSINE", "EUCLIDEAN"
 
 
 class VectorIndex(Index):
-    """The vectors of one property. Its keys are normalised vectors as bytes."""
+    """A vector index on one property. Its keys are normalised vectors as bytes."""
 
     __slots__ = ("cosine", "dimensions", "options", "spaces")
 
@@ -72,7 +72,7 @@ class VectorIndex(Index):
         return found
 
     def stored_vectors(self, values: Sequence[Any], length: int) -> tuple[list[int], Floats]:
-        """Which of such values are vectors of that length, and these in the form that is compared.
+        """The rows whose values are vectors of ``length``, and these vectors normalised.
 
         What has no direction is NaN.
         """
@@ -87,12 +87,12 @@ class VectorIndex(Index):
         return rows, self.normalised_rows(_matrix(numbers))
 
     def normalised(self, numbers: npt.NDArray[Any]) -> Floats | None:
-        """A vector of 32-bit numbers, of length 1 if directions are compared; None: it has none."""
+        """Convert a vector to float32, of length 1 for cosine; None if that is impossible."""
         found = self.normalised_rows(numbers[np.newaxis])[0]
         return found if np.isfinite(found).all() else None
 
     def normalised_rows(self, numbers: npt.NDArray[Any]) -> Floats:
-        """The same of each row; what has no direction becomes NaN."""
+        """Normalise each row of a matrix. A row without a direction becomes NaN."""
         wide = numbers.astype(np.float64)
         with np.errstate(all="ignore"):
             if self.cosine:
@@ -118,7 +118,7 @@ class VectorIndex(Index):
                 self.size += self._space(length).add(matrix, np.array(of, dtype=np.int64))
 
     def resume(self, length: int, saved: SavedNeighbours) -> None:
-        """Begin with a saved graph of neighbours: vectors in it need not be entered again."""
+        """Start from a saved HNSW graph, so that its vectors need not be inserted again."""
         with self._lock:
             self._space(length).resume(saved)
             self.size += len(saved.owners)
@@ -140,7 +140,7 @@ class VectorIndex(Index):
         return Found(np.empty(0, np.int64), None) if space is None else space.nearest(vector, count)
 
     def scores(self, vector: Floats, others: Floats) -> Floats:
-        """How alike normalised vectors are, from 0 to 1, as Neo4j reckons it."""
+        """The similarity of normalised vectors to one of them, from 0 to 1, as in Neo4j."""
         if self.cosine:
             found = (1 + np.clip(others @ vector, -1, 1)) / 2
         else:

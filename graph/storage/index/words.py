@@ -47,14 +47,14 @@ _FREQUENCY_MAX: Final = (1 << _FREQUENCY_BITS) - 1
 
 
 class Documents(NamedTuple):
-    """Documents, ascending, and what each scores."""
+    """Hits of a full-text query: ascending document numbers and their scores."""
 
     numbers: IntArray
     scores: Scores
 
 
 class Field:
-    """The terms of one property."""
+    """The inverted index of one property: its terms, postings and document lengths."""
 
     def __init__(self) -> None:
         self.postings: dict[str, int | array[int]] = {}
@@ -114,7 +114,7 @@ class Field:
         return np.where(near >> _FREQUENCY_BITS == documents, near & _FREQUENCY_MAX, 0)
 
     def rarity(self, documents: int) -> float:
-        """What a term is worth that stands in so many documents (Lucene's idf)."""
+        """Lucene's inverse document frequency for a term that occurs in ``documents``."""
         return float(np.log(1 + (self.documents - documents + 0.5) / (documents + 0.5)))
 
     def weighed(self, documents: IntArray, frequencies: npt.NDArray[Any], worth: float) -> Scores:
@@ -126,7 +126,7 @@ class Field:
 
 
 class FulltextIndex(Index):
-    """Its keys are the texts of an entity, one for each property."""
+    """A full-text index. The key of an entity is its texts, one for each property."""
 
     __slots__ = ("analyze", "fields", "owners", "texts")
 
@@ -202,7 +202,7 @@ class FulltextIndex(Index):
         return [term for part in parts for term in self.analyze(part)]
 
     def only(self, field: str, documents: IntArray) -> FulltextIndex:
-        """Of an index on all properties: one on the texts that some documents have in ``field``.
+        """Build a temporary index of the texts that some documents have in one property.
 
         Its owners are the places of the documents.
         """
@@ -223,7 +223,7 @@ class FulltextIndex(Index):
 
 
 def all_texts(columns: Iterable[tuple[str, Sequence[Any]]], rows: int) -> Vector:
-    """What an index on all properties has as the value of its one: the texts behind their names."""
+    """The column for an index on all properties: each row's texts, prefixed by their keys."""
     found: list[list[str]] = [[] for _ in range(rows)]
     for name, values in sorted(columns, key=lambda each: each[0]):
         for texts, value in zip(found, values, strict=True):

@@ -46,7 +46,7 @@ Keys = TypeVar("Keys", int, IntArray)
 
 
 def opposite(key: Keys) -> Keys:
-    """The key, or each of the keys, that another write set must not have."""
+    """The conflict key, or keys, that another write set must not have beside ``key``."""
     return key ^ ((key & _ATTACHED) >> 2)
 
 
@@ -56,7 +56,7 @@ def is_exclusive(key: int) -> bool:
 
 
 def conflict_keys(write_set: WriteSet) -> ConflictKeys:
-    """The keys of a write set."""
+    """Compute the conflict keys of a write set."""
     changes = write_set.entity_changes
     if changes is not None and 2 * len(changes) <= SET_KEYS_MAX:
         return _keys_of_changes(changes, write_set.merged)

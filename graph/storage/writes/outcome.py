@@ -1,4 +1,4 @@
-"""What entities will be after a write set: the states that constraints are judged by.
+"""Computes the states of entities after a write set, by which constraints are checked.
 
 A write set says of each thing what it is from then on, not how it differs from before. So the same
 answer comes out whether the root has taken the write set yet or not, and a statement that was
@@ -47,11 +47,11 @@ class Outcome:
     columns: list[npt.NDArray[Any]]
 
     def vectors(self) -> list[Vector]:
-        """The values of the members."""
+        """The property columns of the entities that the rule concerns."""
         return [Vector(Kind.OBJECT, column[self.members]) for column in self.columns]
 
     def values_of(self, owner: int) -> list[Any]:
-        """The values of one of the entities."""
+        """One entity's values of the rule's properties."""
         place = int(np.searchsorted(self.ids, owner))
         return [column[place] for column in self.columns]
 
@@ -59,7 +59,7 @@ class Outcome:
 def outcome(
     root: IndexReads, write_set: WriteSet, rule: IndexInfo | ConstraintInfo
 ) -> Outcome | None:
-    """Everything whose standing with the rule may change; None if there is nothing."""
+    """The final states of the entities that may newly break a rule; None if none can."""
     touching = _touching_node if rule.entity == NODE else _touching_relationship
     affected = [op.ids for op in write_set.operations if touching(op, rule)]  # type: ignore[union-attr]
     if not affected:
@@ -92,7 +92,7 @@ def _touching_relationship(op: Operation, rule: IndexInfo | ConstraintInfo) -> b
 
 
 def _overlay(found: Outcome, rule: IndexInfo | ConstraintInfo, op: Operation) -> None:
-    """Enter what one operation does to those entities."""
+    """Apply one operation to the entities' states in ``found``."""
     if rule.entity == NODE:
         if isinstance(op, CreateNodes):
             _assign(found, rule, op.ids, op.properties)
@@ -121,7 +121,7 @@ def _assign(
 
 
 def _places(ids: IntArray, of: IntArray) -> tuple[IntArray | slice, BoolArray | slice]:
-    """Where those of ``of`` that are among ``ids`` stand there, and which they are."""
+    """The positions in ``ids`` of the elements of ``of``, and a mask of those that occur."""
     if of is ids:  # most often: one operation, whose ids ascend
         return _ALL, _ALL
     places = np.minimum(np.searchsorted(ids, of), len(ids) - 1)

@@ -1,4 +1,4 @@
-"""Whether a write set may be applied to a root. Nothing is changed here.
+"""Validates a write set against a root, without changing anything.
 
 The write set is judged by its outcome: after all of it, no relationship dangles, no constraint is
 broken (``constraints.py``). So a transaction may
@@ -130,7 +130,7 @@ class _Created:
 
 
 class _References:
-    """One pass over the operations: does each refer to what exists, does nothing dangle?"""
+    """Checks that operations refer to existing entities and leave nothing dangling."""
 
     def __init__(self, root: IndexReads, write_set: WriteSet) -> None:
         self.root = root
@@ -139,7 +139,7 @@ class _References:
         self.relationships = _Created("relationship")
 
     def check(self, partial: bool) -> set[str]:
-        """``node`` and ``relationship``, if the operations do more than create some."""
+        """Run the checks, and return the kinds of entities that are changed or deleted."""
         changed: set[str] = set()
         deletes = False
         for op in self.operations:
@@ -182,7 +182,7 @@ class _References:
             )
 
     def _nothing_dangles(self) -> None:
-        """No deleted node keeps a relationship, old or new."""
+        """Raise an error if a deleted node keeps a relationship, old or new."""
         nodes = _ids_of(self.operations, DeleteNodes)
         gone = _ids_of(self.operations, DeleteRelationships)
         for op in self.operations:
