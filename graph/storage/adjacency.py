@@ -5,7 +5,8 @@ CSR piece: for each node of the group a stretch of ``neighbours`` and ``relation
 by relationship id. The tail is a small unsorted table of the newest entries. A full tail becomes
 a run, and a run that is at least half as large as the one before it is merged with it, so there
 are O(log n) runs and each entry is rewritten O(log n) times (a log-structured merge; O'Neil et
-al. 1996): a hub with a million relationships is not rewritten for each new one.
+al. 1996): a hub with a million relationships is not rewritten for each new one. Entries that come
+one by one first gather in a small dictionary, so that a group is cheap to copy for each write.
 
 A deleted relationship stays in its run and is masked by the relationships' liveness; the group
 counts its dead entries and is compacted when they outnumber half of it. A group without dead
@@ -46,8 +47,9 @@ __all__ = ["Adjacency", "Alive", "Edges", "Incident", "spans"]
 Alive = Callable[[IntArray], BoolArray]  # which relationship ids exist in the asking root
 Edges = tuple[IntArray, IntArray, IntArray]  # rows, relationship ids, neighbour ids
 Incident = tuple[Sequence[int], Sequence[int]]  # of one node: relationship ids, neighbour ids
+_ByNode = dict[int, tuple[tuple[int, int], ...]]  # relationship and neighbour of each entry
 
-_TAIL_FIRST = 16
+_LATEST_MAX = 24
 _TAIL_MAX = 1_024
 _DEAD_SPARE = 256
 # Entries that a flat rebuild moves in the time that one group costs an expansion.
@@ -57,7 +59,9 @@ _ENTRIES_PER_READ = 128
 # A node with more entries in a run gives views of them: the reader may want only the first few.
 _LISTED_MAX = 256
 _EMPTY: IntArray = np.empty(0, dtype=np.int64)
+_NO_TAIL: IntArray = np.empty((3, 0), dtype=np.int64)
 _NOT_INCIDENT: Incident = ((), ())
+_ALL_NODES = -1
 
 
 def spans(starts: IntArray, counts: IntArray) -> IntArray:
@@ -130,82 +134,86 @@ def _merged(parts: list[Edges]) -> Edges:
 class _Group:
     """The entries of 4,096 nodes. ``dead`` counts entries whose relationship is deleted.
 
-    ``scattered`` counts reads of nodes whose entries were in several places. ``recent`` is the
-    tail by node, for reads of single nodes: the first such read makes it, and single writes keep
-    it up to date.
+    ``scattered`` counts reads of nodes whose entries were in several places. While entries are
+    dead, ``bereft`` has a bit for each node that may have one.
+
+    The tail has ``tail_count`` entries in two parts. ``older`` is a table with rows of local nodes,
+    relationships and neighbours; the first read of a single node makes ``by_node`` of it. Copies of
+    a group share both, so they are replaced and never changed. ``latest`` is the group's own.
     """
 
-    __slots__ = ("dead", "epoch", "recent", "runs", "scattered", "size", "tail", "tail_count")
+    __slots__ = (
+        "_tail",
+        "bereft",
+        "by_node",
+        "dead",
+        "epoch",
+        "latest",
+        "older",
+        "runs",
+        "scattered",
+        "size",
+        "tail_count",
+    )
 
     def __init__(self, epoch: Epoch | None) -> None:
         self.epoch = epoch
         self.runs: tuple[_Run, ...] = ()
-        self.tail: IntArray | None = None  # rows: local node, relationship, neighbour
-        self.tail_count = 0
-        self.recent: dict[int, tuple[tuple[int, int], ...]] | None = None
-        self.size = 0
-        self.dead = 0
-        self.scattered = 0
+        self.size = self.dead = self.bereft = self.scattered = 0
+        self._set_tail(_NO_TAIL, {})
+
+    def _set_tail(self, table: IntArray, by_node: _ByNode | None) -> None:
+        self.older, self.by_node, self.tail_count = table, by_node, table.shape[1]
+        self.latest: _ByNode = {}
+        self._tail: IntArray | None = table
 
     def copy(self, epoch: Epoch) -> _Group:
-        twin = _Group(epoch)
-        twin.runs = self.runs
-        twin.tail = None if self.tail is None else self.tail.copy()
-        twin.tail_count = self.tail_count
-        twin.recent = None if self.recent is None else self.recent.copy()
-        twin.size = self.size
-        twin.dead = self.dead
+        twin = _Group.__new__(_Group)
+        twin.epoch, twin.runs, twin.size = epoch, self.runs, self.size
+        twin.dead, twin.bereft, twin.scattered = self.dead, self.bereft, 0
+        twin.older, twin.by_node, twin.latest = self.older, self.by_node, self.latest.copy()
+        twin.tail_count, twin._tail = self.tail_count, self._tail
         return twin
 
+    @property
+    def tail(self) -> IntArray:
+        """Both parts of the tail as one table."""
+        table = self._tail
+        if table is None:
+            rows = [(node, *pair) for node, pairs in self.latest.items() for pair in pairs]
+            latest = np.array(rows, dtype=np.int64).T
+            table = self._tail = np.concatenate((self.older, latest), axis=1)
+        return table
+
     def append_one(self, local: int, relationship: int, neighbour: int, alive: Alive) -> None:
-        count = self.tail_count
-        tail = self.tail
-        if tail is None or count == tail.shape[1]:
-            if count == _TAIL_MAX:
-                self._seal(_EMPTY, _EMPTY, _EMPTY, alive)
-                count = 0
-            tail = self._grow(count + 1)
-        tail[0, count] = local
-        tail[1, count] = relationship
-        tail[2, count] = neighbour
-        self.tail_count = count + 1
+        if self.tail_count >= _TAIL_MAX:
+            self._seal(_EMPTY, _EMPTY, _EMPTY, alive)
+        elif self.tail_count - self.older.shape[1] >= _LATEST_MAX:
+            by_node = self.by_node
+            if by_node is not None:
+                by_node = by_node | {node: self.in_tail(node) for node in self.latest}
+            self._set_tail(self.tail, by_node)
+        self.latest[local] = (*self.latest.get(local, ()), (relationship, neighbour))
+        self._tail = None
+        self.tail_count += 1
         self.size += 1
-        if self.recent is not None:
-            self.recent[local] = (*self.recent.get(local, ()), (relationship, neighbour))
 
     def append(
         self, local: IntArray, relationships: IntArray, neighbours: IntArray, alive: Alive
     ) -> None:
-        added = len(local)
+        self.size += len(local)
         count = self.tail_count
-        self.size += added
-        self.recent = None
-        if count + added > _TAIL_MAX:
+        if count + len(local) > _TAIL_MAX:
             self._seal(local, relationships, neighbours, alive)
             return
-        tail = self._grow(count + added)
-        tail[0, count : count + added] = local
-        tail[1, count : count + added] = relationships
-        tail[2, count : count + added] = neighbours
-        self.tail_count = count + added
-
-    def _grow(self, needed: int) -> IntArray:
-        tail = self.tail
-        if tail is not None and tail.shape[1] >= needed:
-            return tail
-        capacity = _TAIL_FIRST
-        while capacity < needed:
-            capacity *= 2
-        grown = np.empty((3, capacity), dtype=np.int64)
-        if tail is not None and self.tail_count:
-            grown[:, : self.tail_count] = tail[:, : self.tail_count]
-        self.tail = grown
-        return grown
+        table = np.empty((3, count + len(local)), dtype=np.int64)
+        table[:, :count] = self.tail
+        table[0, count:], table[1, count:], table[2, count:] = local, relationships, neighbours
+        self._set_tail(table, None)
 
     def _tail_entries(self) -> Edges:
-        if self.tail is None or not self.tail_count:
-            return _EMPTY, _EMPTY, _EMPTY
-        return tuple(self.tail[:, : self.tail_count].copy())
+        local, relationships, neighbours = self.tail
+        return local, relationships, neighbours
 
     def _seal(
         self, local: IntArray, relationships: IntArray, neighbours: IntArray, alive: Alive
@@ -215,7 +223,7 @@ class _Group:
         added = (local, relationships, neighbours)
         parts = [_ordered(_concatenated([tail, added]))]
         size = len(parts[0][0])
-        self.tail, self.tail_count, self.recent = None, 0, None
+        self._set_tail(_NO_TAIL, {})
         runs = list(self.runs)
         while runs and size * 2 >= len(runs[-1]):
             parts.insert(0, runs.pop().entries())
@@ -255,13 +263,14 @@ class _Group:
         twin.runs = (_Run.of(*entries),) if twin.size else ()
         return twin
 
-    def bury(self, count: int, alive: Alive) -> None:
-        """Note ``count`` deleted entries; compact the group when many are dead."""
+    def bury(self, count: int, nodes: int, alive: Alive) -> None:
+        """Note deleted entries of the nodes whose bits are set; compact if many are dead."""
+        self.bereft = self.bereft | nodes if self.dead else nodes
         self.dead += count
         if 2 * self.dead > self.size + _DEAD_SPARE or self.dead == self.size:
             entries = self.entries(alive)
-            self.tail, self.tail_count, self.recent, self.dead = None, 0, None, 0
-            self.size = len(entries[0])
+            self._set_tail(_NO_TAIL, {})
+            self.size, self.dead = len(entries[0]), 0
             self.runs = (_Run.of(*entries),) if self.size else ()
 
     def neighbourhood(self, local: int, alive: Alive) -> tuple[IntArray, IntArray]:
@@ -278,14 +287,12 @@ class _Group:
                 else:
                     relationships = np.concatenate((relationships, run.relationships[low:high]))
                     neighbours = np.concatenate((neighbours, run.neighbours[low:high]))
-        count = self.tail_count
-        if count and self.tail is not None:
-            hits = (self.tail[0, :count] == local).nonzero()[0]
-            if hits.size:
-                parts += 1 if hits.size == 1 else 2
-                relationships = np.concatenate((relationships, self.tail[1].take(hits)))
-                neighbours = np.concatenate((neighbours, self.tail[2].take(hits)))
-        if self.dead and relationships.size:
+        if self.tail_count and (pairs := self.in_tail(local)):
+            parts += len(pairs)
+            more = np.array(pairs, dtype=np.int64)
+            relationships = np.concatenate((relationships, more[:, 0]))
+            neighbours = np.concatenate((neighbours, more[:, 1]))
+        if self.dead and self.bereft >> local & 1 and relationships.size:
             mask = alive(relationships)
             relationships, neighbours = relationships[mask], neighbours[mask]
         if parts > 1:
@@ -296,14 +303,15 @@ class _Group:
 
     def in_tail(self, local: int) -> tuple[tuple[int, int], ...]:
         """Relationship and neighbour of one node's entries in the tail, dead ones included."""
-        recent = self.recent
-        if recent is None:
-            recent = {}
-            columns = [column.tolist() for column in self._tail_entries()]
-            for node, relationship, neighbour in zip(*columns, strict=True):
-                recent[node] = (*recent.get(node, ()), (relationship, neighbour))
-            self.recent = recent  # published when complete: other threads read this group too
-        return recent.get(local, ())
+        by_node = self.by_node
+        if by_node is None:
+            by_node = {}
+            for node, relationship, neighbour in zip(*self.older.tolist(), strict=True):
+                by_node[node] = (*by_node.get(node, ()), (relationship, neighbour))
+            self.by_node = by_node  # published when complete: other threads read this group too
+        if local in self.latest:
+            return by_node.get(local, ()) + self.latest[local]
+        return by_node.get(local, ())
 
     def degrees(self, local: IntArray, alive: Alive) -> IntArray:
         """Entries of many nodes, counted."""
@@ -314,9 +322,8 @@ class _Group:
         counts = np.zeros(len(local), dtype=np.int64)
         for run in self.runs:
             counts += run.offsets[local + 1] - run.offsets[local]
-        if self.tail_count and self.tail is not None:
-            tail = np.bincount(self.tail[0, : self.tail_count], minlength=CHUNK_IDS)
-            counts += tail[local]
+        if self.tail_count:
+            counts += np.bincount(self.tail[0], minlength=CHUNK_IDS)[local]
         return counts
 
     def expand(self, local: IntArray, alive: Alive) -> Edges:
@@ -329,8 +336,8 @@ class _Group:
             if index.size:
                 rows = np.repeat(np.arange(len(local)), counts)
                 found.append((rows, run.relationships[index], run.neighbours[index]))
-        if self.tail_count and self.tail is not None:
-            found.append(_join_tail(self.tail[:, : self.tail_count], local))
+        if self.tail_count:
+            found.append(_join_tail(self.tail, local))
         rows, relationships, neighbours = _concatenated(found)
         if self.dead and rows.size:
             mask = alive(relationships)
@@ -441,15 +448,15 @@ class Adjacency:
     def remove(self, nodes: IntArray, alive: Alive) -> None:
         """Count one deleted entry for each element of ``nodes`` (repeats allowed)."""
         for number, _, _, count in pieces(nodes):
-            self._bury(number, count, alive)
+            self._bury(number, count, _ALL_NODES, alive)
 
     def remove_one(self, node: int, alive: Alive) -> None:
         """Count one deleted entry of a node."""
-        self._bury(node >> CHUNK_BITS, 1, alive)
+        self._bury(node >> CHUNK_BITS, 1, 1 << (node & CHUNK_MASK), alive)
 
-    def _bury(self, number: int, count: int, alive: Alive) -> None:
+    def _bury(self, number: int, count: int, nodes: int, alive: Alive) -> None:
         group = self._own(number)
-        group.bury(count, alive)
+        group.bury(count, nodes, alive)
         if not group.size:
             del self.groups[number]
 
@@ -479,7 +486,7 @@ class Adjacency:
             group = self.groups[node >> CHUNK_BITS] = group.merged(alive)
         return group.neighbourhood(node & CHUNK_MASK, alive)
 
-    def incident(self, node: int, table: RelationshipTable) -> Incident:
+    def incident(self, table: RelationshipTable, node: int) -> Incident:
         """As ``neighbourhood``, in Python's own integers."""
         group = self.groups.get(node >> CHUNK_BITS)
         if group is None:
@@ -509,7 +516,7 @@ class Adjacency:
                 unordered = unordered or bool(relationships and relationships[-1] > relationship)
                 relationships.append(relationship)
                 neighbours.append(neighbour)
-        if unordered or (group.dead and not all(map(table.__contains__, relationships))):
+        if unordered or (group.dead and group.bereft >> local & 1):
             pairs = zip(relationships, neighbours, strict=True)
             live = sorted([pair for pair in pairs if pair[0] in table])
             return [pair[0] for pair in live], [pair[1] for pair in live]
@@ -518,8 +525,8 @@ class Adjacency:
     def degree(self, node: int, table: RelationshipTable) -> int:
         """The number of live entries of one node."""
         group = self.groups.get(node >> CHUNK_BITS)
-        if group is not None and group.dead:
-            return len(self.incident(node, table)[0])
+        if group is not None and group.dead and group.bereft >> (node & CHUNK_MASK) & 1:
+            return len(self.incident(table, node)[0])
         return self.entry_count(node)
 
     def entry_count(self, node: int) -> int:
@@ -662,7 +669,7 @@ class Adjacency:
         total = 0
         for group in self.groups.values():
             total += len(group.runs) * (CHUNK_IDS + 1) * 8 + group.size * 16
-            total += 0 if group.tail is None else group.tail.nbytes
+            total += group.older.nbytes
         return total
 
 

@@ -37,7 +37,10 @@ class Bitmap(Chunked):
 
     def __contains__(self, member: int) -> bool:
         chunk = self.chunks.get(member >> CHUNK_BITS)
-        return chunk is not None and chunk.arrays[0].item(member & CHUNK_MASK)
+        if chunk is None:
+            return False
+        offset, edits = member & CHUNK_MASK, chunk.edits
+        return edits[offset][0] if offset in edits else chunk.views[0][offset]  # type: ignore[return-value]
 
     def mask(self, ids: IntArray) -> BoolArray:
         """Which of ``ids`` are members."""
@@ -47,23 +50,15 @@ class Bitmap(Chunked):
             return np.zeros(len(ids), dtype=np.bool_)
         return self.gather(ids)[0]
 
-    def add_one(self, member: int) -> bool:
-        """Add an id; True if it was not a member."""
-        bits = self.own(member >> CHUNK_BITS)[0]
-        offset = member & CHUNK_MASK
-        if bits.item(offset):
-            return False
-        bits[offset] = True
+    def add_one(self, member: int) -> None:
+        """Add an id that is not a member."""
+        self.put_cells(member, (True,))
         self.count += 1
-        return True
 
     def remove_one(self, member: int) -> None:
         """Remove an id that is a member."""
-        bits = self.own(member >> CHUNK_BITS)[0]
-        bits[member & CHUNK_MASK] = False
+        self.put_cells(member, (False,))
         self.count -= 1
-        if not np.count_nonzero(bits):
-            self.drop(member >> CHUNK_BITS)
 
     def add(self, parts: list[Piece]) -> int:
         """Add distinct ids; the number that were not members."""

@@ -9,6 +9,12 @@ A root that owns the array's epoch calls :meth:`Chunked.own` before it writes: a
 same epoch is written in place, an older one is copied first. Whoever shares the array through a
 fork has another epoch by then, and never sees the write.
 
+*Edits.* To copy a chunk takes longer than a whole small transaction, and the leader forks its root
+for each batch of them. So :meth:`Chunked.put_cells`, which writes one id, does not copy an older
+chunk at once: the new chunk borrows its arrays and keeps a few *edits* beside them. Reads of one id
+look at the edits first. The arrays are copied when the edits become many, or when somebody asks
+for ``CellChunk.arrays``.
+
 *Flat form.* A gather of ids that lie in many chunks costs some microseconds for each chunk. When
 an array has paid as much for such gathers as a rebuild costs, it lays its chunks end to end in
 one flat array, from which a gather is a single ``take``; the chunks become views of it, so
@@ -53,9 +59,14 @@ CHUNK_MASK = CHUNK_IDS - 1
 _FLAT_SPARSENESS_MAX = 8
 _FLAT_SPARE_CHUNKS = 64
 _DENSE_PART = 0.8
+# The edits of a chunk are copied by its first write in each epoch.
+_EDITS_MAX = 48
 
 Arrays = tuple[npt.NDArray[Any], ...]
 Layout = tuple[tuple[Any, Any], ...]
+Cells = tuple[int, ...]
+
+_NO_EDITS: dict[int, Cells] = {}  # never written to
 
 
 class Epoch:
@@ -147,18 +158,62 @@ class CellChunk:
 
     ``digest``, ``codes`` and ``counts`` are kept by ``digest.py``, ``value_codes.py`` and
     ``procedures/chunk_counts.py`` for as long as nobody writes: None means not known.
+
+    A reader of one id takes its cells from ``edits``, by offset, or else from ``views``, which are
+    memoryviews of the arrays. It must look in this order, since another reader may merge the two.
     """
 
-    __slots__ = ("arrays", "codes", "counts", "digest", "epoch")
+    __slots__ = ("_arrays", "codes", "counts", "digest", "edits", "epoch", "views")
 
     def __init__(
         self, epoch: Epoch | None, arrays: Arrays, digest: bytes | None = None, codes: Any = None
     ) -> None:
         self.epoch = epoch
-        self.arrays = arrays
+        self._arrays = arrays
+        self.views: tuple[Any, ...] = tuple([array.data for array in arrays])
+        self.edits = _NO_EDITS
         self.digest = digest
         self.codes = codes
         self.counts: Any = None
+
+    @property
+    def arrays(self) -> Arrays:
+        """One array for each cell of the tuple, with all edits."""
+        if edits := self.edits:
+            arrays = self.copied_arrays()
+            views = tuple([array.data for array in arrays])
+            _enter(edits, views)
+            self._arrays, self.views = arrays, views
+            self.edits = _NO_EDITS
+        return self._arrays
+
+    def copied_arrays(self) -> Arrays:
+        """Copies without the edits. NumPy's own copy would release the interpreter lock."""
+        return tuple([np.frombuffer(bytearray(array.data), array.dtype) for array in self._arrays])
+
+    def edited(self, epoch: Epoch, offset: int, cells: Cells) -> CellChunk:
+        """A chunk that differs from this one at one offset, and borrows its arrays."""
+        twin = CellChunk.__new__(CellChunk)
+        twin.edits = edits = self.edits.copy()
+        edits[offset] = cells
+        twin.epoch, twin._arrays, twin.views = epoch, self._arrays, self.views
+        twin.digest = twin.codes = twin.counts = None
+        return twin
+
+    def is_empty(self, offset: int) -> bool:
+        """Whether all first cells are zero, now that the one at ``offset`` is."""
+        edits, neighbour = self.edits, offset ^ 1
+        if neighbour not in edits and self.views[0][neighbour]:
+            return False
+        if np.count_nonzero(self._arrays[0]) > len(edits):
+            return False
+        return not np.count_nonzero(self.arrays[0])
+
+
+def _enter(edits: dict[int, Cells], views: tuple[Any, ...]) -> None:
+    for place, view in enumerate(views):
+        for offset, cells in edits.items():
+            view[offset] = cells[place]
 
 
 class _Flat:
@@ -222,13 +277,35 @@ class Chunked:
             chunk = self.chunks[number] = CellChunk(self.epoch, arrays)
             self._order = None
         elif chunk.epoch is not self.epoch:
-            chunk = CellChunk(self.epoch, tuple([array.copy() for array in chunk.arrays]))
-            self.chunks[number] = chunk
+            edits = chunk.edits
+            chunk = self.chunks[number] = CellChunk(self.epoch, chunk.copied_arrays())
+            _enter(edits, chunk.views)
         else:
             chunk.digest = chunk.codes = chunk.counts = None
         if self._flat is not None:
             self._flat.mark(number)
         return chunk.arrays
+
+    def put_cells(self, owner: int, cells: Cells) -> None:
+        """Write the cells of one id. A chunk whose first cells all become zero is dropped."""
+        number, offset = owner >> CHUNK_BITS, owner & CHUNK_MASK
+        chunk = self.chunks.get(number)
+        if chunk is None or len(chunk.edits) >= _EDITS_MAX:
+            self.own(number)
+            chunk = self.chunks[number]
+        if chunk.epoch is not self.epoch:
+            chunk = self.chunks[number] = chunk.edited(self.epoch, offset, cells)
+        else:
+            chunk.digest = chunk.codes = chunk.counts = None
+            if chunk.edits:
+                chunk.edits[offset] = cells
+            else:
+                for place, view in enumerate(chunk.views):
+                    view[offset] = cells[place]
+        if self._flat is not None:
+            self._flat.mark(number)
+        if not cells[0] and chunk.is_empty(offset):
+            self.drop(number)
 
     def drop(self, number: int) -> None:
         """Forget a chunk whose cells are all empty."""
@@ -319,7 +396,7 @@ class Chunked:
         """Give each chunk arrays of its own, so that the flat form can be freed."""
         self._flat, self._debt = None, 0
         for number, chunk in list(self.chunks.items()):
-            if chunk.arrays[0].base is not None:
+            if chunk.epoch is None or chunk.edits:
                 arrays = tuple([array.copy() for array in chunk.arrays])
                 self.chunks[number] = CellChunk(self.epoch, arrays, chunk.digest, chunk.codes)
 

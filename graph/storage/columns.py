@@ -59,8 +59,9 @@ __all__ = [
 NULL, BOOLEAN, INTEGER, FLOAT, STRING, OBJECT = range(6)
 TAGS = 6
 
-# Several times faster for one cell than a view of the array as floats.
-_read_float = Struct("=d").unpack_from
+# The cell of a float is the integer with the same bytes.
+_pack_float, _unpack_float = Struct("=d").pack, Struct("=d").unpack
+_pack_cell, _unpack_cell = Struct("=q").pack, Struct("=q").unpack
 
 _LAYOUT: Layout = ((np.uint8, 0), (np.int64, 0))
 _KINDS = {
@@ -265,19 +266,24 @@ class Column(Chunked):
         chunk = self.chunks.get(owner >> CHUNK_BITS)
         if chunk is None:
             return None
-        tags, cells = chunk.arrays
-        offset = owner & CHUNK_MASK
-        tag = tags.item(offset)
+        offset, edits = owner & CHUNK_MASK, chunk.edits
+        if offset in edits:
+            tag, cell = edits[offset]
+        else:
+            tags, cells = chunk.views
+            if not (tag := tags[offset]):
+                return None
+            cell = cells[offset]
+        if tag == STRING:
+            return self.heap.values[cell]
         if tag == INTEGER:
-            return cells.item(offset)
-        if tag >= STRING:
-            value = self.heap.values[cells.item(offset)]
-            return value.tolist() if type(value) is array else value
-        if tag == NULL:
-            return None
+            return cell
         if tag == FLOAT:
-            return _read_float(cells.data, 8 * offset)[0]
-        return cells.item(offset) != 0
+            return _unpack_float(_pack_cell(cell))[0]
+        if tag == OBJECT:
+            value = self.heap.values[cell]
+            return value.tolist() if type(value) is array else value
+        return None if tag == NULL else cell != 0
 
     def vector(self, ids: IntArray) -> Vector:
         """The values of ``ids`` in the tightest kind that the column's contents allow."""
@@ -390,24 +396,15 @@ class Column(Chunked):
             yield found[tags[found] == tag] + (number << CHUNK_BITS)
 
     def _vector_of_one(self, owner: int) -> Vector:
-        chunk = self.chunks.get(owner >> CHUNK_BITS)
-        if chunk is None:
+        value = self.value(owner)
+        if value is None:
             return self._null_of_one()
-        tags, cells = chunk.arrays
-        offset = owner & CHUNK_MASK
-        tag = tags.item(offset)
-        if tag == NULL:
-            return self._null_of_one()
-        if tag >= STRING:
-            data = np.empty(1, dtype=object)
-            data[0] = self.value(owner)
-            return Vector(_KINDS[tag], data)
-        cell = cells[offset : offset + 1].copy()
-        if tag == INTEGER:
-            return Vector(Kind.INT, cell)
-        if tag == FLOAT:
-            return Vector(Kind.FLOAT, cell.view(np.float64))
-        return Vector(Kind.BOOL, cell != 0)
+        tag = _TAG_OF_TYPE.get(type(value), OBJECT)
+        if tag < STRING:
+            return Vector(_KINDS[tag], np.array([value]))
+        data = np.empty(1, dtype=object)
+        data[0] = value
+        return Vector(_KINDS[tag], data)
 
     def _null_of_one(self) -> Vector:
         present = [tag for tag in range(1, TAGS) if self.counts[tag]]
@@ -435,49 +432,38 @@ class Column(Chunked):
 
     def put(self, owner: int, value: Any) -> bool:
         """Set one value (None removes); True if there was a value before."""
-        tag = _TAG_OF_TYPE.get(type(value), OBJECT)
-        if tag == NULL:
-            return self._remove_one(owner)
-        if tag == STRING:
-            cell: Any = self.heap.string(value)
+        tag, old = _TAG_OF_TYPE.get(type(value), OBJECT), self.tag(owner)
+        if tag == INTEGER:
+            cell = value
+        elif tag == STRING:
+            cell = self.heap.string(value)
+        elif tag == FLOAT:
+            (cell,) = _unpack_cell(_pack_float(value))
         elif tag == OBJECT:
             cell = self.heap.add(value)
+        elif tag == NULL and old == NULL:
+            return False
         else:
-            cell = value
-        tags, cells = self.own(owner >> CHUNK_BITS)
-        offset = owner & CHUNK_MASK
-        old: int = tags.item(offset)
-        tags[offset] = tag
-        if tag == FLOAT:
-            cells.view(np.float64)[offset] = cell
-        else:
-            cells[offset] = cell
-        self.counts[tag] += 1
-        if old:
-            self.counts[old] -= 1
-            self._lost += old >= STRING
-        if tag >= STRING and self.heap.count > _GARBAGE_SPARE:
+            cell = 1 if value else 0
+        self.put_cells(owner, (tag, cell))
+        counts = self.counts
+        if tag != old:
+            counts[tag] += tag != NULL
+            counts[old] -= old != NULL
+        if old >= STRING:
+            self._lost += 1
+        if tag >= STRING:
             self._sweep()
         return old != NULL
 
-    def has(self, owner: int) -> bool:
-        """Whether an id has a value."""
+    def tag(self, owner: int) -> int:
+        """The tag of one id; NULL if it has no value."""
         chunk = self.chunks.get(owner >> CHUNK_BITS)
-        return chunk is not None and chunk.arrays[0].item(owner & CHUNK_MASK) != NULL
-
-    def _remove_one(self, owner: int) -> bool:
-        if not self.has(owner):
-            return False
-        offset = owner & CHUNK_MASK
-        tags, cells = self.own(owner >> CHUNK_BITS)
-        old = tags.item(offset)
-        self.counts[old] -= 1
-        self._lost += old >= STRING
-        tags[offset] = NULL
-        cells[offset] = 0
-        if not np.count_nonzero(tags):
-            self.drop(owner >> CHUNK_BITS)
-        return True
+        if chunk is None:
+            return NULL
+        offset, edits = owner & CHUNK_MASK, chunk.edits
+        tag: int = edits[offset][0] if offset in edits else chunk.views[0][offset]
+        return tag
 
     def write(self, parts: list[Piece], vector: Vector, *, fresh: bool = False) -> int:
         """Set the values of distinct ids (null removes); how many had a value before.
@@ -504,8 +490,7 @@ class Column(Chunked):
         else:
             for tag, added in enumerate(counts.tolist()):
                 self.counts[tag] += added
-        if self.heap.count > _GARBAGE_SPARE:
-            self._sweep()
+        self._sweep()
         return before
 
     def clear(self, parts: list[Piece]) -> int:

@@ -14,7 +14,7 @@ import numpy as np
 
 from rayft.graph.errors import GraphError
 from rayft.graph.storage.adjacency import Adjacency, Edges
-from rayft.graph.storage.chunked import CHUNK_BITS, CHUNK_MASK
+from rayft.graph.storage.chunked import CHUNK_BITS
 from rayft.graph.storage.columns import Column
 from rayft.graph.storage.state import RootState
 from rayft.graph.storage.value_codes import Coded
@@ -164,15 +164,12 @@ class Reads(RootState):
 
     def labels_of(self, node_id: int) -> tuple[str, ...]:
         """Labels of one node in the order of the catalog."""
-        number, offset = node_id >> CHUNK_BITS, node_id & CHUNK_MASK
-        names = self.label_names.names
-        return tuple(
-            [
-                names[place]
-                for place, members in enumerate(self.labels_members)
-                if number in members.chunks and members.chunks[number].arrays[0].item(offset)
-            ]
-        )
+        number = node_id >> CHUNK_BITS
+        labels: tuple[str, ...] = ()
+        for place, members in enumerate(self.labels_members):
+            if number in members.chunks and node_id in members:
+                labels += (self.label_names.names[place],)
+        return labels
 
     def label_sets(self, ids: IntArray) -> tuple[IntArray, list[tuple[str, ...]]]:
         """The different sets of labels that nodes have, and which of them each node has."""
@@ -481,11 +478,11 @@ def _interleaved(parts: list[Edges], count: int) -> Edges:
 
 def _properties(names: tuple[str, ...], columns: list[Column], owner: int) -> dict[str, Any]:
     result: dict[str, Any] = {}
-    number, offset = owner >> CHUNK_BITS, owner & CHUNK_MASK
-    for name, column in zip(names, columns, strict=True):
-        # Most keys belong to entities of other kinds, so the common case is to find no value.
-        if number in column.chunks and column.chunks[number].arrays[0].item(offset):
-            result[name] = column.value(owner)
+    number = owner >> CHUNK_BITS
+    for place, column in enumerate(columns):
+        # Most keys belong to entities of other kinds, so the common case is to find no chunk.
+        if number in column.chunks and (value := column.value(owner)) is not None:
+            result[names[place]] = value
     return result
 
 

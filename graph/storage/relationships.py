@@ -36,7 +36,11 @@ class RelationshipTable(Chunked):
 
     def __contains__(self, relationship: int) -> bool:
         chunk = self.chunks.get(relationship >> CHUNK_BITS)
-        return chunk is not None and chunk.arrays[0].item(relationship & CHUNK_MASK) != DEAD
+        if chunk is None:
+            return False
+        offset, edits = relationship & CHUNK_MASK, chunk.edits
+        type_cell: int = edits[offset][0] if offset in edits else chunk.views[0][offset]
+        return type_cell != DEAD
 
     def mask(self, ids: IntArray) -> BoolArray:
         """Which relationships exist."""
@@ -50,12 +54,13 @@ class RelationshipTable(Chunked):
         chunk = self.chunks.get(relationship >> CHUNK_BITS)
         if chunk is None:
             return None
-        types, sources, targets = chunk.arrays
-        offset = relationship & CHUNK_MASK
-        type_cell: int = types.item(offset)
-        if type_cell == DEAD:
-            return None
-        return type_cell - 1, sources.item(offset), targets.item(offset)
+        offset, edits = relationship & CHUNK_MASK, chunk.edits
+        if offset in edits:
+            type_cell, source, target = edits[offset]
+        else:
+            types, sources, targets = chunk.views
+            type_cell, source, target = types[offset], sources[offset], targets[offset]
+        return None if type_cell == DEAD else (type_cell - 1, source, target)
 
     def ends(self, ids: IntArray) -> tuple[TypeArray, IntArray, IntArray]:
         """Type ids (-1 where there is no relationship), sources and targets."""
@@ -63,11 +68,7 @@ class RelationshipTable(Chunked):
         return types - np.int32(1), sources, targets
 
     def put(self, relationship: int, type_id: int, source: int, target: int) -> None:
-        types, sources, targets = self.own(relationship >> CHUNK_BITS)
-        offset = relationship & CHUNK_MASK
-        types[offset] = type_id + 1
-        sources[offset] = source
-        targets[offset] = target
+        self.put_cells(relationship, (type_id + 1, source, target))
         self.count += 1
 
     def write(self, parts: list[Piece], type_id: int, sources: IntArray, targets: IntArray) -> None:
@@ -81,12 +82,8 @@ class RelationshipTable(Chunked):
 
     def erase_one(self, relationship: int) -> None:
         """Remove a relationship that exists."""
-        types, sources, targets = self.own(relationship >> CHUNK_BITS)
-        offset = relationship & CHUNK_MASK
-        types[offset], sources[offset], targets[offset] = DEAD, 0, 0
+        self.put_cells(relationship, (DEAD, 0, 0))
         self.count -= 1
-        if not np.count_nonzero(types):
-            self.drop(relationship >> CHUNK_BITS)
 
     def erase(self, parts: list[Piece]) -> None:
         """Remove relationships that exist."""

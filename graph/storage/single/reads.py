@@ -14,6 +14,7 @@ from functools import partial
 from typing import Any
 
 from rayft.graph.storage.adjacency import Adjacency, Incident
+from rayft.graph.storage.chunked import CHUNK_BITS
 from rayft.graph.storage.index.reads import IndexReads
 from rayft.graph.storage.schema import RANGE, IndexInfo
 
@@ -67,8 +68,7 @@ class SingleReads(IndexReads):
         """
         sides, table = self._sides(direction, types), self.table
         if len(sides) == 1:
-            incident = sides[0][0].incident
-            return lambda node: incident(node, table)
+            return partial(sides[0][0].incident, table)
         return partial(self._incident, sides, direction, types)
 
     def connector(self, direction: str, types: tuple[str, ...] | None) -> Connector:
@@ -141,7 +141,9 @@ class SingleReads(IndexReads):
         relationships: list[int] = []
         neighbours: list[int] = []
         for side, repeats_loops in sides:
-            found, ends = side.incident(node, self.table)
+            if node >> CHUNK_BITS not in side.groups:
+                continue
+            found, ends = side.incident(self.table, node)
             if len(found) > _JOINED_MAX:
                 _, all_found, all_ends = self._expand_one(
                     node, direction, self._type_numbers(types)

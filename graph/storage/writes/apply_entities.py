@@ -66,7 +66,7 @@ def _remove_properties(
     columns: list[Column], own_column: Callable[[int], Column], entity: int
 ) -> None:
     for number, column in enumerate(columns):
-        if column.chunks and column.has(entity):
+        if column.chunks and column.tag(entity):
             own_column(number).put(entity, None)
 
 
