@@ -63,6 +63,7 @@ class Transaction:
     __slots__ = (
         "_allocator",
         "_clock",
+        "_counted",
         "_cursors",
         "_declined",
         "_engine",
@@ -73,7 +74,6 @@ class Transaction:
         "_pending",
         "base",
         "code_generation",
-        "counters",
         "failed",
         "random",
         "read_only",
@@ -118,8 +118,8 @@ class Transaction:
         # Which statements run as generated functions; None: as the engine says.
         self.code_generation: Policy | None = None
         self.read_only = read_only
-        self.write_set = WriteSet()
-        self.counters = Counters()
+        self.write_set = WriteSet([], [])
+        self._counted: list[Counters] = []  # of each statement that has written
         self.failed = False
         # Whether the statement that failed changed nothing of the root.
         self.untouched = True
@@ -129,6 +129,14 @@ class Transaction:
         self._clock = clock
         self.random = random
         self._cursors: list[weakref.ref[_Cursor]] = []
+
+    @property
+    def counters(self) -> Counters:
+        """What all statements so far have changed."""
+        total = Counters()
+        for counters in self._counted:
+            total.add(counters)
+        return total
 
     @property
     def root(self) -> Root:
@@ -237,7 +245,7 @@ class Transaction:
         writes = prepared.kind == "write"
         if self.failed or not prepared.may_batch or prepared.shape.pieces or self.base.dangling:
             return None
-        if writes and (self.read_only or self.write_set.has_schema):
+        if writes and (self.read_only or (self.write_set.steps and self.write_set.has_schema)):
             return None
         if prepared.literals:
             parameters = {**parameters, **prepared.literals}
@@ -271,8 +279,9 @@ class Transaction:
         result = Result(prepared.fields, iter(held), prepared.query_type, counters, held=held)
         if prepared.shape.remarks:
             # A name that the base does not know may be among the pending changes.
-            remarked = notifications_of(prepared, self.base)
-            result.notifications = remarked and notifications_of(prepared, self.root)
+            result.notifications = notifications_of(prepared, self.base)
+            if result.notifications and self._overlay and self._overlay.has_new_names:
+                result.notifications = notifications_of(prepared, self.root)
         return result
 
     def _writable(self) -> Overlay:
@@ -293,8 +302,9 @@ class Transaction:
             self._overlay = None
         if write_set.empty:
             return counters
-        if self._explicit:
-            self._pending = self._pending or WriteSet()
+        if self._explicit and self._pending is None:
+            self._pending = write_set
+        elif self._pending is not None:
             self._pending.extend(write_set)
         else:
             self._leave_cursors()
@@ -303,7 +313,7 @@ class Transaction:
             except GraphError:
                 return None
         self.write_set.extend(write_set)
-        self.counters.add(counters)
+        self._counted.append(counters)
         return counters
 
     def _context(self, parameters: Mapping[str, Any]) -> Context:
@@ -436,7 +446,7 @@ class Transaction:
                 code=SCHEMA_AFTER_WRITE,
             )
         self.write_set.extend(write_set)
-        self.counters.add(counters)
+        self._counted.append(counters)
 
 
 # Rows of a read that become Python values in one go.

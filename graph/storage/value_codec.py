@@ -35,7 +35,8 @@ from __future__ import annotations
 
 import struct
 from array import array
-from datetime import datetime, timedelta, timezone, tzinfo
+from datetime import UTC, datetime, timedelta, timezone, tzinfo
+from functools import lru_cache
 from typing import Any
 from zoneinfo import ZoneInfo
 
@@ -44,7 +45,12 @@ import pytz  # type: ignore[import-untyped]
 from neo4j.spatial import CartesianPoint, Point, WGS84Point
 from neo4j.time import Date, DateTime, Duration, Time
 
-from rayft.graph.cypher.temporal.values import named_zone, offset_seconds
+from rayft.graph.cypher.temporal.values import (
+    NANOS_PER_DAY,
+    local_nanos,
+    named_zone,
+    offset_seconds,
+)
 from rayft.graph.errors import CorruptionError, CypherArgumentError, CypherTypeError
 from rayft.graph.values import UUID, NumberVector
 
@@ -94,6 +100,8 @@ _POINT_CLASSES: dict[int, tuple[type[Point], int]] = {
 }
 # Lists are one level deep; a little more than that is damage.
 _DEPTH_MAX = 2
+# To make a date takes microseconds, and most that are written are of today.
+_date_of = lru_cache(maxsize=1024)(Date.from_ordinal)
 
 
 def encode_value(value: Any) -> bytes:
@@ -155,10 +163,11 @@ def _write_list(out: bytearray, values: list[Any] | tuple[Any, ...]) -> None:
 
 def _write_structure(out: bytearray, value: Any) -> None:
     if isinstance(value, DateTime):
-        out += _TAG_DATE_TIME.pack(_DATE_TIME, value.date().toordinal(), value.time().ticks)
+        ticks = local_nanos(value) % NANOS_PER_DAY
+        out += _TAG_DATE_TIME.pack(_DATE_TIME, value.to_ordinal(), ticks)
         _write_zone(out, value)
     elif isinstance(value, Date):
-        out += _TAG_DATE.pack(_DATE, value.toordinal())
+        out += _TAG_DATE.pack(_DATE, value.to_ordinal())
     elif isinstance(value, Time):
         out += _TAG_I64.pack(_TIME, value.ticks)
         _write_zone(out, value)
@@ -266,18 +275,15 @@ def _read_list(
 def _read_structure(data: bytes | memoryview, position: int, tag: int) -> tuple[Any, int]:
     if tag == _DATE:
         ordinal, position = _unpack("<i", data, position)
-        return Date.from_ordinal(ordinal), position
+        return _date_of(ordinal), position
     if tag == _TIME:
         ticks, position = _unpack("<q", data, position)
         zone, position = _read_zone(data, position, 0, ticks)
-        time = Time.from_ticks(ticks)
-        return (time if zone is None else time.replace(tzinfo=zone)), position
+        return Time.from_ticks(ticks, zone), position
     if tag == _DATE_TIME:
         ordinal, ticks = struct.unpack_from("<iq", data, position)
         zone, position = _read_zone(data, position + 12, ordinal, ticks)
-        time = Time.from_ticks(ticks)
-        moment = DateTime.combine(Date.from_ordinal(ordinal), time)
-        return (moment if zone is None else moment.replace(tzinfo=zone)), position
+        return DateTime.combine(_date_of(ordinal), Time.from_ticks(ticks, zone)), position
     if tag == _DURATION:
         months, days, seconds, nanoseconds = struct.unpack_from("<qqqi", data, position)
         duration = Duration(months=months, days=days, seconds=seconds, nanoseconds=nanoseconds)
@@ -309,7 +315,7 @@ def _read_zone(
         seconds, position = _unpack("<i", data, position)
         if tag == _ZONE_PYTZ_FIXED:
             return pytz.FixedOffset(seconds // 60), position
-        return timezone(timedelta(seconds=seconds)), position
+        return (timezone(timedelta(seconds=seconds)) if seconds else UTC), position
     if tag not in (_ZONE_ZONEINFO, _ZONE_PYTZ):
         raise CorruptionError(f"unknown tag {tag} of a time zone")
     (length,) = _U16.unpack_from(data, position)

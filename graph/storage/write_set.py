@@ -60,9 +60,12 @@ __all__ = [
     "SetRelationshipProperty",
     "Step",
     "WriteSet",
+    "checked_values",
 ]
 
 _NO_IDS: IntArray = np.empty(0, dtype=np.int64)
+# A name of so many characters cannot have too many bytes.
+_SHORT_NAME = NAME_BYTES_MAX // 4
 
 
 @dataclass(slots=True)
@@ -269,9 +272,10 @@ class WriteSet:
 
     def extend(self, other: WriteSet) -> None:
         """Append the steps of a later write set."""
-        self.steps.extend(other.steps)
-        self.merged.extend(other.merged)
-        self._check_size()
+        self.steps += other.steps
+        self.merged += other.merged
+        if len(self.steps) > WRITE_SET_OPERATIONS_MAX:
+            raise _too_many_steps()
 
     def copy(self) -> WriteSet:
         """A write set with the same steps, to which others can be appended."""
@@ -284,7 +288,7 @@ class WriteSet:
             _check_name(label)
         if len(labels) > 1:
             labels = tuple(dict.fromkeys(labels))
-        self._add(NewNode(id, labels, _checked_values(properties)))
+        self._add(NewNode(id, labels, checked_values(properties)))
 
     def create_relationship(
         self,
@@ -297,18 +301,16 @@ class WriteSet:
     ) -> None:
         """``merged`` says that MERGE has looked for the relationship and not found it."""
         _check_name(type)
-        change = NewRelationship(id, type, source, target, _checked_values(properties))
+        change = NewRelationship(id, type, source, target, checked_values(properties))
         self._add(change)
         if merged:
             self.merged.append(change)
 
-    def set_node_value(self, id: int, key: str, value: Any) -> None:
-        _check_name(key)
-        self._add(NodeValue(id, key, property_value(value)))
-
-    def set_relationship_value(self, id: int, key: str, value: Any) -> None:
-        _check_name(key)
-        self._add(RelationshipValue(id, key, property_value(value)))
+    def set_values(self, of_node: bool, id: int, values: Mapping[str, Any]) -> None:
+        """Set properties of a node or a relationship to ``checked_values``; None removes one."""
+        change = NodeValue if of_node else RelationshipValue
+        for key, value in values.items():
+            self._add(change(id, key, value))
 
     def add_node_label(self, id: int, label: str) -> None:
         _check_name(label)
@@ -408,18 +410,13 @@ class WriteSet:
 
     def _add(self, step: Step) -> None:
         self.steps.append(step)
-        self._check_size()
+        if len(self.steps) > WRITE_SET_OPERATIONS_MAX:
+            raise _too_many_steps()
 
     def _append_schema(self, operation: SchemaOperation, names: tuple[str, ...]) -> None:
         for name in names:
             _check_name(name)
         self.steps.append(operation)
-
-    def _check_size(self) -> None:
-        if len(self.steps) > WRITE_SET_OPERATIONS_MAX:
-            raise LimitError(
-                f"a transaction may have {WRITE_SET_OPERATIONS_MAX} operations; commit earlier"
-            )
 
     def note_merged(self) -> None:
         """All that this creates was looked for before, and not found."""
@@ -452,6 +449,12 @@ class WriteSet:
             _difference(attached, new_nodes),
             _difference(deleted, new_nodes),
         )
+
+
+def _too_many_steps() -> LimitError:
+    return LimitError(
+        f"a transaction may have {WRITE_SET_OPERATIONS_MAX} operations; commit earlier"
+    )
 
 
 def _difference(touched: list[IntArray], created: list[IntArray]) -> IntArray:
@@ -514,10 +517,14 @@ _AS_CHANGE: dict[type, Callable[[Any], EntityChange]] = {
 }
 
 
-def _checked_values(properties: Mapping[str, Any]) -> dict[str, Any]:
-    for key in properties:
-        _check_name(key)
-    return {key: property_value(value) for key, value in properties.items()}
+def checked_values(properties: Mapping[str, Any]) -> dict[str, Any]:
+    """The values as they are stored. Lists are copied, since whoever gave them may change them."""
+    checked = {}
+    for key, value in properties.items():
+        if not 0 < len(key) <= _SHORT_NAME:
+            _check_name(key)
+        checked[key] = property_value(list(value) if type(value) is list else value)
+    return checked
 
 
 def _ids(ids: npt.ArrayLike) -> IntArray:
@@ -559,9 +566,7 @@ def _check_name(name: str) -> None:
             "'' is not a valid name for a label, type, key or schema object; it must not be empty",
             code="Neo.ClientError.Schema.TokenNameError",
         )
-    if len(name) > NAME_BYTES_MAX // 4 and len(name.encode("utf-8", "surrogatepass")) > (
-        NAME_BYTES_MAX
-    ):
+    if len(name) > _SHORT_NAME and len(name.encode("utf-8", "surrogatepass")) > NAME_BYTES_MAX:
         raise LimitError(
             f"a label, type, key or schema name may have {NAME_BYTES_MAX} bytes, not "
             f"{len(name)} characters",

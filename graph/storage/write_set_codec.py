@@ -59,7 +59,6 @@ from rayft.graph.storage.write_set import (
 )
 from rayft.graph.storage.writes.entity_changes import (
     ENTITY_CHANGES,
-    EntityChange,
     LabelAdded,
     LabelRemoved,
     NewNode,
@@ -92,6 +91,7 @@ _IDS_RANGE = struct.Struct("<BIq")
 _IDS_ARRAY = struct.Struct("<BI")
 _VECTOR = struct.Struct("<BB")
 _ONE_ROW = struct.Struct("<BBIq")  # an operation's tag, and its ids as a range
+_TWO_IDS = struct.Struct("<BIqBIq")
 _ONE_FLOAT = struct.Struct("<BBd")
 _ONE_STRING = struct.Struct("<BBI")
 
@@ -102,7 +102,7 @@ _INT_DTYPES = (np.dtype("<i1"), np.dtype("<i2"), np.dtype("<i4"), np.dtype("<i8"
 _NARROW_ROWS_MIN = 16
 # How a column of one row begins: its kind, no nulls, and what else is fixed.
 _INTEGER_HEAD = bytes([Kind.INT, 0, len(_INT_DTYPES) - 1])
-_STRING_KIND, _FLOAT_KIND = int(Kind.STRING), int(Kind.FLOAT)
+_STRING_KIND, _FLOAT_KIND, _OBJECT_KIND = int(Kind.STRING), int(Kind.FLOAT), int(Kind.OBJECT)
 _ONE_ID = bytes([_RANGE]) + _U32.pack(1)
 
 _TAGS: dict[type, int] = {
@@ -150,11 +150,9 @@ def encode(write_set: WriteSet) -> bytes:
     field.
     """
     steps: list[Any] = write_set.steps
-    annexes = [
-        (tag, data)
-        for tag, data in ((_CAPTURE, write_set.capture), (_LOG_SETTINGS, write_set.log_settings))
-        if data
-    ]
+    annexes = [(_CAPTURE, write_set.capture)] if write_set.capture else []
+    if write_set.log_settings:
+        annexes.append((_LOG_SETTINGS, write_set.log_settings))
     out = bytearray(_HEADER.pack(_MAGIC, VERSION, 0, len(steps) + len(annexes)))
     for step in steps:
         try:
@@ -176,23 +174,23 @@ def encode(write_set: WriteSet) -> bytes:
     return bytes(out)
 
 
-def _write_change(out: bytearray, change: EntityChange) -> None:
-    out += _ONE_ROW.pack(_CHANGE_TAGS[type(change)], _RANGE, 1, change.id)
-    if isinstance(change, (NodeValue, RelationshipValue)):
+def _write_change(out: bytearray, change: Any) -> None:
+    kind = type(change)
+    out += _ONE_ROW.pack(_CHANGE_TAGS[kind], _RANGE, 1, change.id)
+    if kind is NodeValue or kind is RelationshipValue:
         out += _encoded_name(change.key)
         _write_one_value(out, change.value)
-    elif isinstance(change, (NewNode, NewRelationship)):
-        if isinstance(change, NewNode):
+    elif kind is NewNode or kind is NewRelationship:
+        if kind is NewNode:
             _write_names(out, change.labels)
         else:
             out += _encoded_name(change.type)
-            out += _IDS_RANGE.pack(_RANGE, 1, change.source)
-            out += _IDS_RANGE.pack(_RANGE, 1, change.target)
+            out += _TWO_IDS.pack(_RANGE, 1, change.source, _RANGE, 1, change.target)
         out += _U16.pack(len(change.properties))
         for key, value in change.properties.items():
             out += _encoded_name(key)
             _write_one_value(out, value)
-    elif isinstance(change, (LabelAdded, LabelRemoved)):
+    elif kind is LabelAdded or kind is LabelRemoved:
         out += _encoded_name(change.label)
 
 
@@ -209,7 +207,7 @@ def _write_one_value(out: bytearray, value: Any) -> None:
     elif kind is float:
         out += _ONE_FLOAT.pack(_FLOAT_KIND, 0, value)
     else:
-        out += _VECTOR.pack(Kind.OBJECT, 0)
+        out += _VECTOR.pack(_OBJECT_KIND, 0)
         write_value(out, value)
 
 
@@ -378,41 +376,97 @@ def decode(data: bytes) -> WriteSet:
         raise CorruptionError("a write set is damaged: its checksum does not fit")
     if count > WRITE_SET_OPERATIONS_MAX:
         raise CorruptionError(f"a write set of {count} operations is too large")
-    reader = Reader(data, _HEADER.size, end)
-    write_set = WriteSet()
+    write_set, position = WriteSet([], []), _HEADER.size
     try:
         for _ in range(count):
-            tag = reader.u8()
-            if tag == _CAPTURE:
-                write_set.capture = reader.raw(reader.u32())
-            elif tag == _LOG_SETTINGS:
-                write_set.log_settings = reader.raw(reader.u32())
-            elif tag in _CHANGE_TYPES and data.startswith(_ONE_ID, reader.position):
-                write_set.steps.append(_read_change(reader, _CHANGE_TYPES[tag]))
+            kind = _CHANGE_TYPES.get(data[position])
+            if kind is not None and data.startswith(_ONE_ID, position + 1):
+                position = _read_change(data, position, kind, write_set.steps)
             else:
-                write_set.steps.append(_read_operation(reader, tag))
+                position = _read_other(Reader(data, position, end), write_set)
     except (struct.error, ValueError, IndexError, OverflowError) as error:
         raise CorruptionError(f"a write set is damaged: {error}") from error
-    if reader.position != end:
-        raise CorruptionError(f"{end - reader.position} bytes after the end of a write set")
+    if position > end:
+        raise CorruptionError("the last step of a write set goes beyond the end of its block")
+    if position < end:
+        raise CorruptionError(f"{end - position} bytes after the end of a write set")
     return write_set
 
 
-def _read_change(reader: Reader, kind: type) -> EntityChange:
-    entity = reader.one_id()
-    change: EntityChange
+# The readers of single changes take a position and return the next one. They do not look for the
+# end: a field that is too long leads to a position beyond it, which ``decode`` refuses.
+
+
+def _read_change(data: bytes, position: int, kind: type, steps: list[Any]) -> int:
+    (entity,) = _I64.unpack_from(data, position + 6)
+    position += _ONE_ROW.size
     if kind is NodeValue or kind is RelationshipValue:
-        change = kind(entity, reader.name(), reader.one_value())
+        key, value, position = _read_property(data, position)
+        steps.append(kind(entity, key, value))
     elif kind is NewNode:
-        change = NewNode(entity, reader.names(), reader.one_row())
+        labels = []
+        position += 2
+        for _ in range(data[position - 2] | data[position - 1] << 8):
+            label, position = _read_name(data, position)
+            labels.append(label)
+        properties, position = _read_properties(data, position)
+        steps.append(NewNode(entity, tuple(labels), properties))
     elif kind is NewRelationship:
-        type_name, source, target = reader.name(), reader.one_id(), reader.one_id()
-        change = NewRelationship(entity, type_name, source, target, reader.one_row())
+        type_name, position = _read_name(data, position)
+        form, count, source, other_form, other_count, target = _TWO_IDS.unpack_from(data, position)
+        if not (form == other_form == _RANGE and count == other_count == 1):
+            raise CorruptionError("relationships of a write set have not as many ends as ids")
+        properties, position = _read_properties(data, position + _TWO_IDS.size)
+        steps.append(NewRelationship(entity, type_name, source, target, properties))
     elif kind is LabelAdded or kind is LabelRemoved:
-        change = kind(entity, reader.name())
+        label, position = _read_name(data, position)
+        steps.append(kind(entity, label))
     else:
-        change = kind(entity)
-    return change
+        steps.append(kind(entity))
+    return position
+
+
+def _read_name(data: bytes, position: int) -> tuple[str, int]:
+    stop = position + 2 + (data[position] | data[position + 1] << 8)
+    return data[position + 2 : stop].decode("utf-8", "surrogatepass"), stop
+
+
+def _read_properties(data: bytes, position: int) -> tuple[dict[str, Any], int]:
+    properties = {}
+    position += 2
+    for _ in range(data[position - 2] | data[position - 1] << 8):
+        key, value, position = _read_property(data, position)
+        properties[key] = value
+    return properties, position
+
+
+def _read_property(data: bytes, position: int) -> tuple[str, Any, int]:
+    """A key, and the value in its column of one row."""
+    key, start = _read_name(data, position)
+    if data.startswith(_INTEGER_HEAD, start):
+        return key, _I64.unpack_from(data, start + 3)[0], start + 11
+    kind, has_nulls = data[start], data[start + 1]
+    if kind == _STRING_KIND and not has_nulls:
+        stop = start + 6 + _U32.unpack_from(data, start + 2)[0]
+        return key, data[start + 6 : stop].decode("utf-8", "surrogatepass"), stop
+    if kind == _FLOAT_KIND and not has_nulls:
+        return key, _ONE_FLOAT.unpack_from(data, start)[2], start + _ONE_FLOAT.size
+    if kind == _OBJECT_KIND:
+        return key, *read_value(data, start + _VECTOR.size)
+    reader = Reader(data, start, len(data))
+    return key, reader.vector(1).to_list()[0], reader.position
+
+
+def _read_other(reader: Reader, write_set: WriteSet) -> int:
+    """Read an operation, or what is for the change log, into a write set."""
+    tag = reader.u8()
+    if tag == _CAPTURE:
+        write_set.capture = reader.raw(reader.u32())
+    elif tag == _LOG_SETTINGS:
+        write_set.log_settings = reader.raw(reader.u32())
+    else:
+        write_set.steps.append(_read_operation(reader, tag))
+    return reader.position
 
 
 def _read_operation(reader: Reader, tag: int) -> Operation:
@@ -552,35 +606,6 @@ class Reader:
         if form == _WIDE:
             return self.array("<i8", count).astype(np.int64)
         raise CorruptionError(f"unknown form {form} of an array of ids")
-
-    def one_id(self) -> int:
-        """An array of ids that has one row."""
-        form, count, entity = _IDS_RANGE.unpack_from(self.data, self.take(_IDS_RANGE.size))
-        if form != _RANGE or count != 1:
-            raise CorruptionError("relationships of a write set have not as many ends as ids")
-        return entity  # type: ignore[no-any-return]
-
-    def one_row(self) -> dict[str, Any]:
-        """The values in property columns of one row."""
-        return {self.name(): self.one_value() for _ in range(self.u16())}
-
-    def one_value(self) -> Any:
-        """The value in a property column of one row."""
-        data, start = self.data, self.position
-        if data.startswith(_INTEGER_HEAD, start):
-            return _I64.unpack_from(data, self.take(11) + 3)[0]
-        kind, has_nulls = data[start], data[start + 1]
-        if kind == _STRING_KIND and not has_nulls:
-            length = _ONE_STRING.unpack_from(data, start)[2]
-            self.take(_ONE_STRING.size + length)
-            return data[start + _ONE_STRING.size : self.position].decode("utf-8", "surrogatepass")
-        if kind == _FLOAT_KIND and not has_nulls:
-            return _ONE_FLOAT.unpack_from(data, self.take(_ONE_FLOAT.size))[2]
-        if kind == Kind.OBJECT:
-            value, self.position = read_value(data, start + _VECTOR.size)
-            self.take(0)
-            return value
-        return self.vector(1).to_list()[0]
 
     def properties(self, rows: int) -> dict[str, Vector]:
         return {self.name(): self.vector(rows) for _ in range(self.u16())}

@@ -11,7 +11,7 @@ import pytest
 from neo4j.time import DateTime
 
 from rayft.graph.engine import Engine, Transaction
-from rayft.graph.storage.index.upkeep import enter_one
+from rayft.graph.storage.index.upkeep import enter_new
 from rayft.graph.storage.store import IdAllocator, Root
 from tests.checkers.integrity import check_integrity
 from tests.checkers.integrity_queries import Run, check_integrity_by_queries
@@ -206,7 +206,7 @@ def key_twice(root: Root) -> None:
     index = next(one for one in root.schema.indexes.values() if one.info.constraint)
     for city in cities[:2]:
         column.put(city, 777)
-        enter_one(root, index, index.key([777]), city)
+        enter_new(root, [index], city, {index.info.properties[0]: 777})
 
 
 def required_property_missing(root: Root) -> None:

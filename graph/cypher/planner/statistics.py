@@ -51,8 +51,8 @@ def statistics_of(root: Root) -> Statistics:
 
 def graph_magnitude(root: Root) -> tuple[int, int, bool]:
     """Equal for roots whose counts are of like magnitude, and that have all ends or not."""
-    nodes = root.node_count.bit_length() // _BITS
-    return nodes, root.relationship_count.bit_length() // _BITS, bool(root.dangling)
+    nodes = root.alive.count.bit_length() // _BITS
+    return nodes, root.table.count.bit_length() // _BITS, bool(root.dangling)
 
 
 def schema_key(root: Root) -> tuple[Any, ...]:

@@ -237,10 +237,7 @@ def with_offset(value: DateTime, seconds: int | None) -> DateTime:
 
 def time_of_ticks(ticks: int, zone: native.tzinfo | None) -> Time:
     """The time of day ``ticks`` nanoseconds after midnight."""
-    seconds, nanos = divmod(ticks, NANOS_PER_SECOND)
-    minutes, second = divmod(seconds, 60)
-    hour, minute = divmod(minutes, 60)
-    return Time(hour, minute, second, nanos, zone)
+    return Time.from_ticks(ticks, zone)
 
 
 def time_key(value: Time) -> tuple[int, int]:

@@ -214,15 +214,17 @@ class IndexReads(Reads):
 
     def is_member(self, rule: IndexInfo | ConstraintInfo, owner: int) -> bool:
         """Whether a node has the label, or a relationship the type, of an index or constraint."""
-        names = _names_of(rule)
         if rule.entity == NODE:
-            for name in names:
+            label = self.label_names.ids.get(rule.label)
+            if label is not None and owner in self.labels_members[label]:
+                return True
+            for name in rule.more_labels if type(rule) is IndexInfo else ():
                 label = self.label_names.ids.get(name)
                 if label is not None and owner in self.labels_members[label]:
                     return True
             return False
         row = self.table.get(owner)
-        return row is not None and row[0] in [self.type_names.ids.get(name) for name in names]
+        return row is not None and self.type_names.names[row[0]] in _names_of(rule)
 
     def members(self, rule: IndexInfo | ConstraintInfo, ids: IntArray) -> BoolArray:
         """``is_member`` of each."""
@@ -272,13 +274,17 @@ class IndexReads(Reads):
         """The key that the properties of ``owner`` give, whatever its labels."""
         if index.info.whole:
             return self.entry_keys(index, np.array([owner], dtype=np.int64))[0]
+        return index.key(self.indexed_values(index.info, owner))
+
+    def indexed_values(self, rule: IndexInfo | ConstraintInfo, owner: int) -> list[Any]:
+        """The values that one entity has of the rule's properties, whatever its labels."""
         numbers = self.key_names.ids
-        columns = self.columns_of(index.info)
+        columns = self.node_columns if rule.entity == NODE else self.relationship_columns
         values = []
-        for name in index.info.properties:
+        for name in rule.properties:
             number = numbers.get(name)
             values.append(None if number is None else columns[number].value(owner))
-        return index.key(values)
+        return values
 
     def entry_keys(self, index: Index, ids: IntArray) -> list[Key | None]:
         """``entry_key`` of each."""

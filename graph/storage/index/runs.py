@@ -51,8 +51,8 @@ _BLOCK_BITS = 4
 _BLOCK_ENTRIES = 1 << _BLOCK_BITS
 # Entries of up to 2 ** this many bytes share runs; above, each doubling of the length is a class.
 _NARROW_BITS = 6
-# A removal copies one page of marks and the tuple of all pages.
-_PAGE_BITS = 13
+# A removal copies one page of marks and the list of all pages.
+_PAGE_BITS = 12
 # Looking up one mark costs as much as copying this many.
 _MARK_COST = 2_048
 # So many neighbours are compared at a time when equal keys are looked for.
@@ -108,7 +108,7 @@ class Liveness:
 
     __slots__ = ("count", "occupied", "pages")
 
-    def __init__(self, pages: tuple[bytes, ...], occupied: bytes, count: int) -> None:
+    def __init__(self, pages: Sequence[bytes | bytearray], occupied: bytes, count: int) -> None:
         self.pages = pages
         self.occupied = occupied
         self.count = count
@@ -169,11 +169,11 @@ class Liveness:
         """With one live entry marked as dead."""
         number, offset = divmod(position, 1 << _PAGE_BITS)
         pages, occupied = list(self.pages), self.occupied
-        page = memoryview(pages[number])
-        pages[number] = changed = b"\0".join((page[:offset], page[offset + 1 :]))
+        pages[number] = changed = bytearray(pages[number])
+        changed[offset] = 0
         if 1 not in changed:
             occupied = occupied[:number] + b"\0" + occupied[number + 1 :]
-        return Liveness(tuple(pages), occupied, self.count - 1)
+        return Liveness(pages, occupied, self.count - 1)
 
     def without(self, positions: IntArray) -> Liveness:
         """With some live entries, each given once, marked as dead."""
@@ -186,7 +186,7 @@ class Liveness:
             marks[some - (number << _PAGE_BITS)] = False
             pages[number] = marks.tobytes()
             occupied[number] = 1 in pages[number]
-        return Liveness(tuple(pages), bytes(occupied), self.count - len(positions))
+        return Liveness(pages, bytes(occupied), self.count - len(positions))
 
 
 class Run:
@@ -243,24 +243,29 @@ class Run:
         start = number << _BLOCK_BITS
         return start + bisect_left(unpack(self._bytes, start * self.width), bound)
 
-    def position_of(self, begin: bytes) -> int | None:
-        """Where the first entry stands, live or dead, that begins with a key or equals an entry."""
-        width, start = self.width, bisect_left(self._fences, begin) << _BLOCK_BITS
+    def position_of(self, entry: bytes) -> int | None:
+        """Where an entry stands, live or dead."""
+        width, start = self.width, bisect_left(self._fences, entry) << _BLOCK_BITS
         block = self._bytes[start * width : (start + _BLOCK_ENTRIES) * width].tobytes()
-        offset = block.find(begin)
-        while offset > 0 and offset % width:  # a match inside an entry
-            offset = block.find(begin, offset + width - offset % width)
+        offset = _find_aligned(block, entry, width)
         return None if offset < 0 else start + offset // width
 
-    def ids_from(self, start: int, key: bytes, live: Liveness | None) -> list[int]:
-        """The ids of the entries that begin with ``key``, of which the first is at ``start``."""
-        following = (start + 1) * self.width
-        several = self._bytes[following : following + len(key)].tobytes() == key
-        stop = self.position(key + END) if several else start + 1
+    def ids_with(self, key: bytes, live: Liveness | None) -> list[int]:
+        """The ids of the entries that begin with ``key``."""
+        width, start = self.width, bisect_left(self._fences, key) << _BLOCK_BITS
+        # One entry more than the block shows whether its last key goes on.
+        block = self._bytes[start * width : (start + _BLOCK_ENTRIES + 1) * width].tobytes()
+        offset = block.find(key)
+        if offset > 0 and offset % width:
+            offset = _find_aligned(block, key, width)
+        if offset < 0:
+            return []
+        start += offset // width
+        if not block.startswith(key, offset + width):
+            return [self._ids[start]] if live is None or live.has(start) else []
+        stop = self.position(key + END)
         if live is None:
             return self._ids[start:stop].tolist()
-        if stop - start == 1:
-            return [self._ids[start]] if live.has(start) else []
         found: list[int] = []
         for span in live.spans(start, stop):
             found += self._ids[span.start : span.stop].tolist()
@@ -346,6 +351,14 @@ class Run:
         all_owners = np.empty(size, dtype=np.int64)
         all_owners[own], all_owners[places] = owners, other.owners
         return Run(all_entries, all_owners)
+
+
+def _find_aligned(block: bytes, begin: bytes, width: int) -> int:
+    """The offset of the first entry of a block that has this beginning, or -1."""
+    offset = block.find(begin)
+    while offset > 0 and offset % width:  # a match inside an entry
+        offset = block.find(begin, offset + width - offset % width)
+    return offset
 
 
 def _places(entries: ByteArray, probes: ByteArray) -> IntArray:

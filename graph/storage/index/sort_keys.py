@@ -73,6 +73,8 @@ def sort_key(value: Any) -> bytes:
         return _pack_float(_POSITIVE, value, _NO_REST)
     if kind is str:
         return _STRING + value.encode("utf-8", "surrogatepass").translate(_SHIFTED) + _STOP  # type: ignore[no-any-return]
+    if kind is float:
+        return _number_key(value)
     if value is None:
         return _TAGS[semantics.NULL]
     rank = rank_of(value)
@@ -145,7 +147,8 @@ def equality_key(values: Sequence[Any]) -> bytes | None:
     key = b""
     for value in values:
         kind = type(value)
-        if kind is not int and kind is not str and (not _is_storable(value) or _has_nan(value)):
+        plain = kind is int or kind is str or (kind is float and value == value)
+        if not plain and (not _is_storable(value) or _has_nan(value)):
             return None
         key += sort_key(value)
     return key

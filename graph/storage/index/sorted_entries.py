@@ -129,17 +129,16 @@ class SortedEntries:
 
     def ids_with(self, key: bytes, unique: bool = False) -> list[int]:
         """The ids that have ``key``, ascending. ``unique``: there is at most one."""
-        end = key + END
         found: list[int] = []
         for run, live in self.parts:
-            if (start := run.position_of(key)) is not None:
-                found += run.ids_from(start, key, live)
-                if unique and found:
-                    return found
+            if key < run.last and (ids := run.ids_with(key, live)):
+                if unique:
+                    return ids
+                found += ids
         recent = self.recent
         place = bisect_left(recent, key)
-        if place < len(recent) and recent[place] < end:
-            found += map(id_of, recent[place : bisect_left(recent, end, place)])
+        if place < len(recent) and recent[place].startswith(key):
+            found += map(id_of, recent[place : bisect_left(recent, key + END, place)])
         found.sort()
         return found
 

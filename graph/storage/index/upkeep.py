@@ -35,12 +35,12 @@ __all__ = [
     "Saved",
     "build_index",
     "created_keys",
-    "enter_one",
+    "enter_new",
     "entries_before",
-    "entries_of_one",
     "index_created",
     "members_of",
     "range_entries",
+    "replace_entries",
     "sweep_indexes",
     "update_entries",
 ]
@@ -162,27 +162,48 @@ def created_keys(
         yield index.keys(columns), ids
 
 
-def entries_of_one(indexes: Sequence[Index], values: Mapping[str, Any]) -> list[tuple[Index, Key]]:
-    """The entries of one new entity in those indexes that concern its label or type."""
-    entries: list[tuple[Index, Key]] = []
+def enter_new(
+    root: IndexReads, indexes: Sequence[Index], owner: int, values: Mapping[str, Any]
+) -> None:
+    """Enter one new entity in the indexes that concern its labels or type."""
     for index in indexes:
-        if index.info.whole:
+        if not index.ordered and index.info.whole:
             texts = [(name, [value]) for name, value in values.items()]
             key = index.keys([all_texts(texts, 1)])[0]
         else:
-            key = index.key([values.get(name) for name in index.info.properties])
+            key = index.key([*map(values.get, index.info.properties)])
         if key is not None:
-            entries.append((index, key))
-    return entries
+            _replace_entry(root, index, owner, None, key)
 
 
-def enter_one(root: IndexReads, index: Index, key: Any, owner: int) -> None:
-    """Enter the key of an entity that has no entry."""
-    if index.ordered:
+def replace_entries(
+    root: IndexReads, indexes: Sequence[Index], owner: int, name: str, old: Any
+) -> None:
+    """Bring indexes up to date after one property of one entity has changed from ``old``."""
+    for index in indexes:
+        info = index.info
+        if not root.is_member(info, owner):
+            continue
+        if not index.ordered:
+            _replace_entry(root, index, owner, None, root.entry_key(index, owner))
+            continue
+        values = root.indexed_values(info, owner)
+        new_key = index.key(values)
+        values[info.properties.index(name)] = old
+        _replace_entry(root, index, owner, index.key(values), new_key)
+
+
+def _replace_entry(root: IndexReads, index: Index, owner: int, old: Any, new: Any) -> None:
+    """Change the key of an entity; None stands for no entry."""
+    if not index.ordered:
+        if new is not None:
+            index.add_one(new, owner)
+    elif old != new:
         name = index.info.name
-        root.ranges[name] = root.ranges[name].with_one(key, owner)
-    else:
-        index.add_one(key, owner)
+        entries = root.ranges[name]
+        if old is not None:
+            entries = entries.without_one(old, owner)
+        root.ranges[name] = entries if new is None else entries.with_one(new, owner)
 
 
 def index_created(root: IndexReads, index: Index, op: CreateNodes | CreateRelationships) -> None:
@@ -218,12 +239,8 @@ def update_entries(root: IndexReads, before: Before) -> None:
     for index, ids, old in before:
         if not isinstance(ids, int):
             _update_many(root, index, ids, old)
-        elif (new := _member_key(root, index, ids)) != old:
-            if old is not None:
-                name = index.info.name
-                root.ranges[name] = root.ranges[name].without_one(old, ids)
-            if new is not None:
-                enter_one(root, index, new, ids)
+        else:
+            _replace_entry(root, index, ids, old, _member_key(root, index, ids))
 
 
 def _update_many(root: IndexReads, index: Index, ids: IntArray, old: list[Key | None]) -> None:

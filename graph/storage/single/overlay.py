@@ -11,24 +11,28 @@ work on a root. So the errors of the storage are worded in one place.
 
 from __future__ import annotations
 
-from collections.abc import Callable, Iterable, Iterator, Mapping
+from collections.abc import Callable, Iterable, Iterator, Mapping, Sequence
 from functools import partial
 from heapq import merge
 from typing import Any
 
 from rayft.graph.storage.adjacency import Incident
 from rayft.graph.storage.catalog import Names
+from rayft.graph.storage.index.entries import Index
 from rayft.graph.storage.index.sort_keys import equality_key
-from rayft.graph.storage.schema import NODE, RANGE, RELATIONSHIP, UNIQUE, IndexInfo
+from rayft.graph.storage.schema import NODE, RELATIONSHIP, IndexInfo
 from rayft.graph.storage.single.reads import Connector, Expander
 from rayft.graph.storage.store import IdAllocator, Root
-from rayft.graph.storage.write_set import Counters, WriteSet
+from rayft.graph.storage.write_set import Counters, WriteSet, checked_values
+from rayft.graph.storage.writes.entity_changes import is_same
 from rayft.graph.values import Node, Relationship
 
 __all__ = ["NeedsRootError", "Overlay"]
 
 # A node with more relationships than this is not expanded after one of them has changed.
 _REWIRED_DEGREE_MAX = 1_024
+_NO_LABELS: Mapping[str, bool] = {}
+_NO_VALUES: Mapping[str, Any] = {}
 
 Types = tuple[str, ...] | None
 
@@ -40,11 +44,12 @@ class NeedsRootError(Exception):
 class _Entities:
     """What has changed of all nodes, or of all relationships."""
 
-    __slots__ = ("created", "deleted", "values")
+    __slots__ = ("created", "deleted", "fresh", "values")
 
     def __init__(self) -> None:
         self.created: dict[int, Any] = {}  # of a relationship: its type, source and target
         self.deleted: set[int] = set()
+        self.fresh: set[int] = set()  # created by a step that has not been taken from the overlay
         self.values: dict[int, dict[str, Any]] = {}  # of every changed entity; None: removed
 
 
@@ -61,11 +66,13 @@ class Overlay:
         "_key_names",
         "_label_names",
         "_labels",
+        "_lost",
         "_nodes",
         "_relationships",
         "_rewired",
         "_root",
         "_type_names",
+        "_unentered",
         "counters",
         "database",
         "write_set",
@@ -75,15 +82,18 @@ class Overlay:
         self._root = root
         self._allocator = allocator
         self.database = root.database
-        self.write_set = WriteSet()
+        self.write_set = WriteSet([], [])
         self.counters = Counters()
         self._changed = False
         self._nodes, self._relationships = _Entities(), _Entities()
         self._labels: dict[int, dict[str, bool]] = {}  # by node: added, or removed
         # Nodes that have gained or lost a relationship, each with those that it has gained.
         self._rewired: dict[int, list[int]] = {}
+        self._lost: dict[int, list[int]] = {}  # by node: relationships of the root that are deleted
         # By index and key: the entities that have been given that key, whether or not they keep it.
         self._entered: dict[tuple[str, Any], list[int]] = {}
+        # Entries that no lookup has needed so far, and for which no constraint has to be checked.
+        self._unentered: list[tuple[IndexInfo, int]] = []
         # The catalog decides the order of labels, keys and types in results.
         self._label_names = root.label_names
         self._type_names = root.type_names
@@ -92,8 +102,20 @@ class Overlay:
     def take_changes(self) -> tuple[WriteSet, Counters]:
         """The changes since the last call. Reads go on seeing them."""
         taken = self.write_set, self.counters
-        self.write_set, self.counters = WriteSet(), Counters()
+        self.write_set, self.counters = WriteSet([], []), Counters()
+        self._nodes.fresh.clear()
+        self._relationships.fresh.clear()
         return taken
+
+    @property
+    def has_new_names(self) -> bool:
+        """Whether the changes mention a label, type or key that the root does not know."""
+        root = self._root
+        return not (
+            self._key_names is root.key_names
+            and self._label_names is root.label_names
+            and self._type_names is root.type_names
+        )
 
     def __getattr__(self, name: str) -> Any:
         """Every other read is that of the root, as long as nothing has changed."""
@@ -201,9 +223,14 @@ class Overlay:
 
     def _gained(self, node: int, direction: str, types: Types) -> list[tuple[int, int]]:
         """The new relationships of a node, each with the node at its other end."""
+        return self._matching(self._rewired[node], node, direction, types)
+
+    def _matching(
+        self, relationships: Iterable[int], node: int, direction: str, types: Types
+    ) -> list[tuple[int, int]]:
         found: list[tuple[int, int]] = []
-        for relationship in self._rewired[node]:
-            type_name, source, target = self._relationships.created[relationship]
+        for relationship in relationships:
+            type_name, source, target = self.relationship_entry(relationship)
             if types is not None and type_name not in types:
                 continue
             if source == node and direction != "in":
@@ -230,9 +257,11 @@ class Overlay:
         return found, looked_at
 
     def node_degree(self, node: int, direction: str, types: Types) -> int:
-        if node in self._rewired:
-            return len(self.expander(direction, types)(node)[0])
-        return self._root.node_degree(node, direction, types)
+        degree = self._root.node_degree(node, direction, types)
+        if node not in self._rewired:
+            return degree
+        lost = self._matching(self._lost.get(node, ()), node, direction, types)
+        return degree + len(self._gained(node, direction, types)) - len(lost)
 
     # indexes
 
@@ -241,47 +270,72 @@ class Overlay:
     ) -> Callable[[tuple[Any, ...]], list[int]]:
         return partial(self._seek, self._root.range_index(entity, label, keys))
 
-    def _seek(self, info: IndexInfo, values: tuple[Any, ...]) -> list[int]:
+    def _seek(self, info: IndexInfo, values: Sequence[Any]) -> list[int]:
         found = self._root.index_lookup_one(info, values)
-        if not self._changed or (key := equality_key(values)) is None:
+        if not self._changed:
             return found
+        while self._unentered:
+            other, owner = self._unentered.pop()
+            self._note_entry(other, equality_key(self._indexed(other, owner)), owner)
         changed = (self._nodes if info.entity == NODE else self._relationships).values
-        entered = self._entered.get((info.name, key))
+        key = equality_key(values)
+        if (entered := self._entered.get((info.name, key))) is not None:
+            found = sorted({*found, *entered})
+        elif changed.keys().isdisjoint(found):
+            return found
         return [
             owner
-            for owner in (found if entered is None else sorted({*found, *entered}))
+            for owner in found
             if owner not in changed or equality_key(self._indexed(info, owner)) == key
         ]
 
-    def _indexed(self, info: IndexInfo, owner: int) -> tuple[Any, ...]:
+    def _indexed(self, info: IndexInfo, owner: int) -> list[Any]:
         """The values that an index has of an entity; a null if it is not in the index."""
         if info.entity == NODE:
-            member, reader = self.label_test(info.label)(owner), self.node_reader
+            entities = self._nodes
+            member = self._labels.get(owner, _NO_LABELS).get(info.label)
         else:
-            alive = owner not in self._relationships.deleted
-            member = alive and self.relationship_entry(owner)[0] == info.label
-            reader = self.relationship_reader
-        return tuple([reader(key)(owner) for key in info.properties]) if member else (None,)
+            entities = self._relationships
+            created = entities.created.get(owner)
+            member = None if created is None else created[0] == info.label
+        if member is None:
+            member = self._root.is_member(info, owner)
+        if not member or owner in entities.deleted:
+            return [None]
+        changed = entities.values[owner].get
+        if owner in entities.created:
+            return [*map(changed, info.properties)]
+        return [*map(changed, info.properties, self._root.indexed_values(info, owner))]
 
-    def _enter(self, indexes: Iterable[Any], owner: int) -> None:
+    def _enter(self, indexes: Iterable[Index], owner: int) -> None:
         """Let lookups find an entity by its present values, which must not be taken."""
         for index in indexes:
             info = index.info
-            if info.kind != RANGE and info.kind != UNIQUE:
-                continue
-            values = self._indexed(info, owner)
-            key = equality_key(values)
-            if key is None:
-                continue
-            if index.unique and self._seek(info, values) not in ([], [owner]):
-                raise NeedsRootError
+            if index.unique:
+                values = self._indexed(info, owner)
+                if values[0] is None:
+                    continue
+                key = equality_key(values)
+                if key is not None and self._is_taken(index, key, values, owner):
+                    raise NeedsRootError
+                self._note_entry(info, key, owner)
+            elif index.ordered:
+                self._unentered.append((info, owner))
+
+    def _is_taken(self, index: Index, key: bytes, values: list[Any], owner: int) -> bool:
+        if (index.info.name, key) not in self._entered and not self._root.lookup_key(index, key):
+            return False
+        return self._seek(index.info, values) not in ([], [owner])
+
+    def _note_entry(self, info: IndexInfo, key: bytes | None, owner: int) -> None:
+        if key is not None:
             self._entered.setdefault((info.name, key), []).append(owner)
 
     # writes; they raise what the methods of ``WriteSet`` raise
 
     def create_node(self, labels: tuple[str, ...], properties: Mapping[str, Any]) -> int:
         node = self._allocator.nodes(1)
-        self.write_set.create_node(node, labels, _own_copy(properties))
+        self.write_set.create_node(node, labels, properties)
         self._nodes.created[node] = None
         self._labels[node] = distinct = dict.fromkeys(labels, True)
         self._label_names = _with_names(self._label_names, labels)
@@ -300,8 +354,7 @@ class Overlay:
         _refuse_deleted(self._nodes, source)
         _refuse_deleted(self._nodes, target)
         new = self._allocator.relationships(1)
-        values = _own_copy(properties)
-        self.write_set.create_relationship(new, type_name, source, target, values, merged)
+        self.write_set.create_relationship(new, type_name, source, target, properties, merged)
         self._relationships.created[new] = (type_name, source, target)
         self._type_names = _with_names(self._type_names, (type_name,))
         for end in {source, target}:
@@ -316,30 +369,49 @@ class Overlay:
         """Take over the properties of the last step, in the form in which they are stored."""
         self._changed = True
         step: Any = self.write_set.steps[-1]
-        entities.values[owner] = values = dict(step.properties)
+        entities.values[owner] = values = step.properties
+        entities.fresh.add(owner)
         if values:
             self._key_names = _with_names(self._key_names, values)
-            self.counters.properties_set += sum([value is not None for value in values.values()])
+            for value in values.values():
+                self.counters.properties_set += value is not None
 
     def set_values(self, of_node: bool, owner: int, values: Mapping[str, Any]) -> None:
         """Set properties of a node or a relationship; None removes one."""
-        entities, write_set = self._nodes if of_node else self._relationships, self.write_set
+        entities, root = self._nodes if of_node else self._relationships, self._root
         _refuse_deleted(entities, owner)
         self._changed = True
-        self._key_names = _with_names(self._key_names, values)
-        changed = entities.values.setdefault(owner, {})
-        write = write_set.set_node_value if of_node else write_set.set_relationship_value
+        values = checked_values(values)
+        known = values.keys() <= root.key_names.ids.keys()
+        if not known:
+            self._key_names = self._key_names.with_names(values)
         reader = self.node_reader if of_node else self.relationship_reader
-        steps: list[Any] = write_set.steps
-        concerned = self._root.schema.concerned
-        indexes: list[Any] = []
+        indexes: list[Index] = []
         for key, value in values.items():
             self.counters.properties_set += value is not None or reader(key)(owner) is not None
-            write(owner, key, list(value) if type(value) is list else value)
-            changed[key] = steps[-1].value
-            indexes += concerned(key, NODE if of_node else RELATIONSHIP)
+            for index in root.schema.concerned(key, NODE if of_node else RELATIONSHIP):
+                if index not in indexes and self._is_moved(index, owner, key, value):
+                    indexes.append(index)
+        # The step that creates an entity takes its later values too, unless they bring new keys:
+        # the order of steps decides the order of the catalog.
+        if known and owner in entities.fresh:
+            entities.values[owner].update(values)
+        else:
+            entities.fresh.discard(owner)
+            entities.values[owner] = {**entities.values.get(owner, _NO_VALUES), **values}
+            self.write_set.set_values(of_node, owner, values)
         if indexes:
             self._enter(indexes, owner)
+
+    def _is_moved(self, index: Index, owner: int, key: str, value: Any) -> bool:
+        """Whether a new value may give an entity another entry in an index."""
+        info = index.info
+        if not index.unique or info.entity != NODE:
+            return True
+        member = self._labels.get(owner, _NO_LABELS).get(info.label)
+        if member is None:
+            member = owner not in self._nodes.created and self._root.is_member(info, owner)
+        return member and not is_same(self.node_reader(key)(owner), value)
 
     def set_label(self, node: int, label: str, present: bool) -> None:
         """Add or remove a label."""
@@ -364,13 +436,16 @@ class Overlay:
             gained = self._rewired.setdefault(end, [])
             if relationship in gained:
                 gained.remove(relationship)
+            else:
+                self._lost.setdefault(end, []).append(relationship)
         self._note_deleted(self._relationships, relationship)
         self.write_set.delete_relationship(relationship)
         self.counters.relationships_deleted += 1
 
     def delete_node(self, node: int) -> None:
         """Delete a node that exists and has no relationships."""
-        if self.node_degree(node, "both", None):
+        lost = len(self._lost.get(node, ()))
+        if self._rewired.get(node) or self._root.node_degree(node, "both", None) > lost:
             raise NeedsRootError
         self._labels[node] = {}
         self._note_deleted(self._nodes, node)
@@ -403,8 +478,3 @@ def _with_names(names: Names, mentioned: Iterable[str]) -> Names:
         if name not in names.ids:
             return names.with_names(mentioned)
     return names
-
-
-def _own_copy(properties: Mapping[str, Any]) -> dict[str, Any]:
-    """Lists are copied, since whoever gave them may change them later."""
-    return {key: list(v) if type(v) is list else v for key, v in properties.items()}

@@ -66,9 +66,12 @@ class SingleReads(IndexReads):
 
         The caller must not change the two sequences.
         """
-        sides, table = self._sides(direction, types), self.table
-        if len(sides) == 1:
-            return partial(sides[0][0].incident, table)
+        if types is not None and len(types) == 1 and direction != "both":
+            number = self.type_names.ids.get(types[0])
+            if number is not None:
+                side = (self.outgoing if direction == "out" else self.incoming)[number]
+                return partial(side.incident, self.table)
+        sides = self._sides(direction, types)
         return partial(self._incident, sides, direction, types)
 
     def connector(self, direction: str, types: tuple[str, ...] | None) -> Connector:
@@ -105,10 +108,12 @@ class SingleReads(IndexReads):
 
     def node_degree(self, node: int, direction: str, types: tuple[str, ...] | None) -> int:
         """The number of relationships of a node; ``both`` counts a loop once."""
-        sides = self._sides(direction, types)
-        if any(repeats_loops for _, repeats_loops in sides):
-            return len(self._incident(sides, direction, types, node)[0])
-        return sum([side.degree(node, self.table) for side, _ in sides])
+        sides, degree = self._sides(direction, types), 0
+        for side, repeats_loops in sides:
+            if repeats_loops:
+                return len(self._incident(sides, direction, types, node)[0])
+            degree += side.degree(node, self.table)
+        return degree
 
     def each_node(self, label: str | None) -> Iterator[int]:
         """All nodes, or those with a label, ascending; they are read as they are asked for."""
@@ -138,23 +143,31 @@ class SingleReads(IndexReads):
         types: tuple[str, ...] | None,
         node: int,
     ) -> Incident:
-        relationships: list[int] = []
-        neighbours: list[int] = []
+        relationships: Sequence[int] = ()
+        neighbours: Sequence[int] = ()
+        number = node >> CHUNK_BITS
         for side, repeats_loops in sides:
-            if node >> CHUNK_BITS not in side.groups:
+            if number not in side.groups:
                 continue
             found, ends = side.incident(self.table, node)
-            if len(found) > _JOINED_MAX:
-                _, all_found, all_ends = self._expand_one(
-                    node, direction, self._type_numbers(types)
-                )
-                return all_found.data, all_ends.data
+            if not found:
+                continue
+            if len(found) > _JOINED_MAX and (relationships or repeats_loops):
+                return self._many_incident(direction, types, node)
             if repeats_loops and node in ends:
                 found = [each for each, end in zip(found, ends, strict=True) if end != node]
                 ends = [end for end in ends if end != node]
-            relationships += found
-            neighbours += ends
+            if not relationships:
+                relationships, neighbours = found, ends
+            elif len(relationships) > _JOINED_MAX:
+                return self._many_incident(direction, types, node)
+            else:
+                relationships, neighbours = [*relationships, *found], [*neighbours, *ends]
         return relationships, neighbours
+
+    def _many_incident(self, direction: str, types: tuple[str, ...] | None, node: int) -> Incident:
+        _, relationships, neighbours = self._expand_one(node, direction, self._type_numbers(types))
+        return relationships.data, neighbours.data
 
     def _between(
         self,
@@ -164,7 +177,9 @@ class SingleReads(IndexReads):
         source: int,
         target: int,
     ) -> tuple[list[int], int]:
-        count = sum([side.entry_count(source) for side, _ in sides])
+        count = 0
+        for side, _ in sides:
+            count += side.entry_count(source)
         if count > _FEW_RELATIONSHIPS:
             others = self._sides(OPPOSITE[direction], types)
             if sum([side.entry_count(target) for side, _ in others]) < count:

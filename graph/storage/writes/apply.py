@@ -65,25 +65,44 @@ def apply(root: IndexReads, write_set: WriteSet, partial: bool) -> Counters:
         return counters
     if changes is None or not surely_valid(root, changes, partial):
         validate(root, write_set, partial)
-    _enter_names(root, write_set)
-    for step in write_set.steps:
+    steps = write_set.steps
+    if not _names_are_known(root, steps):
+        _enter_names(root, steps)
+    for step in steps:
         _APPLIERS[type(step)](root, step, counters)
-    shrinks = not _CREATIONS.issuperset(map(type, write_set.steps))
-    if partial and shrinks:
-        root.dangling = dangling(root, write_set)
-    sweep_indexes(root, shrinks)
+    if partial or root.schema.shared:
+        shrinks = not _CREATIONS.issuperset(map(type, steps))
+        if partial and shrinks:
+            root.dangling = dangling(root, write_set)
+        sweep_indexes(root, shrinks)
     return counters
 
 
-def _enter_names(root: IndexReads, write_set: WriteSet) -> None:
+def _names_are_known(root: IndexReads, steps: list[Any]) -> bool:
+    keys = root.key_names.ids
+    for step in steps:
+        kind = type(step)
+        if kind in _SETTINGS:
+            known = step.key in keys
+        elif kind is NewRelationship or kind is CreateRelationships:
+            known = step.type in root.type_names.ids and step.properties.keys() <= keys.keys()
+        elif kind is NewNode or kind is CreateNodes:
+            labels = root.label_names.ids
+            known = labels.keys() >= {*step.labels} and step.properties.keys() <= keys.keys()
+        else:
+            known = kind not in _LABELLINGS or step.label in root.label_names.ids
+        if not known:
+            return False
+    return True
+
+
+def _enter_names(root: IndexReads, steps: list[Any]) -> None:
     """Give catalog numbers to new names, in the order in which the steps mention them."""
     labels: list[str] = []
     types: list[str] = []
     keys: list[str] = []
-    for step in write_set.steps:
-        if isinstance(
-            step, (NodeValue, RelationshipValue, SetNodeProperty, SetRelationshipProperty)
-        ):
+    for step in steps:
+        if type(step) in _SETTINGS:
             keys.append(step.key)
         elif isinstance(step, (NewNode, CreateNodes)):
             labels += step.labels
@@ -91,15 +110,9 @@ def _enter_names(root: IndexReads, write_set: WriteSet) -> None:
         elif isinstance(step, (NewRelationship, CreateRelationships)):
             types.append(step.type)
             keys += step.properties
-        elif isinstance(step, (LabelAdded, AddLabel)):
+        elif type(step) in _LABELLINGS:
             labels.append(step.label)
-    known = (
-        all(map(root.key_names.ids.__contains__, keys))
-        and all(map(root.label_names.ids.__contains__, labels))
-        and all(map(root.type_names.ids.__contains__, types))
-    )
-    if not known:
-        root.add_names(labels, types, keys)
+    root.add_names(labels, types, keys)
 
 
 # nodes
@@ -290,3 +303,5 @@ _APPLIERS: dict[type, Callable[[IndexReads, Any, Counters], None]] = {
     **ENTITY_APPLIERS,
 }
 _CREATIONS = frozenset([CreateNodes, CreateRelationships, NewNode, NewRelationship])
+_SETTINGS = frozenset([SetNodeProperty, SetRelationshipProperty, NodeValue, RelationshipValue])
+_LABELLINGS = frozenset([AddLabel, LabelAdded])

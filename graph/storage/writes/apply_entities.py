@@ -6,16 +6,17 @@ by an earlier step of the same write set, and its change is skipped.
 
 from __future__ import annotations
 
-from collections.abc import Callable, Mapping, Sequence
+from collections.abc import Callable, Sequence
 from typing import Any
 
+from rayft.graph.storage.chunked import CHUNK_BITS
 from rayft.graph.storage.columns import Column
 from rayft.graph.storage.index.entries import Index
 from rayft.graph.storage.index.reads import IndexReads
 from rayft.graph.storage.index.upkeep import (
-    enter_one,
+    enter_new,
     entries_before,
-    entries_of_one,
+    replace_entries,
     update_entries,
 )
 from rayft.graph.storage.schema import RELATIONSHIP
@@ -29,6 +30,7 @@ from rayft.graph.storage.writes.entity_changes import (
     NodeValue,
     RelationshipDeleted,
     RelationshipValue,
+    is_same,
 )
 
 __all__ = ["ENTITY_APPLIERS", "indexes_on"]
@@ -40,13 +42,6 @@ def indexes_on(root: IndexReads, labels: tuple[str, ...]) -> Sequence[Index]:
     if len(labels) == 1:
         return by_label.get(labels[0], ())
     return list(dict.fromkeys([index for label in labels for index in by_label.get(label, ())]))
-
-
-def _index_new(
-    root: IndexReads, indexes: Sequence[Index], entity: int, properties: Mapping[str, Any]
-) -> None:
-    for index, key in entries_of_one(indexes, properties):
-        enter_one(root, index, key, entity)
 
 
 def _put_properties(
@@ -65,8 +60,9 @@ def _put_properties(
 def _remove_properties(
     columns: list[Column], own_column: Callable[[int], Column], entity: int
 ) -> None:
+    chunk = entity >> CHUNK_BITS
     for number, column in enumerate(columns):
-        if column.chunks and column.tag(entity):
+        if chunk in column.chunks and column.tag(entity):
             own_column(number).put(entity, None)
 
 
@@ -81,7 +77,7 @@ def _create_node(root: IndexReads, change: NewNode, counters: Counters) -> None:
         root.own_label(root.label_names.ids[label]).add_one(node)
     _put_properties(root, root.own_node_column, change, counters)
     if indexes := indexes_on(root, change.labels):
-        _index_new(root, indexes, node, change.properties)
+        enter_new(root, indexes, node, change.properties)
 
 
 def _create_relationship(root: IndexReads, change: NewRelationship, counters: Counters) -> None:
@@ -99,25 +95,39 @@ def _create_relationship(root: IndexReads, change: NewRelationship, counters: Co
     if change.properties:
         _put_properties(root, root.own_relationship_column, change, counters)
         if indexes := root.schema.by_type.get(change.type):
-            _index_new(root, indexes, relationship, change.properties)
+            enter_new(root, indexes, relationship, change.properties)
 
 
 def _set_node_value(root: IndexReads, change: NodeValue, counters: Counters) -> None:
     if change.id in root.alive:
-        before = entries_before(root, root.schema.concerned(change.key), change.id)
         column = root.own_node_column(root.key_names.ids[change.key])
-        counters.properties_set += column.put(change.id, change.value) or change.value is not None
-        update_entries(root, before)
+        _set_value(root, column, root.schema.concerned(change.key), change, counters)
 
 
 def _set_relationship_value(
     root: IndexReads, change: RelationshipValue, counters: Counters
 ) -> None:
     if change.id in root.table:
-        before = entries_before(root, root.schema.concerned(change.key, RELATIONSHIP), change.id)
         column = root.own_relationship_column(root.key_names.ids[change.key])
-        counters.properties_set += column.put(change.id, change.value) or change.value is not None
-        update_entries(root, before)
+        _set_value(root, column, root.schema.concerned(change.key, RELATIONSHIP), change, counters)
+
+
+def _set_value(
+    root: IndexReads,
+    column: Column,
+    indexes: Sequence[Index],
+    change: NodeValue | RelationshipValue,
+    counters: Counters,
+) -> None:
+    value = change.value
+    if not indexes:
+        counters.properties_set += column.put(change.id, value) or value is not None
+        return
+    old = column.value(change.id)
+    counters.properties_set += old is not None or value is not None
+    if not is_same(old, value):
+        column.put(change.id, value)
+        replace_entries(root, indexes, change.id, change.key, old)
 
 
 def _add_label(root: IndexReads, change: LabelAdded, counters: Counters) -> None:
@@ -142,8 +152,9 @@ def _delete_node(root: IndexReads, change: NodeDeleted, counters: Counters) -> N
     node = change.id
     if node not in root.alive:
         return
+    chunk = node >> CHUNK_BITS
     for number, members in enumerate(root.labels_members):
-        if node in members:
+        if chunk in members.chunks and node in members:
             indexes = root.schema.by_label.get(root.label_names.names[number], ())
             before = entries_before(root, indexes, node)
             root.own_label(number).remove_one(node)
@@ -158,8 +169,8 @@ def _delete_relationship(root: IndexReads, change: RelationshipDeleted, counters
     if row is None:
         return
     number, source, target = row
-    indexes = root.schema.by_type.get(root.type_names.names[number], ())
-    before = entries_before(root, indexes, change.id)
+    indexes = root.schema.by_type.get(root.type_names.names[number])
+    before = entries_before(root, indexes, change.id) if indexes else []
     table = root.own_table()
     table.erase_one(change.id)
     update_entries(root, before)

@@ -12,6 +12,7 @@ from dataclasses import dataclass
 from typing import Any
 
 from rayft.graph.limits import ID_MAX
+from rayft.graph.storage.chunked import CHUNK_BITS
 from rayft.graph.storage.index.entries import Index
 from rayft.graph.storage.index.ranges import complete
 from rayft.graph.storage.index.reads import IndexReads
@@ -27,6 +28,7 @@ from rayft.graph.storage.writes.entity_changes import (
     NodeValue,
     RelationshipDeleted,
     RelationshipValue,
+    is_same,
 )
 
 __all__ = ["have_required_properties", "surely_valid"]
@@ -85,11 +87,13 @@ def _nothing_dangles(root: IndexReads, changes: Sequence[EntityChange]) -> bool:
         kept = type(change) is NewRelationship and change.id not in gone
         if kept and not nodes.isdisjoint((change.source, change.target)):  # type: ignore[union-attr]
             return False
-    for adjacency in (*root.outgoing, *root.incoming):
-        for node in nodes if adjacency.groups else ():
-            attached = adjacency.neighbourhood(node, root.table.mask)[0]
-            if len(attached) > len(gone) or not gone.issuperset(attached.tolist()):
-                return False
+    for node in nodes:
+        chunk = node >> CHUNK_BITS
+        for adjacency in (*root.outgoing, *root.incoming):
+            if chunk in adjacency.groups:
+                attached = adjacency.incident(root.table, node)[0]
+                if len(attached) > len(gone) or not gone.issuperset(attached):
+                    return False
     return True
 
 
@@ -113,14 +117,9 @@ class _Outcome:
         return not self.new and root.is_member(rule, self.id)
 
     def values_of(self, root: IndexReads, rule: IndexInfo | ConstraintInfo) -> list[Any]:
-        found = []
-        for key in rule.properties:
-            if self.new or key in self.values:
-                found.append(self.values.get(key))
-                continue
-            number = root.key_id(key)
-            found.append(None if number is None else root.columns_of(rule)[number].value(self.id))
-        return found
+        if self.new:
+            return [*map(self.values.get, rule.properties)]
+        return [*map(self.values.get, rule.properties, root.indexed_values(rule, self.id))]
 
 
 _Outcomes = dict[tuple[str, int], _Outcome]
@@ -133,7 +132,7 @@ def _outcomes(root: IndexReads, changes: Sequence[EntityChange]) -> _Outcomes:
     for change in changes:
         entity = change.id
         if type(change) is NodeValue:
-            if change.key in guarded.keys:
+            if change.key in guarded.keys and not _keeps_key(root, found, change):
                 _outcome(found, NODE, entity).values[change.key] = change.value
         elif type(change) is NewNode:
             if guarded.labels:  # a later change may add a label
@@ -149,10 +148,19 @@ def _outcomes(root: IndexReads, changes: Sequence[EntityChange]) -> _Outcomes:
         elif type(change) is LabelAdded or type(change) is LabelRemoved:
             if change.label in guarded.labels:
                 _outcome(found, NODE, entity).labels[change.label] = type(change) is LabelAdded
-        else:
-            kind = NODE if type(change) is NodeDeleted else RELATIONSHIP
-            _outcome(found, kind, entity).deleted = True
+        elif type(change) is NodeDeleted:
+            _outcome(found, NODE, entity).deleted = True
+        elif guarded.types:
+            _outcome(found, RELATIONSHIP, entity).deleted = True
     return found
+
+
+def _keeps_key(root: IndexReads, found: _Outcomes, change: NodeValue) -> bool:
+    """Whether a change writes back the value that a node has, where only uniqueness is asked."""
+    if root.schema.required or (NODE, change.id) in found:
+        return False
+    number = root.key_names.ids.get(change.key)
+    return number is not None and is_same(root.node_columns[number].value(change.id), change.value)
 
 
 def _outcome(found: _Outcomes, kind: str, entity: int) -> _Outcome:
@@ -166,7 +174,7 @@ def _keys_are_free(root: IndexReads, entities: _Outcomes) -> bool:
     """Whether no two entities end with one key in the index of a uniqueness constraint."""
     claimed: set[tuple[Index, Key]] = set()
     for outcome in entities.values():
-        for index in root.schema.unique:
+        for index in () if outcome.deleted else root.schema.unique:
             info = index.info
             if outcome.new and info.label not in outcome.labels:
                 continue

@@ -13,7 +13,7 @@ from rayft.graph.storage import write_set_codec
 from rayft.graph.storage.digest import digest
 from rayft.graph.storage.schema import ConstraintSpec, IndexSpec
 from rayft.graph.storage.store import Root
-from rayft.graph.storage.write_set import WriteSet
+from rayft.graph.storage.write_set import WriteSet, checked_values
 from rayft.graph.storage.write_set_codec import decode, encode
 from rayft.graph.storage.writes import apply
 
@@ -52,9 +52,9 @@ def random_write_set(rng: random.Random, root: Root) -> WriteSet:
                 write_set.create_relationship(new_link, rng.choice("RS"), *ends, properties)
                 new_link += rng.random() < 0.9
             case 2 | 3:
-                write_set.set_node_value(node, key, value)
+                write_set.set_values(True, node, checked_values({key: value}))
             case 4:
-                write_set.set_relationship_value(link, key, value)
+                write_set.set_values(False, link, checked_values({key: value}))
             case 5:
                 write_set.add_node_label(node, label)
             case 6:
@@ -109,7 +109,7 @@ def test_a_valid_small_write_set_needs_no_columns(monkeypatch: pytest.MonkeyPatc
     first.create_node(0, ("A", "C"), {"p": 1, "q": "x"})
     first.create_node(1, ("A",), {"p": 2.5, "q": True})
     first.create_relationship(0, "R", 0, 1, {"p": [1]})
-    second.set_node_value(1, "p", 1)  # the key of a node that the same write set deletes
+    second.set_values(True, 1, {"p": 1})  # the key of a node that the same write set deletes
     second.delete_node(0)
     second.delete_relationship(0)
     for write_set in (first, second):
