@@ -5,7 +5,7 @@ PYTHON ?= python
 # How long what runs for a while does so.
 SECONDS ?= 60
 
-.PHONY: verify fix test slow libraries conformance differential both-ways referee fuzz fuzz-bolt simulate mutations nemesis soak hosts bench
+.PHONY: verify fix test slow libraries conformance differential both-ways referee fuzz fuzz-bolt simulate mutations nemesis soak bad-neighbours hosts bench
 
 verify:
 	$(PYTHON) -m ruff format --check .
@@ -91,6 +91,14 @@ nemesis:
 HOURS ?= 7
 soak:
 	$(PYTHON) -m tests.nemesis.soak --hours $(HOURS)
+
+# Small clients beside clients that ask too much, under a cap on memory: does any server suffer?
+NODES ?= 1000000
+CAP_MIB ?= 1000
+CHURN_SECONDS ?= 3600
+bad-neighbours:
+	$(PYTHON) -m tests.nemesis.bad_neighbours --nodes $(NODES) --cap-mib $(CAP_MIB) \
+	    --churn-seconds $(CHURN_SECONDS)
 
 # Whole hosts, made of namespaces, lose power, cables and processes under load. Root; hours for all.
 FAULTS ?= leader-power leader-cable server raylet

@@ -44,6 +44,30 @@ groups:
         labels: { severity: warning }
         annotations:
           summary: Server {{ $labels.server }} has no good copy of the graph, and has been fetching one for 5 minutes.
+      - alert: RayftRefusesWrites
+        expr: rayft_writes_refused == 1
+        for: 1m
+        labels: { severity: critical }
+        annotations:
+          summary: The leader refuses writes, because memory or disks are nearly full. See memgraph_ha status.
+      - alert: RayftMemoryFillsUp
+        expr: rayft_data_memory_bytes / rayft_memory_limit_bytes > 0.6
+        for: 10m
+        labels: { severity: warning }
+        annotations:
+          summary: The data of server {{ $labels.server }} takes {{ $value | humanizePercentage }} of its memory limit.
+          description: Large writes are refused from 70% on. Delete data, or raise --memory_limit.
+      - alert: RayftStopsQueriesForMemory
+        expr: increase(rayft_transactions_stopped_for_memory[10m]) > 0
+        labels: { severity: warning }
+        annotations:
+          summary: Server {{ $labels.server }} has stopped queries, because together they needed too much memory.
+      - alert: RayftQueriesWait
+        expr: rayft_waiting_queries > 10 or rayft_waiting_writes > 1000
+        for: 5m
+        labels: { severity: warning }
+        annotations:
+          summary: Queries wait on server {{ $labels.server }}. SHOW TRANSACTIONS shows those that run.
       - alert: RayftManyElections
         expr: |
           max by (job, namespace, cluster) (rayft_term)

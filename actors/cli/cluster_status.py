@@ -20,6 +20,12 @@ LAG_MAX = 1_000
 VOTERS = ("leader", "follower", "witness")
 
 _ALL_WELL = "All servers are up to date."
+# By the item ``refused_writes`` of the leader.
+_REFUSED = {
+    "all": "Writes are refused: disks are nearly full.",
+    "adding": "Writes that add data are refused: memory is nearly full.",
+    "large": "Large writes that add data are refused: memory is nearly full.",
+}
 
 Row = Mapping[str, Any]
 
@@ -33,8 +39,10 @@ class ServerStatus:
     health: str
     behind: int | None  # log entries that it lacks; None: unknown
     memory_mib: int | None
+    memory_limit_mib: int | None
     disk_mib: int | None
     clients: int | None  # Bolt connections
+    waiting: int | None  # statements that wait for their turn
     may_be_stopped: bool  # writes go on without it
     bolt_address: str
     note: str
@@ -49,6 +57,7 @@ class ClusterStatus:
     can_lose: int  # so many more servers, whichever they are
     problems: tuple[str, ...]
     term: int | None = None  # as the server that was asked knows it; None: it does not answer
+    refused_writes: str = ""  # "all", "adding", "large"; empty if the leader takes all
 
     @property
     def summary(self) -> str:
@@ -64,7 +73,12 @@ class ClusterStatus:
         down = [server.id for server in self.servers if server.health == "down"]
         behind = [server.id for server in self.servers if (server.behind or 0) > LAG_MAX]
         problems = ((down, "down"), (behind, "behind"))
-        state = " ".join(f"{_named(ids)} {what}." for ids, what in problems if ids) or _ALL_WELL
+        told = [f"{_named(ids)} {what}." for ids, what in problems if ids]
+        if self.refused_writes:
+            told.insert(0, _REFUSED.get(self.refused_writes, "Writes are refused."))
+        elif self.problems and not told:
+            told.append("Something needs attention.")
+        state = " ".join(told) or _ALL_WELL
         if self.can_lose:
             future = f"You may stop {_count(self.can_lose)} now, whichever you choose."
         else:
@@ -98,15 +112,24 @@ def status_of(
             health=row["health"],
             behind=row["lag"],
             memory_mib=_mebibytes(used.get((row["id"], "memory_usage"))),
+            memory_limit_mib=_mebibytes(used.get((row["id"], "memory_limit"))),
             disk_mib=_mebibytes(used.get((row["id"], "disk_usage"))),
             clients=clients.get(row["id"]),
+            waiting=_waiting(used, row["id"]),
             may_be_stopped=leader is not None and spare >= (row["id"] in current),
             bolt_address=row["bolt_address"] or "",
             note=row["note"] or "",
         )
         for row in servers
     )
-    return ClusterStatus(shown, leader, max(0, spare), tuple(_problems(members, leader)), term)
+    refused = used.get((leader, "refused_writes"), "")
+    problems = tuple(_problems(members, leader)) or (("writes are refused",) if refused else ())
+    return ClusterStatus(shown, leader, max(0, spare), problems, term, refused)
+
+
+def _waiting(used: Mapping[tuple[Any, Any], Any], server: int) -> int | None:
+    queries = used.get((server, "waiting_queries"))
+    return None if queries is None else int(queries + used.get((server, "waiting_writes"), 0))
 
 
 def rows_without_leader(

@@ -48,6 +48,7 @@ OPERATIONS: Mapping[type[Request], Need] = {
     # The requests of commands need what the table of commands says.
     requests.RaftInfo: RULES[commands.ShowRaftInfo].need,
     requests.StorageInfo: RULES[commands.ShowStorageInfo].need,
+    requests.FreeMemory: RULES[commands.FreeMemory].need,
     requests.Administer: RULES[commands.AddServer].need,
     requests.Settle: RULES[commands.ShowOutcome].need,
     requests.Backup: RULES[commands.BackupDatabase].need,

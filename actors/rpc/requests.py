@@ -25,6 +25,7 @@ __all__ = [
     "ChangeUsers",
     "Commit",
     "Discard",
+    "FreeMemory",
     "Identify",
     "Outcome",
     "Pull",
@@ -226,6 +227,10 @@ class RaftInfo(Request, tag=20):
 
 class StorageInfo(Request, tag=21):
     """Ask a server for the sizes of its graph, memory and files."""
+
+
+class FreeMemory(Request, tag=28):
+    """Have a server return the memory that it does not use. It answers when it has."""
 
 
 class Administer(Request, kw_only=True, tag=22):

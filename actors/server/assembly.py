@@ -38,6 +38,7 @@ from rayft.actors.server.administration_server import Administrator
 from rayft.actors.server.dispatch import Dispatcher
 from rayft.actors.server.event_loop import FromPeer, RaftServer
 from rayft.actors.server.preferred_leader import PreferredLeader
+from rayft.actors.server.reclaimer import Reclaimer, servers_on_host
 from rayft.actors.server.server_settings import ServerSettings
 from rayft.actors.server.stall_detector import StallDetector, WritePulse
 from rayft.actors.server.threads import LogThread, MachineThread, start_thread
@@ -329,6 +330,7 @@ class Assembly:
             server_id=settings.server_id,
             neighbours=around.neighbours,
         )
+        self.reclaimer = Reclaimer(self.machine_thread, around.clock)
         self.log_thread = LogThread(
             self.wal,
             self.snapshots,
@@ -421,6 +423,9 @@ class Assembly:
     def free_bytes(self) -> int:
         return self.directory.disk.free_bytes()
 
+    def free_memory(self, done: Callable[[], None]) -> None:
+        self.reclaimer.free(done)
+
     def new_id(self) -> str:
         return self._around.new_cluster_id()
 
@@ -480,6 +485,10 @@ class Assembly:
 
     def sweep(self) -> None:
         """From time to time: drop what waited too long; say who is in touch."""
+        self.executor.memory.share_machine(
+            servers_on_host(self.core.membership, self.settings.address)
+        )
+        self.reclaimer.sweep()
         self.machine_thread.worker.submit(partial(self.machine.sweep, self._around.clock()))
         self.machine_thread.worker.submit(self.machine_thread.save_neighbours)
         self._unheard_due = True

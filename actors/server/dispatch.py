@@ -268,6 +268,10 @@ class Dispatcher:
         request = context.request_as(requests.Vouch)
         self._machine.host.post(PeerBusy(request.server, request.server_term, request.leader))
 
+    def _free_memory(self, context: RequestContext) -> None:
+        reply = _packed(context, True)
+        self._machine.host.free_memory(partial(self._executor.reply, context, reply))
+
     def _unknown(self, context: RequestContext) -> None:
         raise GraphError(OLDER, code=codes.DATABASE_UNAVAILABLE)
 
@@ -296,6 +300,7 @@ _HANDLERS: dict[type[Request], Callable[[Dispatcher, RequestContext], Reply | No
     requests.RaftInfo: lambda self, context: self._inform(context.request),
     requests.StorageInfo: lambda self, context: self._inform(context.request),
     requests.Restart: lambda self, context: self._inform(context.request),
+    requests.FreeMemory: Dispatcher._free_memory,
     requests.Administer: Dispatcher._administer,
     requests.Vouch: Dispatcher._vouch,
     requests.Backup: Dispatcher._backup,

@@ -2,8 +2,6 @@
 
 from __future__ import annotations
 
-import resource
-import sys
 from typing import Any
 
 from rayft.actors.raft.core import RaftCore
@@ -12,6 +10,7 @@ from rayft.actors.rpc.replies import Reply, Status
 from rayft.actors.rpc.requests import Request
 from rayft.actors.state_machine.log_only import LogOnlyReplica
 from rayft.actors.state_machine.replica import Replica
+from rayft.actors.state_machine.state_machine import StateMachine
 from rayft.actors.storage.data_directory import DataDirectory
 from rayft.bolt.packer import Packer
 
@@ -35,13 +34,13 @@ def restarting(request: Request, server_id: int) -> Reply:
     return Reply(request.id, Status.DONE, body=_PACKER.pack([["result"], [[text]]]))
 
 
-def storage_info(
-    request: Request, replica: Replica, directory: DataDirectory, server_id: int, health: str
-) -> Reply:
+def storage_info(request: Request, machine: StateMachine, directory: DataDirectory) -> Reply:
     """The reply to SHOW STORAGE INFO: rows of (server id, item, value) as PackStream.
 
-    ``health`` has a row if it is not empty; a server without a state has no counts to show.
+    ``health`` and ``refused_writes`` have rows if they are not empty. A server without a graph has
+    no counts to show.
     """
+    replica, pool = machine.replica, machine.executor.memory
     items: list[tuple[str, Any]] = []
     if not isinstance(replica, LogOnlyReplica):
         root = replica.database.head
@@ -51,18 +50,15 @@ def storage_info(
             ("edge_count", relationships),
             ("average_degree", 2 * relationships / nodes if nodes else 0.0),
         ]
-    items += [("memory_usage", _memory_bytes()), ("disk_usage", directory.bytes_on_disk())]
-    if health:
-        items.append(("health", health))
-    rows = [[server_id, item, value] for item, value in items]
+    items += [
+        ("memory_usage", pool.resident_bytes()),
+        ("disk_usage", directory.bytes_on_disk()),
+        ("memory_limit", pool.limit_bytes),
+        ("data_memory", pool.measured.data_bytes),
+        ("query_memory", pool.lent_bytes()),
+        ("transactions_stopped_for_memory", pool.stopped),
+    ]
+    texts = ("refused_writes", machine.room.refused_writes()), ("health", machine.health)
+    items += [(item, text) for item, text in texts if text]
+    rows = [[machine.host.server_id, item, value] for item, value in items]
     return Reply(request.id, Status.DONE, body=_PACKER.pack(rows))
-
-
-def _memory_bytes() -> int:
-    """Resident memory of this process."""
-    try:
-        with open("/proc/self/statm", encoding="ascii") as file:
-            return int(file.read().split()[1]) * resource.getpagesize()
-    except OSError:
-        peak = resource.getrusage(resource.RUSAGE_SELF).ru_maxrss
-        return peak if sys.platform == "darwin" else peak * 1024

@@ -28,6 +28,7 @@ from rayft.actors.execution.engine_factory import NewEngine
 from rayft.actors.formats import installed_version, outdated_text
 from rayft.actors.logs import configure_logs, event_file
 from rayft.actors.oom_score import take_oom_score_of_parent
+from rayft.actors.process_memory import RealMemory
 from rayft.actors.raft.messages import PeerDown, TransferLeadership, Unreachable
 from rayft.actors.raft.ready import Role
 from rayft.actors.rpc import requests
@@ -124,6 +125,7 @@ class ServerProcess:
             run_reads=self._readers.submit,
             fail=self._fail,
             pause=time.sleep,
+            process_memory=RealMemory(),
             log_query=event_file(self._directory.path / "log" / "query.log", settings.server_id),
             write_pulse=self._pulse.write,
             tell_unheard=self._transport.announce_unheard,
@@ -373,9 +375,7 @@ class ServerProcess:
             log.info("an operator wants a restart")
             self._restart_wanted.set()
             return restarting(request, server_id)
-        return storage_info(
-            request, self._assembly.replica, self._directory, server_id, machine.health
-        )
+        return storage_info(request, machine, self._directory)
 
 
 def _engine_with_tasks(runner: TaskRunner) -> NewEngine:

@@ -16,7 +16,7 @@ from typing import Any
 import structlog
 
 from rayft.actors import limits
-from rayft.actors.errors import DirectoryRefused
+from rayft.actors.errors import DirectoryRefused, Restart
 from rayft.actors.raft.errors import CodecError
 from rayft.actors.raft.messages import (
     Entry,
@@ -305,6 +305,16 @@ class MachineThread:
 
     # ----------------------------------------------------------------- snapshots
 
+    @property
+    def saving(self) -> bool:
+        """Whether a snapshot is being written."""
+        return self._saving
+
+    def limit_log(self, bytes_max: int, kept_bytes_max: int) -> None:
+        """In the state machine's thread: set what memory allows the log, and a snapshot to keep."""
+        self._compaction.bytes_max, self._compaction.kept_bytes_max = bytes_max, kept_bytes_max
+        self._maybe_save()
+
     def save_now(self, at_least: int) -> None:
         """Take a snapshot of this moment, unless there is one of ``at_least`` or later."""
 
@@ -433,6 +443,8 @@ class MachineThread:
         files = self._neighbours
 
         def task() -> None:
+            if not self.machine.executor.memory.has_room_for_graph():
+                raise Restart("its memory limit has no room for a snapshot beside its old graph")
             try:
                 meta, stream = self._snapshots.load(name)
                 membership = meta.decoded_membership()

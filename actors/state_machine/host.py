@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from collections.abc import Collection
+from collections.abc import Callable, Collection
 from typing import Any, Protocol
 
 from rayft.actors.execution.runtime import Task
@@ -43,6 +43,9 @@ class Host(Protocol):
 
     def free_bytes(self) -> int:
         """The number of free bytes on the disk of the data directory."""
+
+    def free_memory(self, done: Callable[[], None]) -> None:
+        """Return the memory that is not in use to the operating system, and then call ``done``."""
 
     def new_id(self) -> str:
         """Draw 32 hexadecimal digits, to name a new cluster or a restore."""

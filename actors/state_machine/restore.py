@@ -64,6 +64,8 @@ _PACKER = Packer()
 
 # What of a part goes into one entry, so that it needs no fragments.
 ENTRY_BYTES = log_commands.FRAGMENT_BYTES - 256
+# A backup is in memory as parts and as a graph, which is larger than the file.
+_COPIES = 2
 
 
 @dataclass(slots=True)
@@ -108,8 +110,8 @@ class Restorer:
 
         Raises ``GraphError``.
         """
-        if self._writer.disk_refusal:
-            raise no_room(self._writer.disk_refusal)
+        if self._writer.room.disk_refusal:
+            raise no_room(self._writer.room.disk_refusal)
         query = context.request_as(Restore).statement.query
         statement = parse_restore(query, self._executor.parameters(context))
         if isinstance(statement, BeginRestore):
@@ -137,6 +139,7 @@ class Restorer:
         if self._upload is not None:
             raise _refused("Another restore is in progress", codes.DATABASE_UNAVAILABLE)
         self._check_empty(statement.replace)
+        self._writer.room.check_growth(_COPIES * statement.size)
         upload = _Upload(self._host.new_id(), statement.size, statement.replace, self._clock())
         self._upload = upload
         log.info("restore begun", name=upload.name, size=upload.size, replace=upload.replace)
@@ -152,6 +155,7 @@ class Restorer:
                 f"{upload.size} that are here",
                 codes.STATEMENT_ARGUMENT_ERROR,
             )
+        self._writer.room.reserve(len(part.data))
         for start in range(0, len(part.data), ENTRY_BYTES):
             data = part.data[start : start + ENTRY_BYTES]
             command = RestorePart(upload.name, part.offset + start, memoryview(data))
@@ -169,8 +173,16 @@ class Restorer:
         parts = self._replica.restore_parts.parts
 
         def load() -> None:
+            pool, room = self._executor.memory, self._writer.room
+            loan, before = pool.borrow(None), pool.resident_bytes()
+
+            def check() -> None:
+                grown = max(pool.resident_bytes() - before, 0)
+                room.check_growth(grown)  # every server will load it beside its graph
+                loan.resize(grown)
+
             try:
-                found: Root | Exception = load_backup(parts)
+                found: Root | Exception = load_backup(parts, check)
             except Exception as error:
                 found = error
             self._host.submit(partial(self._exchange, context, upload, found))

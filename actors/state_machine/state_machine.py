@@ -23,12 +23,12 @@ from rayft.actors.rpc.peer_messages import (
     DiskRoom,
     FreshnessTold,
     ImageWanted,
+    MemoryRoom,
     Note,
     SendNote,
 )
 from rayft.actors.state_machine import log_commands
 from rayft.actors.state_machine.commands import Commands
-from rayft.actors.state_machine.disk_watch import DiskWatch, full_text
 from rayft.actors.state_machine.divergence import DigestWatch, Divergence
 from rayft.actors.state_machine.events import NOBODYS_TOKEN
 from rayft.actors.state_machine.host import Host
@@ -66,7 +66,7 @@ class StateMachine:
         self._restorer = Restorer(replica, executor, self.writer, host)
         self.commands = Commands(replica, executor, self.writer, self._restorer)
         self.archiving = LogArchiving(replica, executor, self.writer, host)
-        self.disk = DiskWatch(host.free_bytes, runtime.clock)
+        self.room = self.writer.room
         self.watch = watch or DigestWatch(host.server_id, run=runtime.run_reads, clock=self._clock)
         self._unhealthy: dict[int, tuple[float, str]] = {}  # by server: when it said what
         self._known_cluster = replica.cluster_id, replica.format
@@ -77,8 +77,8 @@ class StateMachine:
     @property
     def health(self) -> str:
         """What is the matter with this server, in words; empty if nothing is."""
-        if self.disk.nearly_full:
-            return full_text(self.disk.free)
+        if trouble := self.room.disk_trouble:
+            return trouble
         if self.watch.undecided:
             return (
                 f"the servers' graphs differ as of log index {self.watch.undecided}, and no "
@@ -89,9 +89,10 @@ class StateMachine:
     def unhealthy(self) -> dict[int, str]:
         """What is the matter with this server and others, by id. Any thread may ask."""
         since = self._clock() - UNHEALTHY_SECONDS
-        found = {peer: full_text(free) for peer, free in self.disk.full_others().items()}
+        found = self.room.troubles()
         found |= {peer: text for peer, (at, text) in list(self._unhealthy.items()) if at > since}
-        health = "; ".join(text for text in (self.health, self.archiving.health) if text)
+        texts = self.health, self.room.memory_trouble, self.archiving.health
+        health = "; ".join(filter(None, texts))
         return {**found, self.host.server_id: health} if health else found
 
     # ----------------------------------------------------------------- the log
@@ -110,6 +111,7 @@ class StateMachine:
         """Apply committed entries, and answer the requests in them."""
         replies: Replies = []
         for entry in entries:
+            self.executor.memory.log_bytes += len(entry.data)
             speculation = self._apply_one(entry)
             if speculation is not None:
                 replies += self.writer.committed(speculation, entry.index)
@@ -219,7 +221,7 @@ class StateMachine:
         self._raise_format()
         self._restorer.sweep(now)
         self._compare_digests()
-        self._look_at_disk()
+        self._look_at_room()
         database, transactions = self.replica.database, self.executor.transactions
         transactions.sweep(now)
         self.executor.query_log.sweep(now)
@@ -239,23 +241,19 @@ class StateMachine:
                 text = f"diverged, and is being sent another state: {note.offset} bytes so far"
                 self._unhealthy[peer] = (self._clock(), text)
             self.host.send_image(peer, note)
-        elif isinstance(note, DiskRoom):
-            self.disk.on_report(peer, note)
+        elif isinstance(note, (DiskRoom, MemoryRoom)):
+            self.room.on_report(peer, note)
         elif isinstance(note, FreshnessTold):
             self.reading.on_leader_index(note)
 
-    def _look_at_disk(self) -> None:
-        host = self.host
-        self.disk.look()
+    def _look_at_room(self) -> None:
+        reports = self.room.look(has_graph=True)
         if not self.replica.leading_term:
-            self.writer.disk_refusal = ""
-            self._tell_leader(DiskRoom(self.disk.free))
-            return
-        self.writer.disk_refusal = self.disk.refusal(host.server_id, host.voters())
-        successor = self.disk.successor(host.server_id, host.voters(), host.witnesses())
-        if successor:
+            for report in reports:
+                self._tell_leader(report)
+        elif successor := self.room.successor():
             log.warning("another server, whose disk has room, is to lead", server=successor)
-            host.post(TransferLeadership(NOBODYS_TOKEN, successor))
+            self.host.post(TransferLeadership(NOBODYS_TOKEN, successor))
 
     def _tell_leader(self, note: Note) -> None:
         if self.replica.soft_state.leader:
@@ -270,7 +268,7 @@ class StateMachine:
         elif not self.writer.is_late():
             voters = set(self.host.voters()) - set(self.host.witnesses())
             _, alike = self.host.member_formats()  # two versions may take digests in two ways
-            may_ask = len(voters) > 1 and alike and not self.writer.disk_refusal
+            may_ask = len(voters) > 1 and alike and not self.room.disk_refusal
             if (verdict := self.watch.verdict(voters)) is not None:
                 self.writer.propose(log_commands.encode_digest(verdict.index, verdict.digest))
             elif may_ask and self.watch.due(self.replica.applied_index):

@@ -97,12 +97,12 @@ class WitnessMachine(LogOnlyMachine):
         elif isinstance(note, ImageWanted):
             self.host.send_image(peer, note)
         elif isinstance(note, DiskRoom):
-            self.disk.on_report(peer, note)
+            self.room.on_report(peer, note)
 
     def sweep(self, now: float) -> None:
-        self.disk.look()
+        (report,) = self.room.look(has_graph=False)
         if self._leader:
-            self.host.post(SendNote(self._leader, DiskRoom(self.disk.free)))
+            self.host.post(SendNote(self._leader, report))
             if self._fetch is not None:
                 self._fetch.sweep(self._leader, now)
 

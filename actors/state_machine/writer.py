@@ -36,6 +36,7 @@ from rayft.actors.state_machine.events import Proposal
 from rayft.actors.state_machine.host import Host
 from rayft.actors.state_machine.log_commands import Named, TransactionId
 from rayft.actors.state_machine.replica import Replica, Speculation
+from rayft.actors.state_machine.room_watch import RoomWatch
 from rayft.graph.errors import (
     ConflictError,
     ConnectedNodeError,
@@ -116,7 +117,7 @@ class Writer:
         self._mutex = threading.Lock()
         self.waiting: deque[RequestContext] = deque()
         self.waiting_bytes = 0
-        self.disk_refusal = ""  # why no writes are taken, if the disks are too full
+        self.room = RoomWatch(replica, host, executor.memory, self._clock)
         self._generation = 0  # see ``Proposal``
         self._committed_at = -inf
 
@@ -211,8 +212,8 @@ class Writer:
         if type(request) is Settle:  # it is answered on a full disk, too, since it is small
             self._settle(context, request, batch)
             return
-        if self.disk_refusal:
-            raise no_room(self.disk_refusal)
+        if self.room.disk_refusal:
+            raise no_room(self.room.disk_refusal)
         if type(request) is ChangeLog:
             self._change_log(context, batch)
             return
@@ -234,7 +235,7 @@ class Writer:
             if not write_set.empty:
                 if self._changes.captures:
                     self._changes.capture(head, write_set, transaction)
-                encoded = _encode(write_set, self._replica.format)
+                encoded = self._admit(write_set)
                 head.apply(write_set)
                 self._enter(batch, write_set, encoded, keys)
         except (RequiredPropertyError, ConnectedNodeError) as error:
@@ -296,7 +297,7 @@ class Writer:
             write_sets = [write_set for _, write_set in outcome.writes]
             if before is not None and write_sets and contexts[0].transaction is not None:
                 self._changes.capture(before, write_sets[0], contexts[0].transaction)
-            encoded = [_encode(write_set, self._replica.format) for write_set in write_sets]
+            encoded = [self._admit(write_set) for write_set in write_sets]
             _check_size(sum(map(len, encoded)))
         except Exception as error:
             self._rebuild_head(batch)
@@ -312,9 +313,17 @@ class Writer:
                 batch.succeed((context, answer))
         return None
 
+    def _admit(self, write_set: WriteSet) -> bytes:
+        """A write set's bytes for the log. Raises ``GraphError`` if the servers cannot take it."""
+        encoded = _encode(write_set, self._replica.format)
+        self.room.admit(write_set, len(encoded))
+        return encoded
+
     def _change_log(self, context: RequestContext, batch: _Batch) -> None:
         try:
             write_sets = self._changes.take(context)
+            for write_set, encoded in write_sets:
+                self.room.admit(write_set, len(encoded))
         except Exception as error:
             self._rebuild_head(batch)
             batch.fail(context, error)

@@ -80,6 +80,7 @@ RULES: Final[Mapping[type[c.Action], Rule]] = {
     c.RestartServer: replace(_ALONE, executor=Executor.ONE_SERVER),
     c.ShowRaftInfo: Rule(Executor.ONE_SERVER, Right.READ),
     c.ShowStorageInfo: Rule(Executor.ALL_SERVERS, Right.READ),
+    c.FreeMemory: Rule(Executor.ALL_SERVERS, Whoever.USER),
     c.ShowVersion: _FOR_EVERYBODY,
     c.CreateUser: _DEFERRED,
     c.AlterUser: _DEFERRED,

@@ -5,7 +5,7 @@ A backup file is a container (``snapshot_file.py``) with a ``BackupHead`` and th
 
 from __future__ import annotations
 
-from collections.abc import Sequence
+from collections.abc import Callable, Iterator, Sequence
 from dataclasses import dataclass
 from uuid import UUID
 
@@ -44,10 +44,21 @@ def read_backup_head(reader: FileReader) -> BackupHead:
     return typed_head(reader, BackupHead, FORMAT_VERSION)
 
 
-def read_backup(reader: FileReader) -> tuple[BackupHead, Root]:
-    """The graph in a backup, with its UUID, checked as a whole. Raises ``CorruptionError``."""
+def read_backup(
+    reader: FileReader, check: Callable[[], None] = lambda: None
+) -> tuple[BackupHead, Root]:
+    """The graph in a backup, with its UUID, checked as a whole. Raises ``CorruptionError``.
+
+    ``check`` is called after each piece of the file, and may raise.
+    """
+
+    def pieces() -> Iterator[bytes]:
+        for piece in reader.stream():
+            yield piece
+            check()
+
     head = read_backup_head(reader)
-    root = read_snapshot(reader.stream())
+    root = read_snapshot(pieces())
     if digest(root).hex() != head.digest:
         raise CorruptionError(
             "its graph differs from the one that was backed up (the digests differ)"
@@ -56,10 +67,12 @@ def read_backup(reader: FileReader) -> tuple[BackupHead, Root]:
     return head, root
 
 
-def load_backup(parts: Sequence[bytes | memoryview]) -> Root:
+def load_backup(
+    parts: Sequence[bytes | memoryview], check: Callable[[], None] = lambda: None
+) -> Root:
     """The graph in a backup file in parts. Raises ``CorruptionError``."""
     read, size = read_parts(parts)
-    return read_backup(FileReader(read, size, MAGIC))[1]
+    return read_backup(FileReader(read, size, MAGIC), check)[1]
 
 
 def _uuid(cluster_id: str) -> str:

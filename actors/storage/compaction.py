@@ -67,6 +67,8 @@ class Compaction:
         self._snapshot_bytes = snapshot_bytes
         # Entries that may still be in the log, in runs: last index, bytes.
         self._runs: deque[tuple[int, int]] = deque()
+        # What the server's memory allows the log since a snapshot, and the log kept behind one.
+        self.bytes_max = self.kept_bytes_max = limits.LOG_BYTES_MAX
         self.unarchived = 0  # what followed this index was dropped before it was archived
 
     def applied(self, entries: Sequence[Entry]) -> None:
@@ -89,7 +91,9 @@ class Compaction:
             is_long = entries >= self._due or size >= limits.LOG_REPLAYED_BYTES
             return is_long and size >= min(self._snapshot_bytes, limits.WITNESS_LOG_BYTES_MAX)
         wanted = max(limits.LOG_REPLAYED_BYTES, self._snapshot_bytes)
-        return entries >= self._due or self._bytes >= min(wanted, limits.LOG_BYTES_MAX)
+        return entries >= self._due or self._bytes >= min(
+            wanted, limits.LOG_BYTES_MAX, self.bytes_max
+        )
 
     @property
     def bytes_to_replay(self) -> int:
@@ -128,9 +132,13 @@ class Compaction:
         if self._threshold < 0:
             return 1
         kept = max(self._threshold // KEPT_PART, 1)
-        first = max(index + 1 - kept, self._first_within(limits.LOG_KEPT_BYTES_MAX))
+        kept_bytes = min(limits.LOG_KEPT_BYTES_MAX, self.kept_bytes_max)
+        first = max(index + 1 - kept, self._first_within(kept_bytes))
         if sending is not None:
-            first = min(first, max(sending + 1, self._first_within(limits.LOG_BYTES_MAX)))
+            sent_bytes = min(
+                limits.LOG_BYTES_MAX, max(2 * self.bytes_max, limits.LOG_KEPT_BYTES_MAX)
+            )
+            first = min(first, max(sending + 1, self._first_within(sent_bytes)))
         if archived and archived != self.unarchived:
             if archived + 1 < min(first, self._first_within(limits.LOG_UNARCHIVED_BYTES_MAX)):
                 self.unarchived = archived

@@ -50,6 +50,10 @@ def cluster(job: str, members: str, *, leads: bool = True, term: str = "1x30") -
     return series
 
 
+def gauges(job: str, **values: str) -> dict[str, str]:
+    return {f'rayft_{name}{{job="{job}", server="1"}}': series for name, series in values.items()}
+
+
 GONE = dict.fromkeys(cluster("a", "VVV"), "1x3 stale")
 # Alert, series, and the jobs for which it fires after twenty minutes.
 CASES = [
@@ -63,6 +67,28 @@ CASES = [
     ("RayftHasNoLeader", cluster("a", "VVV"), []),
     ("RayftHasNoLeader", cluster("a", "VVV", leads=False) | cluster("b", "VVV"), ["a"]),
     ("RayftHasNoLeader", GONE | cluster("b", "VVV"), ["a"]),
+    (
+        "RayftRefusesWrites",
+        gauges("a", writes_refused="1x30") | gauges("b", writes_refused="0x30"),
+        ["a"],
+    ),
+    (
+        "RayftMemoryFillsUp",
+        gauges("a", data_memory_bytes="65x30", memory_limit_bytes="100x30")
+        | gauges("b", data_memory_bytes="65x30", memory_limit_bytes="200x30"),
+        ["a"],
+    ),
+    (
+        "RayftStopsQueriesForMemory",
+        gauges("a", transactions_stopped_for_memory="0+1x30")
+        | gauges("b", transactions_stopped_for_memory="7x30"),
+        ["a"],
+    ),
+    (
+        "RayftQueriesWait",
+        gauges("a", waiting_queries="19x30") | gauges("b", waiting_queries="2x30"),
+        ["a"],
+    ),
     ("RayftHasNoLeader", {}, [""]),
     ("RayftManyElections", cluster("a", "VVV") | cluster("b", "VVV", term="90x30"), []),
     (

@@ -41,9 +41,10 @@ class Caller:
         answer = await self.router.run(self._delivery.read(self.client, request))
         return value_of(_checked(answer.reply))
 
-    async def ask(self, server: int, request: Request) -> Any:
-        """Ask one particular server, and return the value that it answers with in a second."""
-        seconds = limits.INFORMATION_SECONDS_MAX
+    async def ask(
+        self, server: int, request: Request, seconds: float = limits.INFORMATION_SECONDS_MAX
+    ) -> Any:
+        """Ask one particular server, and return the value that it answers with in time."""
         reply = await self.router.run(self._delivery.ask(self.client, request, server, 0, seconds))
         # The server does not know the client's login yet.
         if _checked(reply).status is not Status.DONE:

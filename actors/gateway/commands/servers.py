@@ -3,8 +3,10 @@
 from __future__ import annotations
 
 import asyncio
+from contextlib import suppress
 from typing import Any, Final, get_args
 
+from rayft.actors import limits
 from rayft.actors.errors import OLDER, NotDone, OutcomeUnknown
 from rayft.actors.formats import installed_version
 from rayft.actors.gateway.cluster.caller import Caller
@@ -87,6 +89,18 @@ async def _storage_info(context: Context, action: c.ShowStorageInfo) -> Table:
     return ["server id", "item", "value"], [row for rows in answers.values() for row in rows or ()]
 
 
+async def _free_memory(context: Context, action: c.FreeMemory) -> Table:
+    """A server that is down, or of a version that does not know the request, is left out."""
+    caller = context.caller
+
+    async def free(server: int) -> None:
+        with suppress(ServerLost, TimeoutError, GraphError):
+            await caller.ask(server, requests.FreeMemory(), limits.ADMINISTRATION_SECONDS_MAX)
+
+    await asyncio.gather(*map(free, sorted(caller.view.servers)))
+    return [], []
+
+
 async def _version(context: Context, action: c.ShowVersion) -> Table:
     return ["version"], [[installed_version()]]
 
@@ -98,5 +112,6 @@ FUNCTIONS: Final[dict[type, Any]] = {
     c.RestartServer: _restart,
     c.ShowRaftInfo: _raft_info,
     c.ShowStorageInfo: _storage_info,
+    c.FreeMemory: _free_memory,
     c.ShowVersion: _version,
 }

@@ -39,6 +39,16 @@ _STORAGE = {
     "edge_count": ("rayft_relationships", "Relationships in the graph"),
     "memory_usage": ("rayft_memory_bytes", "Resident memory of the server"),
     "disk_usage": ("rayft_disk_bytes", "Size of the server's data directory"),
+    "memory_limit": ("rayft_memory_limit_bytes", "The limit on the server's resident memory"),
+    "data_memory": ("rayft_data_memory_bytes", "Memory that stays when no query runs"),
+    "query_memory": ("rayft_query_memory_bytes", "Memory that queries and open results hold"),
+    "transactions_stopped_for_memory": (
+        "rayft_transactions_stopped_for_memory",
+        "Transactions stopped for lack of memory since the server started",
+    ),
+    "long_queries": ("rayft_long_queries", "Long queries that share the processor"),
+    "waiting_queries": ("rayft_waiting_queries", "Queries that wait for their turn"),
+    "waiting_writes": ("rayft_waiting_writes", "Writes that wait to be executed"),
 }
 
 
@@ -85,13 +95,16 @@ class Metrics:
         self._up = self._gauge("rayft_server_up", "Whether the server answers")
         self._ails = self._gauge("rayft_server_ailing", "Whether it has no good graph at present")
         self._leads = self._gauge("rayft_leader", "Whether the server leads")
+        self._refuses = self._gauge(
+            "rayft_writes_refused", "Whether it refuses writes for lack of room"
+        )
         self._term = self._gauge("rayft_term", "The server's term")
         self._storage = {item: self._gauge(*names) for item, names in _STORAGE.items()}
         self._member_up = self._gauge("rayft_member_up", "Whether the leader hears the member")
         self._voter = self._gauge("rayft_member_voter", "Whether the member votes")
         self._lag = self._gauge("rayft_member_lag", "Log entries that the member lacks")
         self._server_gauges = [self._ails, self._leads, self._term, self._member_up, self._lag]
-        self._server_gauges += [self._voter, *self._storage.values()]
+        self._server_gauges += [self._voter, self._refuses, *self._storage.values()]
 
     def _gauge(self, name: str, text: str) -> Gauge:
         return Gauge(name, text, ("server",), registry=self._registry)
@@ -109,6 +122,7 @@ class Metrics:
             self._leads.labels(home).set(raft[0])
             self._term.labels(home).set(raft[1])
             self._ails.labels(home).set(any(item == "health" for _, item, _ in storage))
+            self._refuses.labels(home).set(any(item == "refused_writes" for _, item, _ in storage))
         for _, item, value in storage:
             if item in self._storage:
                 self._storage[item].labels(home).set(value)

@@ -5,11 +5,11 @@ GET /              for a browser the page for queries (``web_files.py``); for ot
 GET /health/...    whether to send clients here, for load balancers
 GET /metrics       numbers for Prometheus: ``metrics.py``
 
-A load balancer may ask whether to send clients here. The gateway knows the answer already::
+A load balancer may ask whether to send clients here. The gateway answers::
 
     GET /health/alive     it answers at all
     GET /health/ready     it takes queries: it is not about to end, and knows who could answer them
-    GET /health/writable  it takes writes as well: it reaches who leads
+    GET /health/writable  it takes writes as well: it reaches the leader, which has room for them
 
 A supervisor such as Kubernetes asks about the gateway's own server (``server_probe.py``)::
 
@@ -82,6 +82,7 @@ class Pages:
             "/health/server": probe.why_not_answering,
             "/health/caught-up": probe.why_not_caught_up,
         }
+        self._why_writes_are_refused = probe.why_writes_are_refused
         self.audit: AuditLog | None = None  # hears of logins that failed
 
     async def answer(self, request: Request, client: str, encrypted: bool) -> Page:
@@ -92,7 +93,10 @@ class Pages:
         if path in self._probes:
             return Page(*_verdict(path, await self._probes[path]()))
         if path.startswith("/health"):
-            return Page(*health(path, self._router.view))
+            status, text = health(path, self._router.view)
+            if status == OK and path == "/health/writable":
+                status, text = _verdict(path, await self._why_writes_are_refused())
+            return Page(status, text)
         if path == "/metrics":
             return await self._numbers(header_of(request, "Authorization"), client)
         if found := web_file(path, header_of(request, "Accept")):

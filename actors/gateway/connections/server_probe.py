@@ -16,7 +16,7 @@ from rayft.actors.gateway.cluster.router import Router
 from rayft.actors.gateway.cluster.steps import ServerLost
 from rayft.actors.gateway.commands.servers import administer
 from rayft.actors.gateway.session.failures import RequestFailed
-from rayft.actors.rpc.requests import RaftInfo
+from rayft.actors.rpc.requests import RaftInfo, StorageInfo
 from rayft.actors.statements.administration import obstacles
 from rayft.graph.cypher.syntax.commands import ShowServers
 from rayft.graph.errors import GraphError
@@ -26,6 +26,12 @@ __all__ = ["ServerProbe"]
 # How long the server may take to receive what the leader had when it was first asked.
 CATCH_UP_SECONDS_MAX = 2.0
 POLL_SECONDS = 0.05
+
+# By the leader's item ``refused_writes``. While only large ones are refused, clients may come.
+_REFUSALS = {
+    "all": "The leader refuses writes: disks are nearly full.",
+    "adding": "The leader refuses writes that add data: memory is nearly full.",
+}
 
 Row = dict[str, Any]
 
@@ -40,6 +46,7 @@ class ServerProbe:
         self._caller = Caller(router)
         self._view = router.view
         self._running: asyncio.Task[str] | None = None
+        self._asking: asyncio.Task[str] | None = None
 
     async def why_not_answering(self) -> str:
         """Check that the home server answers. This does not depend on a leader."""
@@ -48,6 +55,21 @@ class ServerProbe:
         except (RayftError, ServerLost, TimeoutError):
             return f"Server {self._view.home} does not answer."
         return ""
+
+    async def why_writes_are_refused(self) -> str:
+        """Asks the leader, once for all who ask at the same time. One that is busy takes writes."""
+        if self._asking is None or self._asking.done():
+            self._asking = asyncio.create_task(self._ask_leader())
+        return await asyncio.shield(self._asking)
+
+    async def _ask_leader(self) -> str:
+        try:
+            rows = await self._caller.ask(self._view.serving_leader, StorageInfo())
+        except (GraphError, RayftError, ServerLost, TimeoutError):
+            return ""
+        return "".join(
+            _REFUSALS.get(text, "") for _, item, text in rows if item == "refused_writes"
+        )
 
     async def why_not_caught_up(self) -> str:
         """Check that the home server has the leader's log. Concurrent callers share one check."""

@@ -134,6 +134,11 @@ class ShowRaftInfo(Action):
 
 
 @dataclass(frozen=True, slots=True)
+class FreeMemory(Action):
+    pass
+
+
+@dataclass(frozen=True, slots=True)
 class ShowStorageInfo(Action):
     pass
 

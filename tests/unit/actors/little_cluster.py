@@ -18,6 +18,7 @@ from actor_fakes import MemoryDisk
 from neo4j.time import DateTime
 
 from rayft.actors.addresses import Place
+from rayft.actors.process_memory import ProcessMemory
 from rayft.actors.raft.messages import PeerDown, Tick
 from rayft.actors.raft.ready import Role
 from rayft.actors.rpc.replies import Reply
@@ -105,6 +106,7 @@ class Server:
         self.id = server_id
         self.disk: Any = MemoryDisk()
         self.neighbours: NeighbourFiles | None = None  # from the next start on
+        self.memory = ProcessMemory()  # likewise
         self.identity = Identity(FORMAT_VERSION, server_id, "", 0, f"{server_id:016x}")
         self.lives = 0
         self.ended: BaseException | None = None
@@ -134,6 +136,7 @@ class Server:
                 new_worker=self._new_worker,
                 spawn=lambda name, task: task(),
                 neighbours=self.neighbours,
+                process_memory=self.memory,
             ),
             self.inform,
         )
@@ -225,7 +228,7 @@ class Server:
     def inform(self, request: Request) -> Reply:
         if isinstance(request, RaftInfo):
             return raft_info(request, self.core, self.machine.replica)
-        return storage_info(request, self.machine.replica, self.directory, self.id, "")
+        return storage_info(request, self.machine, self.directory)
 
     def view(self) -> Any:
         return self.machine.replica.database.view()

@@ -9,7 +9,7 @@ from __future__ import annotations
 from typing import Final, NoReturn
 
 from rayft.graph.cypher.parser.commands.reader import Form, Reader, UnquotedError
-from rayft.graph.cypher.syntax.commands import Action, NoEffect
+from rayft.graph.cypher.syntax.commands import Action, FreeMemory, NoEffect
 
 __all__ = ["FOREIGN_FORMS"]
 
@@ -59,7 +59,7 @@ _STREAM_COLUMNS: Final = (
 FOREIGN_FORMS: Final = (
     _accepted("STORAGE MODE IN_MEMORY_TRANSACTIONAL"),
     Form("ANALYZE GRAPH", _analyze),
-    _accepted("FREE MEMORY"),
+    Form("FREE MEMORY", lambda _: FreeMemory()),
     # Every write is on the disks of a majority, and snapshots are taken as the log grows.
     _accepted("CREATE SNAPSHOT"),
     # Isolation is always snapshot isolation, or better.

@@ -71,6 +71,7 @@ EXAMPLES = [
     "RESTORE DATABASE CANCEL",
     "RESTORE DATABASE PART",
     "FREE MEMORY",
+    "CREATE SNAPSHOT",
     "CALL dbms.routing.getRoutingTable($map)",
     "CALL dbms.cluster.routing.getRoutingTable({})",
     "CALL dbms.showCurrentUser()",

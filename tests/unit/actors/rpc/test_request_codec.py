@@ -37,7 +37,12 @@ def test_every_field_arrives(kind):
 
 @pytest.mark.parametrize(
     "kind",
-    [k for k in KINDS if k not in (requests.Release, requests.QueryStatistics, requests.Vouch)],
+    [
+        k
+        for k in KINDS
+        if k
+        not in (requests.Release, requests.QueryStatistics, requests.Vouch, requests.FreeMemory)
+    ],
 )
 def test_a_server_of_format_3_is_asked_the_same(kind):
     since_format_4 = {"only_if_small": False, "client_address": "", "gateway_address": ""}
@@ -90,6 +95,7 @@ def test_tags_on_the_wire_do_not_change():
         "1:Begin 2:Run 3:Pull 4:Discard 5:Commit 6:Rollback 7:Release 8:Cancel 9:Outcome 10:Settle "
         "11:ReadPart 12:ShowTransactions 13:Terminate 14:QueryStatistics "
         "20:RaftInfo 21:StorageInfo 22:Administer "
-        "23:Restart 30:Backup 31:BackupLog 32:Restore 33:ChangeLog 34:Register 35:SetLanguage "
+        "23:Restart 24:Vouch 28:FreeMemory "
+        "30:Backup 31:BackupLog 32:Restore 33:ChangeLog 34:Register 35:SetLanguage "
         "36:ShowLanguage 40:Identify 41:ShowUsers 42:ShowMyself 43:ChangeUsers 44:ChangeOwnPassword"
     )

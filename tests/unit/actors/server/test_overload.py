@@ -337,7 +337,9 @@ def test_a_snapshot_that_would_not_fit_is_put_off_and_the_process_lives() -> Non
     cluster = LittleCluster(log_size_snapshot_threshold=10)
     leader = cluster.leader()
     leader.disk.free = limits.DISK_FREE_BYTES_MIN // 2 - 1
-    leader.machine.disk.look = lambda: None  # writes go on all the same, to have something to save
+    leader.machine.room.look = (
+        lambda has_graph: []
+    )  # writes go on all the same, to have something to save
     for _ in range(30):
         cluster.write("CREATE (:N)")
     assert leader.alive and leader.assembly.snapshots.newest() is None

@@ -1,0 +1,107 @@
+"""How a server gets its memory back: by itself from time to time, and at once on FREE MEMORY.
+
+Three things hold memory that no data needs. The graph has garbage, which the state machine's thread
+compacts (``graph/storage/compaction.py``). The log since the last snapshot is in memory, so a
+snapshot is taken when the log is large for the limit, or when large writes have ended. What is
+freed by either stays with the process until the pool returns it (``execution/memory_pool.py``).
+"""
+
+from __future__ import annotations
+
+from collections import deque
+from collections.abc import Callable
+from functools import partial
+
+from rayft.actors import limits
+from rayft.actors.addresses import Place
+from rayft.actors.config import host_key, is_loopback
+from rayft.actors.raft.membership import Membership
+from rayft.actors.server.threads import MachineThread
+
+__all__ = ["Reclaimer", "servers_on_host"]
+
+# The log since the last snapshot may take one part in so many of the limit.
+_LOG_PARTS = 16
+# What stays of the log when writes have calmed down: one part in so many of the data, or this.
+_CALM_LOG_PARTS = 8
+_CALM_LOG_BYTES_MIN = 16 * 2**20
+# Writes have calmed down when so many seconds have brought less than this.
+_CALM_SECONDS = 5.0
+_CALM_BYTES = 4 * 2**20
+# Compaction holds up writes. It begins no further piece after this time.
+_COMPACTION_SECONDS = 0.05
+
+
+def servers_on_host(membership: Membership, address: str) -> int:
+    """How many servers with a graph share the machine of the server at ``address``."""
+
+    def machine(address: str) -> str:
+        host = address.rpartition(":")[0].strip("[]")
+        return "127.0.0.1" if is_loopback(host) else host_key(host)
+
+    others = [
+        Place.of(member.address).address for member in membership.members if not member.witness
+    ]
+    return max(1, sum(machine(other) == machine(address) for other in others if other))
+
+
+class Reclaimer:
+    """One thread calls ``sweep``; any thread may call ``free``."""
+
+    def __init__(self, thread: MachineThread, clock: Callable[[], float]) -> None:
+        self._thread = thread
+        self._machine = thread.machine
+        self._pool = thread.machine.executor.memory
+        self._clock = clock
+        self._busy_at, self._busy_bytes = clock(), 0  # when the log last grew much, and to what
+        self._compacting = False
+        self._asking: deque[Callable[[], None]] = deque()  # FREE MEMORY, not yet begun
+        self._freeing: list[Callable[[], None]] = []
+        self._freed = False  # all that FREE MEMORY can free has been let go of
+
+    def free(self, done: Callable[[], None]) -> None:
+        """Return all that can be returned, and then call ``done``. Callers share the work."""
+        self._asking.append(done)
+
+    def sweep(self) -> None:
+        """Measure the memory, and have what is due reclaimed. It may take a moment."""
+        if self._freeing and not (self._compacting or self._thread.saving):
+            self._finish_freeing()
+        self._pool.sweep(self._machine.replica.applied_index)
+        if self._compacting or self._freeing:
+            return
+        self._freeing = [self._asking.popleft() for _ in range(len(self._asking))]
+        self._compacting = True
+        self._thread.worker.submit(partial(self._compact, thorough=bool(self._freeing)))
+
+    def _finish_freeing(self) -> None:
+        if not self._freed:  # the server loop cuts the log meanwhile
+            self._freed = True
+            return
+        self._pool.release()
+        answers, self._freeing, self._freed = self._freeing, [], False
+        for done in answers:
+            done()
+
+    def _compact(self, *, thorough: bool) -> None:
+        """In the state machine's thread."""
+        if self._machine.has_graph:
+            until = self._clock() + _COMPACTION_SECONDS
+            database = self._machine.replica.database
+            if database.compact(thorough, lambda: thorough or self._clock() < until):
+                self._pool.freed()
+            self._limit_log(thorough)
+        self._compacting = False
+
+    def _limit_log(self, thorough: bool) -> None:
+        pool, now = self._pool, self._clock()
+        if pool.log_bytes - self._busy_bytes > _CALM_BYTES:
+            self._busy_at, self._busy_bytes = now, pool.log_bytes
+        most = pool.limit_bytes // _LOG_PARTS
+        calm = min(max(pool.measured.data_bytes // _CALM_LOG_PARTS, _CALM_LOG_BYTES_MIN), most)
+        if thorough:
+            self._thread.limit_log(limits.LOG_LEFT_BYTES_MAX, limits.LOG_LEFT_BYTES_MAX // 2)
+        elif now - self._busy_at > _CALM_SECONDS:
+            self._thread.limit_log(calm, calm // 2)
+        else:
+            self._thread.limit_log(most, calm)

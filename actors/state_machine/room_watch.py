@@ -1,0 +1,269 @@
+"""Room on the disks and in memory: the leader refuses writes before the servers run out of it.
+
+Every server tells the leader twice a second how much room it has. Reads go on whatever is full, and
+writes do as soon as there is room again.
+
+*Disks.* A log that cannot be written ends the process. So a leader refuses all writes while its own
+disk has less than ``limits.DISK_FREE_BYTES_MIN`` left, or while those with room are no majority. A
+leader without room hands over as soon as another server has said that it has some.
+
+*Memory.* Every voter applies every write, so the one with the least room decides, and another
+leader would not help. Only writes that add data are refused. Large ones are refused first
+(``execution/memory_pool.py`` has the parts), so that an import which does not fit leaves room for
+an application's small writes. A large write counts against each server until that server has
+measured its memory with the write in it.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Callable, Collection
+from dataclasses import dataclass
+from math import inf
+
+import structlog
+
+from rayft.actors import formats, limits
+from rayft.actors.execution.failures import no_room
+from rayft.actors.execution.memory_pool import LARGE_WRITES_PART, SMALL_WRITES_PART, MemoryPool
+from rayft.actors.rpc.peer_messages import DiskRoom, MemoryRoom
+from rayft.actors.state_machine.host import Host
+from rayft.actors.state_machine.log_commands import FRAGMENT_BYTES
+from rayft.actors.state_machine.replica import Replica
+from rayft.actors.statements.administration import MEMORY_NOTE
+from rayft.graph.storage.growth import growth_bytes
+from rayft.graph.storage.write_set import WriteSet
+
+__all__ = ["RoomWatch"]
+
+log = structlog.get_logger()
+
+# How long a server's report counts.
+HEARD_SECONDS = 6.0
+# Writes are taken again when this much more than the minimum is free, or they would come and go.
+ROOM_PART = 1.25
+# A write is small if it adds no more than this; and surely so, if it has no more bytes in the log.
+SMALL_GROWTH_BYTES = 32 * 1024
+SMALL_ENCODED_BYTES = 1024
+# Small writes are refused when memory has been full for so long: applying a large entry, or loading
+# a snapshot, takes memory for a moment.
+FULL_SECONDS = 1.5
+# A server is shown as short of memory for so long after a write was refused because of it.
+REFUSED_SECONDS = 10.0
+_MIB = 2**20
+
+
+@dataclass(slots=True)
+class _Room:
+    """What is known of the room that one server has."""
+
+    when: float = 0.0
+    disk_free: int = 0
+    disk_full: bool = False
+    memory: MemoryRoom | None = None  # witnesses and older versions report none
+    memory_full_since: float = inf
+    refused_at: float = -inf
+
+    def update(self, report: DiskRoom | MemoryRoom, now: float) -> None:
+        self.when = now
+        if isinstance(report, DiskRoom):
+            least = limits.DISK_FREE_BYTES_MIN * (ROOM_PART if self.disk_full else 1)
+            self.disk_free, self.disk_full = report.free_bytes, report.free_bytes < least
+        else:
+            full = report.data_bytes > SMALL_WRITES_PART * report.limit_bytes
+            self.memory = report
+            self.memory_full_since = min(self.memory_full_since, now) if full else inf
+
+    def is_memory_full(self, now: float) -> bool:
+        return now - self.memory_full_since >= FULL_SECONDS
+
+    def disk_trouble(self) -> str:
+        free = self.disk_free // _MIB
+        return f"its disk is nearly full: {free} MiB are free" if self.disk_full else ""
+
+    def memory_trouble(self, now: float) -> str:
+        memory = self.memory
+        if memory is None:
+            return ""
+        short = memory.data_bytes > LARGE_WRITES_PART * memory.limit_bytes
+        if not short and now - self.refused_at > REFUSED_SECONDS:
+            return ""
+        writes = "writes" if self.is_memory_full(now) else "large writes"
+        return f"{MEMORY_NOTE}: {_usage(memory)}, so {writes} that add data are refused"
+
+
+class RoomWatch:
+    """The room of this server and of the others.
+
+    The state machine's thread changes it. Any thread may call ``check_growth`` and ask for texts.
+    """
+
+    def __init__(
+        self, replica: Replica, host: Host, pool: MemoryPool, clock: Callable[[], float]
+    ) -> None:
+        self._replica = replica
+        self._host = host
+        self._pool = pool
+        self._clock = clock
+        self._own = _Room()
+        self._rooms = {host.server_id: self._own}
+        self._disk_full_since = 0.0
+        self._tries = 0
+        self._troubled = False  # the log has said that memory is short
+        self._admitted: list[tuple[int, int, float]] = []  # large writes: index, bytes, when
+        self.disk_refusal = ""  # why this leader takes no writes at all
+        pool.admit = self.check_growth
+
+    # ----------------------------------------------------------------- reports
+
+    def look(self, has_graph: bool) -> list[DiskRoom | MemoryRoom]:
+        """Measure the own room, and return the reports for the leader. Old reports are dropped."""
+        own, now, measured = self._own, self._clock(), self._pool.measured
+        was_full = own.disk_full
+        disk = DiskRoom(self._host.free_bytes())
+        memory = MemoryRoom(measured.data_bytes, measured.limit_bytes, measured.index)
+        own.update(disk, now)
+        if has_graph:
+            own.update(memory, now)
+        self._rooms = {
+            s: room for s, room in self._rooms.items() if now - room.when < HEARD_SECONDS
+        }
+        self._admitted = [write for write in self._admitted if now - write[2] < HEARD_SECONDS]
+        if own.disk_full and not was_full:
+            self._disk_full_since = now
+            log.error("the disk is nearly full: no writes are taken", free_bytes=own.disk_free)
+        elif was_full and not own.disk_full:
+            log.info("the disk has room again", free_bytes=own.disk_free)
+        self._log_memory(now)
+        leads = bool(self._replica.leading_term)
+        self.disk_refusal = self._disk_refusal() if leads else ""
+        self._pool.refusing = leads and any(r.is_memory_full(now) for _, r in self._voters())
+        understood = has_graph and self._replica.format >= formats.MEMORY_REPORTS
+        return [disk, memory] if understood else [disk]
+
+    def _log_memory(self, now: float) -> None:
+        troubles = {s: text for s, r in self._rooms.items() if (text := r.memory_trouble(now))}
+        if troubles and not self._troubled:
+            log.error("memory is short; delete data, or raise --memory_limit", servers=troubles)
+        elif self._troubled and not troubles:
+            log.info("there is room in memory again")
+        self._troubled = bool(troubles)
+
+    def on_report(self, peer: int, report: DiskRoom | MemoryRoom) -> None:
+        self._rooms.setdefault(peer, _Room()).update(report, self._clock())
+
+    def _voters(self) -> list[tuple[int, _Room]]:
+        """The voters that have reported lately, and this server."""
+        heeded = {self._host.server_id, *self._host.voters()}
+        return [(server, room) for server, room in list(self._rooms.items()) if server in heeded]
+
+    # ----------------------------------------------------------------- what operators see
+
+    @property
+    def disk_trouble(self) -> str:
+        """What an operator should know of this server's disk; empty if it has room."""
+        return self._own.disk_trouble()
+
+    @property
+    def memory_trouble(self) -> str:
+        """The same of its memory."""
+        return self._own.memory_trouble(self._clock())
+
+    def troubles(self) -> dict[int, str]:
+        """What the servers lack, by their ids."""
+        now = self._clock()
+        return {
+            server: text
+            for server, room in list(self._rooms.items())
+            if (text := "; ".join(filter(None, (room.disk_trouble(), room.memory_trouble(now)))))
+        }
+
+    def refused_writes(self) -> str:
+        """Which writes this leader refuses now: "all", "adding", "large", or "" for none."""
+        if self.disk_refusal or self._pool.refusing:
+            return "all" if self.disk_refusal else "adding"
+        now = self._clock()
+        short = any(room.memory_trouble(now) for _, room in self._voters())
+        return "large" if short and self._replica.leading_term else ""
+
+    # ----------------------------------------------------------------- writes
+
+    def admit(self, write_set: WriteSet, encoded_bytes: int) -> None:
+        """Count a write set that is about to be proposed. Raises ``GraphError`` without room."""
+        if encoded_bytes > SMALL_ENCODED_BYTES or self._pool.refusing or write_set.has_schema:
+            growth = growth_bytes(self._replica.database.head, write_set)
+            self.reserve(growth and max(growth, encoded_bytes), encoded_bytes)
+
+    def reserve(self, size_bytes: int, encoded_bytes: int = 0) -> None:
+        """Count data that is about to be proposed. Raises ``GraphError`` without room."""
+        self.check_growth(size_bytes)
+        if size_bytes > SMALL_GROWTH_BYTES:
+            replica = self._replica
+            entries = len(replica.pending) + 1 + encoded_bytes // FRAGMENT_BYTES
+            self._admitted.append((replica.applied_index + entries, size_bytes, self._clock()))
+
+    def check_growth(self, size_bytes: int) -> None:
+        """Raises ``GraphError`` if some voter has no room in memory for so much more data."""
+        small = size_bytes <= SMALL_GROWTH_BYTES
+        if not size_bytes or (small and not self._pool.refusing):
+            return
+        now = self._clock()
+        for server, room in self._voters():
+            if (memory := room.memory) is None:
+                continue
+            coming = sum(size for index, size, _ in self._admitted if index > memory.index)
+            fits = memory.data_bytes + coming + size_bytes <= LARGE_WRITES_PART * memory.limit_bytes
+            if room.is_memory_full(now) if small else not fits:
+                room.refused_at = now
+                raise no_room(_memory_text(server, memory, size_bytes))
+
+    def _disk_refusal(self) -> str:
+        voters = self._host.voters()
+        if self._own.disk_full:
+            return _disk_text(f"server {self._host.server_id}, which leads,", self._own.disk_free)
+        full = {server: room.disk_free for server, room in self._voters() if room.disk_full}
+        if not full or 2 * (len(voters) - len(full)) > len(voters):
+            return ""
+        names = ", ".join(str(server) for server in sorted(full))
+        return _disk_text(f"each of the servers {names}", min(full.values()))
+
+    def successor(self) -> int:
+        """Who should lead in place of this server, whose disk is nearly full; 0: nobody now.
+
+        Only where a majority has room, and only who has said so since: it may be the same disk.
+        """
+        if not self._own.disk_full:
+            return 0
+        voters: Collection[int] = self._host.voters()
+        others = sorted(set(voters) - {server for server, room in self._voters() if room.disk_full})
+        if 2 * len(others) <= len(voters):
+            return 0
+        ready = [
+            peer
+            for peer in others
+            if peer not in self._host.witnesses()
+            and peer in self._rooms
+            and self._rooms[peer].when > self._disk_full_since
+        ]
+        self._tries += 1  # the one that was asked last may be away
+        return ready[self._tries % len(ready)] if ready else 0
+
+
+def _usage(memory: MemoryRoom) -> str:
+    return f"data takes {memory.data_bytes // _MIB} of {memory.limit_bytes // _MIB} MiB"
+
+
+def _memory_text(server: int, memory: MemoryRoom, size_bytes: int) -> str:
+    return (
+        f"Server {server} has no room in memory for this write, which would add about "
+        f"{-(-size_bytes // _MIB)} MiB: its {_usage(memory)} (--memory_limit), and "
+        f"{1 - LARGE_WRITES_PART:.0%} are kept for queries. Nothing was done. Reads, deletes and "
+        "DROP INDEX still work. Delete data, or restart the servers with a higher limit."
+    )
+
+
+def _disk_text(who: str, free: int) -> str:
+    return (
+        f"The disk of {who} is nearly full: {free // _MIB} MiB are free, "
+        f"{limits.DISK_FREE_BYTES_MIN // _MIB} MiB are kept. Nothing was done. Reads go on; free "
+        "some disk space, and writes are accepted again."
+    )

@@ -1,0 +1,457 @@
+"""Bad neighbours: no client can take the cluster down, or keep others from their small work.
+
+    python -m tests.nemesis.bad_neighbours --nodes 1000000 --cap-mib 1000 --churn-seconds 3600
+
+Three servers run with ``--memory_limit`` at the cap, and this program kills one whose resident
+memory has been above it, as a container's limit would. Small readers and writers work all the time,
+and beside them each bad neighbour has its turn. A turn fails if a server dies, if there is an
+election, or if a small client has no success for longer than ``--pause-seconds``. At the end the
+servers are restarted, and each must have had at most 1.5 times the memory that it has then.
+
+Prints a row for each turn, and last ``N passed, M failed``.
+"""
+
+from __future__ import annotations
+
+import argparse
+import re
+import sys
+import threading
+import time
+import urllib.request
+from collections import Counter
+from collections.abc import Callable, Sequence
+from concurrent.futures import ThreadPoolExecutor
+from contextlib import suppress
+from dataclasses import dataclass
+from pathlib import Path
+from typing import Any
+
+import neo4j
+from neo4j.exceptions import DriverError, Neo4jError
+
+import rayft
+from tests.cluster.running import SERVERS, Cluster, new_place, raft_info
+
+MIB = 2**20
+NO_MEMORY = "Neo.TransientError.General.MemoryPoolOutOfMemoryError"
+TIMED_OUT = "Neo.ClientError.Transaction.TransactionTimedOut"
+BATCH_ROWS = 10_000
+HOLD_SECONDS = 5
+RESTARTED_TIMES_MAX = 1.5
+CALM_SECONDS = 12.0  # a server begins to reclaim its log after five
+CAP_POLL_SECONDS = 0.02
+SMALL_REST_SECONDS = 0.02
+
+READ = "MATCH (c:Counter {id: $id}) RETURN c.n"
+WRITE = "MATCH (c:Counter {id: $id}) SET c.n = c.n + 1"
+
+
+@dataclass(frozen=True)
+class Sizes:
+    nodes: int = 1_000_000
+    cap_mib: int = 1_000
+    churn_seconds: float = 3_600.0
+    endless_seconds: float = 20.0
+    pause_seconds: float = 1.0
+
+
+def memory_mib(pid: int | None, field: str = "VmRSS") -> float:
+    """A figure of proc(5) about a process; 0 if it is gone."""
+    with suppress(OSError):
+        if found := re.search(rf"{field}:\s*(\d+) kB", Path(f"/proc/{pid}/status").read_text()):
+            return int(found[1]) / 1024
+    return 0.0
+
+
+class Cap(threading.Thread):
+    """Kills a server of the cluster that has been above the cap, and counts all deaths."""
+
+    def __init__(self, cluster: Cluster, cap_mib: int) -> None:
+        super().__init__(daemon=True)
+        self._cluster = cluster
+        self._cap_mib = cap_mib
+        self._pids = {server: cluster.pid(server) for server in SERVERS}
+        self.restarting: set[int] = set()  # servers whose next end is no death
+        self.deaths = 0
+        self.peak_mib = 0.0
+        self.ended = threading.Event()
+
+    def run(self) -> None:
+        while not self.ended.wait(CAP_POLL_SECONDS):
+            for server in SERVERS:
+                self._look(server)
+
+    def _look(self, server: int) -> None:
+        pid = self._cluster.pid(server) or self._pids[server]
+        if pid != self._pids[server]:
+            self._pids[server] = pid
+            self.deaths += server not in self.restarting
+            self.restarting.discard(server)
+        self.peak_mib = max(self.peak_mib, memory_mib(pid))
+        if (highest := memory_mib(pid, "VmHWM")) > self._cap_mib:
+            self.peak_mib = max(self.peak_mib, highest)
+            self._cluster.kill(server)
+
+
+class SmallClient(threading.Thread):
+    """Runs one small statement again and again, and notes the longest time without a success."""
+
+    def __init__(self, driver: Any, number: int, *, writes: bool, explicit: bool) -> None:
+        super().__init__(daemon=True)
+        self._driver = driver
+        self._number = number
+        self._explicit = explicit
+        self._succeeded_at = time.monotonic()
+        self._pause = 0.0
+        self.writes = writes
+        self.errors: Counter[str] = Counter()
+        self.ended = threading.Event()
+
+    def run(self) -> None:
+        mode = neo4j.WRITE_ACCESS if self.writes else neo4j.READ_ACCESS
+        while not self.ended.wait(SMALL_REST_SECONDS):
+            try:
+                with self._driver.session(default_access_mode=mode) as session:
+                    runner = session.begin_transaction() if self._explicit else session
+                    runner.run(WRITE if self.writes else READ, id=self._number).consume()
+                    if self._explicit:
+                        runner.commit()
+            except (DriverError, Neo4jError) as error:
+                self.errors[getattr(error, "code", None) or type(error).__name__] += 1
+            else:
+                now = time.monotonic()
+                self._pause, self._succeeded_at = max(self._pause, now - self._succeeded_at), now
+
+    def take_pause(self) -> float:
+        """The longest pause since the last call."""
+        now = time.monotonic()
+        pause = max(self._pause, now - self._succeeded_at)
+        self._pause, self._succeeded_at = 0.0, now
+        return pause
+
+
+class Neighbours:
+    """Each public method is one bad neighbour. It returns a remark, and asserts what it is owed."""
+
+    def __init__(self, cluster: Cluster, driver: Any, cap: Cap, sizes: Sizes) -> None:
+        self._cluster = cluster
+        self._driver = driver
+        self._cap = cap
+        self._sizes = sizes
+
+    def run(self, text: str, timeout: float | None = None, **parameters: Any) -> list[Any]:
+        with self._driver.session() as session:
+            rows = session.run(neo4j.Query(text, timeout=timeout), parameters)
+            return [record.values() for record in rows]
+
+    def _outcome(self, text: str, timeout: float | None = None, **parameters: Any) -> str:
+        """Run a statement that may be refused, or be stopped at its timeout."""
+        try:
+            self.run(text, timeout, **parameters)
+        except Neo4jError as error:
+            if error.code == NO_MEMORY:
+                return "refused"
+            if timeout is not None and error.code.startswith(TIMED_OUT):
+                return "timed out"
+            raise
+        return "done"
+
+    def _at_once(self, texts: Sequence[str], timeout: float | None = None) -> str:
+        with ThreadPoolExecutor(len(texts)) as threads:
+            outcomes = Counter(threads.map(lambda text: self._outcome(text, timeout), texts))
+        return ", ".join(f"{count} {outcome}" for outcome, count in outcomes.most_common())
+
+    def _whole_or_in_batches(self, rows: str, names: str, change: str) -> str:
+        """A bulk write as one statement. If that is refused, the advice of the error must work."""
+        if self._outcome(f"{rows} {change}") == "done":
+            return "as one statement"
+        self.run(f"{rows} CALL ({names}) {{ {change} }} IN TRANSACTIONS OF {BATCH_ROWS} ROWS")
+        return "refused, then in batches"
+
+    def _count(self, pattern: str) -> int:
+        return int(self.run(f"MATCH {pattern} RETURN count(*)")[0][0])
+
+    def _command(self, *words: str) -> tuple[int, str]:
+        address = f"--address={self._cluster.address(1)}"
+        command = self._cluster.place.run_program(
+            [sys.executable, "-m", "rayft.actors.cli", *words, address]
+        )
+        return command.wait(600), command.output
+
+    def load_beyond_the_cap(self) -> str:
+        load = "UNWIND range($first, $first + $rows - 1) AS i CREATE (:Load {i: i, text: $pad + i})"
+
+        def until_refused(client: int) -> None:
+            first, refusals = client << 40, 0
+            while refusals < 10:  # it goes on as a driver's retries do
+                assert first - (client << 40) < 10_000 * self._sizes.cap_mib, "nothing was refused"
+                assert not self._cap.deaths, "a server has died"
+                done = self._outcome(load, first=first, rows=BATCH_ROWS, pad="x" * 200) == "done"
+                first, refusals = first + BATCH_ROWS, 0 if done else refusals + 1
+                time.sleep(0 if done else 0.3)
+
+        with ThreadPoolExecutor(2) as threads:
+            list(threads.map(until_refused, range(2)))
+        told = {
+            value for _, item, value in self.run("SHOW STORAGE INFO") if item == "refused_writes"
+        }
+        assert told == {"large"}, f"SHOW STORAGE INFO says of refused writes: {told}"
+        return f"{self._count('(:Load)'):,} nodes fit"
+
+    def backup_and_restart_at_the_limit(self) -> str:
+        status, said = self._command("backup", str(self._cluster.place.path / "full.backup"))
+        assert status == 0, said
+        leader = self._cluster.leader()
+        follower = next(server for server in reversed(SERVERS) if server != leader)
+        self._cap.restarting.add(follower)
+        self._cluster.restart(follower)
+        with urllib.request.urlopen(f"http://{self._cluster.address(1)}/metrics") as page:
+            assert b"rayft_memory_limit_bytes" in page.read()
+        return f"server {follower} came back"
+
+    def delete_at_the_limit(self) -> str:
+        how = self._whole_or_in_batches("MATCH (n:Load)", "n", "DETACH DELETE n")
+        assert self._count("(:Load)") == 0
+        deadline = time.monotonic() + 60
+        while self._outcome("UNWIND range(1, 100000) AS i CREATE (n) DELETE n") != "done":
+            assert time.monotonic() < deadline, "writes are still refused after all was deleted"
+            time.sleep(0.5)
+        return how
+
+    def bulk_create(self) -> str:
+        self.run("CREATE CONSTRAINT FOR (p:Person) REQUIRE p.id IS UNIQUE")
+        rows = f"UNWIND range(1, {self._sizes.nodes}) AS i"
+        how = self._whole_or_in_batches(rows, "i", "CREATE (:Person {id: i, name: 'name' + i})")
+        pairs = f"{rows} MATCH (a:Person {{id: i}}), (b:Person {{id: i / 2 + 1}})"
+        return f"{how}; {self._whole_or_in_batches(pairs, 'a, b', 'CREATE (a)-[:KNOWS]->(b)')}"
+
+    def bulk_set(self) -> str:
+        change = "SET p.name = 'other' + p.id, p.age = p.id % 90"
+        how = self._whole_or_in_batches("MATCH (p:Person)", "p", change)
+        assert self._count("(p:Person) WHERE p.age >= 0") == self._sizes.nodes
+        return how
+
+    def bulk_merge(self) -> str:
+        extra = self._sizes.nodes // 10
+        rows = f"UNWIND range({extra + 1}, {self._sizes.nodes + extra}) AS i"
+        how = self._whole_or_in_batches(rows, "i", "MERGE (p:Person {id: i}) SET p.seen = i")
+        assert self._count("(:Person)") == self._sizes.nodes + extra
+        return how
+
+    def create_index(self) -> str:
+        outcome = self._outcome("CREATE INDEX by_name FOR (p:Person) ON (p.name)")
+        self.run("DROP INDEX by_name IF EXISTS")
+        return outcome
+
+    def order_by(self) -> str:
+        ordered = "MATCH (p:Person) WITH p.name + '!' AS name, p.id AS id ORDER BY name DESC, id"
+        return self._at_once([f"{ordered} RETURN size(collect(id))"] * 8)
+
+    def collect(self) -> str:
+        collected = "MATCH (p:Person) WITH collect({name: p.name + '!', id: p.id}) AS all"
+        return self._at_once([f"{collected} RETURN size(all)"] * 8)
+
+    def unread_results(self) -> str:
+        sessions = [self._driver.session(fetch_size=1) for _ in range(20)]
+        outcomes: Counter[str] = Counter()
+        for session in sessions:
+            try:
+                session.run("MATCH (p:Person) RETURN p.name + '!' AS name ORDER BY name").peek()
+                outcomes["begun"] += 1
+            except Neo4jError as error:
+                assert error.code == NO_MEMORY, error
+                outcomes["refused"] += 1
+        for session in sessions:
+            try:
+                session.close()
+            except Neo4jError as error:
+                assert error.code == NO_MEMORY, error
+                outcomes["closed by the server"] += 1
+        return ", ".join(f"{count} {outcome}" for outcome, count in outcomes.items())
+
+    def endless_queries(self) -> str:
+        self.run(
+            "UNWIND range(1, 40) AS i CREATE (n:Dense) WITH collect(n) AS all "
+            "UNWIND all AS a UNWIND all AS b CREATE (a)-[:NEXT]->(b)"
+        )
+        texts = [
+            "MATCH (a:Person), (b:Person), (c:Person) WHERE a.id + b.id + c.id < 0 RETURN count(*)",
+            "MATCH p = (:Dense)-[*]->() RETURN sum(length(p))",
+            "MATCH p = (:Dense)-[*]->() RETURN size(collect(p))",
+            "MATCH (a:Person), (b:Person) RETURN count(DISTINCT a.name + b.name)",
+        ]
+        return self._at_once(texts * 5, self._sizes.endless_seconds)
+
+    def held_interpreter(self) -> str:
+        def hold(seconds: int) -> int:
+            import ctypes
+
+            ctypes.PyDLL(None).usleep(seconds * 1_000_000)  # PyDLL keeps the interpreter's lock
+            return seconds
+
+        with rayft.connect(self._cluster.address(1)) as db:
+            db.register(hold, "bad.hold")
+        return self._outcome(f"RETURN bad.hold({HOLD_SECONDS})")
+
+    def bulk_delete(self) -> str:
+        how = self._whole_or_in_batches("MATCH (p:Person)", "p", "DETACH DELETE p")
+        assert self._count("(:Person)") == 0
+        return how
+
+    def churn(self) -> str:
+        """A window of nodes moves through the ids, is scanned, and long strings are overwritten."""
+        self.run("CREATE INDEX FOR (e:Event) ON (e.batch)")
+        self.run("UNWIND range(1, 100) AS i CREATE (:Page {i: i})")
+        batches = max(self._sizes.nodes // 2 // BATCH_ROWS, 1)
+        deadline, batch = time.monotonic() + self._sizes.churn_seconds, 0
+        while time.monotonic() < deadline:
+            self.run(
+                "UNWIND range(1, $rows / 2) AS i CREATE (:Event {batch: $batch, key: randomUUID()})"
+                "-[:THEN {i: i}]->(:Event {batch: $batch, list: [i, i]})",
+                rows=BATCH_ROWS,
+                batch=batch,
+            )
+            self.run("MATCH (e:Event {batch: $old}) DETACH DELETE e", old=batch - batches)
+            if batch % 5 == 0:
+                self.run("MATCH (p:Page) SET p.text = $text + p.i", text=f"{batch:010}" * 10_000)
+                self.run("MATCH (:Event)-[r]->(e) RETURN sum(r.i + e.batch)")
+            batch += 1
+        return f"{batch * BATCH_ROWS:,} nodes came, {self._count('(:Event)'):,} are left"
+
+
+TURNS = (
+    "load_beyond_the_cap",
+    "backup_and_restart_at_the_limit",
+    "delete_at_the_limit",
+    "bulk_create",
+    "bulk_set",
+    "bulk_merge",
+    "create_index",
+    "order_by",
+    "collect",
+    "unread_results",
+    "endless_queries",
+    "held_interpreter",
+    "bulk_delete",
+    "churn",
+)
+_ROW = "{:<32} {:>7} {:>7} {:>7} {:>9} {:>6} {:>8} {:>9}  {}"
+_HEAD = (
+    "neighbour",
+    "seconds",
+    "read s",
+    "write s",
+    "elections",
+    "deaths",
+    "peak MiB",
+    "after MiB",
+    "",
+)
+
+
+def _term(cluster: Cluster) -> int:
+    return max(info[1] if (info := raft_info(address)) else 0 for address in cluster.addresses)
+
+
+def _resident_mib(cluster: Cluster) -> list[float]:
+    return [memory_mib(cluster.pid(server)) for server in SERVERS]
+
+
+def _turn(
+    cluster: Cluster, cap: Cap, clients: list[SmallClient], work: Callable[[], str], allowed: float
+) -> list[str]:
+    """Let one neighbour work, and print its row. Returns what went wrong."""
+    term, deaths, started = _term(cluster), cap.deaths, time.monotonic()
+    cap.peak_mib = 0.0
+    for client in clients:
+        client.take_pause()
+        client.errors.clear()
+    faults = []
+    try:
+        remark = work()
+    except (AssertionError, DriverError, Neo4jError, rayft.RayftError) as error:
+        remark = ""
+        faults.append(f"{type(error).__name__}: {error}")
+    seconds = time.monotonic() - started
+    time.sleep(2.0)  # followers apply what the leader has answered
+    read, write = (max(c.take_pause() for c in clients if c.writes is w) for w in (False, True))
+    cluster.wait_until_whole()
+    elections, deaths = _term(cluster) - term, cap.deaths - deaths
+    errors = sum((client.errors for client in clients), Counter[str]())
+    remark += "".join(f"; small: {count} {code}" for code, count in errors.items())
+    figures = f"{seconds:.1f}", f"{read:.2f}", f"{write:.2f}", elections, deaths
+    memory = round(cap.peak_mib), round(max(_resident_mib(cluster)))
+    print(_ROW.format(work.__name__, *figures, *memory, remark), flush=True)
+    faults += [f"{elections} elections"] if elections else []
+    faults += [f"{deaths} deaths"] if deaths else []
+    faults += [f"a pause of {max(read, write):.2f} s"] if max(read, write) > allowed else []
+    return faults
+
+
+def _against_restart(cluster: Cluster, neighbours: Neighbours, cap: Cap) -> list[str]:
+    time.sleep(CALM_SECONDS)
+    after = _resident_mib(cluster)
+    neighbours.run("FREE MEMORY")
+    freed = _resident_mib(cluster)
+    cap.restarting.update(SERVERS)
+    cluster.restart()
+    time.sleep(2.0)
+    faults = []
+    for server, *figures in zip(SERVERS, after, freed, _resident_mib(cluster), strict=True):
+        times = figures[0] / figures[2]
+        text = "{:.0f} MiB afterwards, {:.0f} after FREE MEMORY, {:.0f} restarted".format(*figures)
+        print(f"server {server}: {text}: {times:.2f} times", flush=True)
+        faults += [f"server {server}: {text}"] if times > RESTARTED_TIMES_MAX else []
+    return faults
+
+
+def run(sizes: Sizes, turns: Sequence[str] = TURNS) -> dict[str, list[str]]:
+    """What went wrong in each turn, and with the memory afterwards."""
+    with new_place() as place:
+        cluster = Cluster(place, f"--memory_limit={sizes.cap_mib}", "--allow_user_functions")
+        cluster.start()
+        cap = Cap(cluster, sizes.cap_mib)
+        cap.start()
+        with cluster.driver() as small, cluster.driver() as bad:
+            neighbours = Neighbours(cluster, bad, cap, sizes)
+            neighbours.run("CREATE CONSTRAINT FOR (c:Counter) REQUIRE c.id IS UNIQUE")
+            neighbours.run("UNWIND range(0, 3) AS id CREATE (:Counter {id: id, n: 0})")
+            clients = [SmallClient(small, n, writes=n > 1, explicit=n % 2 == 1) for n in range(4)]
+            for client in clients:
+                client.start()
+            print(_ROW.format(*_HEAD), flush=True)
+            faults = {}
+            for name in turns:
+                allowed = sizes.pause_seconds + (HOLD_SECONDS if name == "held_interpreter" else 0)
+                faults[name] = _turn(cluster, cap, clients, getattr(neighbours, name), allowed)
+            for client in clients:
+                client.ended.set()
+                client.join()
+            faults["memory afterwards"] = _against_restart(cluster, neighbours, cap)
+        cap.ended.set()
+        cap.join()
+        cluster.stop()
+    return faults
+
+
+def main() -> int:
+    parser = argparse.ArgumentParser(
+        description=__doc__, formatter_class=argparse.RawTextHelpFormatter
+    )
+    for name, default in vars(Sizes()).items():
+        flag = "--" + name.replace("_", "-")
+        parser.add_argument(flag, type=type(default), default=default, help=f"default: {default}")
+    parser.add_argument("--turns", nargs="+", choices=TURNS, default=TURNS, metavar="TURN")
+    options = vars(parser.parse_args())
+    turns = options.pop("turns")
+    faults = run(Sizes(**options), turns)
+    failed = {name: found for name, found in faults.items() if found}
+    for name, found in failed.items():
+        print(f"FAILED {name}: {'; '.join(found)}")
+    print(f"{len(faults) - len(failed)} passed, {len(failed)} failed")
+    return 1 if failed else 0
+
+
+if __name__ == "__main__":
+    sys.exit(main())

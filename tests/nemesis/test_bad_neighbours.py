@@ -1,0 +1,17 @@
+"""The bad neighbours at a small size. ``make bad-neighbours`` has the full size, and times."""
+
+from __future__ import annotations
+
+from math import inf
+
+import pytest
+
+from tests.nemesis.bad_neighbours import Sizes, run
+
+
+@pytest.mark.slow
+@pytest.mark.cluster
+@pytest.mark.timeout(1800)
+def test_no_server_dies_nobody_is_elected_and_memory_comes_back() -> None:
+    sizes = Sizes(100_000, cap_mib=400, churn_seconds=30, endless_seconds=10, pause_seconds=inf)
+    assert {name: faults for name, faults in run(sizes).items() if faults} == {}
