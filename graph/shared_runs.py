@@ -220,7 +220,7 @@ class _Run:
         argument = Chunk({REQUEST: numbers}, len(positions))
         execution = new_execution(self.root, {}, self.now, self.random, self.limits, argument)
         writer = StatementWriter(
-            self.root, self.allocator, execution.budget if executable.one_step else None
+            self.root, self.allocator, execution.budget, one_step=executable.one_step
         )
         writer.shared = SharedWrites()
         try:

@@ -24,6 +24,7 @@ from rayft.graph.errors import (
     write_set_too_large,
 )
 from rayft.graph.limits import WRITE_SET_BYTES_MAX
+from rayft.graph.storage.growth import growth_bytes
 from rayft.graph.storage.store import IdAllocator, Root
 from rayft.graph.storage.write_set import (
     Counters,
@@ -71,6 +72,7 @@ class StatementWriter:
     """Writes of one statement, or (``shared``) of many that run together."""
 
     __slots__ = (
+        "_budget",
         "_last",
         "_open",
         "allocator",
@@ -85,16 +87,18 @@ class StatementWriter:
         self,
         root: Root,
         allocator: IdAllocator | None,
-        last: Budget | None = None,
+        budget: Budget,
         *,
+        one_step: bool,
         open: bool = False,
     ) -> None:
         """
         Args:
-            last: the budget, if the first step is the last thing that may fail.
+            one_step: the first step is the last thing that may fail.
             open: the transaction goes on after the statement.
         """
-        self._last = last
+        self._budget = budget
+        self._last = budget if one_step else None
         self._open = open
         self.root = root
         self.allocator = allocator
@@ -108,6 +112,8 @@ class StatementWriter:
         if step.empty:
             return
         assert self._last is None or self.write_set.empty, "the plan was to write in one step"
+        # Before it is applied: its values would stay in heaps that other roots share.
+        self._budget.admit(growth_bytes(self.root, step))
         partial = self._open or self._last is None
         try:
             self.counters.add(self.root.apply(step, partial=partial))
