@@ -26,7 +26,7 @@ from rayft.graph.cypher.operators.statement_writer import StatementWriter
 from rayft.graph.cypher.plan_text import plan_text
 from rayft.graph.cypher.prepared import Executable, Prepared
 from rayft.graph.cypher.procedures.schema_commands import evaluated_options, schema_write_set
-from rayft.graph.cypher.runtime.budget import Budget, QueryLimits, chunk_bytes
+from rayft.graph.cypher.runtime.budget import Budget, Loan, QueryLimits, chunk_bytes
 from rayft.graph.cypher.runtime.deleted_relationships import DeletedRelationships
 from rayft.graph.cypher.runtime.evaluation import Context, missing_parameter
 from rayft.graph.cypher.runtime.references import materialise_column
@@ -36,6 +36,7 @@ from rayft.graph.errors import CypherArgumentError, GraphError
 from rayft.graph.in_transactions import BatchedStatement
 from rayft.graph.notifications import NO_DIMENSIONS, no_effect
 from rayft.graph.result import Batch, Result, VectorBatch
+from rayft.graph.storage.growth import growth_bytes
 from rayft.graph.storage.schema import VECTOR
 from rayft.graph.storage.single.overlay import Overlay
 from rayft.graph.storage.store import IdAllocator, Root
@@ -69,6 +70,7 @@ class Transaction:
         "_engine",
         "_explicit",
         "_limits",
+        "_loans",
         "_now",
         "_overlay",
         "_pending",
@@ -125,6 +127,7 @@ class Transaction:
         self.untouched = True
         self._allocator = allocator
         self._limits = limits
+        self._loans: tuple[Loan, ...] = ()  # for the memory of its writes
         self._now = now
         self._clock = clock
         self.random = random
@@ -362,8 +365,13 @@ class Transaction:
             self._leave_cursors()
         assert self._allocator is not None, "a transaction that writes needs an allocator"
         execution = self._execution(prepared, parameters)
-        last = execution.budget if executable.one_step else None
-        writer = StatementWriter(self.root, self._allocator, last, open=self._explicit)
+        writer = StatementWriter(
+            self.root,
+            self._allocator,
+            execution.budget,
+            one_step=executable.one_step,
+            open=self._explicit,
+        )
         execution.writer = writer
         batches: list[Batch] = []
         try:
@@ -382,6 +390,8 @@ class Transaction:
             self.untouched = writer.write_set.empty
             raise
         self._add(writer.write_set, writer.counters)
+        if execution.budget.loan is not None:
+            self._loans += (execution.budget.loan,)
         if prepared.held:
             return Result(executable.fields, iter(batches), "w", writer.counters)
         result = _result(prepared, executable, execution, iter(batches), writer.counters)
@@ -423,8 +433,10 @@ class Transaction:
         if self._cursors:
             self._leave_cursors()
         command = prepared.schema_command
-        given = evaluated_options(command, self._execution(prepared, parameters).context)
+        execution = self._execution(prepared, parameters)
+        given = evaluated_options(command, execution.context)
         step = schema_write_set(command, self.root, parameters, given)
+        execution.budget.admit(growth_bytes(self.root, step))
         counters = self.root.apply(step) if not step.empty else Counters()
         self._add(step, counters)
         result = Result((), iter(()), prepared.query_type, counters, plan)
