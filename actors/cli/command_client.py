@@ -39,7 +39,9 @@ __all__ = [
     "address_option",
     "cluster_option",
     "connected",
+    "driver_with",
     "new_driver",
+    "read_password",
 ]
 
 # What the driver logs, these commands say in their own words.
@@ -202,11 +204,16 @@ def connected(address: str, *, ask_name: bool = False) -> Iterator[neo4j.Driver]
 
 def new_driver(address: str) -> neo4j.Driver:
     """A driver with this command's login. It connects when it is first used."""
-    return neo4j.GraphDatabase.driver(_url(address), **_LIMITS, auth=_credentials())
+    return driver_with(address, _credentials())
+
+
+def driver_with(address: str, login: tuple[str, str] | None) -> neo4j.Driver:
+    """A driver with the limits of all commands. It connects when it is first used."""
+    return neo4j.GraphDatabase.driver(_url(address), **_LIMITS, auth=login)
 
 
 def _wants_login(address: str) -> bool:
-    with neo4j.GraphDatabase.driver(_url(address), **_LIMITS) as driver:
+    with driver_with(address, None) as driver:
         try:
             driver.verify_connectivity()
         except AuthError:
@@ -229,22 +236,27 @@ def _credentials() -> tuple[str, str] | None:
         return None
     if password is not None:
         return name, password
+    return name, read_password(name, file, "--password_file", PASSWORD_VARIABLE)
+
+
+def read_password(name: str, file: str | None, file_flag: str, variable: str) -> str:
+    """A user's password from a file, an environment variable, or the person at the terminal."""
     if file:
         try:
-            return name, read_text(file).rstrip("\r\n")
+            return read_text(file).rstrip("\r\n")
         except ConfigurationError as error:
             raise click.UsageError(str(error)) from None
-    if PASSWORD_VARIABLE in os.environ:
-        return name, os.environ[PASSWORD_VARIABLE]
+    if variable in os.environ:
+        return os.environ[variable]
     if not sys.stdin.isatty():
         raise click.UsageError(
-            f"there is no password for {name}: use --password_file or the variable "
-            f"{PASSWORD_VARIABLE}"
+            f"there is no password for {name}: use {file_flag} or the variable {variable}"
         )
-    typed = f"{__name__}.typed"
+    meta, typed = click.get_current_context().meta, f"{__name__}.typed.{variable}"
+    whose = name if variable == PASSWORD_VARIABLE else f"{name} on the source"
     try:
         if typed not in meta:  # a command that connects again does not ask again
-            meta[typed] = click.prompt(f"Password of {name}", hide_input=True, err=True)
+            meta[typed] = click.prompt(f"Password of {whose}", hide_input=True, err=True)
     except click.Abort:
         raise Failed("no password was given. Nothing was done.") from None
-    return name, meta[typed]
+    return str(meta[typed])

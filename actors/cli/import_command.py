@@ -1,31 +1,38 @@
-"""``memgraph_ha import``: files into the graph of a running cluster.
+"""``memgraph_ha import``: files, or another database, into the graph of a running cluster.
 
 Exit status: 0 everything was imported; 1 rows were left out, or it stopped early; 2 called wrongly.
 """
 
 from __future__ import annotations
 
-from collections.abc import Callable, Sequence
-from contextlib import ExitStack
+from collections.abc import Callable, Iterator, Sequence
+from contextlib import ExitStack, contextmanager
 from dataclasses import fields
 from pathlib import Path
 from typing import Any, Final
+from uuid import uuid4
 
 import click
 from neo4j.exceptions import DriverError, Neo4jError
 
 from rayft.actors.cli.command_client import Failed, cluster_option, connected
-from rayft.actors.cli.import_plan import Plan, confirm, make_plan, open_files
+from rayft.actors.cli.import_plan import Plan, confirm, has_terminal, make_plan, open_files
+from rayft.actors.cli.import_source import FileOrAddress, read_source, source_options
 from rayft.actors.cli.rows_bar import rows_bar
 from rayft.actors.cli.subcommand import NOT_DONE_STATUS, run_subcommand
+from rayft.actors.client.cluster_address import ClusterAddress
 from rayft.actors.transfer.cluster import Cluster, ImportStopped
+from rayft.actors.transfer.databases.source_graph import SourceGraph, count_graph
+from rayft.actors.transfer.databases.source_schema import Schema, missing_schema, read_schema
 from rayft.actors.transfer.entities import FileProblem
+from rayft.actors.transfer.entity_batches import Source
 from rayft.actors.transfer.files import name_of
 from rayft.actors.transfer.importer import Importer, Report, check
 from rayft.actors.transfer.mapping.options import Options
 from rayft.actors.transfer.script_runner import ScriptRunner, check_script
 from rayft.actors.transfer.table_import import constrain_keys
-from rayft.actors.transfer.unfinished import forget_all, undo_all, unfinished
+from rayft.actors.transfer.unfinished import forget_all, id_at_start, undo_all, unfinished
+from rayft.graph.cypher.procedures.bulk_procedures import CREATE_ROWS
 from rayft.graph.cypher.procedures.procedures import NOT_FOUND as PROCEDURE_NOT_FOUND
 
 __all__ = ["import_files"]
@@ -50,7 +57,7 @@ def _repeated_option(flag: str, metavar: str, text: str, *name: str) -> Callable
 
 
 @click.command(context_settings={"max_content_width": 100})
-@click.argument("files", nargs=-1, type=click.Path(path_type=Path, exists=True))
+@click.argument("files", nargs=-1, type=FileOrAddress())
 @click.option(
     "--nodes",
     multiple=True,
@@ -81,7 +88,9 @@ def _repeated_option(flag: str, metavar: str, text: str, *name: str) -> Callable
 @_repeated_option("--table", "NAME", "A sheet or table to take from a file that has several.")
 @_repeated_option("--null", "TEXT", "A cell that is a missing value. By default, it is found out.")
 @click.option("--create-nodes", is_flag=True, help="Create nodes that are referred to but missing.")
-@click.option("--append", is_flag=True, help="Add rows without a key even if the graph has them.")
+@click.option(
+    "--append", is_flag=True, help="Add rows without a key even if the graph may have them."
+)
 @click.option(
     "--mapping",
     type=click.Path(path_type=Path, exists=True, dir_okay=False),
@@ -92,7 +101,12 @@ def _repeated_option(flag: str, metavar: str, text: str, *name: str) -> Callable
     type=click.Path(path_type=Path, dir_okay=False),
     help="Write the mapping to this file, and import nothing.",
 )
-@click.option("-y", "--yes", is_flag=True, help="Do not ask whether a proposed mapping is right.")
+@click.option(
+    "-y",
+    "--yes",
+    is_flag=True,
+    help="Do not ask about a proposed mapping, or about what cannot be copied.",
+)
 @click.option(
     "--column",
     multiple=True,
@@ -115,14 +129,18 @@ def _repeated_option(flag: str, metavar: str, text: str, *name: str) -> Callable
 @click.option("--check-only", is_flag=True, help="Read all files, and import nothing.")
 @click.option("--undo", is_flag=True, help="Delete what imports that were cut off created.")
 @click.option("--forget", is_flag=True, help="Keep what such imports did, but do not go on.")
+@source_options
 @cluster_option
-def _import(files: tuple[Path, ...], address: str, database: str | None, **flags: Any) -> None:
+def _import(files: tuple[Any, ...], address: str, database: str | None, **flags: Any) -> None:
     """Import FILES into the graph of a running cluster, while clients go on working.
 
     FILES are tables (CSV, JSON, JSON Lines, Parquet, Excel, SQLite), GraphML or Cypher scripts, or
     folders of them. For tables, the command proposes labels, keys and relationships, and asks where
     it is unsure. Files for neo4j-admin database import work as they are. An import that was cut off
     goes on where it stopped when you run the same command again.
+
+    The Bolt address of a running Neo4j or Memgraph in place of FILES copies its graph, indexes and
+    constraints, and compares the counts.
 
     A flag's COLUMN may be written TABLE.COLUMN.
 
@@ -132,6 +150,7 @@ def _import(files: tuple[Path, ...], address: str, database: str | None, **flags
     memgraph_ha import --mapping shop.yaml
     memgraph_ha import --nodes Person=people.csv --id email
     memgraph_ha import --nodes Person=people.csv --relationships KNOWS=knows.csv --from a --to b
+    memgraph_ha import neo4j://old-host --source-username neo4j
     """
     options = _options(flags)
     cleans, only_reads = (
@@ -140,23 +159,31 @@ def _import(files: tuple[Path, ...], address: str, database: str | None, **flags
     )
     if not (files or flags["nodes"] or flags["relationships"] or flags["mapping"] or cleans):
         raise click.UsageError("Name files to import.")
+    source = _source_address(files, flags, options)
+    with _failures(), ExitStack() as stack:
+        found, saved = open_files(() if source else files, flags, options)
+        cluster = _cluster(stack, address, database, optional=bool(only_reads))
+        if cluster and cleans and not only_reads:
+            _clean(cluster, flags["undo"])
+        if source:
+            _copy(stack, cluster, source, flags)
+        if not found.paths:
+            return
+        plan = make_plan(found, saved, options, cluster, append=flags["append"])
+        if flags["save_mapping"]:
+            plan.save(flags["save_mapping"])
+        if flags["check_only"]:
+            for path in found.scripts:
+                check_script(path, flags["encoding"])
+            _finish(check(plan.sources, cluster))
+        if cluster and not only_reads:
+            _run(cluster, plan, flags)
+
+
+@contextmanager
+def _failures() -> Iterator[None]:
     try:
-        found, saved = open_files(files, flags, options)
-        with ExitStack() as stack:
-            cluster = _cluster(stack, address, database, optional=bool(only_reads))
-            if cluster and cleans and not only_reads:
-                _clean(cluster, flags["undo"])
-            if not found.paths:
-                return
-            plan = make_plan(found, saved, options, cluster, append=flags["append"])
-            if flags["save_mapping"]:
-                plan.save(flags["save_mapping"])
-            if flags["check_only"]:
-                for path in found.scripts:
-                    check_script(path, flags["encoding"])
-                _finish(check(plan.sources, cluster))
-            if cluster and not only_reads:
-                _run(cluster, plan, flags)
+        yield
     except (FileProblem, ImportStopped, OSError) as error:
         raise Failed(str(error)) from None
     except (Neo4jError, DriverError) as error:
@@ -181,6 +208,19 @@ def _options(flags: dict[str, Any]) -> Options:
     return Options(**{name: value for name, value in given.items() if value})
 
 
+def _source_address(
+    files: tuple[Any, ...], flags: dict[str, Any], options: Options
+) -> ClusterAddress | None:
+    """Return the database to copy, if the arguments name one."""
+    addresses = [given for given in files if isinstance(given, ClusterAddress)]
+    of_files = ("nodes", "relationships", "mapping", "save_mapping")
+    if addresses and (len(files) > 1 or options != Options() or any(map(flags.get, of_files))):
+        raise click.UsageError("A database is copied by itself, without files and their flags.")
+    if not addresses and (flags["source_database"] or flags["source_password_file"]):
+        raise click.UsageError("Name the database to copy, such as neo4j://old-host.")
+    return addresses[0] if addresses else None
+
+
 def _cluster(
     stack: ExitStack, address: str, database: str | None, *, optional: bool
 ) -> Cluster | None:
@@ -200,16 +240,7 @@ def _run(cluster: Cluster, plan: Plan, flags: dict[str, Any]) -> None:
         check_script(path, flags["encoding"], _CHECKED_STATEMENTS)
     paths = [path for path in found.paths if path not in found.scripts]
     name = name_of(paths, plan.meaning)
-    others = unfinished(cluster)
-    goes_on = bool(others)
-    for own in (name, *(script.name for script in scripts)):
-        others.pop(own, None)
-    if others:
-        raise Failed(
-            f"an import was cut off: {'; '.join(others.values())}. Run its command again, or "
-            "memgraph_ha import --undo to delete what it imported, or --forget to keep that"
-        )
-    if not goes_on:
+    if not _goes_on(cluster, [name, *(script.name for script in scripts)]):
         plan.refuse_doubles(cluster)
     if not flags["yes"]:
         confirm(plan)
@@ -221,7 +252,7 @@ def _run(cluster: Cluster, plan: Plan, flags: dict[str, Any]) -> None:
             importer = Importer(
                 cluster, name, shown, skipped_max=flags["bad_tolerance"], progress=progress
             )
-            report = _import_rows(importer, plan)
+            report = _import_rows(importer, plan.sources)
     for script in scripts:
         _run_script(script)
     try:
@@ -233,9 +264,108 @@ def _run(cluster: Cluster, plan: Plan, flags: dict[str, Any]) -> None:
             script.forget()
 
 
-def _import_rows(importer: Importer, plan: Plan) -> Report:
+def _goes_on(cluster: Cluster, names: Sequence[str]) -> bool:
+    """Whether these imports were cut off. Raises ``Failed`` if another one was."""
+    cut_off = unfinished(cluster)
+    if others := [files for name, files in cut_off.items() if name not in names]:
+        raise Failed(
+            f"an import was cut off: {'; '.join(others)}. Run its command again, or "
+            "memgraph_ha import --undo to delete what it imported, or --forget to keep that"
+        )
+    return bool(cut_off)
+
+
+def _copy(
+    stack: ExitStack, cluster: Cluster | None, source: ClusterAddress, flags: dict[str, Any]
+) -> None:
+    """Copy a running database. Without a cluster, which only a check allows, just read it."""
+    existing = _check_target(cluster, source, flags) if cluster else Schema()
+    graph, wanted = read_source(stack, source, flags)
+    schema = missing_schema(wanted, existing)
+    if schema.problems:
+        click.echo("\n  ".join(["This cannot be copied:", *schema.problems]), err=True)
+    if flags["check_only"] or cluster is None:
+        _finish(check([graph], None))
+    elif not schema.problems or flags["yes"] or _copies_rest():
+        _write_copy(cluster, graph, schema, str(source), flags["bad_tolerance"])
+    else:
+        raise Failed("nothing was imported. --yes copies all the rest")
+    if schema.problems:
+        raise click.exceptions.Exit(NOT_DONE_STATUS)
+
+
+def _copies_rest() -> bool:
+    return has_terminal() and click.confirm("Copy all the rest?", err=True)
+
+
+def _check_target(cluster: Cluster, source: ClusterAddress, flags: dict[str, Any]) -> Schema:
+    """Return the cluster's schema. Raises ``Failed`` if the copy should not go there."""
     try:
-        return importer.run(plan.sources)
+        cluster.run(f"EXPLAIN CALL {CREATE_ROWS}(null) YIELD first RETURN first", {})
+    except Neo4jError as error:
+        if ".Security." in (error.code or ""):
+            raise
+        raise Failed(
+            "nothing was imported: --address must name a server of Rayft, which takes the copy"
+        ) from None
+    cut_off = unfinished(cluster)
+    _goes_on(cluster, [name for name, files in cut_off.items() if files == str(source)])
+    if not (cut_off or flags["append"]) and cluster.run("MATCH (n) RETURN 1 LIMIT 1", {}):
+        raise Failed(
+            "nothing was imported: the graph is not empty, and a copy does not look for nodes that "
+            "it has already. --append adds the copy to them"
+        )
+    return read_schema(cluster.records)
+
+
+def _write_copy(
+    cluster: Cluster, graph: SourceGraph, schema: Schema, source: str, skipped_max: int
+) -> None:
+    name = graph.digest.hexdigest()[:24]
+    if unfinished(cluster).keys() - {name}:
+        raise Failed(
+            f"{source} has changed since its copy was cut off, so that cannot go on. Add --undo to "
+            "delete what was imported and begin again"
+        )
+    # Constraints must hold for the rows, while an index is faster to build from all of them.
+    refused = _create_all(cluster, schema.constraints)
+    with rows_bar(graph.counts.total) as progress:
+        importer = Importer(cluster, name, source, skipped_max=skipped_max, progress=progress)
+        report = _import_rows(importer, [graph])
+    copied = count_graph(lambda query: cluster.run(query, {}), id_at_start(cluster, name))
+    refused += _create_all(cluster, schema.indexes)
+    differences = graph.counts.differences(copied)
+    for what, there, here in differences[:SHOWN_MAX]:
+        click.echo(f"The counts differ: {there:,} {what} in the source, {here:,} here", err=True)
+    if not differences:
+        click.echo("The counts of all labels and types equal those of the source")
+    created = len(schema.constraints) + len(schema.indexes) - refused
+    click.echo(f"{created:,} indexes and constraints")
+    try:
+        _finish(report)
+    finally:
+        importer.forget()
+    if differences or refused:
+        raise click.exceptions.Exit(NOT_DONE_STATUS)
+
+
+def _create_all(cluster: Cluster, statements: Sequence[str]) -> int:
+    """Run statements about the schema, and return how many of them the graph's data has refused."""
+    refused = 0
+    for statement in statements:
+        try:
+            cluster.run(statement, {}, uuid4().hex)
+        except Neo4jError as error:
+            if ".Security." in (error.code or ""):
+                raise
+            click.echo(f"{statement} has failed: {error.message}", err=True)
+            refused += 1
+    return refused
+
+
+def _import_rows(importer: Importer, sources: Sequence[Source]) -> Report:
+    try:
+        return importer.run(sources)
     except Neo4jError:
         if importer.is_empty:
             importer.forget()

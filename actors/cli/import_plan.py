@@ -23,7 +23,7 @@ from rayft.actors.transfer.mapping.options import Choice, Options, Question
 from rayft.actors.transfer.mapping.proposal import Proposal, propose
 from rayft.actors.transfer.table_import import sources_of
 
-__all__ = ["Plan", "confirm", "make_plan", "open_files"]
+__all__ = ["Plan", "confirm", "has_terminal", "make_plan", "open_files"]
 
 
 @dataclass(frozen=True)
@@ -120,7 +120,7 @@ def make_plan(
 
 def confirm(plan: Plan) -> None:
     """On a terminal, ask whether a guessed mapping is right. Raises ``Failed`` if it is not."""
-    if plan.is_guessed and _has_terminal() and not click.confirm("Import so?", True, err=True):
+    if plan.is_guessed and has_terminal() and not click.confirm("Import so?", True, err=True):
         raise Failed("nothing was imported. --save-mapping FILE writes this mapping for editing")
 
 
@@ -132,7 +132,7 @@ def _settled(files: Files, options: Options, database: Database | None) -> tuple
             if answers:
                 click.echo(f"Next time, add: {' '.join(map(str, answers))}", err=True)
             return proposal, options
-        if not _has_terminal():
+        if not has_terminal():
             lines = ["nothing was imported, because the files leave this open:"]
             for question in proposal.questions:
                 lines += [question.text, *(f"  {c.meaning}: add {c}" for c in question.choices)]
@@ -149,5 +149,6 @@ def _ask(question: Question) -> Choice:
     return question.choices[chosen - 1]
 
 
-def _has_terminal() -> bool:
+def has_terminal() -> bool:
+    """Whether a person can be asked."""
     return sys.stdin.isatty() and sys.stderr.isatty()

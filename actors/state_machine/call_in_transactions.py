@@ -70,7 +70,9 @@ class BatchedRun:
                 raise GraphError("The statement was terminated.", code=codes.TRANSACTION_TERMINATED)
             step = statement.next(lambda: self._root)
             if step is not None and step.prepared.kind == "write":
-                batch = replace(context, prepared=step.prepared, on_reply=self._answered)
+                batch = replace(
+                    context, prepared=step.prepared, on_reply=self._answered, run_seconds=0
+                )
                 batch.parameters = dict(statement.parameters)
                 self._machine.writer.submit([batch], admitted=True)
                 return
@@ -93,6 +95,7 @@ class BatchedRun:
         Runs in the state machine's thread.
         """
         statement = self._statement
+        self._context.run_seconds += batch.run_seconds
         if reply.status is Status.DONE:
             assert batch.result is not None, "what was committed has been executed here"
             self._root, self._index = batch.database.view(), reply.index

@@ -8,6 +8,7 @@ from __future__ import annotations
 
 import re
 from dataclasses import dataclass
+from enum import Enum, auto
 from itertools import pairwise
 from typing import Final
 
@@ -15,11 +16,29 @@ from rayft.actors.statements.rules import PROCEDURE_RULES, RULES, Rule
 from rayft.graph.cypher.parser.commands.grammar import opening
 from rayft.graph.cypher.parser.lexer import tokenize
 from rayft.graph.cypher.parser.parser import parse
-from rayft.graph.cypher.syntax import CallProcedure, Mode, Query, Return, Unwind, With
-from rayft.graph.cypher.syntax.commands import Action, Command
+from rayft.graph.cypher.syntax import (
+    CallProcedure,
+    CallSubquery,
+    Mode,
+    Query,
+    Return,
+    SchemaCommand,
+    Unwind,
+    With,
+)
+from rayft.graph.cypher.syntax.commands import Action, Command, TransactionControl
 from rayft.graph.errors import CypherError, CypherSyntaxError
 
-__all__ = ["Invalid", "ProcedureCalls", "QueryWithTables", "classify", "rules_of", "runs_on_system"]
+__all__ = [
+    "Invalid",
+    "ProcedureCalls",
+    "QueryWithTables",
+    "TransactionUse",
+    "classify",
+    "rules_of",
+    "runs_on_system",
+    "transaction_use",
+]
 
 # A gateway parses commands in its event loop, which this keeps short.
 COMMAND_CHARS_MAX: Final = 256 * 1024
@@ -30,6 +49,17 @@ QUERY_CHARS_MAX: Final = 2_048
 _queries: set[str] = set()
 # A text in lower case that lacks this has no SHOW TRANSACTIONS or SHOW DATABASES.
 _MAY_SHOW: Final = re.compile(r"show(?:\s++\w++)?\s*+(?:transaction|database|/[/*])")
+# A query in lower case that lacks this neither changes the schema nor commits by itself.
+_MAY_NEED_ITS_OWN: Final = re.compile(r"index|constraint|schema|transactions|periodic|\\u")
+_SCHEMA_PROCEDURE: Final = re.compile(r"(apoc\.)?schema\.assert|db\.index\.\w+\.(create|drop)\w*")
+
+
+class TransactionUse(Enum):
+    """Which transactions a statement needs."""
+
+    SHARED = auto()  # it can be one of several statements that change data
+    OWN = auto()  # it is a command, or changes the schema
+    SEVERAL = auto()  # it commits its work in batches
 
 
 @dataclass(frozen=True, slots=True)
@@ -86,6 +116,27 @@ def runs_on_system(text: str) -> bool:
         or start.procedure.startswith("dbms.")
         or start.procedure in ("db.ping", "mg.procedures")
     )
+
+
+def transaction_use(text: str) -> TransactionUse:
+    """Return which transactions a statement needs. A wrong one fails in any of them."""
+    if (command := classify(text)) is not None:
+        is_query = isinstance(command.action, (QueryWithTables, TransactionControl))
+        return TransactionUse.SHARED if is_query else TransactionUse.OWN
+    if not _MAY_NEED_ITS_OWN.search(text.lower()):
+        return TransactionUse.SHARED
+    try:
+        statement = parse(text)
+    except CypherError:
+        return TransactionUse.SHARED
+    if not isinstance(statement, Query):
+        return TransactionUse.OWN if isinstance(statement, SchemaCommand) else TransactionUse.SHARED
+    clauses = [clause for part in statement.parts for clause in part.clauses]
+    calls = [clause.name.lower() for clause in clauses if isinstance(clause, CallProcedure)]
+    if any(isinstance(each, CallSubquery) and each.transactions for each in clauses):
+        return TransactionUse.SEVERAL
+    changes_schema = any(map(_SCHEMA_PROCEDURE.fullmatch, calls))
+    return TransactionUse.OWN if changes_schema else TransactionUse.SHARED
 
 
 def _classify(text: str) -> Command | None:

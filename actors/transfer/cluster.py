@@ -55,6 +55,23 @@ class Cluster:
 
         return self._repeated(work)
 
+    def records(self, text: str) -> list[dict[str, Any]]:
+        """All rows of a statement that only reads, by their columns' names. Raises as ``run``."""
+        return self._repeated(lambda session: session.run(text).data())
+
+    def run_once(self, text: str) -> None:
+        """Run a statement that commits as it goes, and so can have no id and is never sent again.
+
+        Raises:
+            Neo4jError: the statement has failed; its message says which batches stay.
+            ImportStopped: its outcome is unknown.
+        """
+        try:
+            with self.driver.session(database=self._database) as session:
+                session.run(text).consume()
+        except DriverError as error:
+            raise ImportStopped(f"the connection was lost ({error})") from None
+
     def transact(self, name: str, work: Callable[[neo4j.Transaction], None]) -> None:
         """Do ``work`` in a transaction, once: if its end was not heard of, it is done again.
 

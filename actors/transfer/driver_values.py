@@ -1,10 +1,13 @@
-"""Vectors as the driver has them, from version 6 on."""
+"""Values as the driver has them: vectors, from version 6 on, and date-times in named zones."""
 
 from __future__ import annotations
 
 from collections.abc import Mapping
 from typing import Any, Final
 
+from neo4j.time import DateTime
+
+from rayft.graph.cypher.temporal.values import date_time_of_instant, epoch_nanos, zone_name
 from rayft.graph.values.number_vectors import COORDINATE_TYPES, NumberVector
 
 __all__ = ["is_vector", "own_value", "vector_type"]
@@ -31,7 +34,13 @@ def vector_type(value: Any) -> str:
 
 
 def own_value(value: Any) -> Any:
-    """A property as the engine has it: it has vectors of its own."""
+    """Return a property as the engine has it.
+
+    The engine has vectors of its own. The driver knows the instant of a date-time, but its zones
+    lack summer time after 2037 and the seconds of early offsets, so the local time is found anew.
+    """
+    if type(value) is DateTime and zone_name(value.tzinfo):
+        return date_time_of_instant(epoch_nanos(value), value.tzinfo)
     if is_vector(value):
         return NumberVector.of(value.to_native(), COORDINATE_TYPES.index(vector_type(value)))
     if isinstance(value, list):

@@ -3,7 +3,8 @@
 Statements go in transactions of several. The transaction also notes in a node ``:RayftImport`` how
 many statements of the script are done, and a digest of them. So a script may be corrected where it
 failed, and then goes on from there. What cannot be in such a transaction, such as a change of the
-schema, goes alone, with a transaction id that keeps it from being done twice.
+schema, goes alone, with a transaction id that keeps it from being done twice. A statement
+that commits in batches can have no such id, so it is never sent again without its user's command.
 """
 
 from __future__ import annotations
@@ -19,6 +20,7 @@ from uuid import uuid4
 
 from neo4j.exceptions import Neo4jError
 
+from rayft.actors.statements.classification import TransactionUse, transaction_use
 from rayft.actors.transfer.cluster import Cluster, ImportStopped
 from rayft.actors.transfer.entities import FileProblem
 from rayft.actors.transfer.text_files import TextFile
@@ -41,11 +43,6 @@ RETURN p.done, p.digest, p.token
 _NOTE: Final = """
 MATCH (p:RayftImport {import: $import, phase: 3}) SET p.done = $done, p.digest = $digest
 """
-_ALONE: Final = re.compile(
-    r"(?:CREATE|DROP|ALTER|SHOW|GRANT|DENY|REVOKE)\s+(?!\()|.*\bIN\s+(?:\d+\s+CONCURRENT\s+)?"
-    r"TRANSACTIONS\b",
-    re.IGNORECASE | re.DOTALL,
-)
 # Of scripts for cypher-shell. What belongs together stays together in any case.
 _IGNORED: Final = (":begin", ":commit", ":auto")
 _DONE_BEFORE: Final = re.compile("AlreadyExists|DropFailed|NotFound")
@@ -110,9 +107,9 @@ class ScriptRunner:
                 if self._done == done and self._digest.hexdigest() != digest:
                     raise self._changed()
                 continue
-            if _ALONE.match(statement.text):
+            if (use := transaction_use(statement.text)) is not TransactionUse.SHARED:
                 self._together(waiting)
-                self._alone(statement, again=self._done == done > 0)
+                self._alone(statement, use, again=self._done == done > 0)
                 waiting, chars = [], 0
                 continue
             waiting.append(statement)
@@ -143,12 +140,18 @@ class ScriptRunner:
     def _note(self) -> dict[str, Any]:
         return {"import": self.name, "done": self._done, "digest": self._digest.hexdigest()}
 
-    def _alone(self, statement: ScriptStatement, again: bool) -> None:
+    def _alone(self, statement: ScriptStatement, use: TransactionUse, again: bool) -> None:
         try:
-            self._cluster.run(statement.text, {}, f"{self._token}/{self._done}")
+            if use is TransactionUse.SEVERAL:
+                self._cluster.run_once(statement.text)
+            else:
+                self._cluster.run(statement.text, {}, f"{self._token}/{self._done}")
+        except ImportStopped as error:
+            partly = "; some of its batches may be committed" * (use is TransactionUse.SEVERAL)
+            raise ImportStopped(f"{self.path}:{statement.line}: {error}{partly}") from None
         except Neo4jError as error:
             # It may have been done when the last run was cut off, before that was noted.
-            if not (again and _DONE_BEFORE.search(error.code or "")):
+            if not (again and use is TransactionUse.OWN and _DONE_BEFORE.search(error.code or "")):
                 raise self._failure(statement, error) from None
         self._count(statement)
         self._cluster.run(_NOTE, self._note())

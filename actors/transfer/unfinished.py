@@ -7,7 +7,7 @@ from typing import Final
 
 from rayft.actors.transfer.cluster import Database
 
-__all__ = ["Undone", "forget", "forget_all", "undo_all", "unfinished"]
+__all__ = ["Undone", "forget", "forget_all", "id_at_start", "undo_all", "unfinished"]
 
 _STEP: Final = 10_000  # nodes or relationships that are deleted together
 
@@ -24,6 +24,7 @@ _DELETE: Final = {
     1: "UNWIND $ids AS i MATCH (n) WHERE id(n) = i DETACH DELETE n",
     2: "UNWIND $ids AS i MATCH ()-[r]->() WHERE id(r) = i DELETE r",
 }
+_START: Final = "MATCH (p:RayftImport {import: $import, phase: 0}) RETURN id(p)"
 _FORGET: Final = "MATCH (p:RayftImport {import: $import}) DELETE p"
 _FORGET_ALL: Final = "MATCH (p:RayftImport) DELETE p"
 _FORGET_UNDONE: Final = "MATCH (p:RayftImport) WHERE p.phase <> 3 OR p.done = 0 DELETE p"
@@ -41,6 +42,11 @@ class Undone:
 def unfinished(cluster: Database) -> dict[str, str]:
     """The files of each, by its name."""
     return {name: files for name, files, _ in cluster.run(_OTHERS, {})}
+
+
+def id_at_start(cluster: Database, name: str) -> int:
+    """The id of an import's first record. All nodes that the import has made have greater ones."""
+    return int(cluster.run(_START, {"import": name})[0][0])
 
 
 def forget(cluster: Database, name: str) -> None:

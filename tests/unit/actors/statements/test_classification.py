@@ -12,6 +12,7 @@ from rayft.actors.statements.classification import (
     QueryWithTables,
     classify,
     runs_on_system,
+    transaction_use,
 )
 from rayft.graph.cypher.syntax import commands as c
 
@@ -89,3 +90,23 @@ def test_what_is_remembered_is_bounded_and_has_no_password(monkeypatch: pytest.M
 )
 def test_what_may_be_asked_of_system(query: str, allowed: bool) -> None:
     assert runs_on_system(query) is allowed
+
+
+@pytest.mark.parametrize(
+    ("text", "use"),
+    [
+        ("CREATE (n {note: 'paid in transactions', index: 1})", "SHARED"),
+        ("CREATE p = (a)-[:R]->(b)", "SHARED"),
+        ("CREATE user = (a)-[:R]->(b)", "SHARED"),
+        ("CREATE INDEX (", "SHARED"),
+        ("CYPHER 5 /* ! */ CREATE INDEX FOR (n:A) ON (n.a)", "OWN"),
+        ("drop constraint a", "OWN"),
+        ("CALL apoc.schema.assert({}, {})", "OWN"),
+        ("CALL db.index.vector.createNodeIndex('a', 'A', 'a', 3, 'cosine')", "OWN"),
+        ("RENAME USER ada TO kay", "OWN"),
+        ("MATCH (n) CALL (n) { DELETE n } IN /* ! */ $n CONCURRENT TRANSACTIONS", "SEVERAL"),
+        ("USING PERIODIC COMMIT 5 UNWIND $rows AS row CREATE ()", "SEVERAL"),
+    ],
+)
+def test_which_transactions_a_statement_needs(text: str, use: str) -> None:
+    assert transaction_use(text).name == use

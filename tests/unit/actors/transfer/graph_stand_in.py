@@ -56,6 +56,9 @@ class Graph:
         self._committed(name)
         return rows
 
+    def run_once(self, text: str) -> None:
+        self.run(text, {})
+
     def transact(self, name: str, work: Any) -> None:
         if name not in self.done:
             work(SimpleNamespace(run=self._statement))

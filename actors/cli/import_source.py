@@ -1,0 +1,112 @@
+"""The database that ``memgraph_ha import`` copies: its address and login, and reading it.
+
+The source has a login of its own, so the cluster's password is never sent to it. Only the named
+server is asked, whatever the scheme: the routing table of a Neo4j in a container often names
+``localhost``, which may be another database.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Iterator
+from contextlib import ExitStack, contextmanager
+from pathlib import Path
+from typing import Any, Final
+
+import click
+import neo4j
+from neo4j.exceptions import AuthError, DriverError, Neo4jError
+
+from rayft.actors.cli.command_client import Failed, driver_with, read_password
+from rayft.actors.cli.rows_bar import rows_bar
+from rayft.actors.client.cluster_address import ClusterAddress
+from rayft.actors.launch.flags import flags
+from rayft.actors.transfer.databases.source_graph import SourceGraph
+from rayft.actors.transfer.databases.source_schema import Schema, read_schema
+
+__all__ = ["FileOrAddress", "read_source", "source_options"]
+
+USERNAME_VARIABLE: Final = "RAYFT_SOURCE_USERNAME"
+PASSWORD_VARIABLE: Final = "RAYFT_SOURCE_PASSWORD"  # noqa: S105
+
+source_options = flags(
+    click.option(
+        "--source-username",
+        metavar="NAME",
+        envvar=USERNAME_VARIABLE,
+        help="User of the database to copy. The password is read from --source-password-file or "
+        f"from the variable {PASSWORD_VARIABLE}, or asked for.  [environment: {USERNAME_VARIABLE}]",
+    ),
+    click.option("--source-password-file", metavar="FILE", help="File with only that password."),
+    click.option(
+        "--source-database", metavar="NAME", help="By default, that user's home database."
+    ),
+)
+
+
+class FileOrAddress(click.Path):
+    """An existing path, or the ``ClusterAddress`` of a database."""
+
+    def __init__(self) -> None:
+        super().__init__(exists=True, path_type=Path)
+
+    def convert(self, value: Any, param: Any, ctx: Any) -> Any:
+        if not isinstance(value, str) or "://" not in value:
+            return super().convert(value, param, ctx)
+        if "@" in value:  # the message must not repeat the text
+            self.fail(
+                "an address cannot contain a login; use --source-username with "
+                f"--source-password-file or the variable {PASSWORD_VARIABLE}"
+            )
+        if set(value.partition("://")[2].rstrip("/")) & set("/?#"):
+            self.fail("an address ends with its port; name a database with --source-database")
+        try:
+            return ClusterAddress.parse(value)
+        except ValueError as error:
+            self.fail(str(error))
+
+
+def read_source(
+    stack: ExitStack, address: ClusterAddress, given: dict[str, Any]
+) -> tuple[SourceGraph, Schema]:
+    """Read a database. The graph's files last as long as ``stack``.
+
+    The schema's ``problems`` include those of the graph. Raises ``Failed``.
+    """
+    name, database, login = given["source_username"], given["source_database"], None
+    if name:
+        file = given["source_password_file"]
+        login = name, read_password(name, file, "--source-password-file", PASSWORD_VARIABLE)
+    elif given["source_password_file"]:
+        raise click.UsageError("--source-password-file needs --source-username")
+    with _failures(address), driver_with(str(address.direct()), login) as driver:
+        graph = stack.enter_context(SourceGraph(driver, database))
+        # Memgraph shows its schema only outside of explicit transactions.
+        with driver.session(database=database, default_access_mode=neo4j.READ_ACCESS) as session:
+            schema = read_schema(lambda text: session.run(text).data())
+        with rows_bar(graph.counts.total) as progress:
+            schema.problems += graph.read(progress)
+    return graph, schema
+
+
+@contextmanager
+def _failures(address: ClusterAddress) -> Iterator[None]:
+    try:
+        yield
+    except AuthError as error:
+        raise Failed(
+            f"{address} refused the login: {error.message} Use --source-username with "
+            f"--source-password-file or the variable {PASSWORD_VARIABLE}. Nothing was imported."
+        ) from None
+    except Neo4jError as error:
+        reason = str(error.message).rstrip(".")
+        raise Failed(f"{address} cannot be read: {reason}. Nothing was imported.") from None
+    except (DriverError, ValueError) as error:  # the latter: the host's name is unknown
+        raise Failed(
+            f"no answer from {address} ({error}). Give the Bolt address of a running server, with "
+            "neo4j+s:// if it requires encryption. Nothing was imported."
+        ) from None
+    except OSError as error:
+        raise Failed(
+            f"the graph cannot be kept in a temporary file: {error}. Name a directory with room "
+            "in the variable TMPDIR. Nothing was imported."
+        ) from None

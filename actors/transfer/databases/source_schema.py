@@ -1,0 +1,175 @@
+"""The indexes and constraints of another database, as statements that Rayft takes.
+
+Neo4j and Rayft show the statement that creates each. Memgraph shows only labels and properties,
+from which the statements are written here. All are tried on an empty graph in this process that
+has the target's schema, so the import knows before its first write which of them will fail.
+"""
+
+from __future__ import annotations
+
+import re
+from collections.abc import Callable, Iterator, Mapping, Sequence
+from dataclasses import dataclass, field
+from random import Random
+from typing import Any, Final
+
+from neo4j.exceptions import Neo4jError
+
+from rayft.graph.cypher.literals import CONTROLS, literal, quoted_name
+from rayft.graph.engine import Engine, Transaction
+from rayft.graph.errors import GraphError
+from rayft.graph.storage.store import IdAllocator, Root
+
+__all__ = ["Schema", "missing_schema", "read_schema"]
+
+Row = Mapping[str, Any]
+Query = Callable[[str], Sequence[Row]]
+
+# The target has the same index or constraint, perhaps under another name.
+_EXISTS: Final = re.compile(r"\.(EquivalentSchemaRule|Index|Constraint)AlreadyExists$")
+# What Neo4j 4 adds to the statement of an index that later versions call a range index.
+_BTREE_OPTIONS: Final = re.compile(r" OPTIONS \{indexConfig: \{`spatial\..*btree.*\}$")
+# Memgraph shows a text index as ``label_text (name: titles)``.
+_TEXT_INDEX: Final = re.compile(r"(?:label_|edge-type_)?text \(name: (.+)\)")
+_TYPES: Final = {
+    "LOCALTIME": "LOCAL TIME",
+    "LOCALDATETIME": "LOCAL DATETIME",
+    "LOCAL DATE TIME": "LOCAL DATETIME",
+    "ZONEDDATETIME": "ZONED DATETIME",
+    "ZONED DATE TIME": "ZONED DATETIME",
+    "BOOL": "BOOLEAN",
+}
+
+
+@dataclass
+class Schema:
+    """Statements that create constraints and indexes, and what cannot be copied."""
+
+    constraints: list[str] = field(default_factory=list)
+    indexes: list[str] = field(default_factory=list)
+    problems: list[str] = field(default_factory=list)
+
+
+def read_schema(query: Query) -> Schema:
+    """Ask a database in Neo4j's words and, if it does not understand them, in Memgraph's."""
+    try:
+        return _neo4j_schema(query)
+    except Neo4jError as first:
+        try:
+            return _memgraph_schema(query)
+        except Neo4jError as second:
+            error = second if "Memgraph" in (second.code or "") else first
+            reason = _first_line(str(error.message))
+            return Schema(problems=[f"indexes and constraints, which cannot be listed: {reason}"])
+
+
+def missing_schema(wanted: Schema, existing: Schema) -> Schema:
+    """Return the statements of ``wanted`` that a graph with ``existing`` lacks and would take."""
+    engine, root = Engine(), Root.empty()
+
+    def create(statement: str) -> bool:
+        """Return whether the statement has changed the schema. Raises ``GraphError``."""
+        prepared = engine.prepare(statement)
+        if prepared.kind != "schema" or prepared.schema_command.action != "create":
+            raise GraphError("It creates neither an index nor a constraint.")
+        transaction = Transaction(engine, root, IdAllocator(0, 0), now=0, random=Random(0))  # noqa: S311
+        return bool(transaction.run(prepared).statistics)
+
+    def tried(statements: Sequence[str], problems: list[str]) -> Iterator[str]:
+        for statement in statements:
+            try:
+                if create(statement):
+                    yield statement
+            except GraphError as error:
+                if not _EXISTS.search(error.code):
+                    problems.append(f"{_first_line(statement)}: {_first_line(error.message)}")
+
+    list(tried([*existing.constraints, *existing.indexes], []))
+    problems = list(wanted.problems)
+    constraints = list(tried(wanted.constraints, problems))
+    return Schema(constraints, list(tried(wanted.indexes, problems)), problems)
+
+
+def _first_line(text: str) -> str:
+    return text.partition("\n")[0].translate(CONTROLS)
+
+
+def _neo4j_schema(query: Query) -> Schema:
+    constraints = query("SHOW CONSTRAINTS YIELD *")
+    # Labels and types are always indexed here. Neo4j 4 has the column ``uniqueness``.
+    indexes = [
+        row
+        for row in query("SHOW INDEXES YIELD *")
+        if row["type"] != "LOOKUP"
+        and not row.get("owningConstraint")
+        and row.get("uniqueness") != "UNIQUE"
+    ]
+    schema = Schema()
+    for rows, statements in ((constraints, schema.constraints), (indexes, schema.indexes)):
+        for row in rows:
+            statement = _BTREE_OPTIONS.sub("", row["createStatement"] or "")
+            if statement:
+                statements.append(re.sub("^CREATE BTREE ", "CREATE ", statement))
+            else:
+                schema.problems.append(_first_line(f"{row['name']}, of the type {row['type']}"))
+    return schema
+
+
+def _memgraph_schema(query: Query) -> Schema:
+    schema = Schema()
+    for row in query("SHOW CONSTRAINT INFO"):
+        if statement := _memgraph_constraint(row):
+            schema.constraints.append(statement)
+        else:
+            schema.problems.append(_first_line(f"the constraint {list(row.values())}"))
+    rows = query("SHOW INDEX INFO")
+    for row in rows:
+        if row["index type"] in ("label", "edge-type") or row["index type"].endswith("vector"):
+            continue
+        if statement := _memgraph_index(row):
+            schema.indexes.append(statement)
+        else:
+            schema.problems.append(_first_line(f"the index {list(row.values())[:3]}"))
+    if any(row["index type"].endswith("vector") for row in rows):
+        schema.indexes += map(_memgraph_vector_index, query("SHOW VECTOR INDEX INFO"))
+    return schema
+
+
+def _memgraph_constraint(row: Row) -> str:
+    properties = ", ".join(f"n.{name}" for name in _quoted(row["properties"]))
+    data_type = row.get("data_type") or ""
+    rule = {
+        "unique": f"{properties} IS UNIQUE",
+        "exists": f"EXISTS ({properties})",
+        "data_type": f"{properties} IS TYPED {_TYPES.get(data_type, data_type)}",
+    }.get(row["constraint type"])
+    return f"CREATE CONSTRAINT ON (n:{quoted_name(row['label'])}) ASSERT {rule}" if rule else ""
+
+
+def _memgraph_index(row: Row) -> str:
+    kind = row["index type"].removesuffix(" (DESC)")  # an index is read in both directions here
+    if not row["label"]:
+        return ""
+    edge = "EDGE " if kind.startswith("edge") else ""
+    properties = ", ".join(_quoted(row["property"]))
+    target = f":{quoted_name(row['label'])}" + (f"({properties})" if properties else "")
+    if text := _TEXT_INDEX.fullmatch(kind):
+        return f"CREATE TEXT {edge}INDEX {quoted_name(text[1])} ON {target}"
+    if kind == "point":
+        return f"CREATE POINT INDEX ON {target}"
+    return f"CREATE {edge}INDEX ON {target}" if kind.endswith("+property") else ""
+
+
+def _memgraph_vector_index(row: Row) -> str:
+    edge = "EDGE " if (row.get("index_type") or "").startswith("edge") else ""
+    target = f":{quoted_name(row['label'].removeprefix(':'))}({quoted_name(row['property'])})"
+    values = {"dimension": row["dimension"], "capacity": row["capacity"] or 1}
+    values["metric"] = row["metric"]
+    config = ", ".join(f'"{name}": {literal(value)}' for name, value in values.items())
+    name = quoted_name(row["index_name"])
+    return f"CREATE VECTOR {edge}INDEX {name} ON {target} WITH CONFIG {{{config}}}"
+
+
+def _quoted(names: str | Sequence[str] | None) -> list[str]:
+    """Memgraph shows one property as a string or as a list, depending on version and kind."""
+    return [quoted_name(name) for name in ([names] if isinstance(names, str) else names or ())]
