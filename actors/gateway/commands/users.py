@@ -104,15 +104,24 @@ async def _send(caller: Caller, change: Change) -> int:
     kind = requests.ChangeOwnPassword if own else requests.ChangeUsers
     reply = await caller.write(kind(change=_PACKER.pack(change_record(change))))
     login = caller.client.login
-    if own or (
-        isinstance(change, changes.CreateUser | changes.AlterUser)
-        and change.password is not None
-        and change.name == login.name != ""
-    ):
-        # The connection goes on with the new password.
+    if own or _sets_password_of(change, login.name):
+        # The connection goes on with the new password, whose login is the index of its entry.
         caller.client.login = replace(login, number=reply.index)
     await catch_up(caller, reply.index)
     return reply.index
+
+
+def _sets_password_of(change: Change, name: str) -> bool:
+    """Whether a change that succeeds has surely given the existing user ``name`` a new password.
+
+    The reply to a change without effect has the index of some other entry, which may be the login
+    of another user.
+    """
+    if isinstance(change, changes.CreateUser):
+        return change.name == name and change.replaces
+    if isinstance(change, changes.AlterUser):
+        return change.name == name != "" and change.password is not None
+    return False
 
 
 async def catch_up(caller: Caller, index: int) -> None:

@@ -254,6 +254,13 @@ def test_a_right_that_is_gone_is_missed_at_the_commit(cluster: BoltCluster) -> N
         assert session.run("MATCH (n:Max) RETURN count(n)").single(strict=True) == (0,)
 
 
+def test_creating_oneself_if_absent_leaves_the_connection_its_user(cluster: BoltCluster) -> None:
+    new_user(cluster, "latest")
+    with cluster.driver(auth=ADMIN) as driver, driver.session() as session:
+        session.run(f"CREATE USER {ADMIN[0]} IF NOT EXISTS SET PASSWORD 'other'").consume()
+        assert session.run("SHOW CURRENT USER YIELD user").value() == [ADMIN[0]]
+
+
 def test_a_password_that_must_be_changed(cluster: BoltCluster) -> None:
     ask(cluster, ADMIN, "CREATE USER ned SET PASSWORD $p", p="handed out")
     ask(cluster, ADMIN, "GRANT ROLE reader TO ned")
