@@ -312,7 +312,9 @@ class RayNode:
         try:
             node._join(head, mark, output)
             keep_token(gcs_directory.parent)
-        except BaseException:
+        except BaseException as error:
+            if isinstance(error, _TooSlow) and is_running():  # the next try joins Ray anew
+                stop_ray()
             node.stop()
             raise
         return node
@@ -329,10 +331,12 @@ class RayNode:
         connect_ray(_gcs_address(head), _temp_dir=str(self.temporary))
         import ray
 
-        while not self.node_id:
+        deadline = time.monotonic() + NODE_START_SECONDS_MAX
+        while True:
             for node in ray.nodes():  # type: ignore[no-untyped-call]
                 if node["Alive"] and mark in node["Resources"]:
                     self.node_id = str(node["NodeID"])
+                    return
             if time.monotonic() > deadline:
                 raise _TooSlow("this host's Ray node did not appear in the cluster in time")
             time.sleep(0.05)
