@@ -10,13 +10,14 @@ from __future__ import annotations
 
 from collections.abc import Callable, Iterable, Iterator, Sequence
 from dataclasses import replace
+from functools import partial
 from typing import Final, NamedTuple
 
 import numpy as np
-import regex
 from rapidfuzz.distance import OSA
 from rapidfuzz.process import extract_iter
 
+from rayft.graph.cypher.expressions.regex_matching import JavaPattern
 from rayft.graph.errors import CypherArgumentError
 from rayft.graph.storage.distinct import among
 from rayft.graph.storage.index import lucene as q
@@ -40,7 +41,6 @@ _SPARE: Final = 4
 _COMMON: Final = 32_768
 # Scores are rounded to 32 bits before they are compared.
 _MARGIN: Final = 1 + 1e-6
-_PATTERN_SECONDS: Final = 5.0
 
 Check = Callable[[], None]
 
@@ -246,7 +246,7 @@ class _Search:
         if isinstance(query, q.Fuzzy):
             return self._fuzzy(field, query.text, query.edits)
         if isinstance(query, q.Pattern):
-            matches = _matcher(query.expression)
+            matches = partial(_compiled(query.expression).matches, deadline_check=self._check)
             return self._alike(field, filter(matches, self._index.all_terms(field, query.prefix)))
         assert isinstance(query, q.Range), "there are no other kinds"
         low, high = query.low, query.high
@@ -337,20 +337,12 @@ def _only(documents: Documents, numbers: IntArray) -> Documents:
     return Documents(documents.numbers[kept], documents.scores[kept])
 
 
-def _matcher(expression: str) -> Callable[[str], bool]:
-    """Whether a whole term matches."""
+def _compiled(expression: str) -> JavaPattern:
+    """Compile a query's regular expression or wildcard, which may match any Unicode term."""
     try:
-        pattern = regex.compile(expression, regex.V0 | regex.DOTALL)
-    except regex.error as error:
+        return JavaPattern(f"(?sU){expression}")
+    except ValueError as error:
         raise CypherArgumentError(f"/{expression}/ is no regular expression: {error}") from None
-
-    def matches(term: str) -> bool:
-        try:
-            return pattern.fullmatch(term, timeout=_PATTERN_SECONDS) is not None
-        except TimeoutError:
-            raise CypherArgumentError(f"/{expression}/ takes too long for one term.") from None
-
-    return matches
 
 
 def _together(words: list[str], terms: list[str], slop: int) -> float:
