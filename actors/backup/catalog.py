@@ -39,7 +39,7 @@ class Heads(Generic[Head]):
 
 
 def backup_heads(location: Location) -> Heads[BackupHead]:
-    """Raises ``BackupRefused``: the location cannot be listed."""
+    """Read the heads of a location's backups. Raises ``BackupRefused`` if listing fails."""
 
     def parse(data: bytes) -> BackupHead:
         return read_backup_head(FileReader(*read_parts([data]), MAGIC))
@@ -48,7 +48,7 @@ def backup_heads(location: Location) -> Heads[BackupHead]:
 
 
 def log_heads(location: Location) -> Heads[LogHead]:
-    """Raises ``BackupRefused``: the location cannot be listed."""
+    """Read the heads of a location's log files. Raises ``BackupRefused`` if listing fails."""
     return _read_heads(location, location.log_names(), read_log_head)
 
 

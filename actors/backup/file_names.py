@@ -19,12 +19,12 @@ _LOG = re.compile(r"rayft-\d{8}T\d{6}Z-\d{16}\.log")
 
 
 def name_at(moment: datetime) -> str:
-    """The name of a backup that is begun then."""
+    """The file name of a backup that is begun at ``moment``."""
     return f"{moment.astimezone(UTC):{_MOMENT}}.backup"
 
 
 def log_name_at(moment: datetime, first: int) -> str:
-    """The name of a log file that is begun then, with the entry of that index."""
+    """The name of a log file that is begun at ``moment`` with the entry of index ``first``."""
     return f"{moment.astimezone(UTC):{_MOMENT}}-{first:016d}.log"
 
 

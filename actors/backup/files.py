@@ -45,13 +45,13 @@ RunStep = Callable[[str, dict[str, Any]], list[list[Any]]]  # (statement, parame
 
 
 class BackupRefused(RayftError):
-    """The file cannot be used, or not be written; nothing was changed."""
+    """A backup file cannot be read or written. Nothing was changed."""
 
 
 def receive_backup(
     path: Path, rows: Iterable[bytes], progress: ShowProgress = lambda done, size: None
 ) -> BackupHead:
-    """Write a backup durably and whole, or not at all; what it holds.
+    """Write a backup file atomically and durably, and return its head.
 
     A file that was there is replaced. Raises ``BackupRefused``, and what ``rows`` raises.
     """
@@ -92,7 +92,7 @@ def temporary_file() -> Iterator[Path]:
 
 
 def inspect_backup(path: Path, name: str = "") -> BackupHead:
-    """What a file holds, after all its checksums were compared.
+    """Verify a backup file's checksums, and return its head.
 
     Raises ``BackupRefused``, which calls the file ``name`` if that is given.
     """
@@ -101,7 +101,7 @@ def inspect_backup(path: Path, name: str = "") -> BackupHead:
 
 
 def inspect_file(file: BinaryIO, size: int, name: str) -> BackupHead:
-    """``inspect_backup`` of an open file; errors call it ``name``."""
+    """Verify the checksums of an open backup file, which errors call ``name``."""
     with _damage_refused(name):
         return _inspected(_reader(file, size))
 
@@ -114,12 +114,12 @@ def _inspected(reader: FileReader) -> BackupHead:
 
 
 def verify_backup(path: Path, name: str = "") -> BackupHead:
-    """``inspect_backup``, and the graph in it is loaded and its digest compared: takes memory."""
+    """Load a backup's graph into memory to verify its digest, and return its head."""
     return load_graph(path, name)[0]
 
 
 def load_graph(path: Path, name: str = "") -> tuple[BackupHead, Root]:
-    """``verify_backup`` that also returns the graph."""
+    """Load and verify a backup, and return its head and its graph."""
     with _opened(path, name) as reader:
         return read_backup(reader)
 
@@ -131,7 +131,7 @@ def send_backup(
     replace: bool,
     progress: ShowProgress = lambda done, size: None,
 ) -> BackupHead:
-    """Restore a file; what it held. Returns when the file is the graph.
+    """Restore a backup file, and return its head once it has become the graph.
 
     Raises ``BackupRefused`` (the file is damaged), and what ``run`` raises.
     """
@@ -162,7 +162,7 @@ def _pieces(file: BinaryIO) -> Iterator[tuple[int, bytes]]:
 
 
 def _cancel(run: RunStep, restore: str) -> None:
-    """So that the next one need not wait for this one's time-out."""
+    """Cancel a restore, so that the next one need not wait for its time-out."""
     try:
         run("RESTORE DATABASE CANCEL", {"restore": restore})
     except Exception:  # noqa: S110  # the error that led here is the one to show
@@ -171,7 +171,7 @@ def _cancel(run: RunStep, restore: str) -> None:
 
 @contextmanager
 def _opened(path: Path, name: str) -> Iterator[FileReader]:
-    """A reader; what is wrong with the file is raised as ``BackupRefused``."""
+    """Open a backup file for reading. Its errors are raised as ``BackupRefused``."""
     try:
         with path.open("rb") as file, _damage_refused(name or str(path)):
             yield _reader(file, os.fstat(file.fileno()).st_size)

@@ -39,13 +39,13 @@ class Location(Protocol):
         """Write a backup, and check it. ``rows``: see ``receive_backup``."""
 
     def local_copy(self, name: str) -> AbstractContextManager[Path]:
-        """A backup as a file of this machine."""
+        """Provide a backup as a file on this machine for the length of a ``with`` block."""
 
     def write(self, name: str, data: bytes) -> None:
         """Write a log file whole, or not at all; it may replace one."""
 
     def read(self, name: str, size: int | None = None) -> bytes:
-        """A file, or its first bytes."""
+        """Read a file, or its first ``size`` bytes."""
 
     def remove(self, name: str) -> None:
         """Delete a file."""

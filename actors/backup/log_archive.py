@@ -59,7 +59,7 @@ AskLog = Callable[[int, int, int], AnswerOfLog]
 
 
 class LogArchiver:
-    """Archives one cluster's log. ``report`` is told of failures, and of their end."""
+    """Archives one cluster's log. ``report`` is called when it fails, and when it recovers."""
 
     def __init__(
         self,
@@ -98,7 +98,7 @@ class LogArchiver:
         return self._latest_ms / 1000
 
     def start(self, scope: Callable[[Callable[[], None]], None] = lambda run: run()) -> None:
-        """Go on in a thread until ``stop``; ``scope`` runs what it is given there."""
+        """Start archiving in a thread until ``stop``. ``scope`` wraps the thread's work."""
 
         def work() -> None:
             while not self._stopped.wait(INTERVAL_SECONDS):
@@ -109,7 +109,7 @@ class LogArchiver:
         self._thread.start()
 
     def stop(self) -> None:
-        """Archive what is there, and end; do not wait for a cluster that is silent."""
+        """Archive the last entries and stop, without waiting long for a silent cluster."""
         self._stopped.set()
         if self._thread is not None:
             self._thread.join(LAST_TURN_SECONDS_MAX)
@@ -208,7 +208,7 @@ class LogArchiver:
         self._next_file(last)
 
     def _begin(self, answer: AnswerOfLog) -> None:
-        """A chain begins where the log is now."""
+        """Begin a new chain of log files at the log's current position."""
         if self._head is not None:
             since = datetime.fromtimestamp(self._latest_ms // 1000, UTC)
             reason = (
@@ -230,7 +230,7 @@ class LogArchiver:
     # ----------------------------------------------------------------- writing
 
     def _next_file(self, last: LogHead) -> None:
-        """Another file follows on ``last``."""
+        """Begin the log file that follows the one with the head ``last``."""
         now = self._now()
         name = log_name_at(now, last.last + 1)
         if name <= self._name:  # files are read in the order of their names
@@ -257,7 +257,7 @@ class LogArchiver:
 
 
 def _with_entries(head: LogHead, entries: list[Entry]) -> LogHead:
-    """The head of a file with more entries."""
+    """The head of a log file after ``entries`` have been added to it."""
     if not entries:
         return head
     times = [command.time_ms for command in Commands().of(entries) if command.time_ms]
@@ -272,7 +272,7 @@ def _with_entries(head: LogHead, entries: list[Entry]) -> LogHead:
 
 
 def _pieces(entries: list[Entry]) -> list[bytes]:
-    """Encoded, a section each."""
+    """Encode entries in pieces that each fit one section of a log file."""
     pieces: list[bytes] = []
     start = size = 0
     for number, entry in enumerate(entries):

@@ -48,9 +48,9 @@ __all__ = [
 
 
 def moment_of(text: str) -> datetime:
-    """``2026-12-23 14:05``, with or without seconds and time zone; without: this machine's.
+    """Parse a moment such as ``2026-12-23 14:05``, with optional seconds and time zone.
 
-    Raises ``ValueError``.
+    Without a zone it is this machine's time. Raises ``ValueError``.
     """
     words = text.strip()
     match = re.fullmatch(r"(.*\d)\s+([A-Za-z_]+(?:/[A-Za-z_+\-0-9]+)*)", words)
@@ -81,12 +81,12 @@ class Chain:
 
     @property
     def end(self) -> datetime:
-        """It holds everything that was committed up to then."""
+        """The time up to which the chain holds all committed transactions."""
         return _moment(max(head.latest_ms for _, head in self.files))
 
 
 def chains_of(heads: Iterable[tuple[str, LogHead]]) -> list[Chain]:
-    """``heads``: of all log files, in the order of their names."""
+    """Group the heads of all log files, in the order of their names, into chains."""
     chains: list[Chain] = []
     for name, head in heads:
         chain = next((one for one in reversed(chains) if one.cluster_id == head.cluster_id), None)
@@ -110,7 +110,9 @@ def read_chains(location: Location) -> list[Chain]:
 
 @dataclass(frozen=True, slots=True)
 class Plan:
-    """Load ``backup``, which is of log index ``after``, and apply what ``files`` have behind it."""
+    """A way to restore a moment: load ``backup``, then apply ``files`` after
+    the index ``after``.
+    """
 
     backup: str
     after: int
@@ -139,7 +141,7 @@ def plan_restore(chains: Sequence[Chain], names: Sequence[str], moment: datetime
 
 
 def _up_to(files: list[tuple[str, LogHead]], moment: datetime) -> list[tuple[str, LogHead]]:
-    """Without the files at the end that are only from after the moment."""
+    """Drop the last log files if they hold only what came after ``moment``."""
     while files and (not files[-1][1].count or _moment(files[-1][1].earliest_ms) > moment):
         files.pop()
     return files
@@ -158,7 +160,7 @@ def spans_text(chains: Sequence[Chain], names: Sequence[str]) -> str:
 
 
 def cut_of(commands: Iterable[tuple[int, int]], moment: datetime, after: int) -> int:
-    """Behind which index the log is cut. ``commands``: (index, time in ms), behind ``after``."""
+    """The log index after which to cut for ``moment``, given the commands' (index, time)."""
     moment_ms = moment.timestamp() * 1000
     cut, score, best = after, 0, 0
     for index, time_ms in commands:
@@ -170,7 +172,7 @@ def cut_of(commands: Iterable[tuple[int, int]], moment: datetime, after: int) ->
 
 
 def replay(location: Location, plan: Plan, root: Root, moment: datetime) -> Replica:
-    """``root``, which ``plan.backup`` holds, brought to the moment. Raises ``BackupRefused``."""
+    """Apply the archived log to a backup's graph up to ``moment``. Raises ``BackupRefused``."""
     cut = _cut(location, plan, moment)
     replica = Replica()
     replica.database.head = root
@@ -203,7 +205,7 @@ def write_graph(file: BinaryIO, replica: Replica, made: BackupHead, moment: date
 
 
 def _cut(location: Location, plan: Plan, moment: datetime) -> int:
-    """Behind which index the log is cut. Files that are surely before that are not read for it."""
+    """Find the index after which to cut the log, reading only the files that may matter."""
     files = plan.files
     early = list(takewhile(lambda file: _moment(file[1].latest_ms) <= moment, files))
     begin = max(len(early) - 1, 0)
@@ -215,7 +217,7 @@ def _cut(location: Location, plan: Plan, moment: datetime) -> int:
 def _entries(
     location: Location, files: Iterable[tuple[str, LogHead]], after: int
 ) -> Iterator[Entry]:
-    """Those behind the index ``after``, each once."""
+    """Yield the entries of log files after the index ``after``, each once."""
     last = after
     for name, _ in files:
         try:

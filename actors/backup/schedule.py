@@ -31,7 +31,7 @@ Make = Callable[[str], BackupHead]
 
 
 class BackupMetrics:
-    """For Prometheus, at ``http://address/metrics``."""
+    """Serves the metrics of scheduled backups to Prometheus, at ``http://address/metrics``."""
 
     def __init__(self, address: str | None = None) -> None:
         self._registry = registry = CollectorRegistry()
@@ -53,7 +53,7 @@ class BackupMetrics:
                 ) from None
 
     def follow(self, archiver: LogArchiver) -> None:
-        """Tell how far the log is archived, too."""
+        """Also report how far an archiver has archived the log."""
         gauge = Gauge(
             "rayft_backup_log_timestamp_seconds",
             "Up to when the log of transactions is archived",
@@ -62,18 +62,19 @@ class BackupMetrics:
         gauge.set_function(lambda: archiver.archived_until)
 
     def newest(self, name: str) -> None:
-        """There is this backup."""
+        """Record the time of the newest successful backup."""
         self._succeeded.set(made_at(name).timestamp())
 
     def failed(self) -> None:
-        """One could not be made."""
+        """Count a backup that has failed."""
         self._failures.inc()
 
 
 class Schedule:
-    """Makes backups, and keeps ``keep`` of them; 0: all. ``report`` is told what goes wrong.
+    """Makes backups on a schedule, and keeps the last ``keep`` of them, or all with 0.
 
-    ``archiver`` keeps the log beside the backups. It is told of each one, and may want one at once.
+    ``report`` is called with failures. ``archiver`` keeps the log beside the backups; it is
+    notified of each backup, and may ask for one at once.
     """
 
     def __init__(
@@ -131,7 +132,7 @@ class Schedule:
             self._location.remove(name)
 
     def repeat(self, every: timedelta) -> None:
-        """Make one whenever it is due. Never returns; a failure is reported, and tried again."""
+        """Make a backup whenever one is due, for ever. A failure is reported and retried."""
         due = self._first_due(every)
         while True:
             # In small steps, because clocks are set and machines sleep.
@@ -155,7 +156,7 @@ class Schedule:
         return wants and not self.failing
 
     def _first_due(self, every: timedelta) -> datetime:
-        """Raises ``BackupRefused``: the location cannot be used."""
+        """When the next backup is due, by the newest one there. Raises ``BackupRefused``."""
         names = self._location.names()
         now = self._now()
         if not names:

@@ -56,7 +56,7 @@ Read = Callable[[neo4j.Session, float | None], T]
 
 
 class NotFollowing(Exception):
-    """The databases do not fit together; the message says what to do."""
+    """A standby cannot follow its source. The message says what to do."""
 
 
 @dataclass(frozen=True, slots=True)
@@ -150,7 +150,7 @@ class Standby:
         report(f"copied {head.nodes:,} nodes and {head.relationships:,} relationships")
 
     def take_over(self) -> str:
-        """Let clients write here; the address that was followed."""
+        """End the following so that clients can write, and return the source's address."""
         following = _row(self._target, _STATUS)[2]
         if not following:
             raise NotFollowing("it does not follow another database")
@@ -264,7 +264,7 @@ def _cluster(driver: neo4j.Driver) -> str:
 
 
 def _run(driver: neo4j.Driver, query: str, values: dict[str, Any] | None = None) -> None:
-    """A statement that cannot run in an explicit transaction."""
+    """Run a statement in autocommit mode, and discard its result."""
     with driver.session() as session:
         session.run(query, values or {}).consume()
 

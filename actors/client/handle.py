@@ -453,8 +453,7 @@ class Database:
         *,
         wait: float | None = None,
     ) -> Changes:
-        """Iterate over committed changes of nodes and relationships, each once even across
-        failovers.
+        """Iterate over the committed changes of the graph, each once despite failovers.
 
         Change data capture must be on: ``ALTER DATABASE neo4j SET OPTION txLogEnrichment 'FULL'``.
 
@@ -537,15 +536,11 @@ class Database:
         self.query("CALL rayft.handle.register($name, $registration)", values)
 
     def storage_info(self) -> list[Record]:
-        """Return the rows of SHOW STORAGE INFO: the server id, an item and its value, for all
-        servers.
-        """
+        """Return the rows of SHOW STORAGE INFO: a server id, an item and its value."""
         return self.query("SHOW STORAGE INFO").all()
 
     def raft_info(self) -> list[dict[str, Any]]:
-        """Return a dictionary for each server that answers, with its role, term, leader and
-        indexes.
-        """
+        """Return the role, term, leader and indexes of each server that answers."""
         rows = self.query("CALL rayft.handle.servers()", read=True)
         return [ast.literal_eval(row["status"]) for row in rows]
 
@@ -556,8 +551,7 @@ class Database:
     def add_server(
         self, server_id: int, address: str, *, learner: bool = False, witness: bool = False
     ) -> str:
-        """Add a waiting server at ``address`` (host:rpc_port), and return a message about the
-        change.
+        """Add a waiting server at ``address`` (host:rpc_port), and return a message.
 
         The server votes as soon as it has caught up; ``servers`` shows its progress. A ``learner``
         never votes. A ``witness`` votes and keeps the log, but holds no graph.
@@ -770,9 +764,7 @@ class Database:
         *,
         wait: float | None = None,
     ) -> Changes:
-        """Return the changes as ``changes`` does, for ``async for``, without blocking the event
-        loop.
-        """
+        """Return the changes as ``changes`` does, for use with ``async for``."""
         return await self._aside.aside(lambda: self.changes(since, selectors, wait=wait))
 
     async def abackup(self, path: str | Path) -> BackupHead:
@@ -862,9 +854,7 @@ class Database:
         return _reconnected, (self._pool.portable_place(self._access), self.bookmark)
 
     def _access(self) -> Endpoint | None:
-        """Ask for an endpoint with a secret, which only clients that needed no
-        password are given.
-        """
+        """Ask for an endpoint with a secret, which only clients without a password get."""
         try:
             row = self.query("CALL rayft.handle.access()", read=True).single()
         except QueryError:

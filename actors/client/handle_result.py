@@ -144,9 +144,7 @@ class Rows:
         return self.done and not self._kept
 
     def _ask_no_more(self, received: bool) -> None:
-        """Record whether the requested rows have all been ``received``, or are
-        still on their way.
-        """
+        """Record whether all requested rows have been ``received``, or are on their way."""
         self._asked = not received
         if self._qid >= 0:  # other requests may come on this connection: these rows are first
             self.connection.before_sending = None if received else self._settle

@@ -76,9 +76,7 @@ WORK: ContextVar[Work | None] = ContextVar("work", default=None)
 
 
 class Options(NamedTuple):
-    """The options of a query or transaction, as ``Database.query`` and
-    ``transaction`` take them.
-    """
+    """The options of a query or transaction, as ``Database.query`` takes them."""
 
     read: bool | str = False
     max_staleness: float | None = None
@@ -165,9 +163,7 @@ class QueryRunner:
         return Result._made(head["fields"], rows, self.asynchronous, _failed_reading, lock)
 
     def _ended(self, rows: Rows) -> None:
-        """Return a result's connection to the pool once it is complete, has
-        failed or is abandoned.
-        """
+        """Give a result's connection back once it is complete, failed or abandoned."""
         self.saw(rows.summary)
         if not rows.summary:
             rows.connection.reset(rows.answers)
@@ -355,9 +351,7 @@ class Session:
             self._settle(error)
 
     def _settle(self, lost: ConnectionLost) -> None:
-        """Ask the database whether the transaction was committed, after the answer to COMMIT was
-        lost.
-        """
+        """Ask whether the transaction was committed, after the answer to COMMIT was lost."""
         try:
             record = self._runner.outcome(self._name, self._since).single()
         except RayftError:

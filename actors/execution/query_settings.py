@@ -44,9 +44,7 @@ class QuerySettings:
     server_bytes_max: int = 0
 
     def seconds(self, timeout_ms: int) -> float:
-        """The time limit of a transaction whose client asked for ``timeout_ms``, or for none with
-        0.
-        """
+        """The time limit of a transaction whose client asked for ``timeout_ms``, or 0."""
         return min(timeout_ms / 1000, self.seconds_max) if timeout_ms else self.seconds_max
 
 

@@ -101,21 +101,21 @@ _KINDS = {"read": Right.READ, "show": Right.READ, "write": Right.WRITE, "schema"
 
 
 class Guard:
-    """See the module. Read by any thread; ``set_users`` belongs to the state machine's."""
+    """Checks the rights of users. Any thread may call it, except for ``set_users``."""
 
     def __init__(self) -> None:
         self.users = Users()
         self._index = 0
 
     def set_users(self, users: Users, index: int) -> None:
-        """These are the users as of log index ``index``."""
+        """Replace the users by those as of the log index ``index``."""
         self.users, self._index = users, index
 
     def check(self, request: Request) -> None:
-        """Whether a request may be done at all.
+        """Check that a request's user may send a request of this kind.
 
         Raises:
-            GraphError: it may not.
+            GraphError: the user may not.
             NotLeader: this server has not heard of that login yet; another one will have.
         """
         need = OPERATIONS.get(type(request), Whoever.CLUSTER)
@@ -130,7 +130,7 @@ class Guard:
             self._check_rights(user, (need,))
 
     def check_rights(self, request: Request, needed: Iterable[Right]) -> None:
-        """Whether whoever asks has all these rights. Raises as ``check`` does."""
+        """Check that a request's user has all the ``needed`` rights. Raises as ``check`` does."""
         if request.login != CLUSTER:
             self._check_rights(self._user(request.login), needed)
 
@@ -140,17 +140,17 @@ class Guard:
             self._check_rights(self._user(login), (right,), procedure)
 
     def administers(self, request: Request) -> bool:
-        """Whether whoever asks may see and end what others run."""
+        """Whether a request's user may see and terminate other users' transactions."""
         user = self.users.logged_in(request.login)
         return request.login == CLUSTER or (user is not None and user.is_administrator)
 
     def name(self, login: int) -> str:
-        """Whose login it is; empty for nobody's."""
+        """The user name of a login; empty if it belongs to no user."""
         user = self.users.logged_in(login)
         return "" if user is None else user.name
 
     def is_over(self, login: int) -> bool:
-        """Whether a login is worth nothing any more."""
+        """Whether a login has become invalid, by a new password or a removed or suspended user."""
         if login in (CLUSTER, NOBODY) or login > self._index:
             return False
         user = self.users.logged_in(login)

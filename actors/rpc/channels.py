@@ -73,13 +73,13 @@ _UNREADABLE = "a channel carries what cannot be read"
 
 
 class Mailbox(Protocol):
-    """Where a server takes messages, whichever way they came."""
+    """The receiver of a server's messages, whether they came by a channel or by Ray."""
 
     def deliver(self, data: bytes) -> None:
-        """Of another server."""
+        """Take a message from another server."""
 
     def submit(self, gateway: int, data: bytes, stream: int, number: int) -> None:
-        """Of a gateway."""
+        """Take a numbered message with requests from a gateway."""
 
     def taken(self, gateway: int) -> int:
         """The number up to which that gateway's messages have been taken."""
@@ -88,11 +88,11 @@ class Mailbox(Protocol):
         """Send replies again whose channel has broken."""
 
     def unreachable(self, peer: int) -> None:
-        """Messages to another server may have been lost."""
+        """Report that messages to another server may have been lost."""
 
 
 class _GatewayChannel:
-    """To one gateway: its replies, which are kept until it has them."""
+    """A server's channel to one gateway, which keeps replies until they are acknowledged."""
 
     def __init__(self, key: int, connection: Connection, mailbox: Mailbox) -> None:
         self._key = key
@@ -122,21 +122,24 @@ class _GatewayChannel:
             self._sent.acknowledge(acknowledged)
 
     def acknowledge(self, least: int = 1) -> None:
-        """Say what has been taken, if that is news of some size."""
+        """Acknowledge the gateway's messages, if at least ``least`` are new."""
         taken = self._mailbox.taken(self._key)
         if taken - self._acknowledged >= least:
             self._acknowledged = taken
             self.connection.send(encode_frame(FrameKind.ACKNOWLEDGEMENT, 0, taken))
 
     def broke(self) -> list[Sequence[Reply]]:
-        """No more is taken; what the gateway may not have."""
+        """Mark the channel as broken, and return the replies that the gateway may lack."""
         with self._lock:
             self._broken = True
             return [replies for _, replies in self._sent.kept()]
 
 
 class Channels:
-    """See the module. ``listen`` comes first; then all may be called by any thread."""
+    """A server's direct connections to other servers and to gateways.
+
+    Call ``listen`` first. After that, any thread may call all methods.
+    """
 
     def __init__(self, server_id: int) -> None:
         self._server_id = server_id
@@ -155,24 +158,24 @@ class Channels:
     # ----------------------------------------------------------------- sending
 
     def send(self, peer: int, data: bytes) -> bool:
-        """A message to another server; False if no channel takes it."""
+        """Send a message to another server. Returns False if no channel takes it."""
         connection = self._peers.get(peer)
         return connection is not None and connection.send(encode_frame(FrameKind.PEER, 0, 0, data))
 
     def reply(self, gateway: int, replies: Sequence[Reply]) -> bool:
-        """Replies to a gateway; False if there is no channel."""
+        """Send replies to a gateway. Returns False if there is no channel to it."""
         channel = self._gateways.get(gateway)
         return channel is not None and channel.reply(replies)
 
     def sweep(self) -> None:
-        """From time to time: acknowledge what came last."""
+        """Acknowledge the gateways' latest messages. Call this periodically."""
         for channel in list(self._gateways.values()):
             channel.acknowledge()
 
     # ----------------------------------------------------------------- connecting
 
     def connect(self, peer: int, endpoints: Sequence[str], secret: bytes) -> None:
-        """Keep a channel open to that life of a server, which its secret names."""
+        """Keep a channel open to the incarnation of a server that has this secret."""
         if not endpoints:
             return  # of a version without channels
         with self._lock:
@@ -185,7 +188,7 @@ class Channels:
         _in_thread(f"channel-to-{peer}", lambda: self._keep_connected(peer, endpoints, secret))
 
     def forget(self, peer: int) -> None:
-        """That server is gone."""
+        """Close the channel to a server that is gone, and stop reconnecting."""
         with self._lock:
             self._wanted.pop(peer, None)
             connection = self._peers.get(peer)
@@ -243,7 +246,7 @@ class Channels:
         _in_thread("channels", lambda: self._accept(listener))
 
     def _listen_to_hosts(self, host: str, port: int) -> None:
-        """The port may still belong to somebody else; then Ray calls have to do."""
+        """Listen on the TCP port, and retry while it is taken. Ray calls serve meanwhile."""
         failures = 0
         while True:
             family = socket.AF_INET6 if ":" in host else socket.AF_INET
@@ -290,7 +293,7 @@ class Channels:
         _in_thread("channel", lambda: self._serve(stranger))
 
     def _turn_out(self) -> None:
-        """Cut off those who take too long, and the first ones if there are too many."""
+        """Close unauthenticated connections that take too long, or the oldest of too many."""
         oldest = time.monotonic() - STRANGER_SECONDS_MAX
         with self._lock:
             while self._strangers and (
@@ -299,7 +302,7 @@ class Channels:
                 _cut(self._strangers.popleft()[1])
 
     def _serve(self, stranger: tuple[float, socket.socket]) -> None:
-        """A connection that was accepted, from its greeting to its end."""
+        """Serve an accepted connection, from its handshake to its end."""
         accepted = stranger[1]
         connection = None
         try:
@@ -333,7 +336,7 @@ class Channels:
             self._receive_from_gateway(connection, greeting)
 
     def _tell_of_stranger(self, error: Exception) -> None:
-        """Not of each, or they could fill the disk."""
+        """Log a refused connection, but seldom, so that strangers cannot fill the disk."""
         if time.monotonic() - self._stranger_logged > TELL_SECONDS:
             self._stranger_logged = time.monotonic()
             log.warning("a connection was refused", error=str(error))
@@ -379,7 +382,7 @@ class Channels:
 def _receive_frames(
     connection: Connection, take: Callable[[Frame], None], ended: Callable[[], None] = lambda: None
 ) -> None:
-    """Until the connection ends, or carries what cannot be read; then it is released."""
+    """Pass a connection's frames to ``take`` until it ends or is malformed, then release it."""
     reader = FrameReader()
 
     def take_bytes(data: bytes) -> bool:
@@ -401,7 +404,7 @@ def _receive_frames(
 
 
 def _cut(accepted: socket.socket) -> None:
-    """Its thread sees the end, and closes it."""
+    """Shut a socket down, so that its thread sees the end and closes it."""
     try:
         accepted.shutdown(socket.SHUT_RDWR)
     except OSError:

@@ -49,7 +49,7 @@ _decode_replies = msgpack.Decoder(list[Reply]).decode
 
 
 def encode_requests(batch: Sequence[Request], server_format: int = formats.NEWEST) -> bytes:
-    """A message in the newest form that a server of ``server_format`` reads."""
+    """Encode requests in the newest form that a server of ``server_format`` reads."""
     if server_format < formats.TYPED_MESSAGES:
         older = (typed_requests.to_binary(request, server_format) for request in batch)
         return binary_messages.encode_requests(older)
@@ -72,7 +72,7 @@ def decode_requests(data: bytes) -> list[Request]:
 
 
 def _decode_one(raw: Raw) -> Request:
-    """A request of a message in which a newer version has put something that is unknown here."""
+    """Decode one request of a message that has something from a newer version in it."""
     try:
         request: Request = msgpack.decode(raw, type=_ANY_KIND)
     except ValidationError:
@@ -83,7 +83,7 @@ def _decode_one(raw: Raw) -> Request:
 
 
 def encode_replies(replies: Sequence[Reply]) -> bytes:
-    """A message for one gateway, in the form in which its requests came."""
+    """Encode replies for one gateway, in the form in which its requests came."""
     if replies and replies[0].legacy:
         return binary_messages.encode_replies(replies)
     return _PREFIX + _encode(replies)

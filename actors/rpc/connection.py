@@ -75,7 +75,7 @@ def target_of(endpoint: str) -> tuple[int, str | tuple[str, int]] | None:
 
 
 def open_socket(endpoint: str) -> socket.socket | None:
-    """Connect, within a limit of time. None: nobody listens there."""
+    """Connect to an endpoint within a time limit; None if nobody listens there."""
     target = target_of(endpoint)
     if target is None:
         return None
@@ -92,7 +92,7 @@ def open_socket(endpoint: str) -> socket.socket | None:
 
 
 def tune(opened: socket.socket) -> None:
-    """Options of every channel's socket."""
+    """Set the socket options that all channels use."""
     opened.setsockopt(socket.SOL_SOCKET, socket.SO_SNDBUF, SEND_BUFFER_BYTES)
     if opened.family not in (socket.AF_INET, socket.AF_INET6):
         return
@@ -127,13 +127,13 @@ def is_tls_wanted() -> bool:
 
 @cache
 def listening_context() -> ssl.SSLContext:
-    """Shows this host's certificate, and wants one of the cluster's authority."""
+    """The TLS context for accepting channels, which requires a certificate of the cluster."""
     return _context(ssl.PROTOCOL_TLS_SERVER)
 
 
 @cache
 def dialing_context() -> ssl.SSLContext:
-    """The same; and the certificate must name the host that was called."""
+    """The TLS context for opening channels, which also checks the peer's host name."""
     return _context(ssl.PROTOCOL_TLS_CLIENT)
 
 
@@ -155,7 +155,7 @@ class Encryption:
     """
 
     def __init__(self, host: str = "") -> None:
-        """``host``: the one that was called; "" where this end listens."""
+        """Set up TLS as a client of ``host``, or as the server if ``host`` is empty."""
         self._in, self._out = ssl.MemoryBIO(), ssl.MemoryBIO()
         context = dialing_context() if host else listening_context()
         self._tls = context.wrap_bio(
@@ -163,7 +163,10 @@ class Encryption:
         )
 
     def shake_hands(self, opened: socket.socket) -> None:
-        """Raises ``OSError``, of which ``ssl.SSLError`` is one, and ``HandshakeError``."""
+        """Perform the TLS handshake.
+
+        Raises ``OSError`` (with ``SSLError``) or ``HandshakeError``.
+        """
         came = 0
         while True:
             try:
@@ -189,7 +192,7 @@ class Encryption:
         return self._out.read()
 
     def decrypt(self, data: bytes) -> bytes:
-        """What has arrived whole; "" for nothing yet."""
+        """Decrypt received bytes. The result is empty until a TLS record is complete."""
         self._in.write(data)
         pieces = []
         try:
@@ -204,7 +207,7 @@ class Encryption:
 
 
 class Connection:
-    """A connected socket for threads: one receives, any may send. See the module."""
+    """A connected socket on which one thread receives, and any may send without blocking."""
 
     def __init__(self, opened: socket.socket, encryption: Encryption | None = None) -> None:
         self._socket = opened
@@ -234,7 +237,7 @@ class Connection:
         return data[:size]
 
     def receive(self) -> bytes:
-        """Wait for data; b"" at the end, whatever brought it."""
+        """Wait for data and return it; b"" once the connection has ended for any reason."""
         if self._rest:
             data, self._rest = self._rest, b""
             return data
@@ -251,7 +254,7 @@ class Connection:
                 return data
 
     def send(self, data: bytes) -> bool:
-        """Without waiting. False: the other end is gone, or leaves too much unread."""
+        """Send without blocking. Returns False if the peer is gone, or too far behind."""
         with self._lock:
             if self._closed or self._backlog_bytes > BACKLOG_BYTES_MAX:
                 return False
@@ -280,7 +283,7 @@ class Connection:
             self._more.notify()
 
     def _write(self) -> None:
-        """Write what was put off. It leaves the backlog afterwards, so that nothing overtakes."""
+        """Write the backlog. Data stays in it until written, so that nothing overtakes it."""
         while True:
             with self._lock:
                 while not self._backlog and not self._closed:
@@ -299,7 +302,7 @@ class Connection:
                     self._backlog_bytes -= len(first)
 
     def close(self) -> None:
-        """For any thread: ``receive`` ends, and ``send`` takes nothing more."""
+        """Shut the connection down from any thread, which ends ``receive`` and ``send``."""
         with self._lock:
             self._shut()
 
@@ -315,6 +318,6 @@ class Connection:
             pass
 
     def release(self) -> None:
-        """After ``receive`` has ended: give the descriptor back."""
+        """Close the socket's descriptor, after ``receive`` has ended."""
         self.close()
         self._socket.close()

@@ -1,4 +1,4 @@
-"""What stands around the messages between servers: who sends, of which cluster, which life.
+"""The envelope around messages between servers: the sender, its cluster and incarnation.
 
     version u8 | sender u32 | incarnation u64 | cluster 16 bytes (zeros: not known yet)
     | directory 8 bytes | then messages, each length u32 | bytes                    (version 2)
@@ -11,8 +11,8 @@ here is skipped. ``format`` is the newest one that the sender reads (``formats.p
 
 A server takes nothing
 
-* from an older incarnation of a peer than the newest that it has heard of, so two lives of one
-  server cannot both take part;
+* from an older incarnation of a peer than the newest that it has heard of, so two incarnations of
+  one server cannot both take part;
 * from a member of another cluster;
 * from another data directory than the one that belongs to the sender's id: a server whose disk was
   lost or emptied has forgotten its votes and its acknowledgements, and would break promises that
@@ -62,7 +62,7 @@ class Sender:
 
     Args:
         server_id, incarnation, cluster_id, directory: this server's own.
-        peers: directories remembered from earlier lives, by server id.
+        peers: directories remembered from earlier incarnations, by server id.
         on_met: makes (server id, directory) durable.
         newest: the format up to which this server reads and writes.
     """
@@ -106,12 +106,12 @@ class Sender:
         return {i: d for i, d in known.items() if i in self._members}
 
     def join(self, cluster_id: str) -> None:
-        """The cluster's id became known."""
+        """Set the cluster's id, once it is known."""
         self._cluster = bytes.fromhex(cluster_id)
         self._taken_heads, self._own_heads = {}, {}
 
     def set_members(self, directories: Mapping[int, str]) -> None:
-        """The membership in force: the members' ids, with the directories that it names, or ""."""
+        """Set the current members' ids, each with the directory that the membership names."""
         self._members = frozenset(directories)
         self._declared = {i: d for i, d in directories.items() if d}
         self._taken_heads = {}
@@ -137,7 +137,7 @@ class Sender:
     def objection(
         self, server_id: int, incarnation: int, directory: str = "", cluster_id: str = ""
     ) -> str:
-        """Why nothing is taken from that life of a server; "" if there is no reason.
+        """The reason to reject an incarnation of a server; empty if there is none.
 
         (``is_outdated`` is asked apart: it depends on what a server says in its introduction.)
         """
@@ -151,7 +151,7 @@ class Sender:
         return ""
 
     def is_stranger(self, server_id: int, directory: str) -> bool:
-        """Whether another directory belongs to that id."""
+        """Whether a server comes with another data directory than its id is bound to."""
         expected = self._declared.get(server_id) or self._remembered.get(server_id)
         return bool(directory and expected and directory != expected)
 
@@ -167,7 +167,7 @@ class Sender:
         peers: Iterable[tuple[int, str]] = (),
         format: int = formats.OLDEST,
     ) -> bool:
-        """A peer introduced itself, with the directories that it knows; whether this is news."""
+        """Record a peer's introduction and the directories it knows; return whether it is new."""
         if self.objection(server_id, incarnation, directory):
             return False
         self._taken_heads = {}
@@ -180,7 +180,7 @@ class Sender:
         return news
 
     def _remember(self, server_id: int, directory: str) -> None:
-        """For ever, unless it is known, or no member's."""
+        """Bind a member's id to its data directory for good, unless it is bound already."""
         if (
             not directory
             or server_id not in self._members
@@ -196,7 +196,7 @@ class Sender:
     # ----------------------------------------------------------------- messages
 
     def seal(self, messages: Sequence[bytes], peer: int = 0) -> bytes:
-        """Messages to a peer, in the newest form that it is known to read."""
+        """Wrap messages to a peer in the newest envelope that it is known to read."""
         grows = min(self.newest_format, self._formats.get(peer, formats.OLDEST)) >= _FIRST_FORMAT
         heads = self._own_heads
         head = heads.get(grows)
@@ -216,13 +216,13 @@ class Sender:
 
     @staticmethod
     def sender_of(data: bytes) -> int:
-        """Who sent that envelope, by its own words; 0 for none."""
+        """The sender's id that an envelope claims; 0 if it is too short."""
         if len(data) < _HEAD.size:
             return 0
         return int.from_bytes(data[3:7] if data[0] == VERSION else data[1:5], "little")
 
     def open(self, data: bytes, refusals: dict[int, str]) -> list[bytes]:
-        """The messages inside, or none, with the reason in ``refusals``."""
+        """Return the messages in an envelope, or none, with the reason put in ``refusals``."""
         offset = _GROWING_HEAD.size
         sender = self._taken_heads.get(data[:offset])
         if sender is None:
@@ -241,7 +241,7 @@ class Sender:
         return messages
 
     def _check_head(self, data: bytes, refusals: dict[int, str]) -> int:
-        """Where the messages begin; 0 if they are not to be taken."""
+        """Check an envelope's head, and return where its messages begin; 0 to reject it."""
         if len(data) < _HEAD.size:
             return 0
         taken = self._taken_heads  # of before the check: another thread may ``join`` meanwhile

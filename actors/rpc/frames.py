@@ -1,4 +1,4 @@
-"""What two actors say on a channel, as bytes: a handshake, then frames. Nothing here does I/O.
+"""The wire format of a channel: a handshake, then frames. Nothing here does I/O.
 
 The end that connects (*dialer*) and the end that listens know the same secret, which came to the
 dialer with the listener's ``Introduction``, through Ray. Neither sends it:
@@ -60,7 +60,7 @@ class HandshakeError(Exception):
 
 
 class Caller(IntEnum):
-    """Who connects."""
+    """The kind of actor that opens a channel."""
 
     SERVER = 1
     GATEWAY = 2
@@ -96,26 +96,29 @@ class Greeting:
 
     @staticmethod
     def decode(data: bytes) -> Greeting:
-        """Raises ``HandshakeError``."""
+        """Decode a greeting. Raises ``HandshakeError`` if it is not one."""
         magic, caller, sender, stream, nonce = _GREETING.unpack(data)
         if magic != _MAGIC or caller not in set(Caller):
             raise HandshakeError("this is no greeting of an actor")
         return Greeting(Caller(caller), sender, stream, nonce)
 
     def answer(self, secret: bytes) -> bytes:
-        """What the listener says to it."""
+        """Make the listener's answer to this greeting: a nonce and its proof of the secret."""
         nonce = secrets.token_bytes(_NONCE_BYTES)
         return nonce + self._proof(secret, b"listener", nonce)
 
     def confirm(self, secret: bytes, answer: bytes) -> bytes:
-        """What the dialer says to the answer. Raises ``HandshakeError``: a wrong one."""
+        """Verify the listener's answer, and return the dialer's proof.
+
+        Raises ``HandshakeError``.
+        """
         nonce, proof = answer[:_NONCE_BYTES], answer[_NONCE_BYTES:]
         if not hmac.compare_digest(proof, self._proof(secret, b"listener", nonce)):
             raise HandshakeError("whoever listens there does not know the server's secret")
         return self._proof(secret, b"dialer", nonce)
 
     def check(self, secret: bytes, answer: bytes, confirmation: bytes) -> None:
-        """The listener's part at the end. Raises ``HandshakeError``."""
+        """Verify the dialer's proof of the secret. Raises ``HandshakeError``."""
         expected = self._proof(secret, b"dialer", answer[:_NONCE_BYTES])
         if not hmac.compare_digest(confirmation, expected):
             raise HandshakeError("whoever connects does not know this server's secret")
@@ -145,7 +148,7 @@ class FrameReader:
         self._data = bytearray()
 
     def feed(self, data: bytes) -> Iterable[Frame]:
-        """The frames that are whole now. Raises ``ValueError`` for what cannot be one."""
+        """Take received bytes, and return the complete frames. Raises ``ValueError`` on garbage."""
         if not self._data and len(data) >= _HEAD.size:  # nearly always it is just one
             length, kind, number, acknowledged = _HEAD.unpack_from(data)
             if len(data) == 4 + length:

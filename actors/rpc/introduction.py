@@ -1,4 +1,4 @@
-"""How servers and gateways are told of one another.
+"""The record by which servers and gateways are introduced to one another.
 
 Imports little: the command that starts them does not need what they consist of.
 """
@@ -17,7 +17,7 @@ __all__ = ["Introduction"]
 @formats.appendable
 @dataclass(frozen=True, slots=True)
 class Introduction:
-    """A server or a gateway, in one life of it, and how to reach it."""
+    """One incarnation of a server or gateway, and how to reach it."""
 
     kind: str  # "server" or "gateway"
     server_id: int  # the server it is, or belongs to
@@ -47,6 +47,6 @@ class Introduction:
 
     @staticmethod
     def of(handle: Any, description: Mapping[str, Any]) -> Introduction:
-        """From what ``describe`` returned; a newer version may say more than is known here."""
+        """Build an introduction from an actor's ``describe``, ignoring fields of newer versions."""
         known = {f.name for f in fields(Introduction)}
         return Introduction(handle=handle, **{k: v for k, v in description.items() if k in known})

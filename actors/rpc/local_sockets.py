@@ -21,12 +21,12 @@ __all__ = ["database_name", "found_sockets", "port_of", "private_directory", "so
 
 
 def private_directory() -> Path:
-    """The directory of this user; it need not exist."""
+    """The directory for this user's sockets, which need not exist."""
     return Path(tempfile.gettempdir()) / f"rayft-{os.getuid()}"
 
 
 def is_private(directory: Path) -> bool:
-    """Whether it is a directory of this user's that nobody else can enter."""
+    """Whether a directory belongs to this user, and nobody else can enter it."""
     try:
         found = directory.lstat()
     except OSError:
@@ -35,12 +35,12 @@ def is_private(directory: Path) -> bool:
 
 
 def database_name(data: Path | str) -> str:
-    """What stands for a ``--durability_directory``."""
+    """The name of the sockets' directory for a ``--durability_directory``."""
     return hashlib.blake2b(os.fsencode(Path(data).resolve()), digest_size=6).hexdigest()
 
 
 def socket_path(data: Path | str, port: int) -> Path:
-    """Where this process listens; its directory is made. Raises ``OSError``: it cannot be."""
+    """The path of this process's socket, whose directory is created. Raises ``OSError``."""
     private = private_directory()
     private.mkdir(mode=0o700, exist_ok=True)
     if not is_private(private):

@@ -1,4 +1,4 @@
-"""Messages of a gateway to a server that go by two ways: each is taken once, and in order.
+"""Keeps a gateway's messages to a server in order and unique, over a channel or Ray calls.
 
 A channel carries them while one stands, Ray calls do otherwise, and a call that was made before the
 channel stood may arrive after what was sent through it. Order matters: a gateway that drops what a
@@ -40,19 +40,19 @@ class Unacknowledged(Generic[T]):
         self._messages: deque[tuple[int, T, int]] = deque()
 
     def add(self, message: T, size: int) -> int:
-        """Keep a message; its number."""
+        """Keep a message until it is acknowledged, and return its number."""
         self.last += 1
         self.bytes += size
         self._messages.append((self.last, message, size))
         return self.last
 
     def acknowledge(self, number: int) -> None:
-        """The other end has that message, and all before it."""
+        """Drop the messages up to ``number``, which the other end has acknowledged."""
         while self._messages and self._messages[0][0] <= number:
             self.bytes -= self._messages.popleft()[2]
 
     def trim(self) -> None:
-        """Keep no more than the last few."""
+        """Drop the oldest messages beyond the limits on their number and size."""
         while self.bytes > KEPT_BYTES_MAX or len(self._messages) > KEPT_MESSAGES_MAX:
             self.bytes -= self._messages.popleft()[2]
 
@@ -61,7 +61,7 @@ class Unacknowledged(Generic[T]):
 
 
 class Sender:
-    """The gateway's end, for one server.
+    """Numbers and sends a gateway's messages to one server, and resends them if needed.
 
     Args:
         call: sends (stream, number, message) by a Ray call; may raise.
@@ -80,11 +80,11 @@ class Sender:
 
     @property
     def waiting_bytes(self) -> int:
-        """Of messages that the server has not acknowledged."""
+        """The size of the messages that the server has not acknowledged."""
         return self._sent.bytes
 
     def send(self, message: bytes) -> None:
-        """By the channel, if there is one. What a call raises is raised: it was not sent."""
+        """Send a message by the channel, or else by a Ray call, whose errors are raised."""
         if self._channel is not None:
             self._channel(self._sent.add(message, len(message)), message)
             return
@@ -93,13 +93,13 @@ class Sender:
         self._sent.trim()
 
     def opened(self, channel: Callable[[int, bytes], None]) -> None:
-        """A channel stands: (number, message) go through it from now on."""
+        """Switch to a channel that has opened, and resend the unacknowledged messages on it."""
         self._channel = channel
         for number, message in self._sent.kept():
             channel(number, message)
 
     def broke(self) -> None:
-        """The channel is gone."""
+        """Switch to Ray calls after the channel broke, and resend the unacknowledged messages."""
         self._channel = None
         try:
             for number, message in self._sent.kept():
@@ -113,7 +113,7 @@ class Sender:
 
 
 class Receiver:
-    """The server's end, for one gateway."""
+    """Puts one gateway's messages in order at a server, and drops duplicates."""
 
     def __init__(self) -> None:
         self.stream = 0
@@ -122,7 +122,7 @@ class Receiver:
         self._missing_since: float | None = None
 
     def take(self, stream: int, number: int, message: bytes, now: float) -> list[bytes]:
-        """What can be done now that this message is here, in order."""
+        """Take a numbered message, and return the messages that are now due, in order."""
         if stream < self.stream:
             return []
         if stream > self.stream:
@@ -137,7 +137,7 @@ class Receiver:
         return self._in_order(now)
 
     def sweep(self, now: float) -> list[bytes]:
-        """What has waited for long enough."""
+        """Give up on a missing message after a while, and return those that waited for it."""
         since = self._missing_since
         if not self._early or since is None or now - since < MISSING_SECONDS_MAX:
             return []

@@ -52,7 +52,7 @@ _CONNECTED_FORM = struct.Struct("<IQ")  # of each server
 
 @dataclass(frozen=True, slots=True)
 class DigestFound:
-    """The sender's graph as of log index ``index`` has this digest."""
+    """A note with the digest of the sender's graph as of the log index ``index``."""
 
     index: int
     digest: bytes
@@ -60,7 +60,7 @@ class DigestFound:
 
 @dataclass(frozen=True, slots=True)
 class ImageWanted:
-    """Send a piece of the snapshot (index, term) from ``offset`` on, if it is still there.
+    """A request for a chunk of the snapshot (index, term) from ``offset`` on.
 
     If not, and where index is 0, the newest one from its beginning; it must stand for the log up to
     ``at_least`` or more.
@@ -85,7 +85,7 @@ class ImageChunk:
 
 @dataclass(frozen=True, slots=True)
 class DiskRoom:
-    """To the leader: what the sender's disk can still take."""
+    """A note to the leader with the free space on the sender's disk."""
 
     free_bytes: int
 
@@ -101,7 +101,7 @@ class MemoryRoom:
 
 @dataclass(frozen=True, slots=True)
 class FreshnessAsked:
-    """To the leader: what is your read index?
+    """A follower's request for the leader's read index.
 
     ``term``: the sender's when this left, its low 32 bits. Versions that did not say it sent 0.
     """
@@ -125,7 +125,7 @@ class FreshnessTold:
 
 @dataclass(frozen=True, slots=True)
 class Connected:
-    """To the leader: the sender can send to these lives of others, (server id, incarnation).
+    """A note to the leader with the (id, incarnation) of the servers that the sender reaches.
 
     ``unapplied``: committed entries that it has not applied yet.
     """
@@ -136,7 +136,7 @@ class Connected:
 
 @dataclass(frozen=True, slots=True)
 class KindWanted:
-    """To a server that waits to be added: be a witness, or a server with a graph."""
+    """A note that tells a server, before it is added, whether it is to be a witness."""
 
     witness: bool
 
@@ -156,14 +156,14 @@ Note = (
 
 @dataclass(frozen=True, slots=True)
 class SendNote:
-    """Event for the server loop: send this note."""
+    """An event that makes the server loop send a note to a peer."""
 
     peer: int
     note: Note
 
 
 def is_note(data: bytes) -> bool:
-    """Whether a message between servers is one of these, and not one of Raft's."""
+    """Whether a message between servers is a note, and not one of Raft's messages."""
     return _DIGEST <= data[0] <= _MEMORY if data else False
 
 
@@ -192,7 +192,7 @@ def encode_note(note: Note) -> bytes:
 
 
 def decode_note(data: bytes) -> Note:
-    """Raises ``ValueError`` for what is no note of ours."""
+    """Decode a note. Raises ``ValueError`` if the bytes are not one."""
     try:
         if data[0] == _DIGEST and len(data) == _DIGEST_FORM.size:
             return DigestFound(*_DIGEST_FORM.unpack(data)[1:])

@@ -1,4 +1,4 @@
-"""What Ray keeps of a database that runs on it: how programs in the same Ray cluster get in.
+"""The entries in Ray's key-value store by which programs find a database's gateways.
 
 Ray's head has a table of keys and values. Each gateway writes an ``Entry`` there when it starts,
 and a program reads them all: through the Ray that it is part of, or, given the address of Ray's
@@ -25,7 +25,7 @@ SECONDS_MAX = 2.0
 
 @dataclass(frozen=True, slots=True)
 class Entry:
-    """One gateway. ``certificate``: PEM, if connections must be encrypted."""
+    """A gateway's address and secret, and its certificate in PEM if it requires TLS."""
 
     address: str
     secret: str
@@ -33,7 +33,7 @@ class Entry:
 
 
 def publish(name: str, entry: Entry) -> None:
-    """Keep an entry, in the place of the one that had this name. Called on a Ray node."""
+    """Store an entry in Ray, replacing any of the same name. Call this on a Ray node."""
     from ray.experimental import internal_kv
 
     value = json.dumps(asdict(entry)).encode()
@@ -47,7 +47,7 @@ def ray_is_used() -> bool:
 
 
 def entries_here() -> list[Entry]:
-    """Those of the Ray cluster that this program is part of."""
+    """Read the gateways' entries from the Ray cluster that this program is part of."""
     from ray.experimental import internal_kv
 
     keys = internal_kv._internal_kv_list(PREFIX, namespace=NAMESPACE)
@@ -56,7 +56,7 @@ def entries_here() -> list[Entry]:
 
 
 def entries_at(address: str) -> list[Entry]:
-    """Those of the Ray cluster whose head listens at host:port.
+    """Read the gateways' entries from the Ray head at host:port.
 
     Raises:
         ConnectionError: it does not answer; says why.

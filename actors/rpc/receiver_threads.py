@@ -30,10 +30,10 @@ class Work(Protocol):
     """Tasks that have a thread of their own, and that another thread may run as well."""
 
     def run_here(self) -> None:
-        """Run what waits, unless another thread is at it. Does not raise."""
+        """Run the waiting tasks, unless another thread is running them. It does not raise."""
 
     def wake(self) -> None:
-        """Let their own thread run them."""
+        """Wake the tasks' own thread to run them."""
 
 
 class _Left(threading.local):
@@ -44,7 +44,7 @@ _left = _Left()
 
 
 def leave_to_receiver(work: Work) -> bool:
-    """Whether the calling thread is a receiver: then it sees to ``work`` after its message."""
+    """If the calling thread is a receiver, have it run ``work`` later, and return True."""
     works = _left.works
     if works is None:
         return False
@@ -78,7 +78,7 @@ def receive_all(
 
 
 class _Pair:
-    """What the two threads share. The right to receive is the first one's at the beginning."""
+    """The two threads of a channel, of which one receives at a time, at first the first."""
 
     def __init__(
         self, connection: Connection, take: Callable[[bytes], bool], ended: Callable[[], None]
@@ -97,11 +97,11 @@ class _Pair:
         self._arrivals.register(self._descriptor, select.EPOLLONESHOT)
 
     def receive(self) -> None:
-        """The life of the first thread."""
+        """Run the first thread, which begins by receiving."""
         self._live(receives=True)
 
     def stand_by(self) -> None:
-        """The life of the second one."""
+        """Run the second thread, which begins by standing by."""
         self._live(receives=False)
 
     def _live(self, *, receives: bool) -> None:
@@ -121,7 +121,7 @@ class _Pair:
                 os.close(self._descriptor)
 
     def _receive(self, works: list[Work]) -> bool:
-        """Until the other thread has taken over, or the connection has ended; so, False."""
+        """Receive until the other thread takes over or the connection ends. Returns False."""
         try:
             while (data := self._connection.receive()) and self._take(data):
                 if works and not self._work(works):
@@ -133,7 +133,7 @@ class _Pair:
         return False
 
     def _work(self, works: list[Work]) -> bool:
-        """Run what was left to this thread; whether it may go on receiving."""
+        """Run the work left to this thread, and return whether it may go on receiving."""
         if not self._working.acquire(blocking=False):
             _wake(works, keep=0)
             return True
@@ -148,7 +148,7 @@ class _Pair:
         return self._receiving.acquire(blocking=False)
 
     def _end(self, works: list[Work]) -> None:
-        """The right to receive stays with this thread, so it happens once."""
+        """End the connection. This thread keeps the right to receive, so it happens only once."""
         _wake(works, keep=0)
         _left.works = None
         self._ended = True
@@ -158,6 +158,6 @@ class _Pair:
 
 
 def _wake(works: list[Work], *, keep: int) -> None:
-    """Give all but the first ones to their own threads."""
+    """Hand all but the first ``keep`` pieces of work to their own threads."""
     while len(works) > keep:
         works.pop().wake()

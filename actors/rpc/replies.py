@@ -41,7 +41,7 @@ ANSWERS = SUCCESSES | {Status.FAILED, Status.ABSENT, Status.FORGOTTEN}
 
 
 class Reply(Struct, array_like=True, gc=False):
-    """The fields travel by position, so new ones are appended, with defaults."""
+    """A server's reply to a request. Fields travel by position: append new ones, with defaults."""
 
     id: int
     status: Status

@@ -1,4 +1,4 @@
-"""What a server says to other servers and to gateways: one-way messages, and who is there to hear.
+"""A server's one-way messages to other servers and gateways, and its watch on their health.
 
 A message goes through a channel (``channels.py``) where there is one, and else by a Ray call.
 Nothing here waits. A message that cannot be sent is dropped: Raft repeats it, and a gateway whose
@@ -61,7 +61,7 @@ class _Kept:
         self._bytes = 0
 
     def keep(self, gateway: int, replies: Sequence[Reply]) -> None:
-        """Remember them, or, if that would be too much, that there were some.
+        """Keep replies for a gateway; beyond a limit, keep only markers that they were lost.
 
         A gateway has a limit of requests under way, so what is left of them needs no other one.
         """
@@ -80,7 +80,7 @@ class _Kept:
         return messages
 
     def sweep(self) -> None:
-        """Forget what nobody came for."""
+        """Drop the replies for gateways that have not come back in time."""
         oldest = time.monotonic() - KEPT_SECONDS
         for gateway in [g for g, since in self._since.items() if since < oldest]:
             self.take(gateway)
@@ -91,7 +91,10 @@ def _size(reply: Reply) -> int:
 
 
 class Transport:
-    """See the module. ``send``, ``reply`` and ``announce`` may be called by any thread."""
+    """Sends a server's messages to peers and gateways, and notices when they end.
+
+    Any thread may call ``send``, ``reply`` and ``announce``.
+    """
 
     def __init__(
         self,
@@ -124,7 +127,9 @@ class Transport:
         self._thread.start()
 
     def meet(self, newcomer: Introduction) -> bool:
-        """Remember a newcomer in place of its older life; whether it is news."""
+        """Record a server or gateway in place of its older incarnation; return
+        whether it is new.
+        """
         kept: list[Sequence[Reply]] = []
         with self._lock:
             if newcomer.kind == "server":
@@ -152,7 +157,7 @@ class Transport:
         return True
 
     def gateways(self) -> list[Introduction]:
-        """This server's own, as far as they have been introduced."""
+        """The gateways of this server that have been introduced."""
         with self._lock:
             return [one for one in self._gateways.values() if one.server_id == self._server_id]
 
@@ -183,7 +188,7 @@ class Transport:
             log.warning("a reply could not be sent", gateway=known.server_id)
 
     def connected(self) -> tuple[tuple[int, int], ...]:
-        """The lives of servers, (id, incarnation), that have answered and have not been lost."""
+        """The (id, incarnation) of each server that has answered and has not been lost."""
         with self._lock:
             seen = [peer for peer in self._watches.values() if peer.kind == "server"]
         return tuple(sorted((peer.server_id, peer.incarnation) for peer in seen))
@@ -228,7 +233,7 @@ class Transport:
             self.refuse(known, REMOVED, reason)
 
     def _future(self, call: Any) -> Future[Any]:
-        """Of a call to an actor: when it ends, the thread that watches wakes up, and not before."""
+        """The future of an actor call, whose completion wakes the watching thread."""
         future: Future[Any] = call.future()
         future.add_done_callback(self._ended_calls.put)
         return future
@@ -245,7 +250,7 @@ class Transport:
                 continue
 
     def _ended(self, call: Future[Any]) -> None:
-        """A watch call ended, or a look did, with an answer or without."""
+        """Handle the completion of a ``watch`` call, or of a probe of a peer."""
         with self._lock:
             found = self._looks.pop(call, None)
             peer = found or self._watches.pop(call)
@@ -262,7 +267,7 @@ class Transport:
                 self._seen(peer)
 
     def _lost_sight(self, peer: Introduction, *, news: bool) -> None:
-        """The connection broke. The peer may be dead, or on the other side of a partition."""
+        """Handle a broken connection to a peer, which may be dead or beyond a partition."""
         self._out_of_sight.append((time.monotonic() + LOOK_AGAIN_SECONDS, peer))
         if peer.kind == "gateway":
             with self._lock:
@@ -273,7 +278,7 @@ class Transport:
                 self._on_unreachable(peer.server_id)
 
     def _look_again(self) -> None:
-        """Look for those that are out of sight, and have not been replaced meanwhile."""
+        """Probe the unreachable peers that are due, unless they have been replaced."""
         due = [peer for at, peer in self._out_of_sight if at <= time.monotonic()]
         if not due:
             return
@@ -289,7 +294,7 @@ class Transport:
         return self._peers.get(peer.server_id) is peer
 
     def _seen(self, peer: Introduction) -> None:
-        """It has answered: for the first time, or again."""
+        """Start watching a peer that has answered, for the first time or again."""
         log.info("reachable", kind=peer.kind, id=peer.server_id, life=peer.incarnation)
         with self._lock:
             self._watches[self._future(peer.handle.watch.remote())] = peer
@@ -302,7 +307,7 @@ class Transport:
             self._on_gateway_back()
 
     def _gone(self, gone: Introduction) -> None:
-        """The process is dead, or has stopped on purpose."""
+        """Forget a peer whose process has died or stopped."""
         with self._lock:
             known = self._is_known(gone)
             self._unseen.discard(gone.key)

@@ -1,10 +1,10 @@
-"""One server's parts, put together over what surrounds them.
+"""Assembles one server from its parts, with all effects passed in.
 
 ``Assembly`` opens a data directory and builds everything between the disk and the network: log,
 snapshots, core, state machine, queries, and the loop in their middle. It knows no Ray, starts no
-thread of its own and reads no clock: time, chance, threads and the way to others are handed in as
-``Surroundings`` and ``Links``. ``ServerActor`` hands in the real ones; the simulator hands in its
-own and so runs the very same code.
+thread of its own and reads no clock: time, randomness, threads and the way to others are handed in
+as ``Surroundings`` and ``Links``. ``ServerActor`` hands in the real ones; the simulator hands in
+its own and so runs the very same code.
 """
 
 from __future__ import annotations
@@ -79,14 +79,14 @@ class Directory(Protocol):
 
 
 class Links(Protocol):
-    """The way to other servers and to gateways: ``transport.Transport``. Nothing here waits."""
+    """Sends to other servers and to gateways without blocking, as ``transport.Transport`` does."""
 
     def send(self, peer: int, data: bytes) -> None: ...
 
     def reply(self, gateway: int, replies: Sequence[Reply]) -> None: ...
 
     def connected(self) -> tuple[tuple[int, int], ...]:
-        """The lives of servers, (id, incarnation), to which messages can be sent now."""
+        """The (id, incarnation) of each server to which messages can be sent now."""
 
     def announce(
         self, server_id: int, incarnation: int, term: int, leader: int, role: int
@@ -134,9 +134,9 @@ class Inbox:
         self._came_bytes = self._taken_bytes = 0  # of messages; each has one thread that writes it
 
     def post_applied(self, index: int) -> None:
-        """Progress of the state machine: taken along with the next event, worth no waking up.
+        """Report the state machine's applied index, without waking the server loop.
 
-        (There is always a next one soon: heartbeats.)
+        The loop takes it along with the next event, which a heartbeat brings soon.
         """
         self._applied = index
 
@@ -153,14 +153,14 @@ class Inbox:
             self.post(event)
 
     def take(self) -> list[Any]:
-        """Wait for an event; then all that are there."""
+        """Wait for an event, and return all that are queued."""
         events = [self._queue.get()]
         while not self._queue.empty():
             events.append(self._queue.get())
         for event in events:
             if type(event) is FromPeer:
                 self._taken_bytes += len(event.data)
-        # Read after the queue: an event that rests on an index finds that index told before it.
+        # Read after the queue, so that an event never arrives before the index that it depends on.
         applied = self._applied
         if applied != self._applied_reported:
             self._applied_reported = applied
@@ -242,7 +242,7 @@ class Assembly:
         )
 
     def _load_state(self) -> tuple[SnapshotMark, Membership | None]:
-        """Take the newest snapshot's state; what the log follows on."""
+        """Load the newest snapshot, and return the mark and membership at which the log begins."""
         name = self.snapshots.newest()
         if self.case is None and name is not None:
             try:
@@ -260,10 +260,10 @@ class Assembly:
         return SnapshotMark(self.case.base_index, self.case.base_term), self.case.membership()
 
     def _distrust(self, meta: SnapshotMeta, error: DirectoryRefused) -> None:
-        """The newest snapshot's head is sound, its body is not.
+        """Put this server in quarantine, because the body of its newest snapshot is damaged.
 
-        The log behind it is sound as well, so this server can vote and acknowledge, and have the
-        state from another one. Without another one, raises ``error``.
+        The snapshot's head and the log are sound, so the server can vote and acknowledge while it
+        fetches the state from another one. Raises ``error`` if there is no other voter.
         """
         membership = meta.decoded_membership()
         voters = membership.voters if membership else self.settings.voters
@@ -347,7 +347,7 @@ class Assembly:
         return self.executor.scheduler.flush()
 
     def _begin_without_graph(self) -> None:
-        """What a server in quarantine, or a witness, must know besides."""
+        """Finish setting up the state machine of a witness, or of a server in quarantine."""
         if self.case is not None and isinstance(self.machine, QuarantinedMachine):
             self.machine.quarantine(self.case, self.directory.disk)
         elif isinstance(self.machine, WitnessMachine):
@@ -450,13 +450,13 @@ class Assembly:
         self.short_lane.start()
 
     def stop(self) -> None:
-        """Finish what is queued; what was acknowledged is on the disk already."""
+        """Stop the threads after their queued tasks. What was acknowledged is durable already."""
         self.short_lane.stop()
         self.machine_thread.stop()
         self.log_thread.stop()
 
     def advance(self) -> int:
-        """Wait for events and take all that are there; when the next tick is wanted."""
+        """Wait for events, process all that are queued, and return the next tick's deadline."""
         events, now_ms, stalls = self.inbox.take(), self.now_ms, self._stalls
         if stalls is not None:
             stalls.begin_turn(events, now_ms)
@@ -469,22 +469,22 @@ class Assembly:
         return deadline_ms if stalls is None else stalls.end_turn(deadline_ms)
 
     def _become(self, witness: bool) -> None:
-        """The leader wants to add this server as a witness, or as one with a graph."""
+        """Become a witness or a full server, as the leader asks before it adds this server."""
         if self.core.membership.get(self.settings.server_id) is None and witness != self.is_witness:
             self._switch(witness)
 
     def _switch(self, witness: bool) -> None:
-        """What a server keeps of the graph is decided when it starts. Its directory suits both."""
+        """Record in the directory whether this server is a witness, and restart it as such."""
         self.directory.set_witness(witness)
         kind = "a witness" if witness else "a server with a graph"
         self._around.fail(Restart(f"it becomes {kind}"))
 
     def announce_again(self) -> None:
-        """There is a new gateway: tell who leads after the next event, news or not."""
+        """Have the leader announced after the next event even if unchanged, for a new gateway."""
         self._announced = self._readers_announced = self._unheard_announced = None
 
     def sweep(self) -> None:
-        """From time to time: drop what waited too long; say who is in touch."""
+        """Do the periodic work: drop requests that waited too long, and report connections."""
         self.executor.memory.share_machine(
             servers_on_host(self.core.membership, self.settings.address)
         )
@@ -523,7 +523,7 @@ class Assembly:
             self._around.removed()
 
     def _log_leader(self) -> None:
-        """Followers say whom they follow; the leader says so itself (``state_machine.py``)."""
+        """Log a change of leader as a follower sees it. The leader logs its own election."""
         leader = self.core.leader
         if leader == self._leader_logged:
             return

@@ -52,7 +52,10 @@ _STATE_GONE = (
 
 
 class Dispatcher:
-    """``inform`` answers RaftInfo, StorageInfo and Restart."""
+    """Routes each request of a gateway to the part of the server that handles it.
+
+    ``inform`` answers RaftInfo, StorageInfo and Restart.
+    """
 
     def __init__(self, machine: StateMachine, inform: Callable[[Request], Reply]) -> None:
         self._machine = machine
@@ -248,7 +251,7 @@ class Dispatcher:
         self._read(context, answer)
 
     def _identify(self, context: RequestContext) -> Reply | None:
-        """Answer at once if the gateway allows it: logging on waits for no query and no leader."""
+        """Answer a look-up of a user, at once if allowed, so that logins need no leader."""
         machine, request = self._machine, context.request_as(requests.Identify)
 
         def reply(current: bool) -> Reply:

@@ -49,7 +49,10 @@ log = structlog.get_logger()
 
 
 class StateMachine:
-    """Nobody else may change ``replica``. ``watch`` compares digests; None takes the defaults."""
+    """Applies committed entries to ``replica``, which nothing else may change.
+
+    ``watch`` compares digests between servers; None gives one with the default settings.
+    """
 
     has_graph = True
 
@@ -76,7 +79,7 @@ class StateMachine:
 
     @property
     def health(self) -> str:
-        """What is the matter with this server, in words; empty if nothing is."""
+        """A description of this server's health problem; empty if it has none."""
         if trouble := self.room.disk_trouble:
             return trouble
         if self.watch.undecided:
@@ -87,7 +90,10 @@ class StateMachine:
         return ""
 
     def unhealthy(self) -> dict[int, str]:
-        """What is the matter with this server and others, by id. Any thread may ask."""
+        """The health problems of this server and of others, by server id.
+
+        Any thread may call it.
+        """
         since = self._clock() - UNHEALTHY_SECONDS
         found = self.room.troubles()
         found |= {peer: text for peer, (at, text) in list(self._unhealthy.items()) if at > since}
@@ -125,7 +131,7 @@ class StateMachine:
         self._note_cluster()
 
     def _apply_one(self, entry: Entry) -> Speculation | None:
-        """Raises ``Diverged`` if this server's graph is found to be wrong."""
+        """Apply one entry to the replica. Raises ``Diverged`` if this server's graph is wrong."""
         try:
             speculation = self.replica.apply(entry)
         except CorruptionError:
@@ -150,7 +156,7 @@ class StateMachine:
         self.reading.serve()
 
     def _update_executor(self) -> None:
-        """Pass on what requests depend on besides the graph."""
+        """Give the executor the replica's current functions, default language and users."""
         replica = self.replica
         if self._library != (replica.functions, replica.language):
             self._library = replica.functions, replica.language
@@ -192,7 +198,7 @@ class StateMachine:
             self._name_cluster()
 
     def _name_cluster(self) -> None:
-        """The first leader of a cluster draws its name; again, should that not be appended."""
+        """As the first leader, draw the cluster's id and propose it, unless the log has one."""
         replica = self.replica
         if replica.leading_term and not replica.cluster_id and not replica.pending:
             # In this server's own format: nobody older has to read this log.
@@ -208,13 +214,13 @@ class StateMachine:
             self.writer.propose(log_commands.encode_format(common))
 
     def turn(self) -> float:
-        """Execute what waits, after each batch of tasks. Returns 0, as ``after_batch`` does."""
+        """Execute the waiting commands and writes. It is called after each batch of tasks."""
         self.commands.turn()
         self.writer.turn()
         return 0.0
 
     def sweep(self, now: float) -> None:
-        """Do what is due from time to time, and drop what has waited for too long."""
+        """Do the periodic work, and drop the requests that have waited for too long."""
         self.reading.sweep(now)
         self.writer.sweep(now)
         self._name_cluster()
@@ -260,7 +266,9 @@ class StateMachine:
             self.host.post(SendNote(self.replica.soft_state.leader, note))
 
     def _compare_digests(self) -> None:
-        """Do this server's part in finding out whether one differs."""
+        """Report this server's digest to the leader, or as the leader propose the next comparison
+        step.
+        """
         self._look_for_divergence()
         if not self.replica.leading_term:
             if (report := self.watch.report()) is not None:

@@ -20,7 +20,7 @@ __all__ = ["PROCEDURE_RULES", "RULES", "Executor", "InTransaction", "Need", "Rul
 
 
 class Executor(Enum):
-    """Who does the work of a command."""
+    """The component that executes a command."""
 
     SESSION = auto()  # the client's session, since the command changes its state or streams rows
     GATEWAY = auto()  # the gateway alone, so it works while there is no leader
@@ -30,7 +30,7 @@ class Executor(Enum):
 
 
 class Whoever(Enum):
-    """Who may do something that is no matter of roles."""
+    """The callers that may do something regardless of roles."""
 
     GATEWAY = auto()  # it asks for itself, and nobody need be logged on
     USER = auto()  # whoever is logged on, even with a password that must be changed first
@@ -53,7 +53,7 @@ class Rule:
     executor: Executor
     need: Need
     transaction: InTransaction = InTransaction.RUNS
-    read_mode: bool = True  # whether it may run in read access mode
+    read_mode: bool = True  # whether the command may run in read access mode
     audited: bool = False  # whether the audit log notes it when it succeeds
     event: str = ""  # its name in the audit log, if that is not its first keywords
 

@@ -1,4 +1,4 @@
-"""Backup files: what one says of itself, and the graph in it.
+"""Reads backup files: their heads, and the graphs in them.
 
 A backup file is a container (``snapshot_file.py``) with a ``BackupHead`` and the image of a graph.
 """
@@ -23,10 +23,9 @@ FORMAT_VERSION = 1
 
 @dataclass(frozen=True, slots=True)
 class BackupHead:
-    """What a backup is of. ``digest`` is that of the graph (``rayft.graph.storage.digest``),
-    hexadecimal.
+    """The description of a backup: its log position, its counts, and its graph's ``digest``.
 
-    ``cluster_id``: where the graph began; its element ids have the same digits.
+    ``cluster_id`` names the cluster in which the graph began; its element ids have the same digits.
     """
 
     cluster_id: str
@@ -40,7 +39,7 @@ class BackupHead:
 
 
 def read_backup_head(reader: FileReader) -> BackupHead:
-    """Raises ``CorruptionError`` for damage, and for a format that is not known here."""
+    """Read a backup's head. Raises ``CorruptionError`` for damage or an unknown format."""
     return typed_head(reader, BackupHead, FORMAT_VERSION)
 
 
@@ -76,7 +75,7 @@ def load_backup(
 
 
 def _uuid(cluster_id: str) -> str:
-    """Raises ``CorruptionError``."""
+    """Format a cluster id as a UUID. Raises ``CorruptionError`` if it is not valid."""
     try:
         return str(UUID(cluster_id)) if cluster_id else ""
     except ValueError:

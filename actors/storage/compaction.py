@@ -39,7 +39,7 @@ PHASE_PARTS = 8
 
 
 class Compaction:
-    """See the module. Owned by the state machine's thread.
+    """Decides when to take a snapshot, and what to keep of the log. One thread owns it.
 
     Args:
         threshold: entries between two snapshots; negative: never.
@@ -72,7 +72,7 @@ class Compaction:
         self.unarchived = 0  # what followed this index was dropped before it was archived
 
     def applied(self, entries: Sequence[Entry]) -> None:
-        """These came next."""
+        """Count entries that were applied towards the next snapshot."""
         if self._threshold < 0 or not entries:
             return
         size = sum(len(entry.data) for entry in entries)
@@ -97,7 +97,7 @@ class Compaction:
 
     @property
     def bytes_to_replay(self) -> int:
-        """What the next start has to apply, if no snapshot is taken."""
+        """The bytes of log that the next start must apply if no snapshot is taken."""
         return self._bytes
 
     @property
@@ -106,16 +106,16 @@ class Compaction:
         return (self._snapshot_index + self._index) // 2
 
     def lacks(self, index: int) -> bool:
-        """Whether no snapshot stands for the log up to there."""
+        """Whether no snapshot covers the log up to ``index``."""
         return self._snapshot_index < index
 
     def begin(self) -> None:
-        """A snapshot is being written."""
+        """Reset the counts, because a snapshot is being written."""
         self._bytes = 0
         self._due = self._threshold
 
     def at(self, index: int, size: int = 0) -> None:
-        """There is a snapshot of ``index`` now: it was saved, or came from the leader."""
+        """Record a snapshot of ``index`` that was saved, or came from the leader."""
         self._snapshot_bytes = size
         self._snapshot_index = max(self._snapshot_index, index)
         if index > self._index:

@@ -74,7 +74,7 @@ class Identity:
     witness: bool = False  # this server keeps the log and no graph
 
     def encode(self) -> bytes:
-        """As the file holds it."""
+        """Encode the identity as the contents of ``identity.json``."""
         found = asdict(self)
         if self.witness:
             found["format"] = WITNESS_FORMAT_VERSION
@@ -168,7 +168,7 @@ class DataDirectory:
             self._change(cluster_id=cluster_id)
 
     def remember_peer(self, server_id: int, directory: str) -> None:
-        """The directory with which another member came first; durable on return.
+        """Durably record the data directory with which another member first appeared.
 
         Called by one thread.
         """
@@ -177,21 +177,21 @@ class DataDirectory:
         self._change(peers={**known, server_id: directory})
 
     def mark_removed(self) -> None:
-        """This server is no member of its cluster any more; durable on return."""
+        """Durably record that this server was removed from its cluster."""
         if not self.identity.removed:
             self._change(removed=True)
 
     def set_witness(self, witness: bool) -> None:
-        """From the next start on, this server is a witness, or is none; durable on return."""
+        """Durably record whether this server is a witness from its next start on."""
         self._change(witness=witness)
 
     def note_restart(self, reason: str) -> None:
-        """Leave word for ``restart_reason``: this process ends, and all is well."""
+        """Record why this process ends on purpose, for ``restart_reason`` to read."""
         self.disk.replace(_RESTART, f"{self.identity.incarnation} {reason}\n".encode())
 
     @staticmethod
     def restart_reason(path: Path, incarnation: int) -> str:
-        """Why the server ended that was started as ``incarnation``; empty if it has died."""
+        """Why an incarnation of a server ended on purpose; empty if it crashed."""
         try:
             noted, _, reason = (path / _RESTART).read_text("utf-8").partition(" ")
         except (OSError, ValueError):
@@ -210,7 +210,10 @@ class DataDirectory:
 
     @staticmethod
     def lock(path: Path) -> int:
-        """Take the directory's lock; a descriptor to be closed. ``DirectoryRefused`` if in use."""
+        """Lock a data directory and return the descriptor.
+
+        Raises ``DirectoryRefused`` if in use.
+        """
         return _take_lock(path)
 
     def close(self) -> None:

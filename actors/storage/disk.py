@@ -63,7 +63,7 @@ class AppendFile(Protocol):
     """A file that only grows."""
 
     def write(self, data: bytes) -> None:
-        """Append; not durable before ``sync``."""
+        """Append bytes, which are not durable before ``sync``."""
 
     def sync(self) -> None:
         """Return only when everything written so far survives a power cut."""
@@ -90,19 +90,19 @@ class Disk(Protocol):
         """Open for appending; created (and its directory entry synced) if missing."""
 
     def truncate(self, path: str, size: int) -> None:
-        """Cut to ``size`` bytes, durably."""
+        """Durably cut a file to ``size`` bytes."""
 
     def rename(self, source: str, target: str) -> None:
-        """Atomic and durable."""
+        """Rename a file atomically and durably."""
 
     def remove(self, path: str) -> None:
-        """Durable; a missing file is no error."""
+        """Remove a file durably. A missing file is no error."""
 
     def replace(self, path: str, data: bytes) -> None:
         """Write a small file anew, atomically and durably (temporary file, sync, rename)."""
 
     def free_bytes(self) -> int:
-        """What can still be written here; asking changes nothing and is cheap."""
+        """The free space on the disk in bytes. Asking is cheap."""
 
 
 class _File:

@@ -1,4 +1,4 @@
-"""Files of an archived log: what one says of itself, and the entries in it.
+"""Reads and writes the files of an archived log.
 
 A log file is a container (``snapshot_file.py``) with a ``LogHead``. Each section of its stream is a
 run of entries, compressed by zlib. Before that, an entry is
@@ -40,7 +40,7 @@ _ENTRY = struct.Struct("<QQBI")
 
 @dataclass(frozen=True, slots=True)
 class LogHead:
-    """The entries behind index ``after`` up to ``last``, of one cluster.
+    """The head of a log file, which has one cluster's entries after ``after`` up to ``last``.
 
     ``count`` of their commands have a time; ``earliest_ms`` and ``latest_ms`` are the bounds of
     these times, since 1970. ``backup`` is the name of the newest backup that the log leads on from
@@ -60,7 +60,7 @@ class LogHead:
 
 
 def encode_entries(entries: Iterable[Entry]) -> bytes:
-    """Entries one after another."""
+    """Encode log entries one after another."""
     parts: list[bytes] = []
     for index, term, kind, data in entries:
         parts += (_ENTRY.pack(index, term, kind, len(data)), data)
@@ -68,7 +68,7 @@ def encode_entries(entries: Iterable[Entry]) -> bytes:
 
 
 def decode_entries(data: bytes) -> Iterator[Entry]:
-    """The opposite. Raises ``CorruptionError``."""
+    """Decode what ``encode_entries`` made. Raises ``CorruptionError``."""
     offset = 0
     try:
         while offset < len(data):
@@ -82,24 +82,24 @@ def decode_entries(data: bytes) -> Iterator[Entry]:
 
 
 def pack(entries: bytes) -> bytes:
-    """A section of a log file, from what ``encode_entries`` made."""
+    """Compress encoded entries into a section of a log file."""
     packed = zlib.compress(entries, 1)
     assert len(packed) <= SECTION_BYTES_MAX
     return packed
 
 
 def write_log_file(head: LogHead, sections: Iterable[bytes]) -> bytes:
-    """The whole file. ``sections``: of ``pack``."""
+    """The bytes of a whole log file, from its head and the sections that ``pack`` made."""
     return b"".join(file_pieces(_MAGIC, asdict(head), sections))
 
 
 def read_log_head(data: bytes) -> LogHead:
-    """From the file, or its beginning. Raises ``CorruptionError``."""
+    """Read the head of a log file from its first bytes. Raises ``CorruptionError``."""
     return typed_head(FileReader(*read_parts([data]), _MAGIC), LogHead, FORMAT_VERSION)
 
 
 def read_log_file(data: bytes) -> tuple[LogHead, list[Entry]]:
-    """Raises ``CorruptionError``."""
+    """Read the head and the entries of a log file. Raises ``CorruptionError``."""
     reader = FileReader(*read_parts([data]), _MAGIC)
     head = typed_head(reader, LogHead, FORMAT_VERSION)
     entries: list[Entry] = []

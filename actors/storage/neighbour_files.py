@@ -1,4 +1,4 @@
-"""Files with the graphs of neighbours of vector indexes (``graph/storage/index/neighbours.py``).
+"""Saves and loads the HNSW graphs of vector indexes (``graph/storage/index/neighbours.py``).
 
 They save the minutes that it takes to build such a graph after a restart, and nothing depends on
 them. So they are not synced, and if anything is wrong with one, its graph is built anew.
@@ -45,13 +45,13 @@ _PIECE_BYTES: Final = 8 * 2**20
 
 
 class NeighbourFiles:
-    """The saved graphs of one server."""
+    """The files with one server's saved HNSW graphs."""
 
     def __init__(self, directory: Path) -> None:
         self._directory = directory
 
     def due(self, indexes: Iterable[VectorIndex]) -> bool:
-        """Whether ``save`` has something to do."""
+        """Whether an HNSW graph needs saving, or a file is no longer needed."""
         spaces = {name: space for index in indexes for name, space in _spaces(index)}
         return any(space.worth_saving for space in spaces.values()) or any(
             path.stem not in spaces for path in self._directory.glob("*.vectors")
@@ -137,7 +137,7 @@ def _stem(info: IndexInfo) -> str:
 
 
 def _about(info: IndexInfo) -> Any:
-    """What must be the same for a saved graph to be of use, as JSON gives it back."""
+    """The format, library version and index definition that a saved graph must match."""
     about = [FORMAT_VERSION, version("voyager"), asdict(info)]
     return json.loads(json.dumps(about))
 

@@ -75,7 +75,7 @@ class FileReader:
         self._stream_at = 0
 
     def head(self) -> dict[str, Any]:
-        """Must be called before ``stream``."""
+        """Read the file's head. It must be called before ``stream``."""
         start = _MAGIC_BYTES + _SECTION.size
         begin = self._read(0, start)
         if len(begin) < start or not begin.startswith(self._magic):
@@ -94,7 +94,7 @@ class FileReader:
         return fields
 
     def stream(self) -> Iterator[bytes]:
-        """The stream; raises where it does not check, at the latest at its end."""
+        """Yield the file's stream, and raise an error at the first checksum that fails."""
         assert self._stream_at, "the head comes first"
         offset, total = self._stream_at, 0
         while True:
@@ -118,7 +118,7 @@ class FileReader:
 
 
 def read_parts(parts: Sequence[bytes | memoryview]) -> tuple[Callable[[int, int], bytes], int]:
-    """(read, size) for a ``FileReader`` over a file in consecutive parts."""
+    """The ``read`` function and the size for a ``FileReader`` over consecutive parts."""
     starts = [0]
     for part in parts:
         starts.append(starts[-1] + len(part))

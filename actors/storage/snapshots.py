@@ -66,7 +66,7 @@ class SnapshotMeta:
     language: int = 5  # the default version of Cypher
 
     def fields(self) -> dict[str, Any]:
-        """As the head of a file of ``format``."""
+        """The metadata as the head of a snapshot file of its ``format``."""
         found = asdict(self)
         if not found.get("users"):
             found.pop("users", None)
@@ -81,7 +81,7 @@ class SnapshotMeta:
         return found
 
     def decoded_membership(self) -> Membership | None:
-        """Raises ``ValueError`` if it is damaged, or of a later version."""
+        """Decode the snapshot's membership. Raises ``ValueError`` if it is damaged or too new."""
         return Membership.decode(bytes.fromhex(self.membership)) if self.membership else None
 
 
@@ -131,7 +131,7 @@ class SnapshotStore:
         return self._disk.free_bytes() >= size * ROOM_PART + limits.DISK_FREE_BYTES_MIN // 2
 
     def save(self, meta: SnapshotMeta, stream: Iterable[bytes]) -> str:
-        """Write a snapshot durably and remove the older ones; its name."""
+        """Write a snapshot durably, remove the older ones, and return its name."""
         name = _name(meta.index, meta.term)
         temporary = self._path(name + ".tmp")
         self._disk.remove(temporary)
@@ -152,7 +152,7 @@ class SnapshotStore:
         return name
 
     def load(self, name: str) -> tuple[SnapshotMeta, Iterator[bytes]]:
-        """Meta data, and the stream as an iterator that checks as it goes."""
+        """Open a snapshot, and return its metadata and a stream that is checked as it is read."""
         meta, reader = self._open(name)
         return meta, self._stream(name, reader)
 
@@ -196,7 +196,7 @@ class SnapshotStore:
     # ----------------------------------------------------------------- from the leader
 
     def receive(self, offset: int, data: bytes) -> None:
-        """Append a chunk; a chunk at offset 0 begins anew."""
+        """Append a chunk of a snapshot from the leader. A chunk at offset 0 begins anew."""
         if offset == 0:
             self.abandon()
             self._disk.remove(self._path(_INCOMING))
@@ -206,7 +206,10 @@ class SnapshotStore:
         self._incoming.write(data)
 
     def finish(self) -> str:
-        """Sync, check and name what was received. ``DirectoryRefused`` if it is damaged."""
+        """Sync, check and name a received snapshot.
+
+        Raises ``DirectoryRefused`` if it is damaged.
+        """
         assert self._incoming is not None
         self._incoming.sync()
         self._incoming.close()
@@ -225,16 +228,16 @@ class SnapshotStore:
             self._incoming = None
 
     def adopt(self, path: str, name: str) -> None:
-        """A file that was checked elsewhere on the disk is the newest snapshot from now on."""
+        """Make a file that was checked elsewhere on the disk the newest snapshot."""
         self._disk.rename(path, self._path(name))
         self._remove_older(name)
 
     def remove(self, name: str) -> None:
-        """``name`` cannot be used."""
+        """Remove a snapshot that cannot be used."""
         self._disk.remove(self._path(name))
 
     def remove_older(self, name: str) -> None:
-        """Called when ``name`` is loaded and the log has been cut to it."""
+        """Remove the snapshots before ``name``, once that is loaded and the log is cut to it."""
         self._remove_older(name)
 
     # ----------------------------------------------------------------- files

@@ -267,7 +267,7 @@ class WriteAheadLog:
     # ----------------------------------------------------------------- reading
 
     def _expect_segment(self, name: str) -> None:
-        """A segment is named after its first frame, so a missing one is noticed."""
+        """Raise an error unless a segment's name shows that it follows the last frame read."""
         first = int(name[:-4]) if name[:-4].isdecimal() else 0
         if first < 1 or (self._segments and first != self._number + 1):
             raise DirectoryRefused(
@@ -277,7 +277,7 @@ class WriteAheadLog:
         self._number = first - 1
 
     def _read_segment(self, name: str, recovered: Recovered, *, last: bool) -> bytes:
-        """Take the records of a segment; the sound part of it."""
+        """Add a segment's records to ``recovered``, and return the undamaged part of it."""
         data = self._disk.read(self._path(name))
         offset = 0
         self._crc = 0

@@ -1,4 +1,4 @@
-"""Statements to a cluster whose servers may fail meanwhile."""
+"""Sends an import's statements to a cluster, and retries them when servers fail."""
 
 from __future__ import annotations
 
@@ -21,7 +21,7 @@ T = TypeVar("T")
 
 
 class ImportStopped(Exception):
-    """It stopped early; what was imported stays, and the same command goes on from there."""
+    """An import stopped early. Its rows so far stay, and the same command resumes it."""
 
 
 class Database(Protocol):
@@ -38,10 +38,10 @@ class Cluster:
         self._database = database
 
     def run(self, text: str, parameters: dict[str, Any], name: str = "") -> list[list[Any]]:
-        """All rows of an autocommit statement.
+        """Run an autocommit statement, and return all its rows.
 
         Args:
-            name: the transaction's id, with which a write is done once, however often it is sent.
+            name: an idempotency key, with which a write is done once, however often it is sent.
                 Without rows, it may have been done before.
 
         Raises:
@@ -73,7 +73,7 @@ class Cluster:
             raise ImportStopped(f"the connection was lost ({error})") from None
 
     def transact(self, name: str, work: Callable[[neo4j.Transaction], None]) -> None:
-        """Do ``work`` in a transaction, once: if its end was not heard of, it is done again.
+        """Run ``work`` in a transaction exactly once, retrying if the outcome is unknown.
 
         Raises:
             ImportStopped: no answer in time.

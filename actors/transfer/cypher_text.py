@@ -1,4 +1,4 @@
-"""Values that a driver returned, as people read them.
+"""Formats the values that a driver returned for people to read.
 
 ``graph/cypher/literals.py`` has the other form, which makes the values again: there a date is
 ``date("2026-01-31")``, and here ``2026-01-31``.
@@ -28,7 +28,7 @@ _ESCAPES: Final = {
 
 
 def shown(value: Any) -> str:
-    """A value as people read it; strings are in quotes. Nothing in it can control a terminal."""
+    """Format a value for people, with strings quoted and control characters escaped."""
     text = _text(value)
     return text if text.isprintable() else text.translate(CONTROLS)
 

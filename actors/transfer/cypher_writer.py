@@ -14,7 +14,7 @@ __all__ = ["CypherWriter"]
 
 
 class CypherWriter:
-    """A ``GraphWriter``. ``schema``: statements that create indexes and constraints."""
+    """Writes a graph as a Cypher script. ``schema`` creates the indexes and constraints."""
 
     def __init__(self, file: IO[str], schema: Sequence[str]) -> None:
         self._file = file

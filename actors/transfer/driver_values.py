@@ -24,7 +24,7 @@ _COORDINATES: Final = {
 
 
 def is_vector(value: Any) -> bool:
-    """Whether it is a driver's ``Vector``, which drivers before version 6 do not have."""
+    """Whether a value is the driver's ``Vector``, which drivers before version 6 lack."""
     return type(value).__module__ == "neo4j.vector"
 
 

@@ -1,4 +1,4 @@
-"""What files and the graph have in common: nodes and relationships, and where they stood."""
+"""The nodes and relationships that files hold, and their positions in those files."""
 
 from __future__ import annotations
 
@@ -22,7 +22,7 @@ class FileProblem(Exception):
 
 @dataclass(frozen=True, slots=True)
 class Origin:
-    """Where a row stands."""
+    """The file and line that a row comes from."""
 
     file: str
     line: int
@@ -64,7 +64,7 @@ class Skipped:
 
 
 class GraphWriter(Protocol):
-    """A form of file for a whole graph. All nodes come before all relationships."""
+    """The interface of a graph's export formats. All nodes come before all relationships."""
 
     def node(self, key: int, labels: Sequence[str], properties: Mapping[str, Any]) -> None: ...
 
@@ -73,5 +73,5 @@ class GraphWriter(Protocol):
     ) -> None: ...
 
     def finish(self) -> Sequence[str]:
-        """Complete the files; what else their user should know."""
+        """Complete the files, and return notes for their user."""
         ...

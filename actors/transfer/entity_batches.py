@@ -1,4 +1,4 @@
-"""Nodes or relationships of files by columns, some thousands at a time."""
+"""Batches of some thousand nodes or relationships from files, stored by columns."""
 
 from __future__ import annotations
 
@@ -53,14 +53,14 @@ class Identity:
 
 @dataclass(frozen=True, slots=True)
 class Keys:
-    """Ids in a file, all of one id space."""
+    """A column of ids from a file, which all belong to one id space."""
 
     space: str
     texts: Sequence[Any]  # all are text where a row is kept
     identity: Identity | None = None  # how these nodes are found if the import has not made them
 
     def take(self, rows: Iterable[int]) -> Keys:
-        """The ids of some rows."""
+        """Return the ids of the given rows."""
         return replace(self, texts=[self.texts[row] for row in rows])
 
 
@@ -90,7 +90,7 @@ class Batch:
         return len(self.lines)
 
     def take(self, rows: npt.NDArray[Any]) -> Batch:
-        """Some rows: indices, or a mask."""
+        """Return a batch of the given rows, which are indices or a mask."""
         numbers = np.arange(len(self))[rows].tolist() if self.keys else []
         return replace(
             self,
@@ -103,17 +103,17 @@ class Batch:
         )
 
     def without(self, rows: Collection[int]) -> Batch:
-        """All but some rows."""
+        """Return a batch without the given rows."""
         kept = np.ones(len(self), np.bool_)
         kept[list(rows)] = False
         return replace(self.take(kept), skipped=self.skipped)
 
     def origin(self, row: int) -> Origin:
-        """Where a row stands."""
+        """The file and line that a row of the batch comes from."""
         return Origin(self.file, self.lines.item(row))
 
     def write_set(self) -> WriteSet:
-        """What creates the rows, for ``rayft.import.create``: new nodes are numbered from 0 on."""
+        """The write set that creates the rows, with new nodes numbered from 0."""
         filled = {name: v for name, v in self.properties.items() if not v.null_mask().all()}
         order = np.argsort(self.kinds, kind="stable")
         bounds = np.searchsorted(self.kinds[order], np.arange(len(self.names) + 1)).tolist()
@@ -153,7 +153,7 @@ def id_text(cell: Any) -> str:
 
 
 def batches_of(rows: Iterable[NodeRow | RelationshipRow | Skipped]) -> Iterator[Batch]:
-    """Rows that come one by one, all nodes or all relationships of one file."""
+    """Gather single rows into batches. They are all nodes, or all relationships, of a file."""
     remaining = iter(rows)
     while some := list(islice(remaining, _ROWS)):
         skipped = [row for row in some if isinstance(row, Skipped)]

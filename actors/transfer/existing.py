@@ -1,4 +1,4 @@
-"""Which nodes and relationships of the graph the rows of an import stand for.
+"""Matches the rows of an import with the nodes and relationships that the graph has.
 
 A row with a key finds what has that key. A row without one finds what has the same properties, and
 each such node or relationship is found once: two equal rows stay two. Only what the graph had when
@@ -50,7 +50,7 @@ RETURN collect(id(r)), collect(id(a)), collect(id(b)), {properties}
 
 @dataclass(slots=True)
 class Matches:
-    """What the graph has for the rows of a batch."""
+    """The existing nodes or relationships that match the rows of a batch."""
 
     ids: IntArray  # of each row's node or relationship; NOWHERE for a new one
     stale: dict[int, list[int]] = field(default_factory=dict)  # relationships that a row replaces
@@ -66,7 +66,7 @@ class Existing:
         self._taken: set[int] = set()  # relationships that a row without a key has found
 
     def nodes_with(self, keys: Keys) -> IntArray:
-        """The node that has each id, ``NOWHERE`` or ``SEVERAL``."""
+        """Look up the node for each id; ``NOWHERE`` if none matches, ``SEVERAL`` if many do."""
         assert keys.identity is not None
         return self._by_key(keys.identity, keys.texts)
 
@@ -217,7 +217,7 @@ def _rows(batch: Batch) -> Iterator[dict[str, Any]]:
 
 
 def _fingerprint(properties: Mapping[str, Any], names: Sequence[str] | None = None) -> Hashable:
-    """Equal for equal properties, whether a file or the driver has given them."""
+    """A hashable form of properties that is the same for a file's and the driver's values."""
     return frozenset(
         (name, _comparable(value))
         for name, value in properties.items()

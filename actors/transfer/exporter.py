@@ -1,4 +1,4 @@
-"""The graph, or the rows of a query, out of a running cluster: one state of it, while it serves.
+"""Exports the graph or a query's rows from one state of a running cluster.
 
 All is read in one transaction in read mode, which sees one state from its first statement on. Rows
 are written as they arrive, so memory does not grow with the graph.
@@ -50,7 +50,7 @@ class GraphReader:
         return int(self._transaction.run(query).single(strict=True)[0])
 
     def schema(self) -> Sequence[str]:
-        """Statements that create the indexes and constraints."""
+        """The statements that create the graph's indexes and constraints."""
         found = []
         for query in (
             "SHOW CONSTRAINTS YIELD createStatement",
@@ -61,7 +61,7 @@ class GraphReader:
         return found
 
     def write(self, writer: GraphWriter, progress: Callable[[], None]) -> Sequence[str]:
-        """Write everything; what the user of the files should know."""
+        """Write all nodes and relationships, and return the writer's notes for the user."""
         for row in self._transaction.run(_NODES):
             writer.node(*row.values())
             progress()

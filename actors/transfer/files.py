@@ -52,7 +52,7 @@ _DIGEST_BYTES: Final = 1 << 20
 
 @dataclass
 class Files:
-    """Tables, files of whole graphs, and scripts."""
+    """The files of an import, sorted into tables, whole graphs and scripts."""
 
     tables: list[NamedTable] = field(default_factory=list)
     graphs: list[JsonLinesSource | GraphMLSource] = field(default_factory=list)
@@ -160,7 +160,7 @@ def _form(path: Path) -> str:
 
 
 def _group(text: str) -> tuple[str, list[Path]]:
-    """Names before the equals sign, and files; a name of a file may have * in it."""
+    """Parse ``NAMES=file,file`` into the names and the files, expanding wildcards."""
     names, _, rest = text.rpartition("=")
     paths: list[Path] = []
     for name in rest.strip("\"'").split(","):
@@ -172,7 +172,7 @@ def _group(text: str) -> tuple[str, list[Path]]:
 
 
 def _groups_in(path: Path, notes: list[str]) -> list[list[Path]]:
-    """A file, or those of a folder; a header of its own is the first of its group."""
+    """Group the files of a path or folder, with a separate header first in its group."""
     if not path.is_dir():
         return [[path]]
     groups: list[list[Path]] = []
@@ -190,7 +190,7 @@ def _groups_in(path: Path, notes: list[str]) -> list[list[Path]]:
 
 
 def name_of(paths: Sequence[Path], flags: str) -> str:
-    """The same for the same contents and flags, and else another: an import is known by it."""
+    """The name of an import: a digest of its files' contents and its flags."""
     digest = hashlib.sha256(flags.encode())
     for path in paths:
         with path.open("rb") as file:

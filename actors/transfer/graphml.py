@@ -51,7 +51,7 @@ _PIECE: Final = 1 << 20
 
 
 class GraphMLWriter:
-    """A ``GraphWriter``. Keys come first and are known last, so all else waits in another file."""
+    """Writes a graph as GraphML. The body waits in another file until the keys are known."""
 
     def __init__(self, file: IO[str]) -> None:
         self._file = file
@@ -75,7 +75,7 @@ class GraphMLWriter:
         self._edges += 1
 
     def finish(self) -> Sequence[str]:
-        """Write the keys, and the rest behind them."""
+        """Write the key declarations, and then copy the nodes and edges after them."""
         write = self._file.write
         write('<?xml version="1.0" encoding="UTF-8"?>\n')
         write('<graphml xmlns="http://graphml.graphdrawing.org/xmlns">\n')
@@ -120,7 +120,7 @@ def _allowed(text: str) -> str:
 
 @dataclass(slots=True)
 class _Key:
-    """What a ``data`` element is about."""
+    """A GraphML ``key``, which declares the name and type of ``data`` elements."""
 
     name: str
     type: str
@@ -130,7 +130,7 @@ class _Key:
 
 @dataclass(slots=True)
 class _Element:
-    """A node or an edge."""
+    """A parsed ``node`` or ``edge`` element of GraphML."""
 
     kind: str
     line: int
@@ -139,7 +139,7 @@ class _Element:
 
 
 class _Parser:
-    """Takes a file in pieces, and gives its elements."""
+    """An incremental parser that yields the nodes and edges of a GraphML file."""
 
     def __init__(self, file: str) -> None:
         self._file = file
@@ -157,7 +157,7 @@ class _Parser:
         parser.EntityDeclHandler = self._entity
 
     def feed(self, data: bytes) -> list[_Element]:
-        """The elements that end in the next piece; an empty one is the end of the file."""
+        """Parse the next piece, and return the elements that end in it. Empty means the end."""
         self.found = []
         try:
             self._parser.Parse(data, not data)
@@ -204,7 +204,7 @@ class _Parser:
 
 
 class GraphMLSource:
-    """A file as a source of nodes and relationships."""
+    """A GraphML file as a source of nodes and relationships."""
 
     def __init__(self, path: Path) -> None:
         self._path = path

@@ -1,4 +1,4 @@
-"""Which node of the graph an id of the files is.
+"""Maps the ids in an import's files to the ids of nodes in the graph.
 
 There may be any number of ids. So the table is a file that is mapped into memory, and the operating
 system decides how much of it stays there. It is a hash table with open addressing. A row has three
@@ -35,7 +35,7 @@ _FREE: Final = 0  # as in a new file; so numbers of nodes are kept one higher
 
 
 class IdTable:
-    """A context manager; its file is gone afterwards."""
+    """A hash table on disk from file ids to node ids. Leaving its ``with`` block deletes it."""
 
     def __init__(self) -> None:
         self._folder = tempfile.TemporaryDirectory(prefix="rayft-import-")
@@ -71,7 +71,7 @@ class IdTable:
         return fresh
 
     def find(self, keys: Keys) -> IntArray:
-        """The ids in the graph, or ``NOWHERE``."""
+        """Look up the node id for each of a file's ids; ``NOWHERE`` for unknown ones."""
         names = _names(keys)
         mask = len(self._rows) - 1
         places = _places(names, len(self._rows))
@@ -122,7 +122,7 @@ class IdTable:
         return places, fresh
 
     def _make_room(self, count: int) -> None:
-        """At least a third of the rows stays free."""
+        """Grow the table so that a third of it stays free after ``count`` more ids."""
         size = len(self._rows)
         while 3 * (self._count + count) > 2 * size:
             size *= 2
@@ -143,7 +143,7 @@ def _equal(rows: npt.NDArray[np.int64], names: npt.NDArray[np.int64]) -> BoolArr
 
 
 def _places(names: npt.NDArray[np.int64], size: int) -> IntArray:
-    """Where to look for each first, in a table of so many rows."""
+    """The first slot to probe for each id, in a table of ``size`` slots."""
     mixed = (names.astype(np.uint64) * _FACTORS).sum(axis=1, dtype=np.uint64)
     places: IntArray = (mixed >> np.uint64(65 - size.bit_length())).astype(np.int64)
     return places

@@ -1,12 +1,11 @@
-"""Nodes and relationships of files into a running cluster, each exactly once.
+"""Imports the nodes and relationships of files into a running cluster, each exactly once.
 
 Rows go in batches, by columns, each one autocommit statement. It also creates a node
-``:RayftImport``, which says how many rows the batch had, and which ids its nodes have. Whoever
-starts the same one again reads there how far it came. Rows are counted, not remembered: the files
-give the same rows in the same order each time. ``forget`` removes these records when everything is
-done.
+``:RayftImport``, which says how many rows the batch had, and which ids its nodes have. A repeated
+run of the same import reads there how far it came. Rows are counted, not remembered: the files give
+the same rows in the same order each time. ``forget`` removes these records when everything is done.
 
-A batch has a transaction id, made of its place. So it can be sent again when its outcome is not
+A batch has an idempotency key, made of its place. So it can be sent again when its outcome is not
 known, and when an earlier process has left it on its way: the database does it once.
 
 Where the database refuses a batch because of a row in it, such as one that breaks a constraint,
@@ -91,7 +90,7 @@ class Report:
 
 @dataclass(slots=True)
 class _Work:
-    """A batch, and what is known of its rows."""
+    """A batch of an import, with its matches in the graph and its rejected rows."""
 
     batch: Batch
     matches: Matches  # ``ids`` also takes those of the nodes that are created
@@ -100,10 +99,10 @@ class _Work:
 
 
 class Importer:
-    """Imports sources. ``name`` is the same for the same files and flags, and for no others;
-    ``files`` is for people.
+    """Imports sources into a cluster, and resumes an earlier run of the same import.
 
-    ``progress`` is called with numbers of rows that were read.
+    ``name`` identifies the files and flags, and ``files`` describes them for people. ``progress``
+    is called with numbers of rows that were read.
     """
 
     def __init__(
@@ -146,7 +145,7 @@ class Importer:
         return not (report.nodes or report.relationships or report.existing or report.resumed)
 
     def forget(self) -> None:
-        """Remove the records. After that, the same command is a new import."""
+        """Delete the import's progress records, so that the same command starts anew."""
         forget(self._cluster, self._name)
 
     def _skip(self, row: Skipped) -> None:
@@ -158,7 +157,7 @@ class Importer:
             )
 
     def _phase(self, phase: int, batches: Iterator[Batch], table: IdTable) -> None:
-        """Send all rows but those that the records speak of."""
+        """Send the rows of one phase, except those that an earlier run has recorded."""
         found = self._cluster.run(_RECORDS, {"import": self._name, "phase": phase})
         records = [record for (record,) in reversed(found)]
         place = 0
@@ -179,7 +178,7 @@ class Importer:
             place += len(batch)
 
     def _resume(self, record: dict[str, Any], work: _Work, start: int) -> int:
-        """Take over what an earlier run did with the rows from ``start`` on; how many they are."""
+        """Apply an earlier run's record to the rows from ``start`` on, and return their number."""
         count: int = record["count"]
         if "reason" in record:
             work.matches.ids[start] = NOWHERE
@@ -249,7 +248,7 @@ class Importer:
 
 
 def check(sources: Sequence[Source], database: Database | None) -> Report:
-    """What an import would do, but for the constraints of the database. Nothing is written."""
+    """Report what an import would do, without writing or checking constraints."""
     report = Report()
     existing = Existing(database) if database else None
 
@@ -343,7 +342,7 @@ def _not_found(keys: Keys, row: int, several: bool) -> str:
 
 
 def _ahead(items: Iterator[T]) -> Iterator[T]:
-    """The same items. Each is made while its predecessor is used."""
+    """Iterate over items, producing each in a thread while the one before is used."""
     with ThreadPoolExecutor(1) as thread:
         following = thread.submit(next, items, None)
         while (item := following.result()) is not None:

@@ -37,7 +37,7 @@ _NATIVE_LISTS: Final = {"[]", *(f"{name}[]" for name in _NATIVE)}
 
 
 class JsonLinesWriter:
-    """A ``GraphWriter``."""
+    """Writes a graph as JSON Lines, with one node or relationship on each line."""
 
     def __init__(self, file: IO[str]) -> None:
         self._file = file
@@ -87,7 +87,7 @@ def is_graph_record(record: Mapping[str, Any]) -> bool:
 
 
 class JsonLinesSource:
-    """Files of ``JsonLinesWriter`` and of APOC.
+    """A JSON Lines file of ``JsonLinesWriter`` or APOC, as a source of an import.
 
     Raises:
         FileProblem: the file cannot be read.

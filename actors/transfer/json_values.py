@@ -20,7 +20,7 @@ __all__ = ["json_value"]
 
 
 def json_value(value: Any) -> Any:
-    """The value in terms of ``json.dumps``."""
+    """Convert a value of the driver to the types that ``json.dumps`` takes."""
     if value is None or isinstance(value, (bool, int, str)):
         return value
     if isinstance(value, float):

@@ -1,4 +1,4 @@
-"""The rows of a query as a file: CSV for spreadsheets, JSON Lines, or Parquet."""
+"""Writes the rows of a query to a file: CSV for spreadsheets, JSON Lines, or Parquet."""
 
 from __future__ import annotations
 
@@ -19,7 +19,7 @@ __all__ = ["write_rows"]
 def write_rows(
     path: Path, form: str, columns: Sequence[str], rows: Iterable[Sequence[Any]], *, raw: bool
 ) -> int:
-    """Write all rows; their number. Raises ``FileProblem``: the form cannot hold rows."""
+    """Write all rows, and return their number. Raises ``FileProblem`` for a wrong format."""
     if form == "parquet" and str(path) != "-":
         return write_parquet_rows(path, columns, rows)
     if form not in ("csv", "jsonl"):

@@ -74,7 +74,7 @@ def _check_command(path: Path, statement: ScriptStatement) -> None:
 
 
 class ScriptRunner:
-    """Runs one script. ``run`` returns the number of its statements, ``forget`` ends it all."""
+    """Runs one Cypher script, and records its progress in the graph."""
 
     def __init__(self, cluster: Cluster, path: Path, encoding: str = "") -> None:
         self._cluster = cluster
@@ -87,7 +87,7 @@ class ScriptRunner:
         self.resumed = 0
 
     def run(self, progress: Callable[[], None]) -> int:
-        """Run what was not run yet.
+        """Run the statements that no earlier run has done, and return the number of all.
 
         Raises:
             ImportStopped: a statement failed; the message has its line.
@@ -124,7 +124,7 @@ class ScriptRunner:
         return self._done
 
     def forget(self) -> None:
-        """Remove the record. After that, the script would run from its beginning."""
+        """Delete the progress record, so that the script would run from its beginning."""
         forget(self._cluster, self.name)
 
     def _changed(self) -> FileProblem:
@@ -157,7 +157,7 @@ class ScriptRunner:
         self._cluster.run(_NOTE, self._note())
 
     def _together(self, statements: Sequence[ScriptStatement]) -> None:
-        """One transaction, sent again until its outcome is known."""
+        """Run statements in one transaction, which is retried until its outcome is known."""
         if not statements:
             return
         name = f"{self._token}/{self._done}+{len(statements)}"

@@ -1,4 +1,4 @@
-"""Tables with their mappings into a database: constraints for their keys, and then their rows."""
+"""Imports mapped tables into a database: first constraints for their keys, then rows."""
 
 from __future__ import annotations
 
@@ -74,7 +74,7 @@ def _stopped(report: Report, error: Exception) -> str:
 
 
 def sources_of(tables: Sequence[MappedTable], others: Sequence[Source] = ()) -> list[Source]:
-    """The sources in the order of their import: a reference creates only what no table has."""
+    """Order the sources so that references create only the nodes that no table has."""
     return [*tables, *others, *map(_ImpliedNodes, tables)]
 
 

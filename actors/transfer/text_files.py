@@ -27,7 +27,7 @@ _PIECE_BYTES: Final = 1 << 20
 
 
 def open_bytes(path: Path) -> IO[bytes]:
-    """The contents of a file, unpacked if it is packed, whatever its name."""
+    """Open a file for reading bytes, and decompress it if it is gzip, whatever its name."""
     file = path.open("rb")
     if file.read(2) == b"\x1f\x8b":
         file.close()
@@ -55,7 +55,7 @@ class TextFile:
             raise FileProblem(f"there is no encoding {encoding}; try windows-1252") from None
 
     def open(self) -> IO[str]:
-        """The text, with line ends as they are."""
+        """Open the file as text, without translating its line ends."""
         return io.TextIOWrapper(open_bytes(self.path), self.encoding, newline="")
 
     def _look_through(self) -> int:

@@ -16,7 +16,7 @@ DELIMITER: Final = ";"
 
 
 def member_texts(value: Any) -> list[Any] | None:
-    """The texts of the members, as ``typed_text.parse_list`` takes them; ``None``: no list."""
+    """The texts of a list's members, as ``parse_list`` takes them; ``None`` for other values."""
     if isinstance(value, (bytes, bytearray)):
         return [str(byte if byte < 128 else byte - 256) for byte in value]  # as Java's bytes
     if is_vector(value):
@@ -34,7 +34,7 @@ def _pair(value: Any) -> list[Any]:
 
 
 def list_text(value: Any, raw: bool) -> tuple[str, bool]:
-    """The text of a cell, and whether something in it has a backslash more."""
+    """Format a value for one cell, and say whether a backslash had to escape anything."""
     texts = member_texts(value)
     if texts is None:
         return text_of(value), False

@@ -91,7 +91,7 @@ def text_of(value: Any) -> str:
 
 @dataclass(frozen=True, slots=True)
 class Reading:
-    """How text is understood where people write it in several ways."""
+    """The conventions for reading lists, dates and numbers from text."""
 
     array_delimiter: str = ";"
     dates: str = ""  # "dmy" or "mdy": the order in 01/02/2024
@@ -176,7 +176,7 @@ def _boolean(text: str, reading: Reading) -> bool:
 
 
 def _iso_date(text: str, reading: Reading) -> str:
-    """A date as people write it, in ISO 8601."""
+    """Convert a date as people write it to ISO 8601."""
     text = text.strip()
     named = _NAMED_MONTH.fullmatch(text)
     if named and named[2].lower() in MONTH_NAMES:
@@ -251,7 +251,7 @@ TYPES: Final = frozenset((*_PARSERS, "vector", ANY))
 
 
 def parse_scalar(text: str, name: str, reading: Reading) -> Any:
-    """The value of a text. Raises ``ValueError`` for a text that is none of that type."""
+    """Parse a text as the type ``name``. Raises ``ValueError`` if it is not of that type."""
     try:
         return _PARSERS[name](text, reading)
     except GraphError as error:

@@ -1,4 +1,4 @@
-"""Imports that were cut off: named, forgotten, or undone by what they noted in the graph."""
+"""Lists, forgets or undoes interrupted imports, by their records in the graph."""
 
 from __future__ import annotations
 
@@ -40,7 +40,7 @@ class Undone:
 
 
 def unfinished(cluster: Database) -> dict[str, str]:
-    """The files of each, by its name."""
+    """The files of each interrupted import, by the import's name."""
     return {name: files for name, files, _ in cluster.run(_OTHERS, {})}
 
 
@@ -50,17 +50,17 @@ def id_at_start(cluster: Database, name: str) -> int:
 
 
 def forget(cluster: Database, name: str) -> None:
-    """Remove the records of one. After that, the same files would be imported anew."""
+    """Delete one import's records, so that the same files would be imported anew."""
     cluster.run(_FORGET, {"import": name})
 
 
 def forget_all(cluster: Database) -> None:
-    """Keep what they imported, and no record of it."""
+    """Delete the records of all interrupted imports, and keep what they imported."""
     cluster.run(_FORGET_ALL, {})
 
 
 def undo_all(cluster: Database) -> Undone:
-    """Delete the nodes and relationships that they created.
+    """Delete the nodes and relationships that interrupted imports have created.
 
     What a script did cannot be undone, so its record stays, and the script can still go on.
     """

@@ -88,7 +88,7 @@ class _Run:
         return self.offsets.item(CHUNK_IDS) - self.offsets.item(0)
 
     def entries(self) -> Edges:
-        """Local node, relationship and neighbour of every entry, in order."""
+        """Return the run's entries as arrays of local nodes, relationships and neighbours."""
         low, high = self.offsets.item(0), self.offsets.item(CHUNK_IDS)
         local = np.repeat(np.arange(CHUNK_IDS), np.diff(self.offsets))
         return local, self.relationships[low:high], self.neighbours[low:high]
@@ -245,7 +245,7 @@ class _Group:
         return kept
 
     def entries(self, alive: Alive) -> Edges:
-        """All live entries, ordered by node and relationship."""
+        """Return the group's live entries, ordered by node and relationship."""
         parts = [run.entries() for run in self.runs]
         if self.tail_count:
             parts.append(_ordered(self._tail_entries()))
@@ -256,7 +256,7 @@ class _Group:
         return entries
 
     def merged(self, alive: Alive) -> _Group:
-        """The same entries in one run; nobody owns the new group."""
+        """Return a copy of the group with all entries in one run, which no epoch owns."""
         twin = _Group(None)
         entries = self.entries(alive)
         twin.size = len(entries[0])
@@ -314,7 +314,7 @@ class _Group:
         return by_node.get(local, ())
 
     def degrees(self, local: IntArray, alive: Alive) -> IntArray:
-        """Entries of many nodes, counted."""
+        """Count the live entries of each of the nodes ``local``."""
         if self.dead:
             # Each node once: a hub that many rows end at is not to be walked for each of them.
             nodes, places = np.unique(local, return_inverse=True)
@@ -327,7 +327,7 @@ class _Group:
         return counts
 
     def expand(self, local: IntArray, alive: Alive) -> Edges:
-        """Entries of many nodes; rows are positions in ``local``. Order: row, relationship."""
+        """Return the live entries of the nodes ``local``, ordered by row and relationship."""
         found: list[Edges] = []
         for run in self.runs:
             starts = run.offsets[local]
@@ -439,7 +439,7 @@ class Adjacency:
     def add(
         self, nodes: IntArray, relationships: IntArray, neighbours: IntArray, alive: Alive
     ) -> None:
-        """Add entries; ``relationships`` ascending."""
+        """Add an entry for each relationship. ``relationships`` must be ascending."""
         for number, rows, offsets, _ in pieces(nodes):
             if isinstance(offsets, slice):
                 offsets = np.arange(offsets.start, offsets.stop)
@@ -487,7 +487,7 @@ class Adjacency:
         return group.neighbourhood(node & CHUNK_MASK, alive)
 
     def incident(self, table: RelationshipTable, node: int) -> Incident:
-        """As ``neighbourhood``, in Python's own integers."""
+        """The relationships and neighbours of one node, as sequences of Python integers."""
         group = self.groups.get(node >> CHUNK_BITS)
         if group is None:
             return _NOT_INCIDENT
@@ -542,12 +542,12 @@ class Adjacency:
         return total
 
     def degree_max(self, count: int) -> int:
-        """No node has more entries; ``count``: those of all nodes."""
+        """An upper bound on any node's number of entries. ``count`` is the total."""
         flat = self._flat
         return count if flat is None or flat.dirty_any else flat.longest
 
     def degrees(self, ids: IntArray, alive: Alive) -> IntArray:
-        """Entries of many nodes."""
+        """Count the live entries of each of the nodes ``ids``."""
         flat = self._flat
         if flat is not None and not flat.dirty_any:
             return flat.bounds.take(ids + 2, mode="clip") - flat.bounds.take(ids + 1, mode="clip")
@@ -561,7 +561,7 @@ class Adjacency:
         return counts
 
     def expand(self, ids: IntArray, alive: Alive) -> Edges:
-        """Entries of many nodes; rows are positions in ``ids``. Order: row, relationship."""
+        """Return the live entries of the nodes ``ids``, ordered by row and relationship."""
         flat = self._flat
         if flat is None:
             return self._expand_groups(ids, alive)

@@ -61,7 +61,7 @@ class Bitmap(Chunked):
         self.count -= 1
 
     def add(self, parts: list[Piece]) -> int:
-        """Add distinct ids; the number that were not members."""
+        """Add distinct ids, and return how many of them are new."""
         added = 0
         for number, _, offsets, count in parts:
             bits = self.own(number)[0]
@@ -71,7 +71,7 @@ class Bitmap(Chunked):
         return added
 
     def discard(self, parts: list[Piece]) -> int:
-        """Remove distinct ids; the number that were members."""
+        """Remove distinct ids, and return how many of them were members."""
         removed = 0
         for number, _, offsets, _ in parts:
             chunk = self.chunks.get(number)
@@ -89,11 +89,11 @@ class Bitmap(Chunked):
         return removed
 
     def scan(self, start: int, limit: int) -> tuple[IntArray, int | None]:
-        """Up to ``limit`` members from ``start`` on, ascending, and where to go on (or None)."""
+        """Return up to ``limit`` members from ``start`` on, and the next start or None."""
         return scan_chunks(self, start, limit)
 
     def spread(self, limit: int) -> IntArray:
-        """All members, or more than half of ``limit`` from all over the set, ascending."""
+        """A sample of the members from all over the set: all, or over half of ``limit``."""
         order = self.order()
         chosen = order[:: -(-len(order) // _SPREAD_CHUNKS)] if order else []
         found = [

@@ -70,7 +70,7 @@ _NO_EDITS: dict[int, Cells] = {}  # never written to
 
 
 class Epoch:
-    """Identity of one root between two forks."""
+    """A token for one root between two forks, which marks the chunks it may write to."""
 
     __slots__ = ()
 
@@ -117,7 +117,7 @@ def pieces(ids: IntArray) -> list[Piece]:
 
 
 def _is_range(ids: IntArray) -> bool:
-    """Whether each of them is one more than the one before."""
+    """Whether the ids are consecutive and ascending."""
     return ids.item(-1) - ids.item(0) == len(ids) - 1 and bool((ids[1:] > ids[:-1]).all())
 
 
@@ -331,7 +331,7 @@ class Chunked:
         return out
 
     def span(self, ids: IntArray) -> Arrays | None:
-        """As ``gather``, without copying, if ``ids`` follow one another and all lies end to end.
+        """Return views of the cells at consecutive ``ids``, or None if they need a copy.
 
         The arrays must not be written to.
         """

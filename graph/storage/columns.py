@@ -137,7 +137,7 @@ class Heap:
         return code
 
     def strings(self, texts: list[str | None]) -> IntArray:
-        """The numbers of many strings; null is 0."""
+        """The heap numbers of many strings, which are added if new. Null has number 0."""
         if len(texts) > SLICE_KEYS:  # other threads run between two slices
             starts = range(0, len(texts), SLICE_KEYS)
             return np.concatenate([self.strings(texts[at : at + SLICE_KEYS]) for at in starts])
@@ -154,7 +154,7 @@ class Heap:
         return np.array(found, dtype=np.int64)
 
     def _enter(self, texts: list[str | None]) -> dict[str | None, int]:
-        """Add strings that are not here; their numbers."""
+        """Add strings that the heap does not have, and return their numbers."""
         first = self.count
         self.count += len(texts)
         self._make_room()
@@ -195,7 +195,7 @@ class Heap:
         self.size_bytes += sum(map(_value_bytes, values[~are_strings].tolist()))
 
     def _make_room(self) -> None:
-        """For ``count`` values."""
+        """Grow the array of values so that it can hold ``count`` of them."""
         size = len(self.values)
         if self.count <= size:
             return
@@ -256,7 +256,7 @@ class Column(Chunked):
 
     @property
     def count(self) -> int:
-        """Cells that are not null."""
+        """The number of cells that are not null."""
         return sum(self.counts[1:])
 
     # reads
@@ -312,7 +312,7 @@ class Column(Chunked):
         return Vector(Kind.BOOL, cells != 0, mask)
 
     def _value_codes(self) -> ValueCodes | None:
-        """The numbers of this column's values, if it has few of them and all of one type."""
+        """The dictionary encoding of this column, if it has few values and one type."""
         codes = self._codes
         if self.heap.retired or (codes is not None and codes.full):
             return None
@@ -324,8 +324,10 @@ class Column(Chunked):
         return codes
 
     def counted(self, members: Chunked) -> tuple[Vector, IntArray] | None:
-        """The values that the members of a bitmap have, in the order of their appearance, and how
-        many have each; None if the values have no numbers."""
+        """Count the distinct values of a bitmap's members, in order of first appearance.
+
+        Returns the values and their counts, or None if the column is not dictionary-encoded.
+        """
         codes = self._value_codes()
         if codes is None:
             return None
@@ -347,7 +349,7 @@ class Column(Chunked):
         return Coded(_NO_CODES, codes, self).of(numbers), totals[numbers]
 
     def coded(self, ids: IntArray) -> Coded | None:
-        """The values of many ``ids`` by number, if they are numbered (``value_codes.py``)."""
+        """The values of ``ids`` as dictionary codes (``value_codes.py``); None without codes."""
         codes = self._value_codes() if len(ids) >= _CODED_ROWS_MIN else None
         if codes is None:
             return None
@@ -431,7 +433,7 @@ class Column(Chunked):
     # writes (by the root that owns this column's epoch)
 
     def put(self, owner: int, value: Any) -> bool:
-        """Set one value (None removes); True if there was a value before."""
+        """Set one value, or remove it with None. Returns whether there was one before."""
         tag, old = _TAG_OF_TYPE.get(type(value), OBJECT), self.tag(owner)
         if tag == INTEGER:
             cell = value
@@ -466,7 +468,7 @@ class Column(Chunked):
         return tag
 
     def write(self, parts: list[Piece], vector: Vector, *, fresh: bool = False) -> int:
-        """Set the values of distinct ids (null removes); how many had a value before.
+        """Set the values of distinct ids (null removes), and return how many had one.
 
         ``fresh`` promises that none of them has one.
         """
@@ -494,7 +496,7 @@ class Column(Chunked):
         return before
 
     def clear(self, parts: list[Piece]) -> int:
-        """Remove the values of distinct ids; how many there were."""
+        """Remove the values of distinct ids, and return how many there were."""
         removed = 0
         for number, _, offsets, _ in parts:
             chunk = self.chunks.get(number)

@@ -1,4 +1,4 @@
-"""What can be asked of a root.
+"""The vectorized reads of a root: scans, properties, entities and relationships.
 
 Reads take and give int64 arrays of ids and cost a few NumPy calls for a whole batch; each has a
 short path for a single row. An id that is not alive behaves as absent: no labels, no
@@ -35,7 +35,7 @@ _NODE_BITS = 31
 
 
 class Reads(RootState):
-    """Reading half of a root."""
+    """The base class of ``Root`` that has its vectorized reads."""
 
     __slots__ = ()
 
@@ -89,19 +89,19 @@ class Reads(RootState):
         return 0 if number is None else self.type_counts[number]
 
     def end_count(self, type: str) -> int:
-        """Relationships of a type as their nodes see them: each has two ends, a loop one."""
+        """The number of relationship ends of a type: two for each, but one for a self-loop."""
         number = self.type_names.ids.get(type)
         return 0 if number is None else 2 * self.type_counts[number] - self.loops[number]
 
     def value_count(self, key: str) -> int:
-        """Nodes that have a property of this key."""
+        """The number of nodes that have a property with this key."""
         number = self.key_names.ids.get(key)
         return 0 if number is None else self.node_columns[number].count
 
     # scans and membership
 
     def scan_nodes(self, label: str | None, start: int, limit: int) -> tuple[IntArray, int | None]:
-        """Up to ``limit`` node ids from ``start`` on, ascending, and where to go on (or None)."""
+        """Return up to ``limit`` node ids from ``start`` on, and the next start or None."""
         if label is None:
             return self.alive.scan(start, limit)
         number = self.label_names.ids.get(label)
@@ -117,7 +117,7 @@ class Reads(RootState):
     def scan_relationships(
         self, type: str | None, start: int, limit: int
     ) -> tuple[IntArray, int | None]:
-        """Up to ``limit`` relationship ids from ``start`` on, and where to go on (or None)."""
+        """Return up to ``limit`` relationship ids from ``start`` on, and the next start or None."""
         if type is None:
             return self.table.scan(start, limit)
         number = self.type_names.ids.get(type)
@@ -187,21 +187,21 @@ class Reads(RootState):
     # properties
 
     def node_property(self, ids: IntArray, key: str) -> Vector:
-        """Values of one key, in the tightest kind that the column allows."""
+        """The nodes' values of one property, as a vector of the tightest possible kind."""
         number = self.key_names.ids.get(key)
         if number is None:
             return Vector.nulls(Kind.OBJECT, len(ids))
         return self.node_columns[number].vector(ids)
 
     def coded_property(self, ids: IntArray, key: str, *, of_nodes: bool) -> Coded | None:
-        """Values of one key in the form for grouping, where the column has it."""
+        """The values of one property as dictionary codes, for grouping; None without codes."""
         number = self.key_names.ids.get(key)
         if number is None:
             return None
         return (self.node_columns if of_nodes else self.relationship_columns)[number].coded(ids)
 
     def counted_property(self, label: str | None, key: str) -> tuple[Vector, IntArray] | None:
-        """Different values of all nodes (with a label), and how many nodes have each, if kept."""
+        """The distinct values of a node property and their counts; None if not cached."""
         number = self.key_names.ids.get(key)
         members = self.alive
         if label is not None:
@@ -212,7 +212,7 @@ class Reads(RootState):
         return None if number is None else self.node_columns[number].counted(members)
 
     def relationship_property(self, ids: IntArray, key: str) -> Vector:
-        """Values of one key, in the tightest kind that the column allows."""
+        """The relationships' values of one property, as a vector of the tightest kind."""
         number = self.key_names.ids.get(key)
         if number is None:
             return Vector.nulls(Kind.OBJECT, len(ids))
@@ -229,12 +229,12 @@ class Reads(RootState):
     # whole entities
 
     def node(self, node_id: int) -> Node:
-        """A node with all it has; without labels and properties if it does not exist."""
+        """Read a whole node. If it does not exist, it has no labels and no properties."""
         properties = self.node_properties(node_id)
         return Node(node_id, self.labels_of(node_id), properties, self.database)
 
     def relationship(self, relationship_id: int) -> Relationship:
-        """Raises ``GraphError`` if there is no such relationship."""
+        """Read a whole relationship. Raises ``GraphError`` if it does not exist."""
         row = self.table.get(relationship_id)
         if row is None:
             raise self._deleted(relationship_id)
@@ -250,7 +250,7 @@ class Reads(RootState):
         )
 
     def nodes(self, ids: IntArray) -> list[Node]:
-        """Whole nodes, one for each row."""
+        """Read whole nodes, one for each of ``ids``."""
         if len(ids) < 8:
             return [self.node(node_id) for node_id in ids.tolist()]
         labels: list[list[str]] = [[] for _ in range(len(ids))]
@@ -296,12 +296,12 @@ class Reads(RootState):
         )
 
     def relationship_ends(self, ids: IntArray) -> tuple[IntArray, IntArray]:
-        """Sources and targets (0 where there is no such relationship)."""
+        """The source and target nodes of relationships; 0 for those that do not exist."""
         _, sources, targets = self.table.gather(ids)
         return sources, targets
 
     def relationship_types(self, ids: IntArray) -> IntArray:
-        """Type ids, -1 where there is no such relationship."""
+        """The type numbers of relationships; -1 for those that do not exist."""
         return self.table.ends(ids)[0].astype(np.int64)
 
     # topology
@@ -345,7 +345,7 @@ class Reads(RootState):
     def flat_adjacency(
         self, direction: str, types: tuple[str, ...] | None = None
     ) -> list[tuple[IntArray, IntArray, IntArray]] | None:
-        """What ``expand`` reads, as it lies in memory: see ``Adjacency.flat``.
+        """The flat adjacency arrays that ``expand`` reads (see ``Adjacency.flat``).
 
         ``None`` if a part of it is not laid out flat at present. With ``both``, a relationship of a
         node with itself appears twice. The arrays must not be written to.
@@ -418,7 +418,7 @@ class Reads(RootState):
         return total
 
     def degree_max(self, direction: str, types: tuple[str, ...] | None = None) -> int:
-        """A node has at most so many relationships; a bound that costs nothing."""
+        """An upper bound on any node's degree, which is computed in constant time."""
         most = 0
         for number in self._type_numbers(types):
             if direction != "in":

@@ -43,7 +43,7 @@ class RelationshipTable(Chunked):
         return type_cell != DEAD
 
     def mask(self, ids: IntArray) -> BoolArray:
-        """Which relationships exist."""
+        """Whether each of the relationships ``ids`` exists."""
         if len(ids) == 1:
             return np.array([ids.item(0) in self], dtype=np.bool_)
         alive: BoolArray = self.gather(ids)[0] != DEAD
@@ -72,7 +72,7 @@ class RelationshipTable(Chunked):
         self.count += 1
 
     def write(self, parts: list[Piece], type_id: int, sources: IntArray, targets: IntArray) -> None:
-        """Enter new relationships."""
+        """Store new relationships of one type."""
         for number, rows, offsets, count in parts:
             own_types, own_sources, own_targets = self.own(number)
             own_types[offsets] = type_id + 1
@@ -99,5 +99,7 @@ class RelationshipTable(Chunked):
     def scan(
         self, start: int, limit: int, type_id: int | None = None
     ) -> tuple[IntArray, int | None]:
-        """Up to ``limit`` ids from ``start`` on (of one type), ascending, and where to go on."""
+        """Return up to ``limit`` ids from ``start`` on, of one type if given,
+        and the next start.
+        """
         return scan_chunks(self, start, limit, None if type_id is None else type_id + 1)

@@ -112,7 +112,7 @@ def encode_value(value: Any) -> bytes:
 
 
 def decode_value(data: bytes) -> Any:
-    """The value that makes up all of ``data``. Raises ``CorruptionError``."""
+    """Decode a value that fills all of ``data``. Raises ``CorruptionError``."""
     try:
         value, end = read_value(data, 0)
     except (struct.error, ValueError, IndexError, OverflowError) as error:

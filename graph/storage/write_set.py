@@ -211,7 +211,9 @@ class Footprint(NamedTuple):
 
 @dataclass(slots=True)
 class WriteSet:
-    """Steps in order. The builder methods check shapes and values, not the graph.
+    """The changes of a transaction, as steps in order.
+
+    The builder methods check shapes and values, not the graph.
 
     They raise ``CypherTypeError`` for a value that cannot be stored, ``LimitError`` when the
     write set becomes too large, ``GraphError`` for arrays that do not fit together.
@@ -230,7 +232,7 @@ class WriteSet:
 
     @property
     def operations(self) -> Sequence[Operation]:
-        """The steps, all of them in columnar form."""
+        """The write set's steps, each in columnar form."""
         return _as_operations(self.steps)
 
     @property
@@ -245,7 +247,7 @@ class WriteSet:
 
     @property
     def creates_searched(self) -> bool:
-        """Whether it creates a vector or full-text index."""
+        """Whether the write set creates a vector or full-text index."""
         return any(
             isinstance(operation, CreateIndex) and operation.spec.kind in SEARCHED
             for operation in self.steps
@@ -299,7 +301,7 @@ class WriteSet:
         properties: Mapping[str, Any],
         merged: bool = False,
     ) -> None:
-        """``merged`` says that MERGE has looked for the relationship and not found it."""
+        """Add a new relationship. ``merged`` says that MERGE has looked for it in vain."""
         _check_name(type)
         change = NewRelationship(id, type, source, target, checked_values(properties))
         self._add(change)
@@ -419,7 +421,7 @@ class WriteSet:
         self.steps.append(operation)
 
     def note_merged(self) -> None:
-        """All that this creates was looked for before, and not found."""
+        """Mark all relationships that this write set creates as created by MERGE."""
         self.merged = [
             step for step in self.steps if isinstance(step, (CreateRelationships, NewRelationship))
         ]
@@ -535,7 +537,7 @@ def _ids(ids: npt.ArrayLike) -> IntArray:
 
 
 def _checked(properties: dict[str, Vector], rows: int) -> dict[str, Vector]:
-    """Properties as they are stored, so that the transaction itself reads the same as others."""
+    """Validate property columns, and convert their values to the stored form."""
     found = properties
     for key, vector in properties.items():
         _check_name(key)
@@ -553,7 +555,7 @@ def _checked(properties: dict[str, Vector], rows: int) -> dict[str, Vector]:
 
 
 def _kept(values: list[Any]) -> list[Any]:
-    """The values as they are stored. A list that rows share is looked at once."""
+    """Convert values to the stored form. A list that rows share is converted once."""
     if not any(type(value) is list for value in values):
         return list(map(property_value, values))
     known = {key: property_value(value) for key, value in {id(v): v for v in values}.items()}

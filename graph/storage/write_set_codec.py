@@ -266,7 +266,7 @@ def _tag(op: Operation) -> int:
 
 
 def _later(spec: IndexSpec | ConstraintSpec) -> bool:
-    """Whether the first servers did not know such an index or constraint."""
+    """Whether an index or constraint needs the newer tags, which the first servers lack."""
     known = (UNIQUE,) if isinstance(spec, ConstraintSpec) else (LABEL, RANGE)
     return spec.entity != NODE or spec.kind not in known
 
@@ -361,7 +361,7 @@ def joined_utf8(texts: Sequence[str]) -> tuple[bytes, list[int]]:
 
 
 def decode(data: bytes) -> WriteSet:
-    """The write set that ``data`` holds. Raises ``CorruptionError`` for anything else."""
+    """Decode a write set. Raises ``CorruptionError`` if the bytes are not valid."""
     if len(data) < _HEADER.size + 4:
         raise CorruptionError(f"a write set of {len(data)} bytes is cut short")
     magic, version, _, count = _HEADER.unpack_from(data)
@@ -533,7 +533,7 @@ class Reader:
         self.end = end
 
     def take(self, length: int) -> int:
-        """Step over ``length`` bytes; where they start."""
+        """Advance by ``length`` bytes, and return the position at which they start."""
         start = self.position
         if length > self.end - start:
             raise CorruptionError(
@@ -564,7 +564,7 @@ class Reader:
         return self.data[start : start + length]
 
     def array(self, dtype: npt.DTypeLike, count: int) -> npt.NDArray[Any]:
-        """A read-only view of ``count`` numbers."""
+        """Read ``count`` numbers as a read-only view."""
         form = np.dtype(dtype)
         start = self.take(form.itemsize * count)
         return np.frombuffer(self.data, form, count, start)
@@ -583,7 +583,7 @@ class Reader:
         return tuple([self.name() for _ in range(self.u16())])
 
     def options(self) -> Options:
-        """The options of an index."""
+        """Read the options of an index."""
         found: list[tuple[str, str | int | bool]] = []
         for name in self.names():
             value, self.position = read_value(self.data, self.position)
@@ -611,7 +611,7 @@ class Reader:
         return {self.name(): self.vector(rows) for _ in range(self.u16())}
 
     def vector(self, rows: int) -> Vector:
-        """A property column of ``rows`` rows."""
+        """Read a property column of ``rows`` rows."""
         tag, flags = self.u8(), self.u8()
         if tag == Kind.OBJECT:
             values = []

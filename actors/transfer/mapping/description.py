@@ -16,7 +16,7 @@ _LINE_CHARS: Final = 160
 
 
 def describe(mapped: MappedTable) -> Iterator[str]:
-    """Lines about one table."""
+    """Yield the lines that describe one table's mapping and its first rows."""
     table, mapping = mapped.table, mapped.mapping
     own = f"({''.join(f':{label}' for label in mapping.labels)})"
     if mapping.ends:

@@ -19,7 +19,7 @@ _KEY_NAMES: Final = (("sku",), ("isbn",), ("iata",), ("username",), ("login",), 
 
 @dataclass(eq=False)
 class Draft:
-    """What is decided so far. ``kind`` is empty while it is open what the rows are."""
+    """The undecided mapping of one table. ``kind`` is empty until nodes or edges is chosen."""
 
     named: NamedTable
     profile: Profile
@@ -56,7 +56,7 @@ class Draft:
         ]
 
     def _has_whole_numbers(self, name: str) -> bool:
-        """pandas writes integers with gaps as 1.0."""
+        """Whether a float column holds only integers, as pandas writes those with gaps."""
         samples = self.profile.samples[name]
         return self.profile.columns[name].type == "double" and all(map(str.isdigit, samples))
 
@@ -94,7 +94,7 @@ class Draft:
         return first if is_text and is_unique and not is_foreign else ""
 
     def _claim(self, column: str) -> tuple[bool, int, int, int]:
-        """Of the tables that have a column such as ``sku``, its owner has the greatest claim."""
+        """Rank this table as the owner of a column such as ``sku`` that several tables have."""
         header = [names.words(name) for name in self.profile.table.header]
         if names.words(column) not in header:
             return False, 0, 0, 0
@@ -137,7 +137,7 @@ class Draft:
 
 
 def _with_distinct_types(references: dict[str, Reference]) -> tuple[Reference, ...]:
-    """Two foreign keys with one type and label would replace each other's relationships."""
+    """Rename relationship types that two foreign keys share, lest they replace each other."""
     found: list[Reference] = []
     for column, reference in references.items():
         if any((one.type, one.label) == (reference.type, reference.label) for one in found):

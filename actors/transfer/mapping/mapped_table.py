@@ -33,7 +33,9 @@ _TOTAL: Final = re.compile(r"(grand )?totals?:?|sum:?|summe:?|gesamt(summe)?:?",
 
 
 class MappedTable:
-    """A ``Source``. With ``append``, rows without a key do not look for their like in the graph.
+    """A table with its mapping, as a ``Source`` of an import.
+
+    With ``append``, rows without a key are not matched with equal ones in the graph.
 
     Raises:
         FileProblem: the mapping does not fit the table.
@@ -148,7 +150,7 @@ def ends_in_footer(block: Block) -> bool:
 
 
 class _Rows:
-    """Takes a block apart, and sets aside the rows that cannot be imported."""
+    """Converts a block of a table to a batch, and sets aside rows that cannot be imported."""
 
     def __init__(self, table: Table, mapping: TableMapping, block: Block) -> None:
         self._file = block.file or table.origin
@@ -215,7 +217,7 @@ class _Rows:
     def names(
         self, columns: Sequence[str], given: Sequence[str], *, are_labels: bool = False
     ) -> tuple[list[list[str]], IntArray]:
-        """Labels, or types: all that there are, and which of them each row has."""
+        """The distinct sets of labels, or types, of the rows, and each row's index among them."""
         count = len(self._block.lines)
         if not columns:
             return [list(given)], np.zeros(count, np.int64)
@@ -240,7 +242,7 @@ class _Rows:
         *,
         report_broken: bool = True,
     ) -> Batch:
-        """All rows but those that are wrong."""
+        """Build the batch of all rows that were not refused."""
         lines = self._block.lines
         broken = self._block.broken if report_broken else ()
         skipped = [Skipped(Origin(self._file, line), why) for line, why in broken]

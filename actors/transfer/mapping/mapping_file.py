@@ -25,11 +25,11 @@ __all__ = ["MappingFile", "save_mapping"]
 
 
 class _Strict(msgspec.Struct, forbid_unknown_fields=True, omit_defaults=True):
-    """A misspelled field is an error."""
+    """The base of a mapping file's entries, for which a misspelled field is an error."""
 
 
 class _Column(_Strict):
-    """A column. Its type alone says that it is a property of its own name."""
+    """A column's entry in a mapping file. By default it is a property of its own name."""
 
     type: str
     property: str | None = None  # empty: the column is not stored
@@ -52,7 +52,7 @@ class _Reference(_Strict):
 
 
 class _Entry(_Strict):
-    """A table, and the fields of its ``TableMapping``."""
+    """A table's entry in a mapping file, with the fields of its ``TableMapping``."""
 
     table: str
     files: tuple[str, ...] = ()
@@ -78,7 +78,7 @@ class _Document(_Strict):
 
 
 class MappingFile:
-    """A file that was read. Raises ``FileProblem`` if it is no mapping."""
+    """A parsed mapping file. The constructor raises ``FileProblem`` if it is not valid."""
 
     def __init__(self, path: Path) -> None:
         self._path = path
@@ -91,7 +91,7 @@ class MappingFile:
 
     @property
     def groups(self) -> list[list[Path]]:
-        """The files of the tables."""
+        """The groups of files that the mapping names, one for each table's source."""
         distinct = dict.fromkeys(entry.files for entry in self._entries if entry.files)
         return [[self._path.parent / name for name in files] for files in distinct]
 
@@ -152,7 +152,7 @@ class MappingFile:
 def save_mapping(
     path: Path, tables: Sequence[tuple[Table, TableMapping]], delimiter: str, encoding: str
 ) -> None:
-    """Write a file that gives these mappings again."""
+    """Write mappings to a YAML file from which ``MappingFile`` reads them again."""
     entries = []
     for table, mapping in tables:
         values: dict[str, Any] = msgspec.to_builtins(replace(mapping, columns={}))

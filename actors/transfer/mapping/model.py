@@ -34,7 +34,7 @@ class Reference:
 
 @dataclass(frozen=True, slots=True)
 class TableMapping:
-    """Rows are relationships if ``start`` and ``end`` are given, and nodes otherwise."""
+    """How a table's rows are imported: as relationships if it has ends, otherwise as nodes."""
 
     labels: tuple[str, ...] = ()
     type: str = ""

@@ -38,7 +38,7 @@ class Choice:
 
 @dataclass(frozen=True, slots=True)
 class Question:
-    """Something that the tables leave open."""
+    """A question to the user about something that the tables leave undecided."""
 
     text: str
     choices: tuple[Choice, ...]
@@ -73,7 +73,7 @@ class Options:
         return next((kind for name, _, kind in pairs if name.lower() == table.name.lower()), "")
 
     def answered(self, choice: Choice) -> Options:
-        """These options with the flags of a choice."""
+        """Return a copy of these options with the flags of a choice added."""
         options = self
         for flag, value in choice.flags:
             name = {"from": "start", "to": "end"}.get(flag, flag)

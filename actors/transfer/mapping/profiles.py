@@ -1,4 +1,4 @@
-"""What one pass over a table finds out: its columns' types, and hashes of their values.
+"""Profiles a table in one pass: its columns' types, and hashes of their values.
 
 The hashes tell which columns are unique, and whose values occur in which other column. A file with
 the headers of ``neo4j-admin`` has said all that, and is not read for it.
@@ -125,7 +125,7 @@ class Profile:
                 self.notes.append(guessed.note)
 
     def _blocks(self) -> Iterator[Block]:
-        """The blocks, without a footer."""
+        """Yield the table's blocks without its footer row."""
         last = None
         for block in self.table.blocks():
             if last is not None:
@@ -143,7 +143,7 @@ class Profile:
         yield last
 
     def _refuse_missing_header(self) -> None:
-        """A first row that begins with a number is data, unless pandas has numbered the columns."""
+        """Refuse a table whose first row looks like data, unless pandas numbered its columns."""
         header = self.table.header
         is_numbered = header == [str(number) for number in range(len(header))]
         is_number = re.fullmatch(r"-?[\d.,]+", header[0]) is not None
@@ -154,7 +154,7 @@ class Profile:
             )
 
     def _refuse_second_header(self, block: Block) -> None:
-        """A first row that has words above all columns of numbers belongs to the header."""
+        """Refuse a table whose first row of data looks like a second header."""
         if not self.table.is_typed_in or self.is_neo4j or len(block.lines) < 3:
             return
         firsts = [

@@ -53,7 +53,7 @@ _WAYS: Final = {
 
 @dataclass
 class Proposal:
-    """Mappings for all tables; or, while there are questions, for none."""
+    """The proposed mappings of all tables, or the questions that must be answered first."""
 
     tables: list[tuple[Table, TableMapping]] = field(default_factory=list)
     questions: list[Question] = field(default_factory=list)
@@ -108,7 +108,10 @@ def _kinds(table: Table, ends: Sequence[str]) -> dict[str, list[tuple[str, str]]
 
 
 def _subjects(tables: Sequence[Table]) -> list[names.Words]:
-    """``orders_2023`` and ``orders_2024`` are about one thing if they have the same columns."""
+    """The subject of each table.
+
+    ``orders_2023`` and ``orders_2024`` share one if their columns do.
+    """
     pairs = list(zip(tables, names.subjects([table.name for table in tables]), strict=True))
     found = []
     for table, subject in pairs:
@@ -235,7 +238,7 @@ class _Proposer:
         return share(name) < 0.7 and any(share(name, other) == 1 for other in others)
 
     def _share_id_space(self) -> None:
-        """Tables of ``--nodes`` whose ids differ share an id space: an end may be in any."""
+        """Give the tables of ``--nodes`` one id space if their ids do not overlap."""
         flagged = [d for d in self._drafts if d.named.kind == NODES and d.space is None]
         flagged = [draft for draft in flagged if draft.key_is_given and len(draft.key) == 1]
         if flagged and any(draft.kind == RELATIONSHIPS for draft in self._drafts):
@@ -354,7 +357,7 @@ class _Proposer:
         )
 
     def _declared_references(self, draft: Draft, flagged: dict[str, str]) -> set[str]:
-        """Take over a database's foreign keys; their columns."""
+        """Turn a database's declared foreign keys into references, and return their columns."""
         table = draft.profile.table
         for foreign in table.foreign_keys or ():
             for other in self._drafts:
@@ -469,7 +472,7 @@ class _Proposer:
         return Reference(columns, space or _IMPLIED_LABEL, (_IMPLIED_KEY,), create=True)
 
     def _settle_kind(self, draft: Draft) -> None:
-        """Whether a table that nobody has described has nodes, or joins two tables."""
+        """Decide whether an undescribed table holds nodes, or relationships between two tables."""
         profile, references = draft.profile, list(draft.references.values())
         label = draft.labels[0]
         others = (r for d in self._drafts for r in (*d.ends, *d.references.values()))

@@ -90,7 +90,7 @@ class GraphKeys:
         return found
 
     def share(self, target: Target, texts: Sequence[str]) -> float:
-        """How many of some ids the graph has nodes for."""
+        """The fraction of some ids for which the graph has nodes of the target."""
         if self._database is None or not texts or target.label not in self.properties:
             return 0.0
         keys = Keys("", texts, Identity(target.label, (target.property,), ("string",)))
@@ -106,7 +106,7 @@ class Verdict:
 
 
 class Evidence:
-    """What speaks for one column's referring to a target."""
+    """The evidence from a column's name and values that it refers to a target."""
 
     def __init__(self, profile: Profile, column: str, subject: names.Words, graph: GraphKeys):
         self.profile = profile
@@ -224,7 +224,7 @@ def judge_end(evidence: Evidence, targets: Sequence[Target]) -> Verdict:
 
 
 def _best(targets: Sequence[Target], evidence: Evidence) -> list[Target]:
-    """Those that have about as many of the values as the best one; keys before other columns."""
+    """The targets that match nearly as many values as the best one, preferring keys."""
     most = max(map(evidence.share, targets), default=0.0)
     close = [target for target in targets if evidence.share(target) >= 0.8 * most]
     return [target for target in close if target.is_key] or close

@@ -53,7 +53,7 @@ class ParquetTable(Table):
 
 
 def _blocks(table: Table, batches: Iterable[Any]) -> Iterator[Block]:
-    """Rows are counted as lines."""
+    """Convert Arrow batches to blocks, with row numbers in place of line numbers."""
     line = 1
     for batch in batches:
         columns = []

@@ -26,7 +26,7 @@ BLOCK_CHARS: Final = 1 << 20
 
 @dataclass(slots=True)
 class Block:
-    """Some records. An empty cell is ``None``."""
+    """Consecutive records of a table, by columns. An empty cell is ``None``."""
 
     lines: IntArray  # on which each begins
     columns: Sequence[Sequence[Any]]
@@ -35,7 +35,7 @@ class Block:
 
 
 def read_blocks(file: IO[str], delimiter: str, width: int) -> Iterator[Block]:
-    """All records that have a cell. ``width``: the number of columns.
+    """Read the non-empty records of a CSV file with ``width`` columns, in blocks.
 
     Raises:
         BadRecord: a quote is never closed.
@@ -55,7 +55,7 @@ def read_blocks(file: IO[str], delimiter: str, width: int) -> Iterator[Block]:
 
 
 def regular_columns(text: str, delimiter: str, width: int) -> tuple[IntArray, list[Cells]] | None:
-    """Lines, from 0 on, and columns; ``None``: not all records look alike."""
+    """Split regular CSV text into line offsets and columns; ``None`` if it is irregular."""
     quoted, returns = '"' in text, "\r" in text
     if width < 2 or (returns and text.count("\r") != text.count("\r\n")):
         return None
@@ -98,7 +98,7 @@ def regular_columns(text: str, delimiter: str, width: int) -> tuple[IntArray, li
 
 
 def _unquoted(cells: list[str], returns: bool) -> Cells | None:
-    """What the cells say; ``None``: a quote stands where it has no plain meaning."""
+    """Remove the quotes around cells; ``None`` if a quote is in an irregular place."""
     found: Cells = []
     for cell in cells:
         if returns and cell.endswith("\r"):
@@ -114,7 +114,7 @@ def _unquoted(cells: list[str], returns: bool) -> Cells | None:
 
 
 def joined(cells: Sequence[Any]) -> str | None:
-    """All cells end to end, if all are text."""
+    """Concatenate the cells of a column; ``None`` unless all of them are text."""
     try:
         return "".join(cells)
     except TypeError:
@@ -122,7 +122,7 @@ def joined(cells: Sequence[Any]) -> str | None:
 
 
 def _without_empty(block: Block) -> Block:
-    """Records without any cell are none."""
+    """Drop the records of a block in which all cells are empty."""
     if joined(block.columns[0]) is not None:
         return block
     kept = [any(cell is not None for cell in cells) for cells in zip(*block.columns, strict=True)]
@@ -139,7 +139,7 @@ def take_records(block: Block, kept: Sequence[bool]) -> Block:
 
 
 class _Counted(Iterator[str]):
-    """Lines, and how many were taken."""
+    """An iterator over lines that counts how many were taken."""
 
     def __init__(self, lines: Iterator[str]) -> None:
         self._lines = lines

@@ -46,7 +46,7 @@ _HEADER: Final = re.compile(
 
 @dataclass(frozen=True, slots=True)
 class Column:
-    """One column of a file."""
+    """A column of an imported file: its property, its role and its type."""
 
     name: str  # of the property; empty: it is none
     role: str = ""  # of ROLES; empty: a property
@@ -75,7 +75,7 @@ class Column:
         return cells
 
     def vector(self, cells: Sequence[Any]) -> tuple[Vector, dict[int, str]]:
-        """What cells mean, and what is wrong with those that are nothing of this type, by row."""
+        """Parse cells into a vector, and return it with an error message for each bad row."""
         kinds = {str} if joined(cells) is not None else set(map(type, cells)) - {NoneType}
         values: Sequence[Any]
         if len(kinds) == 1 and self.type in _AS_THEY_ARE.get(next(iter(kinds)), ()):
@@ -106,14 +106,14 @@ class Column:
             ), wrong
 
     def _attempt(self, cell: Any) -> Any:
-        """The value, or the error."""
+        """Parse a cell, and return the error instead of raising it."""
         try:
             return None if cell is None else self.value(cell)
         except ValueError as error:
             return ValueError(str(error))
 
     def value(self, cell: Any) -> Any:
-        """What a cell means. Raises ``ValueError``: nothing of this type."""
+        """Parse a cell. Raises ``ValueError`` if it is not of the column's type."""
         if not isinstance(cell, str):
             return self._native(cell)
         if self.is_list:
@@ -128,7 +128,7 @@ class Column:
         return parse_scalar(cell, self.type, self.reading)
 
     def _native(self, cell: Any) -> Any:
-        """A cell that has a type already, as those of Parquet files."""
+        """Convert a cell that has a type already, as those of Parquet files do."""
         if isinstance(cell, list) and self.is_list:
             texts = [member if isinstance(member, str) else str(member) for member in cell]
             native = self.type in ("string[]", "long[]", "double[]", "boolean[]")
@@ -149,7 +149,7 @@ _NUMBERS: Final[dict[str, tuple[type, Kind]]] = {
 
 
 def _plain_numbers(cells: Sequence[Any], name: str, reading: Reading) -> Vector | None:
-    """Numbers that Python reads as we do, as most are; ``None``: ask for each cell."""
+    """Parse a column of plain numbers at once; ``None`` if each cell needs the full parser."""
     if name not in _NUMBERS or reading.decimal == ",":
         return None
     text, valid = joined(cells), None

@@ -26,7 +26,7 @@ _GRAPH_COLUMN: Final = re.compile(r":(ID|LABEL|START_ID|END_ID|TYPE)\b")
 
 
 class BadRecord(ValueError):
-    """A quote that is never closed."""
+    """A CSV record has a quote that is never closed."""
 
     def __init__(self, line: int, reason: str) -> None:
         super().__init__(reason)
@@ -88,7 +88,7 @@ def _until(text: str, position: int, delimiter: str) -> int:
 def _quoted_cell(
     number: int, text: str, begin: int, more: Iterator[tuple[int, str]]
 ) -> tuple[str, str, int]:
-    """The cell, the text from its end on, and where to go on in that."""
+    """Read a quoted cell, which may span lines; return it, its last line and the position."""
     parts: list[str] = []
     size = 0
     while True:
@@ -110,7 +110,7 @@ def _quoted_cell(
 
 @dataclass(frozen=True, slots=True)
 class Layout:
-    """How a file is laid out."""
+    """The delimiter and the header of a CSV file."""
 
     delimiter: str
     header: Sequence[str | None] = ()
@@ -159,7 +159,7 @@ def _sampled(sample: Sequence[str], delimiter: str) -> list[tuple[int, Cells]]:
 
 
 def _regularity(sample: Sequence[str], delimiter: str) -> tuple[int, int]:
-    """How many records have the same number of cells, if that is more than one."""
+    """How many sample records share the commonest width above one, and that width."""
     widths = Counter(len(cells) for _, cells in _sampled(sample, delimiter))
     widths.pop(1, None)
     width, count = max(widths.items(), key=lambda item: (item[1], item[0]), default=(0, 0))

@@ -75,7 +75,7 @@ def _layout(file: TextFile, delimiter: str) -> Layout:
 
 
 def _find_open_quote(file: TextFile, delimiter: str) -> None:
-    """Before anything is imported: the rest of the file would be one cell."""
+    """Refuse a file with an unclosed quote, which would make all the rest one cell."""
     layout = _layout(file, delimiter)
     with file.open() as lines:
         try:

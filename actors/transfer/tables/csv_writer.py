@@ -27,13 +27,13 @@ SCHEMA_FILE: Final = "schema.cypher"
 
 
 def new_path(folder: Path, key: Sequence[str], number: int, ending: str) -> Path:
-    """Of a file for what has this key. Its number makes the name unique, whatever the key has."""
+    """A unique path in an export's folder for the entities with this key."""
     name = re.sub(r"[^\w-]+", "_", "-".join(key))[:80]
     return folder / f"{name}-{number}.{ending}"
 
 
 class _Table:
-    """One file, with the columns seen so far."""
+    """One CSV file of an export, with the columns seen so far."""
 
     def __init__(self, path: Path, beginning: Sequence[str]) -> None:
         self.path = path
@@ -42,7 +42,7 @@ class _Table:
         self.escaped = False
 
     def takes(self, types: Mapping[str, str]) -> bool:
-        """Whether the columns have these types, or none yet."""
+        """Whether this file can take properties of these types without a conflict."""
         return all(_fit(self.types.get(name, kind), kind) for name, kind in types.items())
 
     def header(self, raw: bool) -> str:
@@ -66,7 +66,7 @@ def _quoted(text: str) -> str:
 
 
 class CsvWriter:
-    """A ``GraphWriter``. ``raw``: text that could be a formula is left as it is."""
+    """Writes a graph as CSV files. With ``raw``, text that looks like a formula is not guarded."""
 
     def __init__(self, folder: Path, *, raw: bool = False) -> None:
         self._folder = folder

@@ -27,7 +27,7 @@ Rows = Callable[[], Iterable[tuple[int, Any]]]
 
 
 class _JsonTable(Table):
-    """Rows with their line, or their place in a list."""
+    """A table of JSON objects, each numbered by its line or its place in a list."""
 
     def __init__(self, name: str, origin: str, path: Path, rows: Rows) -> None:
         self._rows = rows

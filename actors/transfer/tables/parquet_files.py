@@ -41,7 +41,7 @@ def import_arrow() -> tuple[ModuleType, ModuleType]:
 
 
 class _File:
-    """One file. Its columns are settled when its first rows are written."""
+    """One Parquet file of an export. Its columns are fixed when its first rows are written."""
 
     def __init__(self, path: Path) -> None:
         self.path = path
@@ -57,7 +57,7 @@ class _File:
 
 
 class ParquetWriter:
-    """A ``GraphWriter`` into a folder: a file for nodes with the same labels, or of one type."""
+    """Writes a graph as Parquet files: one for each set of labels, and one for each type."""
 
     def __init__(self, folder: Path) -> None:
         self._arrow, self._parquet = import_arrow()

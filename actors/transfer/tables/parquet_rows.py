@@ -23,7 +23,7 @@ __all__ = ["write_parquet_rows"]
 
 
 def write_parquet_rows(path: Path, columns: Sequence[str], rows: Iterable[Sequence[Any]]) -> int:
-    """Write the rows of a query; their number.
+    """Write the rows of a query as Parquet, and return their number.
 
     Raises:
         FileProblem: a column has values that no one type holds unchanged.

@@ -1,4 +1,4 @@
-"""Cells that a spreadsheet would run as formulas.
+"""Guards the cells that a spreadsheet would run as formulas.
 
 Excel, LibreOffice and Google Sheets run a cell of a CSV file that begins with one of a few
 characters, in quotes or not. Whoever can write a name into the database could so run commands on
@@ -33,7 +33,7 @@ def guarded(text: str) -> str:
 
 
 def unguarded(text: str) -> str:
-    """What ``guarded`` was given."""
+    """Remove the apostrophe that ``guarded`` has added, if any."""
     return text[1:] if _GUARDED.match(text) else text
 
 

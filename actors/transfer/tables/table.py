@@ -56,7 +56,7 @@ class Table:
         self.notes: list[str] = []
 
     def blocks(self) -> Iterator[Block]:
-        """All rows. Raises ``FileProblem`` if the rest of the table cannot be read."""
+        """Yield all rows in blocks. Raises ``FileProblem`` if the rest cannot be read."""
         raise NotImplementedError
 
 

@@ -90,7 +90,7 @@ _ORDERS: Final = frozenset({"dmy", "mdy"})
 
 @dataclass(frozen=True, slots=True)
 class Guessed:
-    """A column with its type, and what its user should know or decide."""
+    """A column with its guessed type, and what the user should know or decide about it."""
 
     column: Column
     note: str = ""
@@ -99,7 +99,7 @@ class Guessed:
 
 
 class TypeGuess:
-    """One column: ``see`` all its cells, then ask for the ``result``.
+    """Guesses the type of one column: call ``see`` with all its cells, then ``result``.
 
     ``nulls`` are the marks of missing values that the user has named, if any.
     """
@@ -120,7 +120,7 @@ class TypeGuess:
         self.unstorable = ""  # why no property can hold one of the cells
 
     def see(self, lines: IntArray, cells: Sequence[Any]) -> None:
-        """Look at some cells."""
+        """Narrow the guess by some more cells of the column."""
         if self._first is None:
             self._first = next((cell for cell in cells if cell is not None), None)
         if self._table.is_text:

@@ -21,7 +21,7 @@ _SAMPLE_ROWS: Final = 50
 
 
 class _Sheet(Table):
-    """The header is the first row that is about as wide as those below it."""
+    """A sheet as a table. Its header is the first row about as wide as those below it."""
 
     is_typed_in = decimal_is_unknown = True
 

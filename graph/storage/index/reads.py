@@ -40,7 +40,10 @@ _VECTOR_ROWS_MIN = 64
 
 
 class IndexReads(Reads):
-    """Index half of a root's reads. *Members* are nodes with a label or relationships of a type."""
+    """The base class of ``Root`` that has its index lookups.
+
+    The *members* of an index are the nodes with its label, or the relationships of its type.
+    """
 
     __slots__ = ()
 
@@ -60,7 +63,7 @@ class IndexReads(Reads):
         return None if index is None else index.info
 
     def index_distinct(self, index: IndexInfo) -> int:
-        """An estimate of the number of distinct keys."""
+        """An estimate of the number of distinct keys in an index."""
         owner = self.serving_index(index)
         if isinstance(owner, RangeIndex):
             return owner.distinct_keys(self.ranges[owner.info.name])
@@ -93,7 +96,7 @@ class IndexReads(Reads):
     def index_lookup_rows(
         self, index: IndexInfo, columns: Sequence[Vector]
     ) -> tuple[IntArray, IntArray]:
-        """``index_lookup`` with a probe for each row of ``columns``."""
+        """Look up each row of ``columns`` in a range index, and return (row, id) pairs."""
         keys = equality_keys(columns)
         return self.range_entries(index).lookup(keys, index.constraint is not None)
 
@@ -138,7 +141,7 @@ class IndexReads(Reads):
     def index_pages(
         self, index: IndexInfo, shape: RangeShape, values: Sequence[Any], sizes: Iterator[int]
     ) -> Iterator[IntArray]:
-        """``index_walk`` in arrays, each about as long as the next of ``sizes``, or empty."""
+        """Yield the members in a range in arrays, sized roughly by ``sizes``. Some may be empty."""
         low, high = shape.bounds(values)
         found = self.range_entries(index).pages(low, high, shape.descending, sizes)
         if not shape.missing or low or not self._missing_count(index):
@@ -227,7 +230,7 @@ class IndexReads(Reads):
         return row is not None and self.type_names.names[row[0]] in _names_of(rule)
 
     def members(self, rule: IndexInfo | ConstraintInfo, ids: IntArray) -> BoolArray:
-        """``is_member`` of each."""
+        """Whether each of ``ids`` has the label or type of an index or constraint."""
         names = _names_of(rule)
         if rule.entity == NODE:
             mask = self.has_label(ids, names[0])
@@ -287,7 +290,7 @@ class IndexReads(Reads):
         return values
 
     def entry_keys(self, index: Index, ids: IntArray) -> list[Key | None]:
-        """``entry_key`` of each."""
+        """The key in an index that each of ``ids`` has by its properties, whatever its labels."""
         if isinstance(index, VectorIndex):
             number = self.key_names.ids.get(index.info.properties[0])
             if number is None:

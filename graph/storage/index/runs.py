@@ -65,7 +65,7 @@ def entry_of(key: bytes, owner: int) -> bytes:
 
 
 def entries_of(keys: Sequence[bytes], owners: IntArray) -> list[bytes]:
-    """The ``entry_of`` each pair."""
+    """The entries for many pairs of key and id."""
     ids = (2 * owners + 1).astype(">u8").view("S8").tolist()
     return list(map(add, keys, ids))
 
@@ -115,7 +115,7 @@ class Liveness:
 
     @staticmethod
     def full(count: int) -> Liveness:
-        """For ``count`` entries, all of them live."""
+        """Make the marks for ``count`` entries that are all live."""
         whole, rest = divmod(count, 1 << _PAGE_BITS)
         pages = (b"\1" * (1 << _PAGE_BITS),) * whole + ((b"\1" * rest,) if rest else ())
         return Liveness(pages, b"\1" * len(pages), count)
@@ -166,7 +166,7 @@ class Liveness:
             stop = base
 
     def without_one(self, position: int) -> Liveness:
-        """With one live entry marked as dead."""
+        """Return a copy in which one live entry is marked as dead."""
         number, offset = divmod(position, 1 << _PAGE_BITS)
         pages, occupied = list(self.pages), self.occupied
         pages[number] = changed = bytearray(pages[number])
@@ -176,7 +176,7 @@ class Liveness:
         return Liveness(pages, occupied, self.count - 1)
 
     def without(self, positions: IntArray) -> Liveness:
-        """With some live entries, each given once, marked as dead."""
+        """Return a copy in which some distinct live entries are marked as dead."""
         pages, occupied = list(self.pages), bytearray(self.occupied)
         positions = np.sort(positions)
         cuts = np.flatnonzero(np.diff(positions >> _PAGE_BITS)) + 1
@@ -296,7 +296,7 @@ class Run:
         return entries[kept], owners[kept]
 
     def positions_of(self, entries: ByteArray, live: Liveness | None) -> IntArray:
-        """Where those of ``entries`` stand that are here."""
+        """The positions of those of ``entries`` that are live in this run."""
         places = np.minimum(_places(self.entries, entries), self.size - 1)
         positions: IntArray = places[self.entries[places] == entries]
         return positions if live is None else positions[live.at(positions)]
@@ -325,7 +325,7 @@ class Run:
         return rows, self.owners[positions]
 
     def repeated_keys(self) -> Iterator[bytes]:
-        """Each key that several entries have."""
+        """Yield each key that several entries of the run have."""
         last = b""
         for start in range(0, self.size, _COMPARED_ENTRIES):
             entries = self.entries[start : start + _COMPARED_ENTRIES + 1]
@@ -374,7 +374,7 @@ def _places(entries: ByteArray, probes: ByteArray) -> IntArray:
 
 
 def with_end(keys: ByteArray) -> ByteArray:
-    """``key + END`` of each; the array has room for it."""
+    """Append ``END`` to each key, in a copy of the array, which must be wide enough."""
     ends = keys.copy()
     cells = ends.view(np.uint8).reshape(len(keys), -1)
     cells[np.arange(len(keys)), np.char.str_len(keys)] = END[0]

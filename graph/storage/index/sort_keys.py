@@ -97,7 +97,7 @@ def _number_key(value: float) -> bytes:
 
 
 def _body(rank: int, value: Any) -> bytes:
-    """What stands between the tag and the end of a key."""
+    """Encode the part of a value's sort key between its tag and its end."""
     if rank in _TEMPORAL_BYTES:
         parts = order_key(value)[1:]
         parts = parts[0] if type(parts[0]) is tuple else parts

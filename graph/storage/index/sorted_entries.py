@@ -233,7 +233,7 @@ class SortedEntries:
     # statistics
 
     def repeated_keys(self) -> Iterator[bytes]:
-        """Each key that several entries have."""
+        """Yield each key that several entries of the index have."""
         whole: dict[int, Run] = {}
         for run, live in [*[(run, None) for run in _runs_of(self.recent)], *self.parts[::-1]]:
             smaller = whole.get(run.width_class)
@@ -265,7 +265,7 @@ NO_ENTRIES = SortedEntries((), [], 0, 0)
 
 
 class _Cursor:
-    """What is left of a range in one run."""
+    """The unread part of a range in one run, during a merge of runs."""
 
     __slots__ = ("descending", "live", "run", "start", "stop")
 

@@ -1,4 +1,4 @@
-"""What a write does to indexes, and when an index is made anew.
+"""Keeps indexes up to date with writes, and builds and rebuilds them.
 
 Created entities are entered with the values that stand in the operation. For existing ones, the
 keys are read from the root before the change (``entries_before``) and after it
@@ -57,7 +57,7 @@ def build_index(root: IndexReads, info: IndexInfo, saved: Saved | None = None) -
     A range index has no entries of its own: ``range_entries`` makes them.
 
     Args:
-        saved: finds saved graphs of neighbours, by the length of their vectors.
+        saved: finds saved HNSW graphs, by the length of their vectors.
     """
     if info.kind in (RANGE, UNIQUE):
         return RangeIndex(info)
@@ -99,7 +99,7 @@ def _present(keys: list[Any], ids: IntArray) -> tuple[list[bytes], IntArray]:
 
 
 def _fill(reference: weakref.ref[Index], root: IndexReads, info: IndexInfo) -> None:
-    """What the thread does; it ends when nobody has the index any more."""
+    """Populate an index from a root, in a thread that ends if the index is dropped."""
     try:
         for ids in members_of(root, info):
             index = reference()
@@ -207,7 +207,7 @@ def _replace_entry(root: IndexReads, index: Index, owner: int, old: Any, new: An
 
 
 def index_created(root: IndexReads, index: Index, op: CreateNodes | CreateRelationships) -> None:
-    """Enter what an operation has created."""
+    """Add the entities that an operation has created to an index."""
     name = index.info.name
     for keys, ids in created_keys(index, op):
         if index.ordered:

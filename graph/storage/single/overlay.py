@@ -38,11 +38,11 @@ Types = tuple[str, ...] | None
 
 
 class NeedsRootError(Exception):
-    """The overlay cannot do this, and must not be used any more."""
+    """An overlay cannot perform an operation, and must be replaced by a real root."""
 
 
 class _Entities:
-    """What has changed of all nodes, or of all relationships."""
+    """An overlay's changes to nodes, or to relationships."""
 
     __slots__ = ("created", "deleted", "fresh", "values")
 
@@ -118,7 +118,7 @@ class Overlay:
         )
 
     def __getattr__(self, name: str) -> Any:
-        """Every other read is that of the root, as long as nothing has changed."""
+        """Delegate any other read to the root, as long as the overlay has no changes."""
         if self._changed:
             raise NeedsRootError
         return getattr(self._root, name)
@@ -308,7 +308,7 @@ class Overlay:
         return [*map(changed, info.properties, self._root.indexed_values(info, owner))]
 
     def _enter(self, indexes: Iterable[Index], owner: int) -> None:
-        """Let lookups find an entity by its present values, which must not be taken."""
+        """Make an entity findable by its present values, whose unique keys must be free."""
         for index in indexes:
             info = index.info
             if index.unique:
@@ -350,7 +350,7 @@ class Overlay:
     def create_relationship(
         self, type_name: str, source: int, target: int, properties: Mapping[str, Any], merged: bool
     ) -> int:
-        """``merged`` says that MERGE has looked for the relationship and not found it."""
+        """Create a relationship and return its id. ``merged`` says that MERGE created it."""
         _refuse_deleted(self._nodes, source)
         _refuse_deleted(self._nodes, target)
         new = self._allocator.relationships(1)

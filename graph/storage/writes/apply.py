@@ -150,7 +150,7 @@ def _set_node_property(root: IndexReads, op: SetNodeProperty, counters: Counters
 
 
 def _write_column(column: Column, ids: IntArray, vector: Vector) -> int:
-    """Set or remove distinct cells; the number of values set plus that of values removed."""
+    """Set or remove distinct cells, and return the number of properties set or removed."""
     null = vector.null_mask()
     if not null.any():
         column.write(pieces(ids), vector)
@@ -175,7 +175,7 @@ def _distinct(ids: IntArray, vector: Vector) -> tuple[IntArray, Vector]:
 
 
 def _overwritten(values: Vector, kept: Vector) -> int:
-    """Values that were set and at once set again: to a client they were set, too."""
+    """Count the values that a later row overwrote, since the summary counts them, too."""
     if len(values) == len(kept):
         return 0
     return int(np.count_nonzero(~values.null_mask())) - int(np.count_nonzero(~kept.null_mask()))

@@ -126,7 +126,7 @@ _Outcomes = dict[tuple[str, int], _Outcome]
 
 
 def _outcomes(root: IndexReads, changes: Sequence[EntityChange]) -> _Outcomes:
-    """The entities whose standing with some constraint the changes may alter."""
+    """The final states of the changed entities that some constraint may concern."""
     guarded = root.schema.guarded
     found: _Outcomes = {}
     for change in changes:
