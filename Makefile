@@ -5,7 +5,7 @@ PYTHON ?= python
 # How long what runs for a while does so.
 SECONDS ?= 60
 
-.PHONY: verify fix test slow libraries conformance differential both-ways referee fuzz fuzz-bolt simulate mutations nemesis soak bad-neighbours hosts bench
+.PHONY: verify fix reference test slow libraries conformance differential both-ways referee fuzz fuzz-bolt simulate mutations nemesis soak bad-neighbours hosts bench
 
 verify:
 	$(PYTHON) -m ruff format --check .
@@ -18,6 +18,10 @@ verify:
 fix:
 	$(PYTHON) -m ruff check --fix .
 	$(PYTHON) -m ruff format .
+
+# The manual's pages on commands, the Python API and error codes, from the code.
+reference:
+	$(PYTHON) -m tests.manual.reference
 
 test:
 	$(PYTHON) -m pytest

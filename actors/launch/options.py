@@ -244,8 +244,9 @@ Then start server 1 on the first host, and servers 2 and 3 on the others:
 Commands for the data in a running cluster:
     shell  import  export
 Commands for a running cluster:
-    status  servers  add-server  remove-server  replace-server  promote-server
-    demote-server  transfer-leadership  restart  backup  restore  follow
+    status  ping  servers  add-server  remove-server  replace-server
+    promote-server  demote-server  transfer-leadership  restart
+    backup  restore  follow
 Commands that start and stop servers on many hosts, or in the background:
     config  check  start  stop
 Command for the data directory of a stopped server, when a majority is lost for good:

@@ -1,0 +1,1 @@
+"""The manual: the program that generates its reference pages, and the tests of its text."""
