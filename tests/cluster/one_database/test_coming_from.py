@@ -1,0 +1,80 @@
+"""The guides for users of Neo4j and Memgraph work as they are written.
+
+The database that the graph comes from is Rayft itself, which is emptied after the export. To export
+from a real, empty Neo4j on this machine instead, set NEO4J_PORT to its Bolt port.
+"""
+
+from __future__ import annotations
+
+import os
+from collections.abc import Iterator
+from typing import Any
+
+import pytest
+from page_examples import examples
+from running import Cluster, connect, values
+
+pytestmark = pytest.mark.cluster
+
+NEO4J_GRAPH = (
+    "CREATE CONSTRAINT person_name FOR (p:Person) REQUIRE p.name IS UNIQUE",
+    "CREATE FULLTEXT INDEX plots FOR (f:Film) ON EACH [f.plot]",
+    """CREATE (:Person {name: "O'Neil", born: date('1815-12-10'), home: point({x: 1.5, y: 2})})
+       -[:SAW {at: datetime('2024-10-27T02:30+01:00[Europe/Berlin]')}]->
+       (:Film {plot: 'Sand;\\nand spice', embedding: [0.1, 0.2]})""",
+)
+WHOLE_GRAPH = "MATCH (a)-[r]->(b) RETURN [n IN [a, b] | [labels(n), properties(n)]], properties(r)"
+
+# In the form of Memgraph's DUMP DATABASE.
+MEMGRAPH_DUMP = """\
+CREATE INDEX ON :__mg_vertex__(__mg_id__);
+CREATE (:__mg_vertex__:`User` {__mg_id__: 0, `name`: "Ada", `born`: DATE("1815-12-10")});
+CREATE (:__mg_vertex__:`User` {__mg_id__: 1, `name`: "Charles"});
+MATCH (u:__mg_vertex__), (v:__mg_vertex__) WHERE u.__mg_id__ = 0 AND v.__mg_id__ = 1 \
+CREATE (u)-[:`KNOWS`]->(v);
+CREATE INDEX ON :`User`(`name`);
+CREATE CONSTRAINT ON (u:`User`) ASSERT u.`name` IS UNIQUE;
+DROP INDEX ON :__mg_vertex__(__mg_id__);
+MATCH (u) REMOVE u:__mg_vertex__, u.__mg_id__;
+"""
+
+
+def empty(session: Any) -> None:
+    for statement in ("MATCH (n) DETACH DELETE n", "DROP ALL CONSTRAINTS", "DROP ALL INDEXES"):
+        session.run(statement).consume()
+
+
+@pytest.fixture
+def session(cluster: Cluster) -> Iterator[Any]:
+    with cluster.driver() as driver, driver.session() as opened:
+        empty(opened)
+        yield opened
+
+
+def test_coming_from_neo4j(cluster: Cluster, session: Any) -> None:
+    source_port = int(os.environ.get("NEO4J_PORT", cluster.first_port))
+    with connect(f"bolt://127.0.0.1:{source_port}") as driver, driver.session() as source:
+        for statement in NEO4J_GRAPH:
+            source.run(statement).consume()
+        graph = values(source, WHOLE_GRAPH)
+
+    printed = ""
+    for step in examples("guides/from-neo4j.md", {7687: source_port, 7690: cluster.first_port}):
+        if step.kind != "start":
+            printed += step.run(cluster.place, cluster.address(1))
+        if step.kind == "source":
+            empty(session)
+
+    assert graph and values(session, WHOLE_GRAPH) == graph
+    for line in ('"person_name", "UNIQUENESS"', '"plots", "FULLTEXT", "ONLINE"', "2 nodes"):
+        assert line in printed.splitlines(), printed
+
+
+def test_coming_from_memgraph(cluster: Cluster, session: Any) -> None:
+    (cluster.place.path / "graph.cypherl").write_text(MEMGRAPH_DUMP)
+    for step in examples("guides/from-memgraph.md", {7690: cluster.first_port}):
+        if not step.kind:
+            step.run(cluster.place, cluster.address(1))
+
+    query = "MATCH (a)-[:KNOWS]->(b) RETURN labels(a), a.born.year, properties(b)"
+    assert list(session.run(query).single()) == [["User"], 1815, {"name": "Charles"}]

@@ -1,0 +1,75 @@
+"""Follows a page of the manual as its reader would, block by block.
+
+A block of ``sh`` runs in bash, one of ``cypher`` in ``memgraph_ha shell``, and one of ``python`` as
+a program. A block of ``text`` shows lines that the block before it prints, in that order; "…" there
+stands for anything. A comment ``<!-- example:KIND -->`` above a block leaves it to the test: the
+start of the database, or what a test cannot do, such as opening a second terminal.
+
+The only change to the page's words is that its ports are replaced by free ones.
+"""
+
+from __future__ import annotations
+
+import re
+import subprocess
+import sys
+from collections.abc import Mapping
+from dataclasses import dataclass
+from pathlib import Path
+
+from running import ROOT, START_SECONDS, Place
+
+_BLOCK = re.compile(
+    r"^(?:<!-- example:(\w+) -->\n)?```(sh|cypher|python)\n(.*?)^```\n(?:\n```text\n(.*?)^```\n)?",
+    re.DOTALL | re.MULTILINE,
+)
+# Which server leads, and in which term, differs from run to run.
+_LEADER = re.compile(r"erver \d leads \(term \d+\)")
+
+
+@dataclass(frozen=True)
+class Example:
+    kind: str
+    language: str
+    code: str
+    expected: str
+
+    def check(self, printed: str) -> None:
+        """Fail unless ``printed`` has the lines that the page shows."""
+        lines = iter(_LEADER.sub("erver leads", printed).splitlines())
+        for shown in _LEADER.sub("erver leads", self.expected).splitlines():
+            pattern = ".*".join(map(re.escape, shown.split("…")))
+            found = any(re.fullmatch(pattern, line) for line in lines)
+            assert found, f"{self.code}\ndid not print {shown!r}, but:\n{printed}"
+
+    def run(self, place: Place, address: str, directory: Path | None = None) -> str:
+        """What the block prints, after it has ended well. ``address`` replaces the default one."""
+        program = {
+            "sh": ["bash", "-e", "-o", "pipefail", "-c", self.code],
+            "cypher": ["memgraph_ha", "shell", "--format=table", "-c", self.code],
+            "python": ["python3", "-c", self.code],
+        }[self.language]
+        environment = place.environment()
+        environment["PATH"] = f"{Path(sys.executable).parent}:{environment['PATH']}"
+        environment |= {"RAYFT_ADDRESS": address, "COLUMNS": "120"}
+        environment.setdefault("NEO4J_PASSWORD", "secret")
+        done = subprocess.run(
+            program,
+            cwd=directory or place.path,
+            env=environment,
+            stdin=subprocess.DEVNULL,
+            stdout=subprocess.PIPE,
+            stderr=subprocess.STDOUT,
+            text=True,
+            timeout=START_SECONDS,
+        )
+        assert done.returncode == 0, f"{self.code}\nfailed:\n{done.stdout}"
+        self.check(done.stdout)
+        return done.stdout
+
+
+def examples(page: str, ports: Mapping[int, int]) -> list[Example]:
+    """The blocks of a page below docs/, with these ports in place of the page's."""
+    text = (ROOT / "docs" / page).read_text("utf-8")
+    text = re.sub(r"\b76\d\d\b", lambda port: str(ports[int(port[0])]), text)
+    return [Example(*parts) for parts in _BLOCK.findall(text)]
