@@ -123,7 +123,7 @@ class Engine:
             **SEARCH_PROCEDURES,
             COMPONENTS_25.name: COMPONENTS_25,
             **SUMMARIES.procedures,
-            LOAD_CSV: load,  # what the clause reads with: see ``cypher/load_csv.py``
+            LOAD_CSV: load,  # what the clause reads with: see ``procedures/load_csv.py``
         }
         # Scalar functions besides the built-in ones, by names in lower case.
         self.user_functions: Functions = dict(functions or {})

@@ -5,7 +5,7 @@ password hashed already, and sends it as a PackStream map. ``decide`` says how t
 are afterwards, or refuses; only that result goes through the log.
 
 A cluster that has an administrator always keeps one who can log on: otherwise the door would be
-shut from inside. (Which way is left then says docs/users.md.)
+shut from inside. docs/guides/users.md says how to recover from a lost password.
 """
 
 from __future__ import annotations

@@ -1,7 +1,7 @@
 """Datasets of Ray Data from the graph, and into it.
 
 Reading: when a Dataset is executed, a transaction is opened on a follower, and every read task asks
-for its part of the rows from the state that this transaction reads (``actors/gateway/parts.py``).
+for its part of the rows from the state that this transaction reads (``session/options.py``).
 So the tasks see one state, and a task that Ray runs again sees the same. The transaction is kept
 open by a thread of the program that executes the Dataset, for as long as the servers allow.
 

@@ -6,7 +6,7 @@ carried out on a copy of the schema, which replaces the root's when every one ha
 
 What IF NOT EXISTS is content with is wide here, since logs of older versions rely on it: an index
 or constraint of the same name, or another index on the same properties. Who writes the command
-decides more narrowly (``cypher/schema.py``).
+decides more narrowly (``procedures/schema_commands.py``).
 """
 
 from __future__ import annotations

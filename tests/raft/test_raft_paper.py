@@ -2,7 +2,7 @@
 
 "The paper" is Ongaro and Ousterhout, In Search of an Understandable Consensus Algorithm, extended
 version; "D" is Ongaro's dissertation. The table below names for each rule the test that holds it;
-the tests stand in ``test_raft_paper_elections.py``, ``_replication.py`` and ``_later.py``. The five
+the tests stand in the three other files whose names begin with ``test_raft_paper``. The five
 properties of figure 3 speak of whole clusters: ``harness.py`` and ``script_world.py`` check them
 after every event; figures 7, 8 and 13 are in ``test_raft_figures.py`` and among the scripts.
 

@@ -364,7 +364,7 @@ def test_a_change_of_users_is_a_transaction_of_its_own(cluster: BoltCluster) -> 
 
 
 def test_a_lost_password_is_replaced_where_nobody_is_asked(cluster: BoltCluster) -> None:
-    """As docs/users.md says: one server is started without --auth_enabled."""
+    """As docs/guides/users.md says: one server is started without --auth_enabled."""
     ivy = new_user(cluster, "ivy", "admin")
     asking = cluster.authenticators[2]
     cluster.authenticators[2] = Authenticator(cluster.routers[2])

@@ -14,6 +14,9 @@ import pytest
 
 ROOT = Path(__file__).parents[2]
 FOLDERS = ("actors", "benchmarks", "bolt", "compat", "docs", "examples", "graph", "rayft", "tests")
+TEXTS = (".py", ".md", ".yaml", ".toml", ".service", ".js", "Makefile", "Dockerfile")
+# Names of files that users or other projects have.
+NOT_OURS = {"actors.py", "bolt.py", "graph.py"}
 
 
 @cache
@@ -56,9 +59,35 @@ def test_the_index_has_every_page() -> None:
     assert [name for name in manual if (ROOT / name).resolve() not in listed] == []
 
 
-def test_design_pages_name_files_that_exist() -> None:
-    """A page may leave out the folder that a file is in."""
-    for page in (name for name in pages() if name.endswith("DESIGN.md")):
-        named = re.findall(r"`([\w./]+\.py)`", (ROOT / page).read_text("utf-8"))
-        missing = [n for n in named if not any(f"/{path}".endswith(f"/{n}") for path in files())]
-        assert not missing, f"{page} names {sorted(missing)}"
+def named_files(name: str, text: str) -> set[str]:
+    """The names of Python files and pages in a file's text.
+
+    Pages and source code set such a name in backquotes. Tests write programs of their own under
+    many names, so only those in double backquotes count there. A page's name counts anywhere.
+    """
+    quote = "``" if name.endswith(".py") else "`"
+    in_quotes = re.findall(rf"{quote}([\w./-]+\.py)(?:::?\w+)?{quote}", text)
+    in_folders = re.findall(rf"(?<![\w./-])(?:{'|'.join(FOLDERS)})/[\w./-]+\.(?:py|md)\b", text)
+    capitals = re.findall(r"(?<![\w./-])(?:\w+/)*[A-Z]{4,}\.md\b", text)
+    return {*in_quotes, *capitals, *([] if name.startswith("tests/") else in_folders)} | {
+        page for page in in_folders if page.endswith(".md")
+    }
+
+
+def test_named_files_exist() -> None:
+    """A text may leave out the folders that a file is in."""
+    endings = {path.split("/", depth)[-1] for path in files() for depth in range(8)}
+    missing = {
+        (name, named)
+        for name in files()
+        if name.endswith(TEXTS) and name != "tests/manual/test_manual.py"
+        for named in named_files(name, (ROOT / name).read_text("utf-8"))
+        if named.lstrip("./") not in endings and named not in NOT_OURS
+    }
+    assert not missing, "\n".join(f"{name} names {named}" for name, named in sorted(missing))
+
+
+def test_names_of_files_are_found() -> None:
+    text = "See ``gone.py``, actors/lost.py, docs/old.md and NOTES.md."
+    assert named_files("a.py", text) == {"gone.py", "actors/lost.py", "docs/old.md", "NOTES.md"}
+    assert named_files("a.md", "`client/gone.py`") == {"client/gone.py"}
