@@ -23,8 +23,9 @@ fix:
 reference:
 	$(PYTHON) -m tests.manual.reference
 
+# All that CI runs: the README's tests, and those marked "extended".
 test:
-	$(PYTHON) -m pytest
+	$(PYTHON) -m pytest -q -n 3 -m "not slow"
 
 # What takes too long for every commit.
 slow: libraries

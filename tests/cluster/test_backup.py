@@ -30,7 +30,7 @@ from rayft.actors.backup.files import (
 )
 from rayft.actors.storage.backup_file import BackupHead
 
-pytestmark = pytest.mark.cluster
+pytestmark = [pytest.mark.cluster, pytest.mark.extended]
 
 NODES = 12_000  # several megabytes that do not compress
 SMALL = "RETURN 1"

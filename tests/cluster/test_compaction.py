@@ -14,7 +14,7 @@ import neo4j
 import pytest
 from running import SERVERS, Cluster, Place, eventually, values, write_configuration
 
-pytestmark = pytest.mark.cluster
+pytestmark = [pytest.mark.cluster, pytest.mark.extended]
 
 THRESHOLD = 50
 CHUNK_BYTES = 256 * 1024

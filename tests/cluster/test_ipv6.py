@@ -26,6 +26,7 @@ POSSIBLE = (
 )
 
 pytestmark = [
+    pytest.mark.extended,
     pytest.mark.cluster,
     pytest.mark.skipif(not POSSIBLE, reason="needs root, IPv6 and network namespaces"),
 ]

@@ -21,7 +21,7 @@ import pytest
 from neo4j.exceptions import DriverError, Neo4jError
 from running import SERVERS, Cluster, Place, eventually, raft_info, values, write_configuration
 
-pytestmark = pytest.mark.cluster
+pytestmark = [pytest.mark.cluster, pytest.mark.extended]
 
 NODES = 250_000
 RELATIONSHIPS = 1_000_000

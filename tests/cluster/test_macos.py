@@ -7,7 +7,7 @@ import sys
 import pytest
 from running import ROOT, SERVERS, Cluster, Place
 
-pytestmark = pytest.mark.cluster
+pytestmark = [pytest.mark.cluster, pytest.mark.slow]
 
 
 def test_servers_start_and_answer(place: Place, monkeypatch: pytest.MonkeyPatch) -> None:

@@ -31,7 +31,7 @@ from running import (
 )
 from test_failover import GRAPH, Writers, check
 
-pytestmark = pytest.mark.cluster
+pytestmark = [pytest.mark.cluster, pytest.mark.extended]
 
 IDS_MAX = 6  # as many servers as one of these clusters ever sees
 HEAD = 1

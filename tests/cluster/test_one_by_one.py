@@ -21,7 +21,7 @@ from running import (
 
 from rayft.actors.launch.ray_node import LOOPBACK
 
-pytestmark = pytest.mark.cluster
+pytestmark = [pytest.mark.cluster, pytest.mark.extended]
 
 HEAD = 1  # server 1's host is the head of the Ray cluster
 

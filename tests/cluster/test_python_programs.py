@@ -22,7 +22,7 @@ from installed import Installed, install
 from ray.util import get_node_ip_address
 from running import ROOT, SERVERS, Cluster, eventually, free_ports
 
-pytestmark = pytest.mark.cluster
+pytestmark = [pytest.mark.cluster, pytest.mark.extended]
 
 
 @pytest.fixture(scope="session")
@@ -358,7 +358,8 @@ assert ray.get(count.remote()) == 0
 """
 
 
-@pytest.mark.parametrize("joins", [pytest.param("before", marks=pytest.mark.slow), "after"])
+@pytest.mark.slow
+@pytest.mark.parametrize("joins", ["before", "after"])
 def test_a_task_finds_its_programs_embedded_database(
     database: Cluster, place: Installed, users_ray: str, joins: str
 ) -> None:
@@ -400,6 +401,7 @@ assert ray.get(count.remote()) == 1
 """
 
 
+@pytest.mark.slow
 def test_a_database_on_the_users_ray_cluster(place: Installed, users_ray: str) -> None:
     host, first = users_ray.rpartition(":")[0], free_ports(len(SERVERS))
     members = [[server, host, first + server - 1] for server in SERVERS]
@@ -429,8 +431,8 @@ def examples() -> list[str]:
 
 
 def takes_long(text: str) -> bool:
-    """Ray Data and Ray Serve start processes of their own, for half a minute."""
-    return "ray.data" in text or "ray import serve" in text
+    """Whether an example starts a database, or workers of Ray, of its own."""
+    return any(part in text for part in ("import ray\n", "from ray ", "directory="))
 
 
 @pytest.mark.parametrize(

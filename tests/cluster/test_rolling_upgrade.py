@@ -24,7 +24,7 @@ from installed import (
 )
 from running import ROOT, SERVERS, Command, Commands, connect, eventually, values
 
-pytestmark = pytest.mark.cluster
+pytestmark = [pytest.mark.cluster, pytest.mark.extended]
 
 RELEASES = [pytest.param("ee5872e", marks=pytest.mark.slow), "f5bc10c"]
 VERSION = tomllib.loads((ROOT / "pyproject.toml").read_text())["project"]["version"]

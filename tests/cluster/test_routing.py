@@ -24,7 +24,7 @@ from tests.bolt.conformance.steps import execute, managed, pause
 from tests.bolt.conformance.suite import Runner
 
 # On an idle machine it takes a minute, and far longer where others work.
-pytestmark = [pytest.mark.cluster, pytest.mark.timeout(900)]
+pytestmark = [pytest.mark.slow, pytest.mark.cluster, pytest.mark.timeout(900)]
 
 TABLE_SECONDS = 2
 STARTED_AT_ONCE = 4

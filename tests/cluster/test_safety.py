@@ -29,7 +29,7 @@ from running import (
 from rayft.actors.limits import DISK_FREE_BYTES_MIN
 from rayft.actors.storage.disk import FileDisk
 
-pytestmark = pytest.mark.cluster
+pytestmark = [pytest.mark.cluster, pytest.mark.extended]
 
 PROGRAM = Path(__file__).parent / "safety_program.py"
 NAME = "rayft.transaction_id"

@@ -25,7 +25,7 @@ from streaming import Watched, listeners, read
 
 from tests.gateway.conftest import Pair
 
-pytestmark = pytest.mark.cluster
+pytestmark = [pytest.mark.cluster, pytest.mark.extended]
 
 PAGE_SECONDS = 120.0
 MEBIBYTES_MAX = 60  # beyond what was held before; the result has 100

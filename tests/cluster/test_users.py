@@ -15,7 +15,7 @@ import pytest
 from neo4j.exceptions import AuthError, Forbidden
 from running import SERVERS, Cluster, Place, eventually, values, write_configuration
 
-pytestmark = pytest.mark.cluster
+pytestmark = [pytest.mark.cluster, pytest.mark.extended]
 
 # Long enough to be found, if it stands anywhere.
 FIRST, SECOND, LOST = "first-secret-8271", "second-secret-5519", "lost-secret-6602"

@@ -10,7 +10,9 @@ from rayft.graph.cypher.rules.walk import bottom_up
 from tests.differential.compare import Difference, check_seed
 
 
-@pytest.mark.parametrize("first", range(0, 30, 10))
+@pytest.mark.parametrize(
+    "first", [0, *(pytest.param(n, marks=pytest.mark.extended) for n in (10, 20))]
+)
 def test_all_ways_give_the_same_answer(first: int) -> None:
     with_rows = sum(check_seed(seed) for seed in range(first, first + 10))
     assert with_rows > 10, "most queries found nothing: they cannot tell a wrong plan"

@@ -12,6 +12,7 @@ from tests.hosts import Rig, why_not
 from tests.hosts.database import RPC_PORT, HostedDatabase
 
 pytestmark = [
+    pytest.mark.slow,
     pytest.mark.cluster,
     pytest.mark.timeout(600),
     pytest.mark.skipif(bool(why_not()), reason=f"no hosts here: {why_not()}"),

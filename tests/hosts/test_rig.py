@@ -16,7 +16,10 @@ from tests.hosts import Rig, why_not
 from tests.nemesis.network import remove_orphans
 from tests.nemesis.wire import Link
 
-pytestmark = pytest.mark.skipif(bool(why_not()), reason=f"no hosts here: {why_not()}")
+pytestmark = [
+    pytest.mark.skipif(bool(why_not()), reason=f"no hosts here: {why_not()}"),
+    pytest.mark.slow,
+]
 
 ASK = "ssh -o ConnectTimeout=2 {} cat /etc/hostname /proc/sys/kernel/hostname | tail -n 1"
 

@@ -19,6 +19,7 @@ from tests.hosts.database import RPC_PORT, HostedDatabase, channel_port
 from tests.hosts.trials import TRIALS, run_trial
 
 pytestmark = [
+    pytest.mark.slow,
     pytest.mark.cluster,
     pytest.mark.skipif(bool(why_not()), reason=f"no hosts here: {why_not()}"),
 ]
@@ -35,7 +36,7 @@ def database() -> Iterator[HostedDatabase]:
 
 @pytest.mark.parametrize(
     "fault, times",
-    [("leader-cable", 1), pytest.param("each-power", 4, marks=pytest.mark.slow)],
+    [("leader-cable", 1), ("each-power", 4)],
 )
 def test_a_fault_costs_an_election_at_most_and_no_write(
     database: HostedDatabase, fault: str, times: int

@@ -43,7 +43,9 @@ def processes() -> Iterator[Any]:
         yield pool
 
 
-@pytest.mark.parametrize("first", range(0, SEEDS, BATCH))
+@pytest.mark.parametrize(
+    "first", [0, *(pytest.param(n, marks=pytest.mark.extended) for n in range(BATCH, SEEDS, BATCH))]
+)
 def test_seeds(processes: Any, first: int) -> None:
     for result in processes.imap(run_seed, range(first, first + BATCH)):
         assert result.failure is None, report(result)

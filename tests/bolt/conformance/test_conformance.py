@@ -16,17 +16,18 @@ from tests.bolt.conformance.scenario import Scenario
 from tests.bolt.conformance.scenarios import SCENARIOS
 from tests.bolt.conformance.suite import NotApplicable, Suite
 
-pytestmark = pytest.mark.cluster
+pytestmark = [pytest.mark.cluster, pytest.mark.extended]
 
 ALL = [scenario for scenarios in SCENARIOS.values() for scenario in scenarios]
 PART = 5
-SLOW_TO_INSTALL = ("Java", "5.28")  # Maven reads about each of its many versions
+# Maven reads about each of the Java driver's many versions, and Go compiles for over a minute.
+SLOW_TO_INSTALL = (("Java", "5.28"), ("Go", "5.28"))
 CELLS = [
     pytest.param(
         column,
         scenario,
         id=f"{column.name}-{scenario.name}",
-        marks=[pytest.mark.slow] if (column.driver, column.line) == SLOW_TO_INSTALL else [],
+        marks=[pytest.mark.slow] if (column.driver, column.line) in SLOW_TO_INSTALL else [],
     )
     for number, column in enumerate(COLUMNS)
     for place, scenario in enumerate(ALL)
