@@ -32,12 +32,12 @@ class Place:
 
     @classmethod
     def of(cls, text: str) -> Place:
-        """From the membership's text. What is no directory's name is taken for none."""
+        """Parse a member's address text. A malformed directory name counts as none."""
         address, _, directory = text.partition("#")
         return cls(address, directory if _DIRECTORY.fullmatch(directory) else "")
 
     def text(self) -> str:
-        """As the membership keeps it."""
+        """Format the place as the membership stores it."""
         return f"{self.address}#{self.directory}" if self.directory else self.address
 
 

@@ -87,9 +87,10 @@ class Outdated(DirectoryRefused):
 
 
 class Diverged(RayftError):
-    """This server's graph is not that of the others. The process ends; the next one stays apart
+    """This server's graph differs from the others'.
 
-    until it has another server's state (``quarantine.py``).
+    The process ends, and the next one is in quarantine until it has another server's state
+    (``quarantine.py``).
     """
 
 
@@ -102,9 +103,10 @@ class ServerRemoved(DirectoryRefused):
 
 
 class DiskFailure(RayftError):
-    """A write or a sync failed. What the page cache holds is not to be trusted any more, so the
+    """A write or a sync has failed, so the page cache cannot be trusted any more.
 
-    process ends and the next one starts from what is on the disk (PostgreSQL's fsync lesson, 2018).
+    The process ends, and the next one starts from what is on the disk (PostgreSQL's fsync lesson,
+    2018).
     """
 
 

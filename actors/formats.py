@@ -156,7 +156,7 @@ def _set_fields(self: Any, state: Sequence[Any]) -> None:
 
 @cache
 def installed_version() -> str:
-    """Of rayft, when this process asked first: later another one may be installed."""
+    """The version of rayft at this process's first call; a later install is ignored."""
     from importlib import metadata  # costs more than most of what imports this module
 
     try:

@@ -1,4 +1,4 @@
-"""Who is ended first when a Linux host runs out of memory (proc(5), ``oom_score_adj``).
+"""Lowers a server's rank for Linux's out-of-memory killer (proc(5), ``oom_score_adj``).
 
 Ray gives each of its workers the value 1000: end this before anything else. That suits a task that
 can be done again, and no database. So servers and gateways take the value back that the command had

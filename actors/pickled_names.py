@@ -131,7 +131,7 @@ class _LastResort:
         return _Alias(spec.name)
 
     def exec_module(self, module: ModuleType) -> None:
-        """An alias has no code."""
+        """Do nothing, because an alias has no code."""
 
 
 def _is_the_users(package: str) -> bool:

@@ -16,7 +16,7 @@ __all__ = ["without_pandas"]
 
 @contextmanager
 def without_pandas() -> Iterator[None]:
-    """What is imported inside finds neither package, unless it is there already."""
+    """Hide pandas and pyarrow from the imports inside, unless they are loaded already."""
     # None in the table of modules makes an import fail as if there were no such package.
     hidden = [name for name in ("pandas", "pyarrow") if name not in sys.modules]
     sys.modules.update(dict.fromkeys(hidden))  # type: ignore[arg-type]

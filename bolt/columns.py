@@ -54,7 +54,7 @@ _OFFSET_MAX = 2**31 - 1
 
 
 class ColumnKind(IntEnum):
-    """See the module."""
+    """The encoding of one column in a COLUMNS message."""
 
     VALUES = 0
     BOOLEAN = 1
@@ -82,7 +82,7 @@ _OF_VECTOR = {
 
 
 def encode_columns(columns: Sequence[Vector | list[Any]], count: int, dialect: Dialect) -> bytes:
-    """One framed message. Raises ``EncodingError`` if a value has no form in PackStream."""
+    """Encode rows as one framed COLUMNS message. Raises ``EncodingError``."""
     fields = (count, [_encode(column, count) for column in columns])
     return frame(packer_for(dialect).pack(Structure(COLUMNS_TAG, fields)))
 
@@ -179,7 +179,7 @@ def _bits(valid: npt.NDArray[np.bool_] | None) -> bytes | None:
 
 @dataclass(frozen=True, slots=True)
 class WireColumn:
-    """One column as it came. ``parts``: the values, or the buffers of its kind."""
+    """One received column of a COLUMNS message. ``parts`` has its values or buffers."""
 
     kind: ColumnKind
     count: int
@@ -187,7 +187,7 @@ class WireColumn:
     parts: tuple[Any, ...]
 
     def values(self) -> list[Any]:
-        """As a program sees them."""
+        """Decode the column to a list of Python values."""
         if self.kind is ColumnKind.VALUES:
             found: list[Any] = self.parts[0]
             return found
@@ -230,7 +230,7 @@ def row_count(body: bytes) -> int:
 
 
 def decode_columns(body: bytes, dialect: Dialect) -> tuple[int, list[WireColumn]]:
-    """(rows, columns) of a message without its frame. Raises ``PackStreamError``."""
+    """Decode an unframed COLUMNS message to (rows, columns). Raises ``PackStreamError``."""
     hook = graph_hook(dialect)
 
     def columns_hook(tag: int, fields: list[Any]) -> Any:

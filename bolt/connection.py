@@ -87,7 +87,7 @@ class ServerConnection:
     """The server's side of one Bolt connection. Not for use by two threads at a time."""
 
     def __init__(self, *, preference: Sequence[tuple[int, int]] = PREFERENCE) -> None:
-        """``preference``: versions to agree to, best first; all that are known, unless told."""
+        """``preference`` lists the versions to accept, best first; by default all known ones."""
         self._preference = preference
         self._state = States.HANDSHAKE
         self._protocol: Protocol | None = None
@@ -112,7 +112,7 @@ class ServerConnection:
 
     @property
     def state(self) -> States:
-        """Where the connection stands. While a request is unanswered: where it was received."""
+        """The connection's state; while a request is unanswered, the one it arrived in."""
         return self._state
 
     @property
@@ -134,12 +134,12 @@ class ServerConnection:
 
     @property
     def interrupt_pending(self) -> bool:
-        """A RESET has been received and not been reached: stop the request in progress."""
+        """Whether a RESET waits in the queue, so that the running request should stop."""
         return self._resets > 0
 
     @property
     def queue_full(self) -> bool:
-        """Enough is waiting: read no more from the socket until requests have been answered."""
+        """Whether so much is queued that reading from the socket should pause."""
         return self._queued_bytes > self._limits.queue_bytes_max
 
     # --- bytes in -----------------------------------------------------------------------------

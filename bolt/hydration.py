@@ -109,7 +109,7 @@ def packer_for(dialect: Dialect) -> Packer:
 
 
 def _duration_fields(value: Duration) -> _Fields:
-    """Without negative nanoseconds, as in Neo4j: most drivers show programs both fields as sent."""
+    """A duration's fields, with non-negative nanoseconds as Neo4j sends them."""
     months, days, seconds, nanoseconds = value
     more, nanoseconds = divmod(nanoseconds, _NANOS)
     return _DURATION, (months, days, seconds + more, nanoseconds)
@@ -282,7 +282,7 @@ def parameter_hook(dialect: Dialect) -> StructureHook:
 
 @cache
 def _scalar_hook(utc: bool, vectors: bool, given: bool = False) -> StructureHook:
-    """``given``: by a client, who may err; what is stored is read as it is."""
+    """The hook for temporal and spatial values. With ``given``, clients' points are checked."""
     readers = dict(_SCALARS)
     if given:
         for tag in (_POINT_2D, _POINT_3D):
@@ -356,7 +356,7 @@ _OFFSET = re.compile(r"([+-])(\d\d)(?::?(\d\d)(?::?(\d\d))?)?")
 
 
 def _named_offset(name: str) -> int | None:
-    """In seconds; None for the name of a zone."""
+    """Parse a zone name such as +01:00 to seconds; None if it names a real zone."""
     if name == "Z":
         return 0
     if (match := _OFFSET.fullmatch(name)) is None:

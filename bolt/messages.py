@@ -262,7 +262,7 @@ class ConnectionClosed:
 
 
 class Signal(IntEnum):
-    """Not an event: why there is none."""
+    """What ``next_event`` returns when it has no event, and the reason."""
 
     NEED_DATA = 0
     PAUSED = 1
@@ -409,7 +409,7 @@ def _map(value: Any, tag: RequestTag) -> dict[str, Any]:
 
 
 def _settings(value: Any, tag: RequestTag) -> dict[str, Any]:
-    """The last field of RUN and BEGIN."""
+    """Validate the ``extra`` map, which is the last field of RUN and BEGIN."""
     extra = _map(value, tag)
     for key, given in extra.items():
         if given is None or key not in _KINDS:
@@ -423,7 +423,7 @@ def _settings(value: Any, tag: RequestTag) -> dict[str, Any]:
 
 
 def _bookmarks(value: Any, tag: RequestTag) -> list[str]:
-    """Without the nulls that some clients send."""
+    """Validate a list of bookmarks, and drop the nulls that some clients send."""
     if type(value) is not list or any(type(each) not in (str, type(None)) for each in value):
         raise _fields(tag, "bookmarks that are a list of strings")
     return [each for each in value if each is not None]

@@ -78,7 +78,7 @@ def chosen(extra: Mapping[str, Any], otherwise: int = 0) -> int:
 
 
 def wanted(notifications: tuple[Notification, ...], choice: int) -> tuple[Notification, ...]:
-    """Those that a client has not switched off."""
+    """The notifications that a client's choice has not switched off."""
     if not choice or not notifications:
         return notifications
     least = choice & 0b11

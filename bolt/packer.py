@@ -203,11 +203,11 @@ class Packer:
             self._table[kind] = self._by_substitute(substitute)
 
     def pack(self, value: Any, depth: int = PACK_DEPTH_MAX) -> bytes:
-        """One value. Raises ``EncodingError`` if PackStream has no form for it."""
+        """Encode one value. Raises ``EncodingError`` if PackStream has no form for it."""
         return self._table[type(value)](value, depth)
 
     def pack_column(self, values: Sequence[Any], depth: int = PACK_DEPTH_MAX) -> list[bytes]:
-        """Each of ``values``. NumPy arrays are welcome."""
+        """Encode each of ``values``, which may be a NumPy array."""
         if hasattr(values, "tolist"):
             values = values.tolist()
         if set(map(type, values)) == _INT:

@@ -227,7 +227,7 @@ def _unpack(data: bytes, at: int, depth: int, reading: _Reading) -> tuple[Any, i
 def _unpack_marked(
     data: bytes, at: int, marker: int, depth: int, reading: _Reading
 ) -> tuple[Any, int]:
-    """Values behind the markers C0 to EF."""
+    """Read a value whose marker is between C0 and EF."""
     if marker in _INTS:
         read, width = _INTS[marker]
         return read(data, at)[0], at + width
@@ -305,7 +305,7 @@ def _unpack_list(
 def _unpack_map(
     data: bytes, at: int, count: int, depth: int, reading: _Reading
 ) -> tuple[dict[str, Any], int]:
-    """A key given twice takes its last value, as the specification leaves open and drivers do."""
+    """Read a map. A repeated key takes its last value, as it does in drivers."""
     reading.take(count, 2 * count, at, depth)
     entries: dict[str, Any] = {}
     below = depth - 1
@@ -351,7 +351,7 @@ _FIXED = bytes(
 
 
 def _skip(data: bytes, at: int, depth: int, reading: _Reading) -> int:
-    """May step over the end behind a fixed-length value: the next read, or ``skip``, notices."""
+    """Step over a value. It may overshoot the end, which the next read or ``skip`` notices."""
     marker = data[at]
     length = _FIXED[marker]
     if length:

@@ -75,7 +75,7 @@ def encode_records(columns: Sequence[Sequence[Any]], count: int, dialect: Dialec
 
 
 def _of_small_integers(values: list[Any]) -> bytes | None:
-    """One column of ids, ages or counts: each row is looked up."""
+    """Encode one column of small integers by table look-up; None for other values."""
     if set(map(type, values)) != {int} or min(values) < 0 or max(values) >= SMALL_INTEGERS:
         return None
     return b"".join(map(_small_rows().__getitem__, values))
@@ -158,7 +158,7 @@ _RESPONSE_TAGS = frozenset(tag.value for tag in ResponseTag)
 
 
 def decode_messages(data: bytes, dialect: Dialect) -> list[Success | Failure | Ignored | Record]:
-    """All framed messages in ``data``, which must hold nothing incomplete. Errors as above."""
+    """Decode all framed messages in ``data``. Raises as ``unpack_message`` does."""
     return [unpack_message(body, dialect) for body in _bodies(data)]
 
 

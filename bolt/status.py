@@ -1,4 +1,4 @@
-"""Neo4j status codes: the words in which a client is told what happened.
+"""Neo4j's status codes, by which a client learns what has happened.
 
 A driver decides by the code alone what it does next, so the choice of a code is a promise:
 

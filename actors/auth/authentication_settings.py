@@ -1,4 +1,4 @@
-"""Whether Bolt clients are asked who they are, and who the first one is."""
+"""The operator's settings for authentication and the first administrator."""
 
 from __future__ import annotations
 
@@ -12,7 +12,7 @@ __all__ = ["NO_AUTHENTICATION", "AuthenticationSettings"]
 @appendable
 @dataclass(frozen=True, slots=True)
 class AuthenticationSettings:
-    """What an operator has decided; the same for all servers, as far as he starts them alike."""
+    """Whether clients must log in, and the first administrator; alike on all servers."""
 
     enabled: bool = False
     # (name, hashed password) of the administrator that a cluster without users is given.

@@ -16,12 +16,12 @@ _THREAD = ThreadPoolExecutor(max_workers=1, thread_name_prefix="passwords")
 
 
 async def hash_aside(password: str) -> str:
-    """``passwords.hash_password``, while the event loop goes on."""
+    """Hash a password in the hashing thread, without blocking the event loop."""
     loop = asyncio.get_running_loop()
     return await loop.run_in_executor(_THREAD, passwords.hash_password, password)
 
 
 async def matches_aside(password: str, kept: str) -> bool:
-    """``passwords.matches``, while the event loop goes on."""
+    """Check a password in the hashing thread, without blocking the event loop."""
     loop = asyncio.get_running_loop()
     return await loop.run_in_executor(_THREAD, passwords.matches, password, kept)

@@ -38,24 +38,24 @@ _HASH = re.compile(r"\$scrypt\$ln=(\d{1,2}),r=(\d{1,2}),p=(\d{1,2})\$([\w+/-]+)\
 
 
 def is_allowed(password: str) -> bool:
-    """Whether it may be somebody's: it has 1 to ``PASSWORD_BYTES_MAX`` bytes."""
+    """Whether a password is allowed, that is, has 1 to ``PASSWORD_BYTES_MAX`` bytes."""
     return 1 <= len(password.encode("utf-8", "replace")) <= PASSWORD_BYTES_MAX
 
 
 def hash_password(password: str) -> str:
-    """What is kept of a password: a different string each time. Takes a third of a second."""
+    """Hash a password with a new salt. This takes a third of a second."""
     salt = secrets.token_bytes(_SALT_BYTES)
     digest = _scrypt(password, salt, _LOG_N, _R, _P)
     return f"$scrypt$ln={_LOG_N},r={_R},p={_P}${_encode(salt)}${_encode(digest)}"
 
 
 def is_hash(text: str) -> bool:
-    """Whether ``hash_password`` may have made it."""
+    """Whether a text has the form of a password hash."""
     return _HASH.match(text) is not None
 
 
 def is_own_hash(text: str) -> bool:
-    """Whether it has the very form that ``hash_password`` gives: others could cost any time."""
+    """Whether a hash has exactly our parameters. Others could take any time to check."""
     match = _HASH.match(text)
     if match is None or tuple(map(int, match.groups()[:3])) != (_LOG_N, _R, _P):
         return False
@@ -66,7 +66,7 @@ def is_own_hash(text: str) -> bool:
 
 
 def matches(password: str, kept: str) -> bool:
-    """Whether ``kept`` was made of ``password``; as slow as making it, whatever the answer."""
+    """Whether a password matches the hash ``kept``, in the same time either way."""
     match = _HASH.match(kept)
     if match is None:
         raise ValueError("this is no hash of a password")

@@ -48,7 +48,7 @@ class CreateUser:
 
 @dataclass(frozen=True, slots=True)
 class AlterUser:
-    """``None`` leaves as it is."""
+    """A request to alter a user. A field that is ``None`` stays as it is."""
 
     name: str
     password: str | None = None  # hashed
@@ -84,7 +84,7 @@ class RevokeRoles:
 
 @dataclass(frozen=True, slots=True)
 class FirstAdministrator:
-    """Whom an operator has named: made only where no administrator can log on."""
+    """A request to create the operator's administrator, if no other one can log on."""
 
     name: str
     password: str  # hashed
@@ -92,7 +92,7 @@ class FirstAdministrator:
 
 @dataclass(frozen=True, slots=True)
 class OwnPassword:
-    """Of the user who asks."""
+    """A request to change the password of the user who sends it."""
 
     password: str  # hashed
 
@@ -123,12 +123,12 @@ _CHANGES: dict[str, type[Any]] = {
 
 
 def change_record(change: Change) -> dict[str, Any]:
-    """As it travels to the leader."""
+    """Convert a change of users to the map that is sent to the leader."""
     return {"change": type(change).__name__, **asdict(change)}
 
 
 def change_from(record: Mapping[str, Any]) -> Change:
-    """Raises ``ValueError`` for what ``change_record`` did not make."""
+    """Convert a map back to a change of users. Raises ``ValueError`` if it is malformed."""
     fields: dict[str, Any] = {
         key: tuple(value) if isinstance(value, list) else value for key, value in record.items()
     }
@@ -144,7 +144,7 @@ def change_from(record: Mapping[str, Any]) -> Change:
 
 
 def decide(change: Change, users: Users, asker: User | None = None) -> UserChange | None:
-    """How users are after ``change``; ``None``: as they were. ``asker``: the user who asks, if any.
+    """Decide a change that ``asker`` requests; ``None`` if it changes nothing.
 
     Raises ``GraphError``: it is refused.
     """
@@ -223,7 +223,7 @@ def _revoke(change: RevokeRoles, users: Users, asker: User | None) -> UserChange
 
 
 def _first(change: FirstAdministrator, users: Users, asker: User | None) -> UserChange | None:
-    """Users may have been made before passwords were asked for, and none as administrator."""
+    """Create the first administrator, unless there is one. Other users may exist already."""
     if any(user.is_administrator for user in users.all()):
         return None
     before = users.named(change.name)

@@ -75,16 +75,16 @@ class User:
 
     @property
     def is_administrator(self) -> bool:
-        """Whether this user can help all others."""
+        """Whether this user is an administrator who is not suspended."""
         return Right.ADMINISTER in self.rights and not self.suspended
 
     def record(self) -> dict[str, Any]:
-        """As it is written down."""
+        """Convert the user to the map that the log and snapshots store."""
         return {name: getattr(self, name) for name in _RECORDED}
 
     @staticmethod
     def of(record: Mapping[str, Any]) -> User:
-        """Raises ``ValueError`` for what ``record`` did not make."""
+        """Build a user from a stored map. Raises ``ValueError`` if it is damaged."""
         try:
             user = User(**{**record, "roles": tuple(map(str, record["roles"]))})
         except (KeyError, TypeError) as error:
@@ -110,7 +110,7 @@ class UserChange:
 
     @staticmethod
     def decode(data: bytes) -> UserChange:
-        """Raises ``ValueError`` for what ``encode`` did not make."""
+        """Decode a change of users from the log. Raises ``ValueError`` if it is damaged."""
         try:
             value = json.loads(data)
             dropped = tuple(str(name) for name in value["dropped"])
@@ -133,11 +133,11 @@ class Users:
         return self._by_name.get(name)
 
     def logged_in(self, login: int) -> User | None:
-        """Whose login it is; None: nobody's, or not any more."""
+        """The user that a login belongs to; None if it is not, or no longer, valid."""
         return self._by_login.get(login)
 
     def all(self) -> list[User]:
-        """By name."""
+        """All users, sorted by name."""
         return [user for _, user in sorted(self._by_name.items())]
 
     def changed(self, change: UserChange, index: int) -> Users:
@@ -148,12 +148,12 @@ class Users:
         return Users(users.values())
 
     def records(self) -> list[dict[str, Any]]:
-        """For a snapshot."""
+        """All users as the maps that a snapshot stores."""
         return [user.record() for user in self.all()]
 
     @staticmethod
     def of(records: Iterable[Mapping[str, Any]]) -> Users:
-        """From a snapshot. Raises ``ValueError``."""
+        """Build the users from a snapshot's maps. Raises ``ValueError`` if one is damaged."""
         return Users(User.of(record) for record in records)
 
 

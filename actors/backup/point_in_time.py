@@ -110,9 +110,7 @@ def read_chains(location: Location) -> list[Chain]:
 
 @dataclass(frozen=True, slots=True)
 class Plan:
-    """A way to restore a moment: load ``backup``, then apply ``files`` after
-    the index ``after``.
-    """
+    """A way to a moment: load ``backup``, then apply ``files`` after the index ``after``."""
 
     backup: str
     after: int

@@ -85,7 +85,7 @@ _timeout = click.option(
 
 
 def _run(name: str, arguments: Sequence[str]) -> int:
-    """Run a subcommand; the exit status."""
+    """Run a subcommand, and return its exit status."""
     return run_subcommand(_group, "memgraph_ha", [name, *arguments])
 
 
@@ -279,7 +279,7 @@ def _restart(server_id: int | None, rolling: bool, timeout: float, address: str)
 
 
 class _Running:
-    """``rolling_restart.ClusterPort`` over Bolt; the server asked may be the one that restarts."""
+    """A ``ClusterPort`` over Bolt, which copes with the restart of the server it asks."""
 
     def __init__(self, address: str) -> None:
         self._address = address
@@ -329,7 +329,7 @@ Ask = Callable[[ServerAction | str], list[list[Any]]]
 
 @contextmanager
 def _asking(address: str) -> Iterator[Ask]:
-    """A function that sends a statement and returns the rows."""
+    """Connect, and yield a function that sends a statement and returns its rows."""
     with connected(address) as driver:
 
         def ask(statement: ServerAction | str) -> list[list[Any]]:
@@ -372,7 +372,7 @@ def _rows(ask: Ask) -> list[dict[str, Any]]:
 
 
 def _wait_for(ask: Ask, server_id: int, old_id: int, timeout: float) -> None:
-    """Until a new server has caught up, and the one that it replaces is gone."""
+    """Wait until a new server has caught up, and the one that it replaces is gone."""
     deadline = time.monotonic() + timeout
     said = ""
     while True:

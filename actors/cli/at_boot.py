@@ -32,7 +32,7 @@ _PASSING_BEGINNINGS = ("SSH_", "DBUS_", "BASH_FUNC_", "RAY_HEAD_IP", "RAY_OVERRI
 
 
 def remember(arguments: Sequence[str], directory: Path) -> str:
-    """Start again at each boot, with these arguments of ``start``; why that cannot be, or "".
+    """Have cron run ``start`` with these arguments at boot; return an error text or "".
 
     ``directory``: where the script is put, beside the data.
     """
@@ -62,13 +62,13 @@ def _variables() -> list[str]:
 
 
 def forget() -> None:
-    """Do not start at boot any more."""
+    """Remove our line from the crontab, so that the server does not start at boot."""
     if shutil.which("crontab") is not None:
         _exchange([])
 
 
 def _exchange(ours: list[str]) -> str:
-    """Put ``ours`` in the place of our lines; why that cannot be, or ""."""
+    """Replace our lines in the crontab by ``ours``; return an error text or ""."""
     listed = _crontab("-l")
     lines = listed.stdout.splitlines() if listed.returncode == 0 else []
     kept = [line for line in lines if not line.endswith(_MARK)]

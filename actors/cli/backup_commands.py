@@ -59,7 +59,7 @@ _DURATION = re.compile(r"([1-9]\d{0,4})([mhdw])")
 
 
 class Duration(click.ParamType[timedelta]):
-    """30m, 6h, 1d, 2w."""
+    """A command-line duration such as 30m, 6h, 1d or 2w."""
 
     name = "duration"
 
@@ -192,7 +192,7 @@ def _candidates(location: Location, cluster: str | None) -> dict[str, list[str]]
 
 
 def _backups_of_one_cluster(location: Location, cluster: str | None) -> list[str]:
-    """Raises ``Failed`` if the user has to choose among several clusters."""
+    """The backups of the chosen cluster. Raises ``Failed`` if several clusters match."""
     first, *others = _candidates(location, cluster).values()
     if others:
         raise Failed(
@@ -204,7 +204,7 @@ def _backups_of_one_cluster(location: Location, cluster: str | None) -> list[str
 
 
 def _overview(heads: Heads[BackupHead]) -> str:
-    """A line for each cluster."""
+    """Describe the backups in a location, with one line for each cluster."""
     lines = []
     for cluster_id, names in clusters_of(heads.readable).items():
         newest = heads.readable[names[-1]]
@@ -222,7 +222,7 @@ def _into_folder(
     *,
     log: bool,
 ) -> None:
-    """One backup, or one after another until this command is told to stop."""
+    """Make one backup in a folder, or with ``every`` go on making them until stopped."""
     addresses = [address]
 
     def make(name: str) -> BackupHead:
@@ -269,7 +269,7 @@ def _into_folder(
 
 
 def _other_addresses(address: str) -> list[str]:
-    """Where the other servers are, for a time when this one is away; none if nobody says."""
+    """The Bolt addresses of the other servers, for failover; empty if nobody answers."""
     scheme, separator, _ = address.rpartition("://")
     try:
         with connected(address) as driver:
@@ -280,7 +280,7 @@ def _other_addresses(address: str) -> list[str]:
 
 
 def _in_this_context() -> Callable[[Callable[[], None]], None]:
-    """Lets another thread ask as this command does."""
+    """Make a function that runs work in this command's click context, in any thread."""
     context = click.get_current_context()
 
     def run(work: Callable[[], None]) -> None:
@@ -291,7 +291,7 @@ def _in_this_context() -> Callable[[Callable[[], None]], None]:
 
 
 class _LogSource:
-    """BACKUP LOG over a connection that is kept; from another server if the one is away."""
+    """Runs BACKUP LOG over a lasting connection, and fails over to another server."""
 
     def __init__(self, addresses: list[str]) -> None:
         self._addresses = addresses
@@ -299,7 +299,7 @@ class _LogSource:
         self._session: neo4j.Session | None = None
 
     def ask(self, after: int, archived: int, archived_ms: int) -> AnswerOfLog:
-        """See ``AskLog``."""
+        """Fetch the log entries after ``after``, and report how far the log is archived."""
         try:
             if self._session is None:
                 address = _first_that_answers(self._addresses)
@@ -385,7 +385,7 @@ def _restore(
 def _restore_moment(
     location: Location, names: list[str], address: str, replace: bool, moment: datetime
 ) -> None:
-    """From the newest backup before ``moment`` that can be used, and the log behind it."""
+    """Restore ``moment`` from the newest usable backup before it, and the archived log."""
     plans = plan_restore(read_chains(location), names, moment)
     for number, plan in enumerate(plans, 1):
         try:
@@ -427,7 +427,7 @@ def _send(file: Path, name: str, address: str, replace: bool) -> None:
 
 
 def _run(name: str, arguments: Sequence[str]) -> int:
-    """Run a subcommand; the exit status."""
+    """Run a subcommand, and return its exit status."""
     try:
         return run_subcommand(_group, "memgraph_ha", [name, *arguments])
     except BackupRefused as error:

@@ -1,4 +1,4 @@
-"""The workers' machines in a cloud: made where they are missing, with Ray's provider for it.
+"""Creates the workers' missing machines in a cloud, through Ray's node provider.
 
 ``ray up`` makes the head's machine. Ray's autoscaler would make the others, watch them, and stop
 those that seem idle or ill to it; here they are made once, by ``start-workers``, which runs on the

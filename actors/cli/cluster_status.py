@@ -32,7 +32,7 @@ Row = Mapping[str, Any]
 
 @dataclass(frozen=True, slots=True)
 class ServerStatus:
-    """One server, in the order of the columns that are shown."""
+    """One server's row of ``memgraph_ha status``, with its fields in the columns' order."""
 
     id: int
     role: str
@@ -50,7 +50,7 @@ class ServerStatus:
 
 @dataclass(frozen=True, slots=True)
 class ClusterStatus:
-    """All servers, and what follows for the cluster."""
+    """The status of all servers, and what it means for the cluster's fault tolerance."""
 
     servers: tuple[ServerStatus, ...]
     leader: int | None
@@ -87,7 +87,7 @@ class ClusterStatus:
         return f"Server {self.leader} leads{term}. {state} {future}"
 
     def as_json(self) -> dict[str, Any]:
-        """The same as values."""
+        """The status as the JSON object that ``--json`` prints."""
         return {"summary": self.summary, "well": not self.problems, **asdict(self)}
 
 
@@ -97,7 +97,7 @@ def status_of(
     term: int | None = None,
     clients: Mapping[int, int] = MappingProxyType({}),
 ) -> ClusterStatus:
-    """``servers``: rows of SHOW SERVERS; ``storage``: (server id, item, value)."""
+    """Compute a cluster's status from the rows of SHOW SERVERS and SHOW STORAGE INFO."""
     members = [row for row in servers if row["role"] not in ("removed", "waiting")]
     voters = [row for row in members if row["role"] in VOTERS]
     current = {row["id"] for row in voters if _is_current(row)}
@@ -156,7 +156,7 @@ def rows_without_leader(
 
 
 def _named(ids: Sequence[int]) -> str:
-    """Servers with their verb."""
+    """The start of a sentence about servers: "Server 1 is", or "Servers 1 and 2 are"."""
     if len(ids) == 1:
         return f"Server {ids[0]} is"
     return f"Servers {', '.join(map(str, ids[:-1]))} and {ids[-1]} are"

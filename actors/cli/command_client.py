@@ -58,23 +58,23 @@ DEFAULT_ADDRESS = f"127.0.0.1:{DEFAULT_PORT}"
 
 
 class Failed(click.ClickException):
-    """Not done, for sure."""
+    """A command has failed, and certainly changed nothing."""
 
     exit_code = NOT_DONE_STATUS
 
 
 class NotNow(Failed):
-    """Not done, and a moment later it may be."""
+    """A command has failed and changed nothing, but may succeed a moment later."""
 
 
 class Unknown(click.ClickException):
-    """Done or not."""
+    """A command has failed, and may or may not have taken effect."""
 
     exit_code = UNKNOWN_STATUS
 
 
 class HostPort(click.ParamType[str]):
-    """host:port, in one spelling."""
+    """A command-line address of the form host:port, in its canonical spelling."""
 
     name = "host:port"
 
@@ -86,7 +86,7 @@ class HostPort(click.ParamType[str]):
 
 
 def _keep(context: click.Context, parameter: click.Parameter, value: str | None) -> None:
-    """For ``connected``, so that no command need pass it on."""
+    """Store an option's value in the click context, where ``connected`` finds it."""
     context.meta[f"{__name__}.{parameter.name}"] = value
 
 
@@ -228,7 +228,7 @@ def _url(address: str) -> str:
 
 
 def _credentials() -> tuple[str, str] | None:
-    """As options, environment or the person at the terminal say; ``None``: nobody logs on."""
+    """The login from the options, the environment or the terminal; ``None`` for none."""
     meta = click.get_current_context().meta
     keys = ("username", "password_file", "password")
     name, file, password = (meta.get(f"{__name__}.{key}") for key in keys)

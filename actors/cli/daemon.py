@@ -83,7 +83,7 @@ _HEARD = {signal.SIGTERM, signal.SIGINT, signal.SIGCHLD}
 
 @dataclass(frozen=True, slots=True)
 class DaemonFiles:
-    """The two files of one server's daemon."""
+    """The record file and the log file of one server's daemon."""
 
     record: Path
     log: Path
@@ -93,7 +93,7 @@ class DaemonFiles:
         return DaemonFiles(root / f"server_{server_id}.keeper", root / f"server_{server_id}.log")
 
     def lock(self) -> int | None:
-        """The locked record as a file descriptor; None if a daemon lives."""
+        """Lock the daemon's record, and return its descriptor; None if a daemon holds it."""
         self.record.parent.mkdir(mode=0o700, parents=True, exist_ok=True)
         file = os.open(self.record, os.O_RDWR | os.O_CREAT | os.O_CLOEXEC, 0o600)
         try:
@@ -113,7 +113,7 @@ class DaemonFiles:
         return file is None
 
     def clear(self) -> bool:
-        """Forget what a dead daemon wrote; False if one lives."""
+        """Empty the record of a dead daemon. Returns False if a daemon is running."""
         file = self.lock()
         if file is None:
             return False
@@ -122,7 +122,7 @@ class DaemonFiles:
         return True
 
     def read(self) -> dict[str, Any]:
-        """What the living daemon wrote when it had begun: ``pid``, ``arguments``. Empty before."""
+        """The running daemon's record, with ``pid`` and ``arguments``; empty until written."""
         try:
             found = json.loads(self.record.read_text("utf-8"))
         except (OSError, ValueError):
@@ -130,7 +130,7 @@ class DaemonFiles:
         return found if isinstance(found, dict) else {}
 
     def said(self) -> str:
-        """What the present command has said so far."""
+        """The output of the daemon's current command so far."""
         try:
             return self.log.read_text("utf-8", "replace")
         except OSError:
@@ -215,7 +215,7 @@ def _with_own_id(arguments: Sequence[str]) -> list[str]:
 
 
 def _compare(files: DaemonFiles, server_id: int, arguments: Sequence[str]) -> None:
-    """Say that a server runs, and whether with these flags."""
+    """Print that a server is already running, and whether its flags differ."""
     record = files.read()
     print(
         f"server {server_id} is already running (process {record.get('pid')}): nothing was changed"
@@ -228,7 +228,7 @@ def _compare(files: DaemonFiles, server_id: int, arguments: Sequence[str]) -> No
 
 
 def _wait_until_there(files: DaemonFiles, there: str, *, show: bool) -> int:
-    """Until the command says ``there``, or there is no hope. ``show`` what it says."""
+    """Wait until the command prints ``there`` or fails. With ``show``, echo its output."""
     deadline = time.monotonic() + START_SECONDS_MAX
     shown = 0
     while True:
@@ -296,7 +296,7 @@ def keep(arguments: Sequence[str]) -> int:
 
 
 class _Daemon:
-    """Runs one command, again and again. Signals are waited for, not handled."""
+    """Runs the server's command, and restarts it when it fails. It waits for signals."""
 
     def __init__(self, arguments: list[str], files: DaemonFiles) -> None:
         self._arguments = arguments
@@ -321,7 +321,7 @@ class _Daemon:
             )
 
     def run(self, child: subprocess.Popen[bytes]) -> int:
-        """Until it should end; the exit status."""
+        """Restart the command until the daemon should end, and return the exit status."""
         failures = 0
         while True:
             born_at = time.monotonic()
@@ -341,7 +341,7 @@ class _Daemon:
             child = self.begin()
 
     def _wait_for(self, child: subprocess.Popen[bytes]) -> int | None:
-        """Until the command ends (None), or somebody wants it to: the process id of that one."""
+        """Wait for the command's end (None), or for a signal, whose sender is returned."""
         while child.poll() is None:
             heard = _next_signal(WAKE_SECONDS, _HEARD)
             if heard is not None and heard[0] != signal.SIGCHLD:
@@ -396,6 +396,6 @@ def is_ray_stop(process: int) -> bool:
 
 
 def _as_child_of_daemon() -> None:
-    """In the child: hear signals again, and stop when the daemon is killed."""
+    """In the child process: unblock signals, and arrange to stop if the daemon dies."""
     signal.pthread_sigmask(signal.SIG_UNBLOCK, _HEARD)
     end_with_parent()

@@ -42,7 +42,7 @@ _ENDINGS: Final = {
 
 
 def export(arguments: Sequence[str]) -> int:
-    """Run the subcommand; the exit status."""
+    """Run ``memgraph_ha export``, and return its exit status."""
     return run_subcommand(_export, "memgraph_ha export", arguments)
 
 
@@ -143,7 +143,7 @@ def _opened(path: Path) -> Iterator[IO[str]]:
 
 @contextmanager
 def _new(target: Path, force: bool) -> Iterator[Path]:
-    """A path beside the target, which takes its place when all is well."""
+    """Yield a temporary path beside the target, which replaces it on success."""
     if str(target) == "-":
         yield target
         return

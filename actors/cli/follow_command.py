@@ -25,7 +25,7 @@ REPORT_SECONDS: Final = 10.0
 
 
 def follow(arguments: Sequence[str]) -> int:
-    """Run the subcommand; the exit status."""
+    """Run ``memgraph_ha follow``, and return its exit status."""
     return run_subcommand(_follow, "memgraph_ha follow", arguments)
 
 
@@ -83,14 +83,14 @@ def _keep_following(source: str, address: str, replace: bool) -> None:
 
 
 class _Lag:
-    """Tells how far the standby is, now and then, and when that is news."""
+    """Prints a standby's lag periodically, and when it changes."""
 
     def __init__(self) -> None:
         self._said = ""
         self._at = -REPORT_SECONDS
 
     def show(self, progress: Progress) -> None:
-        """What has changed is printed after ``REPORT_SECONDS`` at the latest."""
+        """Print the lag if it has changed, after ``REPORT_SECONDS`` at the latest."""
         if progress.transactions:
             behind = f"{progress.transactions:,} transactions, {progress.seconds:.0f} s behind"
         else:

@@ -85,7 +85,7 @@ def _here(path: Path, mounts: Mapping[str, str]) -> Path:
 
 
 def compare_files(launch: Launch, coordination: Coordination) -> list[str]:
-    """Where the two disagree about hosts."""
+    """List the disagreements about hosts between cluster.yaml and the coordination file."""
     found = []
     first = coordination.members[0]
     if launch.head != first.host:
@@ -123,7 +123,7 @@ class _Seen:
 
 
 def _ports(coordination: Coordination, chosen: str | None, member: Member) -> list[tuple[str, int]]:
-    """Where a server reaches the others by channels."""
+    """The hosts and channel ports at which a server must reach the others."""
     others = [other for other in coordination.members if other is not member]
     return [(o.host, int(chosen) if chosen else channel_port(o.rpc_port)) for o in others]
 
@@ -221,7 +221,7 @@ def _command(file: str) -> None:
 
 
 def _tell(seen: Sequence[_Seen], *, installs: bool) -> bool:
-    """A line for each host, and its problems below; whether one keeps a server from running."""
+    """Print each host with its problems, and return whether any of them is fatal."""
     there = [(s.member, s.facts) for s in seen if s.facts is not None]
     problems = compare_hosts(there, installs=installs)
     fatal = False
@@ -244,5 +244,5 @@ def _tell(seen: Sequence[_Seen], *, installs: bool) -> bool:
 
 
 def check(arguments: Sequence[str]) -> int:
-    """Run the subcommand; the exit status: 0 all is well, 1 not, 2 called wrongly."""
+    """Run ``memgraph_ha check``; return 0 if all is well, 1 if not, 2 for wrong usage."""
     return run_subcommand(_command, "memgraph_ha check", arguments)

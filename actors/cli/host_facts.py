@@ -1,4 +1,4 @@
-"""What must be alike on all hosts of a cluster, and what is said where it is not.
+"""Compares the hosts of a cluster, and reports the differences that matter.
 
 ``host_probe.py`` tells what there is on a host; here two hosts are compared. Ray refuses nodes with
 another version of itself or of Python, in words that leave open which host is meant; so such a host
@@ -55,7 +55,7 @@ class HostFacts:
         directory: str = "",
         ports: Sequence[tuple[str, int]] = (),
     ) -> HostFacts:
-        """Ask another host. ``run``: runs a program there with an input; what it prints.
+        """Run the probe on another host through ``run``, and return its facts.
 
         Raises:
             RayftError: the host has no Python 3, or something else has answered.

@@ -1,4 +1,4 @@
-"""What there is to know of a host before a server runs there: a program by itself.
+"""A stand-alone program that collects facts about a host before a server runs there.
 
     python3 - '{"addresses": ["10.0.0.2"], "directory": "~/rayft/data"}' < host_probe.py
 
@@ -24,9 +24,10 @@ CONNECT_SECONDS_MAX = 2.0
 
 
 def facts(asked: dict[str, Any]) -> dict[str, Any]:
-    """``asked``: ``addresses`` to look for on this host, the ``directory`` with data of servers,
+    """Collect this host's facts.
 
-    and ``ports`` of others that are to be reached from here, [host, port] each.
+    ``asked`` has the ``addresses`` to look for on this host, the servers' data ``directory``, and
+    the ``ports`` of other hosts to try, each as [host, port].
     """
     return {
         "python": platform.python_version(),
@@ -41,7 +42,7 @@ def facts(asked: dict[str, Any]) -> dict[str, Any]:
 
 
 def _unreachable(ports: list[list[Any]]) -> list[str]:
-    """Those of [host, port] from which nothing comes back: a firewall. Refused is reached."""
+    """The [host, port] pairs that do not answer at all, as behind a firewall."""
 
     def silent(place: list[Any]) -> str:
         try:
@@ -96,7 +97,7 @@ def is_of_this_host(host: str) -> bool:
 
 
 def _directories(root: str) -> dict[str, str]:
-    """By directory of a server below ``root``: the cluster that its identity names."""
+    """The cluster id of each server's data directory below ``root``."""
     found = {}
     try:
         names = sorted(os.listdir(root)) if root else []

@@ -125,7 +125,7 @@ class Launch:
 
 @dataclass(frozen=True, slots=True)
 class Shell:
-    """Another host, by ssh: a login shell, as the commands of ``cluster.yaml`` are used to."""
+    """Runs commands on another host over ssh, in the login shell that they expect."""
 
     host: str
     user: str
@@ -139,7 +139,7 @@ class Shell:
         report: Callable[[str], None] | None = None,
         seconds: float = COMMAND_SECONDS_MAX,
     ) -> str:
-        """What ``command`` prints; each line also goes to ``report``. ``given``: its input.
+        """Run a command with the input ``given``, and return its output.
 
         Raises:
             HostFailed: the host cannot be reached, or the command fails; with its last words.
@@ -177,7 +177,7 @@ class Shell:
         return "\n".join(lines)
 
     def copy(self, source: str, target: str, exclude: Sequence[str] = ()) -> bool:
-        """Make ``target`` there what ``source`` is here; whether anything had changed."""
+        """Copy ``source`` to ``target`` on the host, and return whether anything changed."""
         local = os.path.expanduser(source)
         if os.path.isdir(local):
             local, target = local.rstrip("/") + "/", target.rstrip("/") + "/"
@@ -251,7 +251,7 @@ def _file(arguments: Sequence[str]) -> Path:
 
 
 def _start(launch: Launch, host: str, here: HostFacts) -> str:
-    """Start one worker; what is wrong with it, or ""."""
+    """Start the server on one worker, and return its problem, or ""."""
 
     def report(line: str) -> None:
         print(f"{host}: {line}", flush=True)
@@ -336,7 +336,7 @@ def stop_workers_in_background(log: Path) -> None:
 
 @contextmanager
 def _one_at_a_time() -> Iterator[None]:
-    """Wait for another start or stop of the workers: ``ray down`` does not."""
+    """Hold a lock against another start or stop of the workers, which ``ray down`` ignores."""
     with open(os.path.expanduser(LOCK), "w") as file:
         fcntl.flock(file, fcntl.LOCK_EX)
         yield

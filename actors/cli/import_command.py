@@ -43,7 +43,7 @@ _CHECKED_STATEMENTS: Final = 500
 
 
 def import_files(arguments: Sequence[str]) -> int:
-    """Run the subcommand; the exit status."""
+    """Run ``memgraph_ha import``, and return its exit status."""
     stopped = "Stopped. What was imported stays; the same command goes on from there."
     return run_subcommand(_import, "memgraph_ha import", arguments, aborted=stopped)
 

@@ -1,4 +1,4 @@
-"""From the files and flags of ``memgraph_ha import`` and the user's answers to a plan."""
+"""Makes the plan of ``memgraph_ha import`` from its files, flags and the user's answers."""
 
 from __future__ import annotations
 
@@ -48,7 +48,7 @@ class Plan:
 
     @property
     def meaning(self) -> str:
-        """The same text for imports that make the same rows of the same files."""
+        """A text that is equal for imports that make the same rows of the same files."""
         mappings = [table.mapping for table in self.tables]
         parts = (mappings, self.options.delimiter, self.options.encoding, self.append)
         return msgspec.json.encode(parts, order="deterministic").decode()

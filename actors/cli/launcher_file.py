@@ -95,7 +95,7 @@ def cluster_yaml(
     key: str = "",
     installed: bool = False,
 ) -> str:
-    """The text of the file. ``installed``: the hosts have rayft already."""
+    """The text of a cluster.yaml. ``installed`` says that the hosts have rayft already."""
     hosts = list(dict.fromkeys(m.host for m in coordination.members))
     start = (
         "memgraph_ha start --at-boot\n"
@@ -190,5 +190,5 @@ def _check_hosts(coordination: Coordination, file: str) -> None:
 
 
 def config(arguments: Sequence[str]) -> int:
-    """Run the subcommand; the exit status."""
+    """Run ``memgraph_ha config``, and return its exit status."""
     return run_subcommand(_command, "memgraph_ha config", arguments)

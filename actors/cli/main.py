@@ -147,7 +147,7 @@ def _give_up_start() -> NoReturn:
 
 
 def _start_anew(environment: dict[str, str]) -> NoReturn:
-    """Put this command, as it was called, in the place of this process; what is installed runs."""
+    """Replace this process by the same command, so that the installed version runs."""
     with suppress(OSError):
         sys.stdout.flush()
     end_descendants()
@@ -169,7 +169,7 @@ _STDOUT = sys.stdout
 
 
 def report(line: str) -> None:
-    """A line for the operator. Servers go on when nobody reads it any more (``| head -5``)."""
+    """Print a line for the operator. A closed pipe does not stop the servers."""
     try:
         print(line, file=_STDOUT, flush=True)
     except OSError as error:
@@ -192,7 +192,7 @@ _ANEW = (End.RENEWAL, End.RAY_NODE_DIED, End.CUT_OFF)
 
 @dataclass(slots=True)
 class Shutdown:
-    """What signals and this command tell one another."""
+    """The flags by which signal handlers ask this command to stop."""
 
     stopped: threading.Event = field(default_factory=threading.Event)  # or to be stopped
     settled: threading.Event = field(default_factory=threading.Event)  # the start is over

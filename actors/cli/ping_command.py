@@ -26,7 +26,7 @@ POLL_SECONDS = 0.2
 
 
 def ping(arguments: Sequence[str]) -> int:
-    """Run the subcommand; the exit status."""
+    """Run ``memgraph_ha ping``, and return its exit status."""
     return run_subcommand(_ping, "memgraph_ha ping", arguments)
 
 
@@ -55,7 +55,7 @@ def _ping(address: str) -> None:
 
 
 def _members(address: str) -> list[neo4j.Record]:
-    """After a change of leader it takes a moment until the new one knows all gateways."""
+    """The rows of SHOW SERVERS, once a new leader knows all gateways' addresses."""
     deadline = time.monotonic() + GATEWAYS_SECONDS_MAX
     with connected(address) as driver:
         while True:
@@ -87,7 +87,7 @@ def _median(work: Callable[[], None]) -> float:
 
 
 def _write(session: neo4j.Session) -> None:
-    """To ask about a transaction that never was puts an entry into the log, so it never will be."""
+    """Put an entry into the log, by asking for the outcome of an unused key."""
     query = neo4j.Query("SHOW TRANSACTION OUTCOME $id", timeout=SECONDS_MAX)
     session.run(query, id=f"ping-{uuid4().hex}").consume()
 

@@ -66,7 +66,7 @@ def _command(directory: Path, confirmed: str | None) -> None:
 
 
 def _server_id(directory: Path) -> int:
-    """Whose directory it is, by its own word. Everything else about it is checked elsewhere."""
+    """The server id that a data directory's identity file names, unchecked."""
     file = directory / "identity.json"
     try:
         return int(json.loads(file.read_text("utf-8"))["server_id"])
@@ -127,7 +127,7 @@ def _done(server_id: int, cluster_id: str) -> str:
 
 
 def recover(arguments: Sequence[str]) -> int:
-    """Run the subcommand; the exit status."""
+    """Run ``memgraph_ha recover``, and return its exit status."""
     return run_subcommand(
         _command, "memgraph_ha recover", arguments, aborted="Nothing was changed."
     )

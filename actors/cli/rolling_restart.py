@@ -6,8 +6,8 @@ command of ``--server_id`` starts itself anew for that, so what is installed by 
 that is how a cluster is upgraded.
 
 Here is the order: nothing is begun unless all is well; the leader comes last; and the next server
-has its turn when the one before is there in a new life (``incarnation``) and has all that the
-leader had then. Whatever takes too long ends the whole with a message; the others go on serving.
+has its turn when the one before is back with a new ``incarnation`` and has all that the leader had
+then. Whatever takes too long ends the whole with a message; the others go on serving.
 """
 
 from __future__ import annotations
@@ -26,17 +26,17 @@ Row = Mapping[str, Any]
 
 
 class NotHealthy(Exception):
-    """Why nothing (more) is restarted; the text says what was done before."""
+    """A rolling restart stops because the cluster is unwell. The text says how far it got."""
 
 
 class ClusterPort(Protocol):
     """The cluster as an operator reaches it."""
 
     def rows(self) -> Sequence[Row] | None:
-        """SHOW SERVERS; None if nobody answers at the moment."""
+        """The rows of SHOW SERVERS; None if nobody answers at the moment."""
 
     def restart(self, server_id: int) -> None:
-        """RESTART SERVER. Raises if that is refused."""
+        """Send RESTART SERVER. Raises an error if the cluster refuses it."""
 
 
 def restart_servers(
@@ -123,7 +123,7 @@ def _problem(rows: Sequence[Row]) -> str:
 
 
 def _leaders_index(rows: Sequence[Row], before: Row) -> int:
-    """What a server that has just come back must have: 0 as long as it is not there."""
+    """The log index that a restarted server must reach; 0 while it is not back."""
     if not any(r["id"] == before["id"] and _is_new_incarnation(r, before) for r in rows):
         return 0
     return max((row["match_index"] or 0 for row in rows if row["role"] == "leader"), default=0)
@@ -134,7 +134,7 @@ def _is_new_incarnation(row: Row, before: Row) -> bool:
 
 
 def _not_back(rows: Sequence[Row], before: Row, target: int) -> str:
-    """What is still to be waited for."""
+    """What a restarted server still lacks, in words; empty once it has caught up."""
     server = f"server {before['id']}"
     row = next((row for row in rows if row["id"] == before["id"]), None)
     if row is None:

@@ -24,7 +24,7 @@ _STEP: Final = 500  # rows that are shown together
 
 
 class _Rate(ProgressColumn):
-    """Rows a second."""
+    """A progress bar's column with the rows per second."""
 
     def render(self, task: Task) -> Text:
         return Text(f"{task.speed or 0:,.0f} rows/s")

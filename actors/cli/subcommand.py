@@ -23,7 +23,7 @@ INTERRUPTED_STATUS = 130  # as if by the signal SIGINT
 def run_subcommand(
     command: click.Command, name: str, arguments: Sequence[str], *, aborted: str = "stopped"
 ) -> int:
-    """Run it; the exit status. What is wrong is printed on stderr.
+    """Run a click command, print any error on stderr, and return the exit status.
 
     It ends quietly when whoever reads its output has had enough, as ``head`` does.
 
@@ -49,7 +49,7 @@ def run_subcommand(
 
 
 def _drop_output() -> None:
-    """Python writes what is left when it ends, and would complain."""
+    """Point stdout at the null device, so that Python's last flush does not complain."""
     os.dup2(os.open(os.devnull, os.O_WRONLY), sys.stdout.fileno())
 
 

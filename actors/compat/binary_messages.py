@@ -159,7 +159,7 @@ def encode_requests(requests: Iterable[BinaryRequest]) -> bytes:
 
 
 def decode_requests(data: bytes) -> list[BinaryRequest]:
-    """Raises ``ValueError`` for a message that is cut short."""
+    """Decode a binary message of requests. Raises ``ValueError`` if it is cut short."""
     try:
         return _decode_requests(data)
     except struct.error as error:
@@ -277,7 +277,7 @@ def encode_replies(replies: Iterable[Reply]) -> bytes:
 
 
 def decode_replies(data: bytes) -> list[Reply]:
-    """Raises ``ValueError`` for a message that is cut short or names no status of ours."""
+    """Decode a binary message of replies. Raises ``ValueError`` if it is damaged."""
     try:
         return _decode_replies(data)
     except (struct.error, KeyError) as error:

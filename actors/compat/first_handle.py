@@ -41,7 +41,7 @@ _OPEN_MAX = limits.TRANSACTIONS_MAX + limits.CURSORS_MAX
 
 
 class FirstHandleEndpoint:
-    """``new_number`` gives the numbers of connections, which the handle calls sessions."""
+    """Answers the first release's handle. ``new_number`` numbers its sessions."""
 
     def __init__(self, router: Router, new_number: Callable[[], int]) -> None:
         self._router = router

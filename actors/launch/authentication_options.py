@@ -1,4 +1,4 @@
-"""The flags of ``memgraph_ha`` about who clients are: from the command line to a value.
+"""Reads the flags of ``memgraph_ha`` about authentication.
 
 A password never stands on a command line, where everybody on the machine can read it: the first
 administrator's comes from a file, or from a variable that images of Neo4j or Memgraph know. It is
@@ -55,7 +55,7 @@ def read_authentication_options(
     auth_administrator_file: str | None,
     environment: Mapping[str, str] = os.environ,
 ) -> AuthenticationSettings:
-    """The flags as a value. Raises ``ConfigurationError``."""
+    """Convert the authentication flags to settings. Raises ``ConfigurationError``."""
     if not auth_enabled:
         if auth_administrator_file:
             message = "an administrator is only needed if clients must log on"
@@ -81,7 +81,7 @@ def read_authentication_options(
 
 
 def _parted(text: str, place: str) -> tuple[str, str]:
-    """Neo4j writes a slash between the two, Memgraph a colon; a name has neither."""
+    """Split a login into name and password, at Neo4j's slash or Memgraph's colon."""
     line = text.strip("\r\n")
     match = re.fullmatch(r"([^:/\r\n]*)[:/]([^\r\n]*)", line)
     if match is None:

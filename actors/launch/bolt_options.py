@@ -1,4 +1,4 @@
-"""The flags of ``memgraph_ha`` about connections: from the command line to a value.
+"""Reads the flags of ``memgraph_ha`` about client connections.
 
 Where Memgraph has such a flag, it has the same name here.
 """
@@ -116,7 +116,7 @@ def read_bolt_options(
     bolt_allowed_origins: str | None,
     bolt_metrics_without_login: bool,
 ) -> BoltSettings:
-    """The flags' texts as a value. Raises ``ConfigurationError``. Reads no file."""
+    """Convert the Bolt flags to settings, reading no file. Raises ``ConfigurationError``."""
     if bool(bolt_cert_file) != bool(bolt_key_file):
         given, missing = (CERT_FLAG, KEY_FLAG) if bolt_cert_file else (KEY_FLAG, CERT_FLAG)
         refuse_flag(given, f"{given} needs {missing}", f"add {missing}")
@@ -173,7 +173,7 @@ def bolt_warnings(settings: BoltSettings) -> list[str]:
 
 
 def _advertised(text: str | None) -> tuple[str, int]:
-    """Host and port; "" and 0 for those that Bolt listens on."""
+    """Parse the advertised address; "" and 0 stand for the one that Bolt listens on."""
     if text is None:
         return "", 0
     try:

@@ -39,7 +39,7 @@ def channel_option(command: Callable[..., Any]) -> Callable[..., Any]:
 
 
 def channel_port(rpc_port: int, taken: Iterable[int] = ()) -> int:
-    """The usual one: 10,000 above the RPC port, or below a high one; it makes way for others."""
+    """The default channel port: 10,000 from the RPC port, or the next that is free."""
     port = rpc_port + DISTANCE if rpc_port + DISTANCE <= PORT_MAX else rpc_port - DISTANCE
     while port in taken:
         port += 1
@@ -102,7 +102,7 @@ class PeerPorts:
         return {*self._ports.values(), self._chosen, channel_port(rpc_port)} - {0}
 
     def remember(self, server_id: int, endpoints: Sequence[str]) -> None:
-        """Take the port out of what a server's introduction says."""
+        """Record the channel port among the endpoints that a server has announced."""
         ports = [int(one.rpartition(":")[2]) for one in endpoints if one.startswith("tcp:")]
         if not ports or self._ports.get(server_id) == ports[-1]:
             return

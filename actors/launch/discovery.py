@@ -59,7 +59,7 @@ class Discovery:
         self._lock = threading.Lock()
 
     def known(self) -> list[Introduction]:
-        """Those that have been found and were still there when they were last looked for.
+        """The servers and gateways of other hosts that were there at the last search.
 
         Who starts a child adds it to ``ours`` first and then asks this, and ``find`` does it the
         other way round: so of two that appear at once, at least one hears of the other.
@@ -69,7 +69,7 @@ class Discovery:
             return [*self._known.values(), *apart]
 
     def servers(self) -> set[int]:
-        """Ids of the servers among them."""
+        """The ids of the servers that were found on other hosts."""
         return {one.server_id for one in self.known() if one.kind == "server"}
 
     def tell(self, other: Introduction, ours: Sequence[Introduction]) -> None:
@@ -79,7 +79,7 @@ class Discovery:
         other.handle.introduce.remote(list(ours))
 
     def find(self, members: Mapping[int, str], *, ask_ray: bool = True) -> None:
-        """Look for new ones; introduce them to ours and ours to them.
+        """Look for new servers and gateways, and exchange introductions with them.
 
         ``members``: host:rpc_port of each server of the cluster, by id. ``ask_ray``: whether Ray's
         head is there to be asked; without it the question takes a minute.
@@ -138,7 +138,7 @@ class Discovery:
         self._meet([name for name in new if _is_of_others(name, mine)])
 
     def _meet(self, names: list[str]) -> None:
-        """All are asked at once, and met as they answer: nobody waits for one that is gone.
+        """Ask the named actors for their introductions, all at once.
 
         The sooner a host knows all others, the sooner they can do without the one that leads.
         """

@@ -26,7 +26,7 @@ def flags(*options: Callable[[Any], Any]) -> Callable[[CommandT], CommandT]:
 
 
 def read_number(flag: str, text: str, highest: int, lowest: int = 1) -> int:
-    """Raises ``ConfigurationError`` for anything but a number in that range."""
+    """Parse a flag's number within a range. Raises ``ConfigurationError`` otherwise."""
     # int() would also take "1_000", " 7" and digits of other scripts.
     plain = text.isascii() and text.isdigit() and len(text) <= len(str(highest))
     if not plain or not lowest <= int(text) <= highest:
@@ -41,7 +41,7 @@ def read_path(text: str | None) -> str:
 
 
 def read_file(flag: str, text: str | None) -> Path | None:
-    """Raises ``ConfigurationError`` for an empty name."""
+    """Parse a flag's file name. Raises ``ConfigurationError`` if it is empty."""
     if text is None:
         return None
     if not text:

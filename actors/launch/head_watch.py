@@ -1,4 +1,4 @@
-"""Since when Ray's head has been silent, as a host that has to do without it sees it.
+"""Watches whether Ray's head answers, for a host that may have to do without it.
 
 Ray makes no actor while its head is away. A head that starts again is back within seconds, so a
 host waits for it when it has to start something. One that has been silent for longer by then is
@@ -18,7 +18,7 @@ POLL_SECONDS = 0.5
 
 
 class HeadWatch:
-    """See the module.
+    """Probes Ray's head, and knows for how long it has been silent.
 
     Args:
         answers: whether the head answers now; it may take a second.
@@ -38,12 +38,12 @@ class HeadWatch:
         self._silent_since: float | None = None
 
     def start(self) -> None:
-        """Look from time to time, in a thread that ends with ``stopped``."""
+        """Start probing periodically, in a thread that ends when ``stopped`` is set."""
         threading.Thread(target=self._keep_looking, name="head watch", daemon=True).start()
 
     @property
     def answered(self) -> bool:
-        """Whether the head did when it was last looked for."""
+        """Whether Ray's head answered the last probe."""
         return self._silent_since is None
 
     def answers_within(self, seconds: float) -> bool:

@@ -1,4 +1,4 @@
-"""Ray without what nobody asks of a database's own node, and with workers that start quickly.
+"""Starts Ray without its dashboard and agents, and with workers that start quickly.
 
 ``--include-dashboard=false`` leaves out its pages alone. A process of the dashboard still starts on
 the head, which waits for it. And each host gets an agent, for which the host's node waits, and
@@ -33,7 +33,7 @@ _ENVIRONMENTS = "--runtime_env_agent_command="
 
 
 def leave_out_dashboard(*, alone: bool = False) -> None:
-    """For all Ray nodes that this process starts from now on.
+    """Leave the dashboard out of all Ray nodes that this process starts from now on.
 
     ``alone``: they run nothing but the database, so no task needs an environment of its own.
     """

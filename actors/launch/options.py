@@ -157,7 +157,7 @@ class ServerPlan:
 
 @dataclass(frozen=True, slots=True)
 class LaunchPlan:
-    """All that is to be known before anything is started."""
+    """Everything that is decided before anything is started."""
 
     mode: Mode
     coordination: Coordination  # the whole cluster, by id
@@ -387,7 +387,7 @@ def _command(
 
 
 def _beginning(flags: dict[str, Any], prefix: str) -> dict[str, Any]:
-    """Take the flags out whose names begin so."""
+    """Remove the flags whose names begin with ``prefix``, and return them."""
     return {name: flags.pop(name) for name in list(flags) if name.startswith(prefix)}
 
 
@@ -498,7 +498,7 @@ def _cluster(options: Options) -> tuple[Mode, Coordination, RaftConfig]:
 
 
 def _local_cluster(bolt_port: int) -> Coordination:
-    """Three servers here. Nobody chose their RPC ports, so these make way for Bolt's."""
+    """The default cluster: three local servers, whose RPC ports avoid the Bolt ports."""
     rpc_port = LOCAL_RPC_PORT
     if abs(bolt_port - rpc_port) < LOCAL_SERVERS:
         rpc_port += 2 * LOCAL_SERVERS
@@ -586,7 +586,7 @@ def _as_the_directories_say(
 
 
 def _ids_of_directories(root: Path) -> list[int]:
-    """Of the servers that have run with their data below ``root``."""
+    """The ids of the servers that have a data directory below ``root``."""
     ids = []
     for directory in root.glob("server_*"):
         number = directory.name.removeprefix("server_")

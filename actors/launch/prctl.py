@@ -17,7 +17,7 @@ _PRCTL: Callable[..., Any] | None = ctypes.CDLL(None).prctl if sys.platform == "
 
 
 def end_with_parent(by: int = signal.SIGTERM) -> None:
-    """In a child, before its program begins: get that signal when the parent's process ends."""
+    """In a child process, ask for the signal ``by`` when the parent process ends."""
     if _PRCTL is not None:
         _PRCTL(_PR_SET_PDEATHSIG, by)
 
@@ -29,6 +29,6 @@ def adopt_orphans() -> None:
 
 
 def set_name(name: bytes) -> None:
-    """The name of this process in lists of processes; at most 15 bytes."""
+    """Set this process's name in lists of processes. It may have at most 15 bytes."""
     if _PRCTL is not None:
         _PRCTL(_PR_SET_NAME, name)

@@ -1,4 +1,4 @@
-"""The flags of ``memgraph_ha`` that say what queries may do: from the command line to a value.
+"""Reads the flags of ``memgraph_ha`` that say what queries may do.
 
 They are the same for every server of a cluster, or a query works on one leader and not on the next;
 nobody checks that, since each server is its operator's.
@@ -112,7 +112,7 @@ def read_query_options(
     allow_user_functions: bool,
     import_directory: str | None,
 ) -> QuerySettings:
-    """The flags' texts as a value. Raises ``ConfigurationError``."""
+    """Convert the query flags to settings. Raises ``ConfigurationError``."""
     seconds = read_number("--query_execution_timeout_sec", query_execution_timeout_sec, SECONDS_MAX)
     mebibytes = read_number("--query_memory_limit", query_memory_limit, MEBIBYTES_MAX)
     directory = read_path(import_directory)
@@ -140,7 +140,7 @@ def _memory_limit(text: str) -> int:
 
 
 def check_import_directory(directory: str) -> None:
-    """Refuse one that has no files to read for the user who starts the database."""
+    """Refuse an import directory that does not exist, or that this user cannot read."""
     problem = ""
     if directory and not os.path.isdir(directory):
         problem = "is a file" if os.path.exists(directory) else "is not there"

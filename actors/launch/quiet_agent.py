@@ -32,7 +32,7 @@ LOOK_SECONDS = 2.0
 
 
 def write_ports(session: Path, node: str, names: Sequence[str] = PORTS, port: int = -1) -> None:
-    """Each file appears whole."""
+    """Write the files in which Ray expects the agent's ports, each atomically."""
     for name in names:
         whole = session / f"{name}_{node}"
         part = whole.with_suffix(".part")
@@ -41,7 +41,7 @@ def write_ports(session: Path, node: str, names: Sequence[str] = PORTS, port: in
 
 
 def idle(session: str, node: str) -> None:
-    """Until the node ends."""
+    """Stand in for Ray's runtime-environment agent, doing nothing until the node ends."""
     parent = os.getppid()
     write_ports(Path(session), node, IDLE_PORTS)
     while os.getppid() == parent:
@@ -71,7 +71,7 @@ def wait_until_asked(session: str, node: str, *command: str) -> None:
 
 
 def serve(session: str, node: str, *, shared: bool) -> None:
-    """Until the node ends."""
+    """Stand in for Ray's dashboard agent, and fork workers until the node ends."""
     from rayft.actors.launch.worker_forks import Forks, can_fork_workers, socket_path
 
     parent = os.getppid()

@@ -1,4 +1,4 @@
-"""Ray underneath: an embedded instance, a cluster that is there, or this host's own node.
+"""Starts, joins and stops Ray: embedded, as an existing cluster, or as this host's node.
 
 Everything that starts, joins or stops Ray is here, with the settings that a database needs of it:
 
@@ -112,7 +112,7 @@ def on_sigterm_during_start(end: Callable[[], None]) -> None:
 
 
 def start_embedded(servers: int) -> None:
-    """Ray inside this process tree, on 127.0.0.1 only, gone when the process ends.
+    """Start a private Ray on 127.0.0.1, which ends with this process.
 
     Raises:
         RayftError: it does not start.
@@ -362,7 +362,7 @@ class RayNode:
 
 
 def wait_for_head(head: Member, stopped: Any, report: Any, seconds: float = inf) -> bool:
-    """Until the head's port answers; False if ``stopped`` was set first, or the time is over."""
+    """Wait until the head's port answers. Returns False if stopped or out of time."""
     said = False
     deadline = time.monotonic() + seconds
     while not stopped.is_set():
@@ -451,7 +451,7 @@ def _set(values: Mapping[str, str]) -> None:
 
 
 def _check_tls(environment: Mapping[str, str]) -> None:
-    """TLS between hosts is Ray's, which ends without a word about a file that is not there."""
+    """Check that Ray's TLS files exist, because Ray ends silently if one is missing."""
     if environment.get("RAY_USE_TLS", "0").lower() not in ("1", "true"):
         return
     for name in ("RAY_TLS_SERVER_CERT", "RAY_TLS_SERVER_KEY", "RAY_TLS_CA_CERT"):
@@ -464,7 +464,7 @@ def _check_tls(environment: Mapping[str, str]) -> None:
 
 
 def _ask_for_token() -> None:
-    """Whoever reaches Ray's ports could run code on this host: all must show the token."""
+    """Switch on Ray's token, without which anybody at its ports could run code here."""
     if not os.environ.get("RAY_AUTH_MODE"):
         os.environ["RAY_AUTH_MODE"] = "token"
         if "ray" in sys.modules:  # it read its environment when the caller's program imported it

@@ -77,7 +77,7 @@ def put_token_back(directory: Path) -> bool:
 
 
 def choose_token_for_embedded() -> None:
-    """As above, but who has no home gets a token for this run alone."""
+    """Choose Ray's token as ``choose_token`` does, or a temporary one without a home."""
     try:
         choose_token()
     except RayftError:
@@ -107,7 +107,7 @@ def _read(file: Path) -> str:
 
 
 def _write(file: Path, token: str) -> None:
-    """Whole or not at all, and readable by nobody else at any time."""
+    """Write a token file atomically, readable only by this user."""
     file.parent.mkdir(mode=0o700, parents=True, exist_ok=True)
     new = file.with_name(f"{file.name}.{os.getpid()}")
     descriptor = os.open(new, os.O_WRONLY | os.O_CREAT | os.O_TRUNC, 0o600)

@@ -1,4 +1,4 @@
-"""When a command may say that its servers are ready: they answer queries.
+"""Decides when a command's servers are ready to answer queries.
 
 A server that starts reads its snapshot, hears from a leader how much of its log is committed, and
 applies that. Until then it has no graph to answer from; after a crash that can take a minute.
@@ -48,7 +48,7 @@ def wait_until_applied(
     report: Callable[[str], None],
     stopped: Callable[[float], bool],
 ) -> None:
-    """Until ``servers`` can answer queries, or ``stopped``, which waits for some seconds."""
+    """Wait until ``servers`` can answer queries, or until ``stopped`` returns True."""
     readiness, begun, reported = Readiness(), time.monotonic(), False
     ids = list(servers)
     while left := readiness.left({server_id: status(server_id) for server_id in ids}):

@@ -79,7 +79,7 @@ _GATEWAY_GROUPS = {"control": 2, "server": 1, "handle": 64, "watch": 64}
 
 @dataclass(slots=True)
 class _Child:
-    """A living server or gateway of this command."""
+    """A running server or gateway that this command has started."""
 
     plan: ServerPlan
     introduction: Introduction
@@ -89,14 +89,14 @@ class _Child:
 
 
 class Supervisor:
-    """See the module.
+    """Starts this command's servers and gateways, and replaces those that die.
 
     Args:
         plan: what to start.
         nodes: Ray node id for each server id.
         report: takes a line for the operator.
         local: whether the servers run on this host (then they end when this process does).
-        ground: whether the Ray node beneath is there.
+        ground: whether this host's Ray node is running.
         head: watches Ray's head, without which no actor can be made, if that is on another host.
     """
 
@@ -181,9 +181,9 @@ class Supervisor:
             self._in_background(self._keep_searching)
 
     def run(self, leader: tuple[int, int]) -> None:
-        """Watch and replace until ``stopping`` is set. ``leader``: the last one reported.
+        """Watch and replace the children until ``stopping`` is set.
 
-        Returns also when the ground is gone, and all that stood on it.
+        It also returns when the Ray node has ended. ``leader`` is the last one that was reported.
         """
         next_look = 0.0
         while not self.stopping.is_set() and self._ground():
@@ -219,7 +219,7 @@ class Supervisor:
                 return known
 
     def wait_until_applied(self) -> None:
-        """Until the servers of this command can answer queries."""
+        """Wait until this command's servers can answer queries."""
         wait_until_applied(list(self._servers), self._status, self._report, self.stopping.wait)
 
     def report_notice(self, seconds: float = 0.0) -> None:
@@ -335,7 +335,7 @@ class Supervisor:
         self._adopt(plan, Introduction.of(handle, started))
 
     def _start_siblings(self, plan: ServerPlan) -> None:
-        """More processes for a gateway whose first one runs, if the operator wants them."""
+        """Start a gateway's further processes once its first one runs, if any are wanted."""
         if (plan.member.server_id, 0) in self._gateways:
             for process in range(1, self._plan.bolt.processes):
                 with self._lock:
@@ -401,7 +401,7 @@ class Supervisor:
     # ----------------------------------------------------------------- replacing
 
     def _ended(self, child: _Child) -> None:
-        """A child has died, or ended because it must not go on."""
+        """Handle a child that has died, or has ended because it must not go on."""
         try:
             verdict: Any = ray.get(child.watch, timeout=1)
         except RayError:
@@ -422,7 +422,7 @@ class Supervisor:
         self._in_background(self._bury, child, gateways)
 
     def _bury(self, server: _Child, gateways: list[_Child]) -> None:
-        """End what a retired server leaves, its clients first."""
+        """End a retired server, and its gateways after their clients have finished."""
         ray.kill(server.introduction.handle)
         _end([], gateways, politely=True)
         with self._lock:
@@ -494,7 +494,7 @@ class Supervisor:
     # ----------------------------------------------------------------- restarting
 
     def _asked_to_restart(self, child: _Child) -> None:
-        """A server's ``restart_wanted`` has returned, or ended in an error because it has died."""
+        """Handle a server's request for a restart, unless the call ended by its death."""
         asked, child.restart = child.restart, None
         try:
             ray.get(asked, timeout=1)
@@ -513,7 +513,7 @@ class Supervisor:
         self._in_background(self._renew, child, gateways)
 
     def _renew(self, server: _Child, gateways: list[_Child]) -> None:
-        """End all politely, and make them again."""
+        """Stop a server and its gateways gracefully, and start them again."""
         _end([server], gateways, politely=True)
         for gateway in gateways:
             self._in_background(self._make_again, self._new_gateway, gateway.plan, 0.0)
@@ -536,7 +536,7 @@ class Supervisor:
         ask: Callable[[Any], Any],
         accept: Callable[[Any], bool] = lambda found: found is not None,
     ) -> Any:
-        """Of our gateways, one after the other, until one is accepted; else ``None``."""
+        """Ask our gateways in turn, and return the first accepted answer, or ``None``."""
         for child in list(self._gateways.values()):
             try:
                 found = ray.get(ask(child.introduction.handle), timeout=2)
@@ -567,7 +567,7 @@ class Supervisor:
         return dict(status) if status else None
 
     def _look_at_members(self) -> None:
-        """The log says who belongs to the cluster; tell where the file says something else."""
+        """Report where the coordination file differs from the cluster's membership."""
         for plan in self._plan.servers:
             status = self._status(plan.member.server_id)
             if status is None:
@@ -658,7 +658,7 @@ class Supervisor:
 
 
 def _reason(error: RayError) -> str:
-    """Ray's text has a traceback, which an operator does not need for a disk that has failed."""
+    """An actor's error for the operator, without Ray's traceback if a disk has failed."""
     cause = getattr(error, "cause", None)
     return explain_disk_error(cause) if isinstance(cause, DiskFailure | OSError) else str(error)
 

@@ -59,7 +59,7 @@ def socket_path(session: str, node: str) -> str:
 
 
 class Forks:
-    """Takes requests for workers; each becomes a process of its own."""
+    """Listens for requests for Ray workers, and forks a process for each."""
 
     def __init__(self, path: str, modules: Sequence[str] = PREPARED) -> None:
         """Raises OSError if the socket cannot be made, for example because its path is too long."""
@@ -113,7 +113,7 @@ class Forks:
 
 
 def _module_files() -> dict[str, tuple[int, int, int]]:
-    """What tells the files of all modules from later versions, by their paths."""
+    """A fingerprint of each imported module's file, by which an upgrade is noticed."""
     files = {}
     for module in list(sys.modules.values()):
         path = getattr(module, "__file__", None)
@@ -180,7 +180,7 @@ def _become(request: dict[str, Any], files: list[int]) -> None:
 
 
 def _forget_the_parent() -> None:
-    """What a process makes once and must not have in common with others."""
+    """Reset the parts of Ray's state that a fork must not share with its parent."""
     import ray
 
     raylet: Any = ray._raylet

@@ -18,7 +18,7 @@ _MIB = 1024 * 1024
 
 
 class Randomness(Protocol):
-    """The only source of chance in the core; ``random.Random`` fits."""
+    """The core's only source of randomness. ``random.Random`` implements it."""
 
     def randint(self, a: int, b: int, /) -> int:
         """An integer N with a <= N <= b."""

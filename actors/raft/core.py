@@ -3,8 +3,8 @@
     step(message)  takes one message, of a peer or of the own server, and changes state
     ready()        takes what has accumulated: what to write, send, apply and answer
 
-No clock, no chance, no input or output of its own: time comes with ``Tick`` and
-``advance_clock``, chance from the object given, and the effects are a value (``ready.py``). The
+No clock, no randomness, no input or output of its own: time comes with ``Tick`` and
+``advance_clock``, randomness from the object given, and the effects are a value (``ready.py``). The
 same messages in the same order give the same Readys, which is what makes simulation possible.
 
 ``step`` never fails for anything that a peer can send; impossible messages are dropped and
@@ -141,7 +141,7 @@ class RaftCore:
 
     @property
     def may_lease(self) -> bool:
-        """Whether all members understand a question for a lease (``lease.py``)."""
+        """Whether all members understand a request for a read lease (``lease.py``)."""
         return self._state.may_lease
 
     @may_lease.setter
@@ -203,7 +203,7 @@ class RaftCore:
 
     @property
     def role(self) -> Role:
-        """What this server is now."""
+        """This server's current role."""
         return self._state.role
 
     @property
@@ -237,7 +237,7 @@ class RaftCore:
         return self._state.log.commit_index
 
     def leased_index(self, now_ms: int) -> int:
-        """What a linearizable read must see that was asked for before ``now_ms``.
+        """The read index for a read asked before ``now_ms``, if this leader has a lease.
 
         -1: ``ReadIndex`` will tell, because this server has no lease. For any thread.
         """
@@ -254,7 +254,7 @@ class RaftCore:
 
     @property
     def last_index(self) -> int:
-        """End of the log."""
+        """The index of the last entry in the log."""
         return self._state.log.last_index
 
     @property
@@ -280,7 +280,7 @@ class RaftCore:
         return leadership.heartbeat_deadline_ms
 
     def status(self) -> Status:
-        """A frozen copy of what is worth showing."""
+        """A snapshot of the core's state, for SHOW commands and metrics."""
         state = self._state
         log, leadership = state.log, state.leadership
         return Status(

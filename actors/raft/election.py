@@ -74,7 +74,7 @@ def _should_stand_back(state: State) -> bool:
 
 
 def campaign(state: State) -> None:
-    """The election time-out has passed."""
+    """Start an election, with a pre-vote if enabled, because the time-out has passed."""
     if state.installing is not None:
         # The log is about to be replaced by a snapshot; nothing to offer until then.
         state.reset_election_deadline()
@@ -188,7 +188,7 @@ def _campaign_soon(state: State, delay_ms: int = 0) -> None:
 
 
 def _moment_ms(state: State) -> int:
-    """By chance, so that not all campaign at once."""
+    """A short random delay, so that not all servers campaign at once."""
     return state.random.randint(1, max(1, state.config.heartbeat_interval_ms // 4))
 
 

@@ -55,7 +55,7 @@ def heard_leader(state: State, sender: int) -> bool:
 
 
 def handle_heartbeat(state: State, message: Heartbeat) -> None:
-    """Keep following; learn the commit index."""
+    """Follow the leader that sent a heartbeat, and adopt its commit index."""
     if not heard_leader(state, message.sender):
         return
     limit = state.log.last_index

@@ -98,7 +98,7 @@ def relinquish(state: State, leadership: Leadership) -> None:
 
 
 def proceed(state: State, leadership: Leadership) -> None:
-    """Tell the successor as soon as it has everything."""
+    """Send the successor TimeoutNow as soon as it has the whole log."""
     handover, log = leadership.handover, state.log
     if handover is None or handover.target_notified:
         return
@@ -112,13 +112,13 @@ def proceed(state: State, leadership: Leadership) -> None:
 
 
 def repeat(leadership: Leadership) -> None:
-    """At a heartbeat: what the successor was told may have been lost."""
+    """Have TimeoutNow sent again at a heartbeat, because it may have been lost."""
     if leadership.handover is not None:
         leadership.handover.target_notified = False
 
 
 def expire(state: State, leadership: Leadership) -> None:
-    """Give up when the time is over."""
+    """Abandon a leadership transfer whose deadline has passed."""
     handover = leadership.handover
     if handover is None or state.now_ms < handover.deadline_ms:
         return

@@ -245,13 +245,13 @@ def handle_heartbeat_reply(state: State, message: HeartbeatReply) -> None:
 
 
 def handle_peer_reset(state: State, message: PeerReset) -> None:
-    """A new incarnation: nothing that was in flight arrives any more."""
+    """Probe a restarted peer anew, because nothing in flight to it will arrive."""
     if state.leadership is not None and message.peer in state.leadership.progress:
         state.leadership.progress[message.peer].become_probe()
 
 
 def handle_unreachable(state: State, peer: int) -> None:
-    """Stop pipelining into the void."""
+    """Stop pipelining entries to a peer that cannot be reached, and probe it."""
     if state.leadership is None:
         return
     progress = state.leadership.progress.get(peer)
@@ -280,7 +280,7 @@ def handle_read_index(state: State, message: ReadIndex) -> None:
 
 
 def _is_confirmed_by(state: State, leadership: Leadership, witness: int) -> bool:
-    """Whether the question itself is the round of heartbeats.
+    """Whether a follower's request for a read index confirms the leadership by itself.
 
     When the witness asked, it had voted in no later term, and nor has this leader. If the two are a
     majority, nobody led a later term by then, so this leader's commit index covers all that had

@@ -57,7 +57,7 @@ def relied_on_until(leadership: Leadership, promised_ms: int) -> int:
 
 
 def granted(leadership: Leadership, progress: Progress, message: HeartbeatReply) -> bool:
-    """A follower has answered; whether it has promised something in the newest round."""
+    """Record a follower's lease promise, and return whether it is for the newest round."""
     if not message.lease_ms or message.context != leadership.context:
         return False
     progress.lease_until_ms = relied_on_until(leadership, message.lease_ms)
@@ -73,7 +73,7 @@ def holds(leadership: Leadership, now_ms: int, commit_index: int) -> bool:
 
 
 def give_up(leadership: Leadership, last_index: int) -> None:
-    """Before a transfer of leadership at that end of the log."""
+    """Give up the read lease before a leadership transfer at ``last_index``."""
     leadership.lease_until_ms = 0
     leadership.lease_start = max(leadership.lease_start, last_index + 1)
     for progress in leadership.progress.values():
@@ -84,7 +84,7 @@ def give_up(leadership: Leadership, last_index: int) -> None:
 
 
 def begin_promise(state: State, wanted: int) -> int:
-    """Elect nobody else for so long, or for as long as is set here; what is promised."""
+    """Promise to elect no other leader for a while, and return for how many ms."""
     promised = min(wanted, state.config.read_lease_ms)
     state.promised_until_ms = max(state.promised_until_ms, state.now_ms + promised)
     return promised

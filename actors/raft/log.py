@@ -186,7 +186,7 @@ class RaftLog:
     # The membership
 
     def _configure(self, configurations: list[Configuration]) -> None:
-        """Know of these. The last is in force: kept apart, because every message asks for it."""
+        """Store the known configurations, and cache the last one, which is in force."""
         self._configurations = configurations
         self.configuration = configurations[-1]
         self.membership = self.configuration.membership

@@ -77,7 +77,7 @@ class MemberEntry:
 
 @dataclass(frozen=True, slots=True)
 class Membership:
-    """All members, by ascending id. See the module about ``last_used_id``."""
+    """The members of a cluster, by ascending id. No id up to ``last_used_id`` is reused."""
 
     members: tuple[MemberEntry, ...]
     last_used_id: int
@@ -159,12 +159,12 @@ class Membership:
     # Changing, by one server each
 
     def with_added(self, member: MemberEntry) -> Membership:
-        """With one more member, whose id is above all that were ever used."""
+        """Return this membership with a new member, whose id was never used."""
         assert member.server_id > self.last_used_id, member
         return Membership((*self.members, member), member.server_id)
 
     def with_removed(self, server_id: int) -> Membership:
-        """Without that member; whoever was to replace it has done so."""
+        """Return this membership without a member, which completes any replacement of it."""
         members = tuple(
             replace(member, replaces=0) if member.replaces == server_id else member
             for member in self.members
@@ -173,11 +173,11 @@ class Membership:
         return Membership(members, self.last_used_id)
 
     def with_role(self, server_id: int, role: MemberRole) -> Membership:
-        """With that member in another role. A voter to be still has to replace whom it was to."""
+        """Return this membership with a member in another role."""
         return self._with(server_id, lambda member: _in_role(member, role))
 
     def with_address(self, server_id: int, address: str) -> Membership:
-        """With that member at another address."""
+        """Return this membership with a member at another address."""
         return self._with(server_id, lambda member: replace(member, address=address))
 
     def _with(self, server_id: int, change: Callable[[MemberEntry], MemberEntry]) -> Membership:

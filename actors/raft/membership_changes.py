@@ -143,7 +143,7 @@ def _voters_to_be(membership: Membership) -> set[int]:
 
 
 def _have_state(membership: Membership, servers: Iterable[int]) -> bool:
-    """Whether one of them is no witness."""
+    """Whether any of the servers holds the state, that is, is not a witness."""
     return bool(set(servers) - set(membership.witnesses))
 
 
@@ -159,7 +159,7 @@ def _removed(
 def _if_votable(
     state: State, leadership: Leadership, changed: Membership
 ) -> Membership | RefusalReason:
-    """``changed``, in which other members vote than now, if those can commit anything."""
+    """Return ``changed`` if its live voters could commit, or else the reason to refuse it."""
     if not _have_state(changed, changed.voters):
         return RefusalReason.LAST_VOTER
     live = [voter for voter in changed.voters if is_live(state, leadership, voter)]

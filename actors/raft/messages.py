@@ -87,7 +87,7 @@ class Entry(NamedTuple):
 
 @dataclass(frozen=True, slots=True)
 class PreVoteRequest:
-    """Would you vote for me? ``term`` is the term that the sender would campaign in."""
+    """A request for a pre-vote. ``term`` is the term that the sender would campaign in."""
 
     term: int
     sender: int
@@ -98,7 +98,7 @@ class PreVoteRequest:
 
 @dataclass(frozen=True, slots=True)
 class PreVoteReply:
-    """A grant carries the term asked about, a refusal the sender's own term."""
+    """The answer to a pre-vote. A grant has the term asked about, a refusal its own."""
 
     term: int
     sender: int
@@ -166,7 +166,7 @@ class AppendReply:
 
 @dataclass(slots=True)
 class Heartbeat:
-    """Sign of life. ``commit`` never exceeds what is known to match at the receiver.
+    """The leader's heartbeat. ``commit`` never exceeds what is known to match at the receiver.
 
     ``context`` is the newest read context of the leader (0: none). ``answer`` is false where
     the message only spreads a new commit index. ``lease_ms``: the receiver is to elect nobody else
@@ -246,7 +246,7 @@ class TimeoutNow:
 
 @dataclass(frozen=True, slots=True)
 class Tick:
-    """Time passes. ``now_ms``: monotonic clock, milliseconds."""
+    """The event that time has passed. ``now_ms`` is monotonic, in milliseconds."""
 
     now_ms: int
 
@@ -404,14 +404,14 @@ class SnapshotChunkRead:
 
 @dataclass(frozen=True, slots=True)
 class PeerReset:
-    """A new incarnation of that peer: what was in flight to it is gone."""
+    """The event that a peer has restarted, so that messages in flight to it are lost."""
 
     peer: int
 
 
 @dataclass(frozen=True, slots=True)
 class PeerDown:
-    """That peer's process has ended. If it led, an election need not wait for the time-out."""
+    """The event that a peer's process has ended. If it led, an election starts early."""
 
     peer: int
 
@@ -437,7 +437,7 @@ class Stalled:
 
 @dataclass(frozen=True, slots=True)
 class Unreachable:
-    """A message to that peer could not be delivered."""
+    """The event that a message to a peer could not be delivered."""
 
     peer: int
 

@@ -44,7 +44,7 @@ class Persistence:
         return bool(self._writes)
 
     def issue(self, last_index: int, hard_state: HardState, now_ms: int) -> int:
-        """A Ready goes out that leaves the stored log at ``last_index``; its sequence."""
+        """Record a write that leaves the stored log at ``last_index``; return its sequence."""
         self.sequence += 1
         self.issued = hard_state
         self._writes.append(_Write(self.sequence, last_index, hard_state, now_ms))
@@ -64,7 +64,7 @@ class Persistence:
         return last_index
 
     def truncated(self, index: int) -> None:
-        """The log lost its entries from ``index`` on."""
+        """Lower what the pending writes stand for, after the log was cut from ``index`` on."""
         for write in self._writes:
             write.last_index = min(write.last_index, index - 1)
 

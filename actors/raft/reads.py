@@ -60,7 +60,7 @@ class ReadQueue:
         return served
 
     def fail_all(self) -> list[int]:
-        """Leadership is lost: the tokens of all reads that were waiting."""
+        """Drop all waiting reads because the leadership is lost, and return their tokens."""
         tokens = [token for _, _, batch in self._batches for token in batch] + self._fresh
         self._batches.clear()
         self._fresh = []

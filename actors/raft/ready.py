@@ -91,14 +91,14 @@ class RefusalReason(IntEnum):
 
 
 class HardState(NamedTuple):
-    """What a server must never forget, always written together. ``vote`` 0: none in ``term``."""
+    """Raft's persistent state: the term and the vote, which is 0 if there is none."""
 
     term: int
     vote: int
 
 
 class SoftState(NamedTuple):
-    """What others may like to know and nobody needs to store. ``leader`` 0: unknown.
+    """Raft's volatile state: the role, the term and the leader, which is 0 if unknown.
 
     ``removed``: this server has applied an entry that says that it is no member any more.
     """
@@ -210,7 +210,7 @@ class Restored:
 
 @dataclass(slots=True)
 class Ready:
-    """All that a server has to do now; see the module's text for the order."""
+    """All that a server has to do now. The module's docstring gives the order."""
 
     sequence: int = 0
     hard_state: HardState | None = None

@@ -255,7 +255,7 @@ class State:
 
     @property
     def soft_state(self) -> SoftState:
-        """What others may like to know, as of now."""
+        """The current role, term and leader, as a ``SoftState``."""
         return SoftState(self.role, self.term, self.leader, self.removed)
 
     @property

@@ -127,9 +127,7 @@ class Transport:
         self._thread.start()
 
     def meet(self, newcomer: Introduction) -> bool:
-        """Record a server or gateway in place of its older incarnation; return
-        whether it is new.
-        """
+        """Record a server or gateway in place of its older self; return whether it is new."""
         kept: list[Sequence[Reply]] = []
         with self._lock:
             if newcomer.kind == "server":

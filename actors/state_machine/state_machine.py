@@ -266,9 +266,7 @@ class StateMachine:
             self.host.post(SendNote(self.replica.soft_state.leader, note))
 
     def _compare_digests(self) -> None:
-        """Report this server's digest to the leader, or as the leader propose the next comparison
-        step.
-        """
+        """Report this server's digest, or as the leader drive the comparison forward."""
         self._look_for_divergence()
         if not self.replica.leading_term:
             if (report := self.watch.report()) is not None:

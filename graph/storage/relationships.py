@@ -99,7 +99,5 @@ class RelationshipTable(Chunked):
     def scan(
         self, start: int, limit: int, type_id: int | None = None
     ) -> tuple[IntArray, int | None]:
-        """Return up to ``limit`` ids from ``start`` on, of one type if given,
-        and the next start.
-        """
+        """Return up to ``limit`` ids from ``start`` on, maybe of one type, and the next start."""
         return scan_chunks(self, start, limit, None if type_id is None else type_id + 1)

@@ -35,7 +35,7 @@ _LINE: Final = re.compile(r"\(line (\d+)(?=, column)")
 
 
 def shell(arguments: Sequence[str]) -> int:
-    """Run the subcommand; the exit status."""
+    """Run ``memgraph_ha shell``, and return its exit status."""
     return run_subcommand(_shell, "memgraph_ha shell", arguments)
 
 
@@ -139,7 +139,7 @@ def _terminal_width() -> int:
 
 
 def _scripts(commands: Sequence[str], files: Sequence[Path]) -> Iterator[tuple[str, Iterable[str]]]:
-    """Names for messages, and pieces of text."""
+    """Yield each script of the command line: its name for messages, and its text."""
     for command in commands:
         yield "", [command]
     for path in files:
@@ -151,7 +151,7 @@ def _scripts(commands: Sequence[str], files: Sequence[Path]) -> Iterator[tuple[s
 
 
 def _run_script(session: ShellSession, name: str, lines: Iterable[str], fail_at_end: bool) -> int:
-    """Run one script; the exit status. What is wrong is printed on stderr, with its line."""
+    """Run one script, print its errors with their lines, and return the exit status."""
     status, begun = 0, 0
     try:
         for statement in split_script(lines):

@@ -52,7 +52,7 @@ _QUERIES: Final[Mapping[str, str]] = {
 
 
 def read_schema(driver: neo4j.Driver, database: str | None) -> Schema:
-    """What the database has now; nothing where it does not say."""
+    """Read the names for completion from the database. Those that fail stay empty."""
     found: dict[str, Sequence[str]] = {}
     try:
         with driver.session(database=database, default_access_mode=neo4j.READ_ACCESS) as session:

@@ -49,7 +49,7 @@ class Interruption:
             signal.signal(signal.SIGINT, self._before)
 
     def watch(self, rows: Iterable[T]) -> Iterator[T]:
-        """The rows, up to the moment of a Ctrl-C."""
+        """Yield the rows, and raise ``Interrupted`` as soon as Ctrl-C was pressed."""
         for row in rows:
             if self._asked:
                 raise Interrupted

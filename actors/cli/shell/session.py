@@ -50,12 +50,12 @@ COMMANDS: Final = {
 
 
 class EndOfShell(Exception):
-    """``:exit``."""
+    """The user has asked to leave the shell with ``:exit``."""
 
 
 @dataclass
 class ShellSession:
-    """See the module. ``echo`` takes lines for people or programs."""
+    """The state of one shell: parameters, database and open transaction. ``echo`` prints."""
 
     driver: neo4j.Driver
     echo: Callable[[str], None]
@@ -94,7 +94,7 @@ class ShellSession:
             raise self._failure(error) from None
 
     def close(self) -> bool:
-        """End; whether an open transaction was undone by that."""
+        """Close the session, and return whether an open transaction was rolled back."""
         was_open = self.in_transaction
         try:
             self._rollback()

@@ -26,7 +26,7 @@ _CHANGES: Final = {
 
 
 def summary_lines(summary: neo4j.ResultSummary, rows: int | None, seconds: float) -> Iterator[str]:
-    """Lines for people. ``rows``: ``None`` if the statement has no columns."""
+    """The lines below a result. ``rows`` is ``None`` if the statement has no columns."""
     plan = summary.profile or summary.plan
     if plan:
         text = plan.get("args", {}).get("string-representation")
