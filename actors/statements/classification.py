@@ -128,7 +128,7 @@ def transaction_use(text: str) -> TransactionUse:
     try:
         statement = parse(text)
     except CypherError:
-        return TransactionUse.SHARED
+        return TransactionUse.OWN
     if not isinstance(statement, Query):
         return TransactionUse.OWN if isinstance(statement, SchemaCommand) else TransactionUse.SHARED
     clauses = [clause for part in statement.parts for clause in part.clauses]

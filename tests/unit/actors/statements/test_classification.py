@@ -98,7 +98,7 @@ def test_what_may_be_asked_of_system(query: str, allowed: bool) -> None:
         ("CREATE (n {note: 'paid in transactions', index: 1})", "SHARED"),
         ("CREATE p = (a)-[:R]->(b)", "SHARED"),
         ("CREATE user = (a)-[:R]->(b)", "SHARED"),
-        ("CREATE INDEX (", "SHARED"),
+        ("CREATE INDEX (", "OWN"),
         ("CYPHER 5 /* ! */ CREATE INDEX FOR (n:A) ON (n.a)", "OWN"),
         ("drop constraint a", "OWN"),
         ("CALL apoc.schema.assert({}, {})", "OWN"),
