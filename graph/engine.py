@@ -1,4 +1,4 @@
-"""The face of the engine: prepare a statement, run it in a transaction, read its result.
+"""The engine's interface: prepare a statement, run it in a transaction, read its result.
 
     engine = Engine()
     prepared = engine.prepare("MATCH (n:User {id: $id}) RETURN n.name")
@@ -95,7 +95,7 @@ class Engine:
         functions: Functions | None = None,
         load: Procedure = NO_FILES,
     ) -> None:
-        """``procedures``: what can be called besides the built-in ones."""
+        """Create an engine with ``procedures`` and ``functions`` besides the built-in ones."""
         algorithms = algorithm_procedures()
         callable_ones = {
             **BUILT_IN,
@@ -157,7 +157,7 @@ class Engine:
         self._shapes: OrderedDict[str, Prepared] = OrderedDict()
 
     def prepare(self, text: str) -> Prepared:
-        """A statement ready to run.
+        """Parse and analyse a statement, or take it from the cache.
 
         Raises:
             CypherError: the text is wrong; the message shows where.
@@ -293,7 +293,7 @@ def _not_for_engine(name: str) -> CypherError:
 
 
 def _refuse_hidden(node: Any) -> None:
-    """Names that begin with @ are the engine's own, where they name variables or columns.
+    """Refuse variables and columns whose names begin with @, which the engine reserves.
 
     Raises:
         CypherSemanticError: the statement has such a name.

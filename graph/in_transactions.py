@@ -1,4 +1,4 @@
-"""Statements that commit as they go, seen from whoever commits.
+"""Drives statements that commit as they go, such as ``CALL { } IN TRANSACTIONS``.
 
 ``CALL { ... } IN TRANSACTIONS`` is several transactions, so the engine cannot run it by itself: it
 says what to run next, and is told what became of it::
@@ -62,7 +62,7 @@ _ROWS_DEFAULT = 1_000
 
 @dataclass(frozen=True, slots=True)
 class PieceExecutable(Executable):
-    """``nulls``: of a body, those of its fields that are null where it has failed."""
+    """The plan of one piece. ``nulls`` are the fields that are null after a failed batch."""
 
     nulls: tuple[tuple[str, Kind], ...] = ()
 
@@ -96,7 +96,7 @@ def pieces_of(shape: Shape) -> tuple[PieceShape, ...]:
 
 @dataclass(frozen=True, slots=True)
 class Step:
-    """What to run next. ``final``: its result is the statement's; else its rows stay in here.
+    """The next transaction of a batched statement. A ``final`` one gives its result.
 
     A final step may only read; whoever runs it need not commit it then.
     """
@@ -142,7 +142,7 @@ class BatchedStatement:
         random: Random,
         limits: QueryLimits,
     ) -> None:
-        """``parameters``: the client's; lifted literals are added here."""
+        """Start a run with the client's ``parameters``, to which lifted literals are added."""
         self.batches = self.steps = 0
         self._parameters: Mapping[str, Any] = {**parameters, **prepared.literals}
         self._missing = prepared.shape.analysed.parameters - self._parameters.keys()
@@ -271,7 +271,7 @@ class BatchedStatement:
         return None
 
     def _hand_on(self) -> None:
-        """The next piece begins with the rows that the body has given."""
+        """Pass the rows that the body has produced to the next piece, as its input."""
         self._argument = concat_chunks(self._held) if self._held else Chunk({}, 0)
         self._held = []
 
@@ -294,7 +294,7 @@ class BatchedStatement:
     # ----------------------------------------------------------------- what became of it
 
     def done(self, result: Result, name: str) -> None:
-        """The step has been committed; ``name``: what the transaction is called."""
+        """Record that the current step was committed, as the transaction ``name``."""
         if result.counters is not None:
             self._counters.add(result.counters)
         self.steps += 1
@@ -321,7 +321,7 @@ class BatchedStatement:
             self._keep(chunk, batches, _status(True, True, name, None))
 
     def failed(self, error: GraphError, name: str) -> None:
-        """Nothing of the step was done.
+        """Record that the current step has failed and changed nothing.
 
         Raises:
             GraphError: ``error``, because the statement ends with it; see ``ended``.
@@ -359,7 +359,7 @@ class BatchedStatement:
     # ----------------------------------------------------------------- rows for what follows
 
     def _keep_nulls(self, batches: InTransactions, status: dict[str, Any]) -> None:
-        """The rows of a batch that was not done go on without what it would have given."""
+        """Pass on the input rows of a failed batch, with nulls for what it would have given."""
         assert self._body is not None
         columns = dict(self._argument.columns)
         for name, kind in self._body.nulls:

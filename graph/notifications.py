@@ -22,7 +22,7 @@ class Position(NamedTuple):
 
 
 class Notification(NamedTuple):
-    """One of them. Hashable, so that equal answers can share their bytes."""
+    """A notification about a query. It is hashable, so that equal answers share bytes."""
 
     code: str  # behind "Neo.ClientNotification."
     title: str
@@ -38,7 +38,7 @@ class Notification(NamedTuple):
 
 
 def no_effect(command: str, *, created: bool) -> Notification:
-    """A schema command with IF [NOT] EXISTS found nothing to do."""
+    """The notification that a schema command with IF [NOT] EXISTS had nothing to do."""
     state = "already exists" if created else "does not exist"
     word = "AlreadyExists" if created else "DoesNotExist"
     what = f"The index or constraint {state}."

@@ -74,11 +74,11 @@ class Result:
         self._describe = describe
 
     def chunks(self) -> Iterator[Batch]:
-        """(row count, columns of Python values) until the result is used up."""
+        """Yield the remaining rows as (row count, columns of Python values)."""
         return self._batches
 
     def pass_through(self, watch: Callable[[Iterator[Batch]], Iterator[Batch]]) -> None:
-        """From now on all rows come by way of ``watch``."""
+        """Route all remaining rows through the generator ``watch``."""
         self._batches, self._vectors, self.held = watch(self._batches), None, None
 
     def next_vectors(self, rows: int) -> VectorBatch:

@@ -49,7 +49,7 @@ SHARED_REQUESTS_MIN = 8
 
 @dataclass
 class BatchOutcome:
-    """What became of a batch.
+    """The results and write sets of a batch of autocommit writes.
 
     ``root`` is the state after it: the root that was given, or a fork of it where a statement
     failed half-way. ``results[i]`` belongs to request ``i``. ``writes`` are the write sets in the
@@ -171,7 +171,7 @@ class _Run:
         self._wrote((position,), transaction.write_set)
 
     def _held(self, result: Result) -> Result:
-        """All rows of a read now, since writes that follow will change the root."""
+        """Materialise a read's rows now, because later writes will change the root."""
         batches = list(result.chunks())
         plan = result.plan
         describe = None if plan is None else lambda: plan
@@ -244,7 +244,7 @@ class _Run:
     def _parameter_columns(
         self, prepared: Prepared, requests: Sequence[Request], positions: list[int]
     ) -> dict[str, Vector]:
-        """name -> one value for each request."""
+        """For each parameter name, a column with one value for each request."""
         columns: dict[str, Vector] = {}
         for name in prepared.shape.analysed.parameters:
             values: list[Any] = []

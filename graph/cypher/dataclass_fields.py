@@ -1,4 +1,4 @@
-"""Names of the fields of nodes: what every walker over trees and plans asks for, many times."""
+"""A cache of the field names of dataclasses, for code that walks trees and plans."""
 
 from __future__ import annotations
 

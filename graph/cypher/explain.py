@@ -170,7 +170,7 @@ def _flatten(node: dict[str, Any], levels: int) -> None:
 
 
 def _rounded(rows: float) -> float:
-    """To three digits; a small estimate is not 0."""
+    """Round an estimate of rows to three digits, so that a small one does not become 0."""
     return round(rows, 3) if rows >= 1 else float(f"{rows:.3g}")
 
 

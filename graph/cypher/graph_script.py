@@ -26,7 +26,7 @@ _NUMBER: Final = "rayftExportId"
 
 
 class GraphScript:
-    """Statements without semicolons. All nodes must be given before the first relationship."""
+    """Generates the statements that recreate a graph. All nodes must be added first."""
 
     def __init__(self) -> None:
         self._waiting: dict[str, list[str]] = {}  # rows by the end of their statement
@@ -40,7 +40,7 @@ class GraphScript:
         yield f"CREATE INDEX {_LABEL} FOR (n:{_LABEL}) ON (n.{_NUMBER})"
 
     def node(self, key: int, labels: Sequence[str], properties: Mapping[str, Any]) -> Iterator[str]:
-        """Raises ``LimitError``: its properties are too long for a statement."""
+        """Add a node, and yield finished statements. Raises ``LimitError`` if it is too large."""
         names = "".join(f":{cypher_name(label)}" for label in (*labels, _LABEL))
         statement = f"CREATE (n{names} {{{_NUMBER}: row.i}}) SET n += row.p"
         self._nodes += 1
@@ -49,7 +49,7 @@ class GraphScript:
     def relationship(
         self, start: int, end: int, kind: str, properties: Mapping[str, Any]
     ) -> Iterator[str]:
-        """``start`` and ``end`` are keys of nodes. Raises as ``node`` does."""
+        """Add a relationship between the nodes with these keys, and yield finished statements."""
         if self._nodes_open:
             self._nodes_open = False
             yield from self._flush()
@@ -58,7 +58,7 @@ class GraphScript:
         yield from self._add(statement, f"{{a: {start}, b: {end}, p: {literal(properties)}}}")
 
     def finish(self, schema: Sequence[str]) -> Iterator[str]:
-        """``schema``: statements that create indexes and constraints."""
+        """Yield the remaining statements, and those of ``schema`` for indexes and constraints."""
         yield from self._flush()
         remove = f"REMOVE n:{_LABEL}, n.{_NUMBER}"
         for _ in range(0, self._nodes, _REMOVED_ROWS):

@@ -42,7 +42,7 @@ def cypher_name(name: str) -> str:
 
 
 def quoted_name(name: str) -> str:
-    """The same, always in backquotes."""
+    """A label, type or property key in backquotes."""
     return f"`{name.replace('`', '``')}`"
 
 
@@ -97,7 +97,7 @@ def temporal_function(value: Any) -> str:
 
 
 def point_text(value: Point) -> str:
-    """``point({x: 1.0, y: 2.0, srid: 7203})``."""
+    """Format a point as Cypher, such as ``point({x: 1.0, y: 2.0, srid: 7203})``."""
     names = ("x", "y", "z")[: len(value)]
     parts = [f"{name}: {float_text(float(x))}" for name, x in zip(names, value, strict=True)]
     return f"point({{{', '.join(parts)}, srid: {value.srid}}})"

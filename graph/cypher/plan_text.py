@@ -58,7 +58,7 @@ def _cell(arguments: dict[str, Any], key: str, form: str) -> str:
 
 
 def _aligned(row: list[str], widths: list[int]) -> list[str]:
-    """Words to the left, numbers to the right."""
+    """Pad a table's row: the words to the left, and the numbers to the right."""
     return [
         text.ljust(width) if place < 2 else text.rjust(width)
         for place, (text, width) in enumerate(zip(row, widths, strict=True))

@@ -168,7 +168,7 @@ class Prepared:
 
     @property
     def plan_key(self) -> Hashable:
-        """Equal for statements that share a plan."""
+        """A key that is equal for statements that share a plan."""
         return self.shape
 
     @property

@@ -40,7 +40,7 @@ def node_number(element_id: str, database: str) -> int | None:
 
 
 def relationship_number(element_id: str, database: str) -> int | None:
-    """The same for relationships."""
+    """The number of the relationship that an element id names; ``None`` if foreign."""
     return _number(element_id, _RELATIONSHIP, database)
 
 

@@ -36,7 +36,7 @@ class NumberVector:
     __slots__ = ("data", "kind")
 
     def __init__(self, kind: int, data: bytes) -> None:
-        """``kind``: a place in ``COORDINATE_TYPES``; ``data``: the numbers, little-endian.
+        """Make a vector of type ``COORDINATE_TYPES[kind]`` from little-endian ``data``.
 
         Raises:
             ValueError: too many of them, or none; a part of one; or one that is not finite.
@@ -60,7 +60,8 @@ class NumberVector:
         """A vector of these numbers, rounded or cut to its type.
 
         Raises:
-            ValueError: as above, or a number is beyond the range of the type.
+            ValueError: the length is not allowed, a number is not finite, or a number is beyond the
+                range of the type.
         """
         dtype = _DTYPES[kind]
         if dtype.kind == "f":
@@ -81,17 +82,17 @@ class NumberVector:
         return np.frombuffer(self.data, _DTYPES[self.kind])
 
     def to_native(self) -> list[Any]:
-        """The numbers as Python's own."""
+        """Return the vector's numbers as a list of Python's integers or floats."""
         found: list[Any] = self.numbers().tolist()
         return found
 
     def big_endian(self) -> bytes:
-        """The numbers as they travel."""
+        """The vector's numbers as big-endian bytes, as Bolt sends them."""
         return self.numbers().astype(_DTYPES[self.kind].newbyteorder(">")).tobytes()
 
     @staticmethod
     def from_big_endian(kind: int, data: bytes) -> NumberVector:
-        """Raises ``ValueError`` as the constructor does."""
+        """Make a vector from big-endian bytes. Raises ``ValueError`` as the constructor does."""
         size = _DTYPES[kind].itemsize
         whole = data[: len(data) - len(data) % size]
         if len(whole) != len(data):

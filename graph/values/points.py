@@ -9,9 +9,9 @@ __all__ = ["checked_coordinates"]
 
 
 def checked_coordinates(coordinates: Sequence[float], *, geographic: bool) -> list[float]:
-    """``geographic``: longitude and latitude are first, and a longitude goes round the globe.
+    """Validate a point's coordinates, and wrap a geographic longitude round the globe.
 
-    Raises ``ValueError``: there is no such place.
+    Raises ``ValueError`` if there is no such place.
     """
     found = list(coordinates)
     if not all(map(math.isfinite, found)):

@@ -46,19 +46,19 @@ class _Entity:
         return name in self.properties
 
     def get(self, name: str, default: Value = None) -> Value:
-        """The property of that name, or ``default`` if there is none."""
+        """Return the value of the property ``name``, or ``default`` if there is none."""
         return self.properties.get(name, default)
 
     def keys(self) -> KeysView[str]:
-        """The names of the properties."""
+        """Return the names of the properties."""
         return self.properties.keys()
 
     def values(self) -> ValuesView[Value]:
-        """The properties without their names."""
+        """Return the values of the properties."""
         return self.properties.values()
 
     def items(self) -> ItemsView[str, Value]:
-        """Names and properties."""
+        """Return the properties as (name, value) pairs."""
         return self.properties.items()
 
 
@@ -131,10 +131,10 @@ class Path:
 
     @property
     def start_node(self) -> Node:
-        """Where the path begins."""
+        """The first node of the path."""
         return self.nodes[0]
 
     @property
     def end_node(self) -> Node:
-        """Where it ends."""
+        """The last node of the path."""
         return self.nodes[-1]

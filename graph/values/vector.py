@@ -84,7 +84,7 @@ class Vector:
         return self.kind < Kind.STRING
 
     def null_mask(self) -> BoolArray:
-        """True where null."""
+        """A mask that is true where the vector has a null."""
         if self.kind >= Kind.STRING:
             if not len(self.data):
                 return _EMPTY_BOOL
@@ -159,7 +159,7 @@ class Vector:
 
     @staticmethod
     def constant(value: Any, length: int) -> Vector:
-        """``length`` copies of one value."""
+        """Make a vector of ``length`` copies of one value."""
         kind = _KIND_OF_TYPE.get(type(value))
         if kind is None or kind is Kind.STRING:
             data = np.empty(length, dtype=object)
@@ -175,7 +175,7 @@ class Vector:
 
     @staticmethod
     def nulls(kind: Kind, length: int) -> Vector:
-        """``length`` nulls."""
+        """Make a vector of ``length`` nulls."""
         if kind >= Kind.STRING:
             return Vector(kind, np.full(length, None, dtype=object))
         data = np.zeros(length, dtype=_DTYPES[kind])
@@ -183,7 +183,7 @@ class Vector:
 
     @staticmethod
     def concat(vectors: Sequence[Vector]) -> Vector:
-        """End to end. Differing kinds give OBJECT; callers must not mix NODE with others."""
+        """Concatenate vectors. Mixed kinds give OBJECT; do not mix NODE with other kinds."""
         if len(vectors) == 1:
             return vectors[0]
         kind = vectors[0].kind

@@ -29,7 +29,7 @@ class AggregateColumn:
 
 
 class AggregationOperator(Operator):
-    """One row for each group; without keys exactly one."""
+    """Aggregates its input to one row for each group; without keys, to exactly one."""
 
     __slots__ = ("aggregates", "counted", "input", "inputs", "keys")
 
@@ -156,7 +156,7 @@ class DistinctOperator(Operator):
         grouper.close()
 
     def _first(self, execution: Execution) -> Iterator[Chunk]:
-        """Without columns all rows are the same."""
+        """Yield one empty row if there is any input, since rows without columns are equal."""
         for _ in self.input.stream(execution):
             yield Chunk({}, 1)
             return

@@ -134,7 +134,7 @@ class SemiApplyOperator(Operator):
     def __init__(
         self, input: Operator, inner: Operator, row: str, negated: bool, ordered: bool = False
     ) -> None:
-        """``ordered``: see ``exists``."""
+        """``ordered`` says that the inner plan keeps the order of its argument's rows."""
         self.ordered = ordered
         self.input = input
         self.inner = inner
@@ -200,7 +200,7 @@ class RollUpOperator(Operator):
         value: str | None,
         ordered: bool = False,
     ) -> None:
-        """``ordered``: see ``exists``."""
+        """``ordered`` says that the inner plan keeps the order of its argument's rows."""
         self.ordered = ordered
         self.input = input
         self.inner = inner

@@ -142,14 +142,14 @@ class Operator:
         raise NotImplementedError
 
     def stream(self, execution: Execution) -> Iterator[Chunk]:
-        """``run``, measured for a PROFILE."""
+        """Run the operator, and measure it if the statement has PROFILE."""
         if execution.profile is None:
             return self.run(execution)
         return execution.profile.watch(self.number, self.run(execution))
 
 
 class ArgumentOperator(Operator):
-    """The rows from outside."""
+    """Yields the rows that an outer plan has passed in."""
 
     __slots__ = ()
 
@@ -184,7 +184,7 @@ def pages(count: int, sizes: Iterator[int]) -> Iterator[slice]:
 
 
 def growing(chunks: Iterator[Chunk], execution: Execution, least: int = 1) -> Iterator[Chunk]:
-    """The same rows, in chunks no larger than ``page_sizes``."""
+    """Yield the same rows, cut into chunks that start small below a LIMIT."""
     return _cut(chunks, page_sizes(execution, least)) if execution.soon else chunks
 
 
@@ -255,7 +255,7 @@ def entity_ids(vector: Vector, kind: Kind) -> tuple[IntArray, BoolArray | None]:
 
 
 def concat_vectors(vectors: Sequence[Vector]) -> Vector:
-    """End to end, where ids that meet other kinds become references."""
+    """Concatenate vectors. Ids that are mixed with other kinds become references."""
     if len(vectors) == 1:
         return vectors[0]
     kind = vectors[0].kind
@@ -268,7 +268,7 @@ def concat_vectors(vectors: Sequence[Vector]) -> Vector:
 
 
 def concat_chunks(chunks: Sequence[Chunk]) -> Chunk:
-    """End to end; all have the same columns."""
+    """Concatenate chunks that have the same columns."""
     if len(chunks) == 1:
         return chunks[0]
     names = chunks[0].columns
@@ -277,7 +277,7 @@ def concat_chunks(chunks: Sequence[Chunk]) -> Chunk:
 
 
 def arange(length: int) -> IntArray:
-    """0, 1, ... length - 1."""
+    """The integers from 0 to ``length - 1``, as an array."""
     return np.arange(length, dtype=np.int64)
 
 

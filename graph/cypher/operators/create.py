@@ -115,7 +115,7 @@ def one_type(names: tuple[str, ...]) -> str:
 
 
 def _note(chunk: Chunk, execution: Execution, step: WriteSet, rows: IntArray | None) -> None:
-    """In a run that serves many requests: whose the entities added last are."""
+    """In a shared run, record which request each of the newest entities belongs to."""
     shared = writer_of(execution).shared
     if shared is not None:
         owners = chunk.columns[REQUEST].data

@@ -64,7 +64,7 @@ class DeleteOperator(Operator):
 
 
 def _joined(arrays: list[IntArray]) -> IntArray:
-    """Distinct ids, ascending."""
+    """Concatenate arrays of ids into one that is ascending and distinct."""
     if not arrays:
         return np.zeros(0, dtype=np.int64)
     return distinct(np.concatenate(arrays))

@@ -68,7 +68,7 @@ def expand_pieces(
 def _bounded(
     root: Any, ids: IntArray, ends: IntArray, direction: str, types: tuple[str, ...] | None
 ) -> Iterator[Found]:
-    """``ends``: how many relationships the nodes have up to each."""
+    """Expand nodes in bounded pieces. ``ends`` has the running total of their degrees."""
     start = 0
     while start < len(ids):
         done = int(ends[start - 1]) if start else 0
@@ -109,7 +109,7 @@ def _held(value: Any) -> frozenset[int]:
 
 
 class ExpandOperator(Operator):
-    """From bound nodes to their neighbours."""
+    """Expands from bound nodes to their neighbours, along one relationship."""
 
     __slots__ = (
         "direction",
@@ -134,7 +134,7 @@ class ExpandOperator(Operator):
         distinct_from: tuple[str, ...],
         names: Compiled | None = None,
     ) -> None:
-        """``names``: a value that gives the types; a filter above has the last word on them."""
+        """``names`` is an expression for the types, which a filter above checks again."""
         self.names = names
         # Columns of the input that nobody above asks for; set while the plan is compiled.
         self.dropped: frozenset[str] = frozenset()
@@ -202,7 +202,7 @@ class DegreeOperator(Operator):
         direction: Direction,
         every: bool,
     ) -> None:
-        """``every``: rows without any relationship stay, with 0."""
+        """With ``every``, rows whose node has no relationship are kept, with degree 0."""
         self.input = input
         self.source = source
         self.name = name
@@ -291,7 +291,7 @@ def relationships_between(
     direction: str,
     types: tuple[str, ...] | None,
 ) -> Iterator[tuple[IntArray, IntArray]]:
-    """(positions, relationships) from ``sources[i]`` to ``targets[i]``, positions ascending."""
+    """Find the relationships from each source to its target, as (positions, ids)."""
     if not len(sources):
         return
     opposite = _OPPOSITE[direction]
@@ -515,7 +515,7 @@ class BoundRelationshipsOperator(Operator):
         return self.ends[0] != self.ends[1] or start == end
 
     def _stay(self, chunk: Chunk, row: int) -> Iterator[tuple[int, int]]:
-        """An empty list leads from a node to itself; one end is bound where that is allowed."""
+        """Match an empty list of relationships, which leads from a bound node to itself."""
         if self.minimum == 0:
             ids, _ = entity_ids(chunk.columns[self.ends[self.bound.index(True)]], Kind.NODE)
             yield int(ids[row]), int(ids[row])

@@ -94,7 +94,7 @@ class _RowsOperator(Operator):
     def found(
         self, execution: Execution, index: IndexInfo, values: list[Any]
     ) -> Iterator[IntArray]:
-        """The ids for a row with these ``values`` of what is ``given``."""
+        """Yield the ids that the index has for one row's evaluated ``values``."""
 
     def run(self, execution: Execution) -> Iterator[Chunk]:
         index = self.members.index(execution.context.root)
@@ -118,7 +118,7 @@ class _RowsOperator(Operator):
 
 
 def _with_key(execution: Execution, index: IndexInfo, values: list[Any]) -> Iterator[IntArray]:
-    """All that has one key, in pages."""
+    """Yield the ids that have one key of an index, in pages."""
     found: Iterator[IntArray] = execution.context.root.index_pages(
         index, RangeShape(equal=len(values)), values, page_sizes(execution)
     )
@@ -168,7 +168,7 @@ class IndexSeekOperator(_RowsOperator):
 
 
 def _everything(execution: Execution, index: IndexInfo) -> Iterator[IntArray]:
-    """All that has the label or type, where the index cannot tell."""
+    """Yield all entities with the index's label or type, where it cannot answer."""
     sizes = page_sizes(execution)
     start: int | None = 0
     while start is not None:

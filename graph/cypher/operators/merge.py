@@ -105,7 +105,7 @@ def _completed(
     existing: list[list[int] | None],
     keys: list[Any],
 ) -> tuple[Chunk, list[bool]]:
-    """Each row with its existing entities, or with a new one, and which rows have created theirs.
+    """Join each row with its existing entities or a new one, and mark the creators.
 
     Of rows with one key the first creates and the others find that; those without a key all create.
     """
@@ -194,7 +194,7 @@ class BatchMergeOperator(Operator):
 
 
 class MergeNodeOperator(BatchMergeOperator):
-    """One node by its labels and properties."""
+    """MERGE of one node by its labels and properties, for all rows at once."""
 
     __slots__ = ()
 
@@ -214,7 +214,7 @@ class MergeNodeOperator(BatchMergeOperator):
     def _find(
         self, execution: Execution, columns: dict[str, Vector], keys: list[Any]
     ) -> dict[Any, list[int]]:
-        """key -> ids of existing nodes, ascending."""
+        """Find the existing nodes for each distinct key, as ascending ids."""
         root, labels = execution.context.root, self.blueprint.nodes[0].labels
         found: dict[Any, list[int]] = {}
         wanted = dict.fromkeys(key for key in keys if key is not None)
@@ -247,7 +247,7 @@ class MergeNodeOperator(BatchMergeOperator):
         wanted: dict[Any, None],
         found: dict[Any, list[int]],
     ) -> None:
-        """File those candidates that have all labels and a wanted key."""
+        """Add the candidate nodes that have all labels and a wanted key to ``found``."""
         if not len(ids):
             return
         root = execution.context.root
@@ -276,7 +276,7 @@ def index_for(
 
 
 class MergeRelationshipOperator(BatchMergeOperator):
-    """One relationship between bound nodes."""
+    """MERGE of one relationship between bound nodes, for all rows at once."""
 
     __slots__ = ("undirected",)
 
@@ -311,7 +311,7 @@ class MergeRelationshipOperator(BatchMergeOperator):
         columns: dict[str, Vector],
         keys: list[Any],
     ) -> dict[int, list[int]]:
-        """row -> ids of existing relationships that match it."""
+        """Find the existing relationships that match each row, by row number."""
         root = execution.context.root
         direction = "both" if self.undirected else "out"
         types = (self.blueprint.relationships[0].type,)
@@ -336,7 +336,7 @@ def _bound_end(chunk: Chunk, name: str) -> IntArray:
 
 
 class MergeOperator(Operator):
-    """Any pattern, row by row."""
+    """MERGE of any pattern, which runs row by row."""
 
     __slots__ = ("actions", "blueprint", "bound", "input", "match", "names", "path", "row")
 
@@ -366,7 +366,7 @@ class MergeOperator(Operator):
         yield from self.rows(execution, consume(self.input, execution))
 
     def with_blueprint(self, blueprint: Blueprint) -> MergeOperator:
-        """For another blueprint that binds the same variables, without ON CREATE and ON MATCH."""
+        """A copy that merges another blueprint, without ON CREATE and ON MATCH."""
         nothing = MergeActions(UpdateItems(()), UpdateItems(()))
         return MergeOperator(
             self.input, self.match, blueprint, self.path, nothing, self.bound, self.row

@@ -32,7 +32,7 @@ _PLACE = "@place"
 
 
 class MergeNamedOperator(Operator):
-    """``fast``: makes the operator for all rows of one set of names from a general one."""
+    """MERGE with dynamic labels or type. ``fast`` makes the operator for one set of names."""
 
     __slots__ = ("fast", "general", "input")
 

@@ -46,13 +46,13 @@ class Changes:
 
     @property
     def root(self) -> Any:
-        """The graph with all that was done so far."""
+        """The root, after all pending writes have been applied to it."""
         self.flush()
         return self._context.root
 
     @property
     def context(self) -> Context:
-        """What functions look at the graph through, with all that was done so far."""
+        """The context for functions, after all pending writes have been applied."""
         self.flush()
         return self._context
 
@@ -63,7 +63,7 @@ class Changes:
         return self._writer.allocator
 
     def create_node(self, labels: Iterable[str], properties: Mapping[str, Any]) -> NodeRef:
-        """A new node; null properties are left out."""
+        """Create a node, and return its reference. Null properties are left out."""
         id = self.allocator.nodes(1)
         held = {key: value for key, value in properties.items() if value is not None}
         key = ("node", tuple(dict.fromkeys(labels)), tuple(held))
@@ -73,7 +73,7 @@ class Changes:
     def create_relationship(
         self, source: NodeRef, type: str, target: NodeRef, properties: Mapping[str, Any]
     ) -> RelationshipRef:
-        """A new relationship; null properties are left out."""
+        """Create a relationship, and return its reference. Null properties are left out."""
         id = self.allocator.relationships(1)
         held = {key: value for key, value in properties.items() if value is not None}
         key = ("relationship", type, tuple(held))
@@ -128,7 +128,7 @@ class Changes:
         self._writer.apply(step)
 
     def flush(self) -> None:
-        """Apply what waits.
+        """Apply the pending writes to the root.
 
         Raises:
             GraphError: a value cannot be stored, or a constraint forbids it.

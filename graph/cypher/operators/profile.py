@@ -61,14 +61,14 @@ class Profile:
             yield chunk
 
     def charged(self, size_bytes: int) -> None:
-        """The operator at work holds so much more, or less."""
+        """Add a charge or release of memory to the operator that is running."""
         if self._at_work:
             measured = self._at_work[-1]
             measured.held_bytes += size_bytes
             measured.peak_bytes = max(measured.peak_bytes, measured.held_bytes)
 
     def _turn(self) -> None:
-        """Another operator goes on: the time since the last turn is that of the one at work."""
+        """Credit the time since the last switch to the operator that was running."""
         if self._clock is not None:
             now = self._clock()
             if self._at_work:

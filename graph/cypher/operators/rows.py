@@ -85,7 +85,7 @@ class ExtendOperator(Operator):
 
 
 class ProjectOperator(Operator):
-    """These columns only, and the request that a row belongs to."""
+    """Keeps only the projected columns, and the request that each row belongs to."""
 
     __slots__ = ("input", "items")
 

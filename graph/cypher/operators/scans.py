@@ -52,7 +52,7 @@ def cross(left: Chunk, right: Chunk, rows: int) -> Iterator[Chunk]:
 
 
 def _between(ids: IntArray, first: int, end: int | None) -> IntArray:
-    """Those of a part; all if there is no end."""
+    """The ids from ``first`` to before ``end``; all of them if there is no end."""
     return ids if end is None else ids[(ids >= first) & (ids < end)]
 
 
@@ -68,7 +68,7 @@ class NodeScanOperator(Operator):
         label: str | None,
         equal: tuple[str, Compiled] | None = None,
     ) -> None:
-        """``equal``: a key and its value; nodes with another may be left out."""
+        """``equal`` is a key and a value by which nodes with another value may be skipped."""
         self.input = input
         self.variable = variable
         self.label = label

@@ -111,7 +111,7 @@ def _nested_ranks(values: list[Any], budget: Budget) -> IntArray:
 
 
 class SortOperator(Operator):
-    """All rows in order."""
+    """Sorts all rows of its input."""
 
     __slots__ = ("input", "items")
 

@@ -54,7 +54,7 @@ _ROW_OPERATIONS = (CreateNodes, CreateRelationships, SetNodeProperty, SetRelatio
 
 
 class SharedWrites:
-    """Of a run that serves many requests: which request each row of each operation came from."""
+    """Records which request each row of each write came from, in a shared run."""
 
     __slots__ = ("noted",)
 
@@ -62,7 +62,7 @@ class SharedWrites:
         self.noted: list[tuple[RowOperation, IntArray]] = []
 
     def note(self, step: WriteSet, owners: IntArray) -> None:
-        """The operation added last has these owners."""
+        """Record the request that each row of a step's last operation belongs to."""
         operation = step.operations[-1]
         assert isinstance(operation, _ROW_OPERATIONS), "no plan with other writes is shared"
         self.noted.append((operation, owners))
@@ -129,7 +129,7 @@ class StatementWriter:
             self._last.lift()
 
     def finish(self) -> None:
-        """After the last step: raises ``ConstraintError`` for what was left incomplete."""
+        """Run the deferred checks after the last step. Raises ``ConstraintError``."""
         if self._last is None and not self._open:
             self.root.check(self.write_set)
 
@@ -141,7 +141,7 @@ def writer_of(execution: Execution) -> StatementWriter:
 
 
 def consume(input: Operator, execution: Execution) -> list[Chunk]:
-    """The whole input: a clause must not see its own writes."""
+    """Read all of an input before writing, since a clause must not see its own writes."""
     chunks: list[Chunk] = []
     for chunk in input.stream(execution):
         execution.budget.check()
@@ -166,7 +166,7 @@ class PropertySource:
     whole: Compiled | None = None
 
     def columns(self, chunk: Chunk, execution: Execution) -> dict[str, Vector]:
-        """key -> values; null means absent."""
+        """Evaluate the properties to a column for each key. Null means absent."""
         context = execution.context
         if self.whole is None:
             return {key: stored(value.evaluate(chunk, context)) for key, value in self.items}

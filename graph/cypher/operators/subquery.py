@@ -38,7 +38,7 @@ _HELD_ROWS_MAX = 65_536
 
 @dataclass(frozen=True, slots=True)
 class GuardShape:
-    """See ``plan.Guard``."""
+    """The compiled form of ``plan.Guard``, which decides if rows may run together."""
 
     value: Compiled
     keys: Mapping[str, Compiled | None]
@@ -65,7 +65,10 @@ class GuardShape:
 
 @dataclass(frozen=True, slots=True)
 class ApplyShape:
-    """See ``plan.Apply``. ``constant``: the inner plan gives the same rows for every outer row."""
+    """The compiled settings of ``plan.Apply``.
+
+    ``constant`` says that the inner plan gives the same rows for every outer row.
+    """
 
     row: str
     imports: tuple[str, ...]
@@ -195,7 +198,7 @@ class ApplyOperator(Operator):
 
 
 def _groups(chunks: Sequence[Chunk], size: int) -> Iterator[list[Chunk]]:
-    """Neighbours that are small, together."""
+    """Group consecutive small chunks until they have about ``size`` rows."""
     group: list[Chunk] = []
     rows = 0
     for chunk in chunks:

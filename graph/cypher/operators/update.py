@@ -44,7 +44,7 @@ _PLAIN = frozenset(_NO_REFERENCE)
 
 @dataclass(frozen=True, slots=True)
 class UpdateStep:
-    """One item. ``variable``: the subject's name if it is a plain variable.
+    """One compiled item of SET or REMOVE. ``variable`` names its subject, if plain.
 
     ``reads``: variables that the value reads; what they hold may depend on the graph.
     """

@@ -1,4 +1,4 @@
-"""How many nodes, values of a property, or relationships of a type there are is known already."""
+"""Answers counts of nodes, property values and relationships from the store's counters."""
 
 from __future__ import annotations
 

@@ -191,7 +191,7 @@ def _changed(items: tuple[p.UpdateItem, ...]) -> Marks:
 
 
 def changed_by(write: p.Plan) -> Marks:
-    """What of that is lost if another write does the same: not what is made."""
+    """The effects of a write that an equal write would overwrite, so not its creations."""
     return frozenset(mark for mark in done_by(write) if mark[0] not in ("made", "linked"))
 
 

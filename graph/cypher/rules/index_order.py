@@ -119,7 +119,7 @@ class _Rule:
         return p.Limit(source, plan.limit, plan.skip, rows=plan.rows)
 
     def _extremes(self, plan: p.Aggregation) -> p.Plan:
-        """Nothing but ``min`` and ``max``: each needs only the first row in its own order."""
+        """Serve an aggregation of only ``min`` and ``max`` from the ends of indexes."""
         if plan.keys or not plan.aggregates or is_random(plan.input):
             return plan
         if any(item.function not in ("min", "max") for item in plan.aggregates):

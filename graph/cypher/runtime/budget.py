@@ -206,7 +206,7 @@ class Budget:
             self._report()
 
     def lift(self) -> None:
-        """No more limits: the statement has done what it had to do, and must not fail any more."""
+        """Remove all limits, because the statement has done its work and must not fail now."""
         self._clock = None
         self._cancelled = None
         self._memory = None

@@ -33,7 +33,7 @@ class DeletedRelationships:
         self._buried.append((ids, self._root.relationship_types(ids), sources, targets))
 
     def _find(self, id: int) -> tuple[str, int, int] | None:
-        """(type, source, target). Nobody asks after most deletions, so it is looked up late."""
+        """The type, source and target of a deleted relationship, indexed on first use."""
         for columns in self._buried:
             for buried, number, source, target in zip(*(c.tolist() for c in columns), strict=True):
                 self._known[buried] = (self._root.type_name(number), source, target)
@@ -55,7 +55,7 @@ class DeletedRelationships:
         return found
 
     def relationships(self, ids: IntArray, /) -> list[Relationship]:
-        """As ``Root.relationships``; a deleted one has its type and ends, and no properties."""
+        """Read relationships. A deleted one has its type and ends, and no properties."""
         alive = self._root.relationships_alive(ids)
         living = iter(self._root.relationships(ids[np.flatnonzero(alive)]))
         return [

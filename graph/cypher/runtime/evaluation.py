@@ -123,23 +123,23 @@ class _NoBudget:
     lent_bytes = 0
 
     def charge(self, size_bytes: int, /) -> None:
-        """Unlimited: for constant folding and tests."""
+        """Count nothing, because constant folding and tests have no limit."""
 
     def lend(self, size_bytes: int, /) -> None:
-        """Unlimited."""
+        """Count nothing."""
 
     def spent(self, size_bytes: int, /) -> None:
-        """Nothing is counted."""
+        """Count nothing."""
 
     def release(self, size_bytes: int, /) -> None:
-        """Nothing is counted."""
+        """Count nothing."""
 
     def require(self, right: Right, name: str, /) -> None:
-        """Everything is allowed."""
+        """Allow every right."""
 
 
 def _no_deadline() -> None:
-    """No deadline."""
+    """Do nothing, because there is no deadline."""
 
 
 @dataclass(slots=True)
@@ -244,11 +244,11 @@ class Compiled:
         raise NotImplementedError
 
     def operand(self, chunk: Chunk, context: Context) -> Vector:
-        """As ``evaluate``, but a constant may come as a vector of length 1."""
+        """Evaluate the expression, but give a constant as a vector of length 1."""
         return self.evaluate(chunk, context)
 
     def grouped(self, chunk: Chunk, context: Context) -> Vector | Coded:
-        """As ``evaluate``, for a ``Grouper``, which can do without the values themselves."""
+        """Evaluate the expression as a grouping key, which may be dictionary codes."""
         return self.evaluate(chunk, context)
 
     def fixed(self, context: Context) -> bool:

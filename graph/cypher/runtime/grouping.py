@@ -104,7 +104,7 @@ class _IntCodes:
         return codes
 
     def _in_order(self, data: IntArray, codes: IntArray, before: int) -> None:
-        """Change codes from ``before`` on, so that they follow the order of appearance."""
+        """Renumber the codes from ``before`` on, so that they follow the order of appearance."""
         rows = np.flatnonzero(codes >= before)
         new = codes[rows] - before
         first = dict(zip(new[::-1].tolist(), rows[::-1].tolist(), strict=True))
@@ -135,7 +135,7 @@ class _IntCodes:
         return found
 
     def renumber(self, change: Callable[[IntArray], IntArray]) -> None:
-        """Know the same values by other numbers."""
+        """Replace each known integer by what ``change`` makes of it, keeping its code."""
         values = np.flatnonzero(self.table)
         codes = self.table[values].astype(np.int64) - 1
         if self.codes:
@@ -242,7 +242,7 @@ class _Coder:
         return Vector(vector.kind, np.fromiter(values, vector.data.dtype, len(values)))
 
     def _by_numbers(self, vector: Coded) -> IntArray:
-        """The column has numbers for its values: each value is looked at once, or not at all."""
+        """Assign codes to a dictionary-encoded column, looking at each value at most once."""
         if self._numbered is not vector.values:
             self._index_values()
             self._numbered, self._codes = vector.values, _NO_CODES
@@ -273,14 +273,14 @@ class _Coder:
         return None if self._alone is None else np.concatenate(self._met)[before:]
 
     def _index_values(self) -> None:
-        """Others come, which have no such numbers: the values get the codes that they have."""
+        """Index the values seen as dictionary codes, because plain values follow now."""
         alone, self._alone = self._alone, None
         if alone is not None:
             self.count = 0
             self.assign(alone.of(np.concatenate(self._met)))
 
     def _objects(self, values: list[Any]) -> IntArray:
-        """Rows often share an object, such as the list of their labels."""
+        """Assign codes to arbitrary values, once for each object that rows share."""
         known: dict[int, int] = {}
         codes = np.empty(len(values), dtype=np.int64)
         for row, value in enumerate(values):
@@ -344,7 +344,7 @@ class Grouper:
         self.group_count = 0 if key_count else 1
 
     def assign(self, keys: Sequence[Vector | Coded], length: int) -> tuple[IntArray, int]:
-        """(group number of each row, number of groups so far).
+        """Return the group number of each row, and the number of groups so far.
 
         Groups are numbered from 0. Without keys all rows are group 0.
 
@@ -365,7 +365,7 @@ class Grouper:
         return groups, self.group_count
 
     def first_values(self, keys: Sequence[Vector]) -> Vector | None:
-        """What DISTINCT lets through of a few rows before all others, if that is soon said."""
+        """A quick DISTINCT of the first few rows with one key; None if it does not apply."""
         if len(keys) != 1 or self.group_count or len(keys[0]) > _FIRST_ROWS:
             return None
         values = self._coders[0].first_values(keys[0])

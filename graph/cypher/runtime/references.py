@@ -48,7 +48,7 @@ class Work:
     __slots__ = ("check", "due", "elements", "level")
 
     def __init__(self, check: Callable[[], None] | None = None) -> None:
-        """``check``: called between some thousands of elements; raises when time is up."""
+        """Start counting. ``check`` is called every few thousand elements, and may raise."""
         self.elements = 0
         self.level = 0
         self.check = check

@@ -268,7 +268,7 @@ def _power(a: Any, b: Any) -> Any:
 
 
 def negate(value: Any) -> Any:
-    """``-value``."""
+    """Negate a number or a duration. Null stays null."""
     if value is None:
         return None
     if type(value) is int:

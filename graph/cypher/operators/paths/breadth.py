@@ -159,7 +159,7 @@ class Levels:
 
 
 def pieces(counts: IntArray, most: int) -> Iterator[tuple[int, int]]:
-    """Stretches of rows whose counts add up to ``most`` or less, or single rows."""
+    """Cut rows into ranges whose counts add up to at most ``most``, or single rows."""
     ends: Any = np.cumsum(counts)
     start = 0
     while start < len(counts):

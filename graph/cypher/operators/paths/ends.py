@@ -77,7 +77,7 @@ class EndsOperator(Operator):
 
 
 class _Search:
-    """The ends for the rows of one chunk, which begin at the pairs ``origins``."""
+    """The search for a pattern's end nodes, for the rows of one chunk."""
 
     def __init__(
         self, execution: Execution, hops: tuple[Hop, ...], width: int, origins: IntArray
@@ -89,7 +89,7 @@ class _Search:
         self.origins = origins
 
     def ends(self) -> Iterator[IntArray]:
-        """Pairs; a few may come again."""
+        """Yield the (row, end node) pairs as integers. A few may be repeated."""
         count = len(self.origins)
         start = _Level(self.origins, np.zeros((0, count), np.int64), np.ones(count, np.bool_))
         stack = [start]
@@ -166,7 +166,7 @@ class _Search:
             yield places, relationships, rows[places] + neighbours
 
     def _decide(self, undecided: IntArray) -> Iterator[IntArray]:
-        """Those to which there is a way that the pattern allows."""
+        """Yield those undecided pairs to which a path with distinct relationships leads."""
         goals = [undecided]  # after each hop: from where an undecided pair can be reached
         for hop in self.hops[:0:-1]:
             before = [distinct(pairs) for _, _, pairs in self._expand(goals[0], hop, back=True)]

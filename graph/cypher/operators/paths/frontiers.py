@@ -37,7 +37,7 @@ class Origins:
 
     @staticmethod
     def at(rows: IntArray, nodes: IntArray) -> Origins:
-        """Trails without a relationship."""
+        """Make origins that are trails of length zero at ``nodes``."""
         return Origins(rows, nodes, np.zeros((len(rows), 0), dtype=np.int64))
 
     @property
@@ -119,7 +119,7 @@ class Frontiers:
     )
 
     def __init__(self, stepper: Stepper, origins: Origins, targets: IntArray | None = None) -> None:
-        """With ``targets`` the searches begin there, and go backwards to the origins."""
+        """Start the searches at their origins, or backwards from ``targets`` if given."""
         self._stepper = stepper
         self._origins = origins
         self._backwards = targets is not None

@@ -31,11 +31,11 @@ class Walks:
         return self.nodes.nbytes + self.relationships.nbytes
 
     def turned(self) -> Walks:
-        """The same ways from their other ends."""
+        """Return the same walks reversed."""
         return Walks(self.nodes[:, ::-1], self.relationships[:, ::-1])
 
     def take(self, rows: npt.NDArray[Any]) -> Walks:
-        """Those at ``rows`` (positions, or a mask)."""
+        """Return the walks at ``rows``, which are positions or a mask."""
         return Walks(self.nodes[rows], self.relationships[rows])
 
     def slice(self, start: int, stop: int) -> Walks:
@@ -43,7 +43,7 @@ class Walks:
 
     @staticmethod
     def of_length_zero(nodes: IntArray) -> Walks:
-        """Ways without a relationship."""
+        """Make a walk of length zero at each of ``nodes``."""
         return Walks(nodes[:, None], np.zeros((len(nodes), 0), dtype=np.int64))
 
     def longer(self, rows: IntArray, relationships: IntArray, nodes: IntArray) -> Walks:
