@@ -128,13 +128,13 @@ BOOKMARK_SECONDS_MAX = 30.0
 QUERY_BYTES_MAX = 1 * 2**30
 # A larger request is not parsed and decoded in the short lane (``execution/scheduler.py``).
 SHORT_REQUEST_BYTES_MAX = 16 * 1024
-# For so long a statement in a reader thread keeps others waiting that could run beside it.
+# For so long a statement in a reader thread keeps others waiting (``execution/reader_pool.py``).
 TURN_SECONDS = 0.005
-# Threads that run reads. They share one interpreter lock, so more would not be faster; they let
-# short reads overtake long ones.
-READER_THREADS = 4
-# Graph algorithms that run beside a server at one time; each holds a reader thread, and the others
-# must be free for short reads.
+# Statements that have outlasted their first turn. Each holds a thread; further ones are refused.
+LONG_STATEMENTS_MAX = 200
+# Reader threads besides theirs, for statements that have just begun.
+SPARE_READER_THREADS = 56
+# Graph algorithms that run beside a server at one time, each in a process of its own.
 ALGORITHM_TASKS_MAX = 2
 # Looks at a node or relationship up to which an algorithm runs in the server's own process: some
 # 10 ms, which is also what a task costs.

@@ -9,6 +9,7 @@ from enum import Enum
 from typing import Any, TypeVar
 
 from rayft.actors.execution.database import Database, View
+from rayft.actors.execution.reader_pool import checkpoint
 from rayft.actors.execution.recording import Recording
 from rayft.actors.rpc.replies import Reply, Status
 from rayft.actors.rpc.requests import Request, Statement
@@ -69,6 +70,11 @@ class OpenTransaction:
 
     def is_aborted(self) -> bool:
         """Whether the transaction was aborted before its writes were executed."""
+        return self.aborted is not None and self.stage is not Stage.EXECUTED
+
+    def should_stop(self) -> bool:
+        """For its running statement: let others have their turn, and say whether it is aborted."""
+        checkpoint()
         return self.aborted is not None and self.stage is not Stage.EXECUTED
 
     def check_not_aborted(self) -> None:

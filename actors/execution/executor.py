@@ -77,7 +77,7 @@ class Executor:
         self.memory = MemoryPool(
             runtime.process_memory, runtime.clock, self.transactions, settings.server_bytes_max
         )
-        self.scheduler = Scheduler(run_short, runtime.run_reads, self.reply_all)
+        self.scheduler = Scheduler(run_short, runtime, self.reply_all)
         self._send = send
         self._new_engine = new_engine
 
@@ -322,7 +322,7 @@ class Executor:
         return QueryLimits(
             clock=self.runtime.clock,
             deadline_s=transaction.deadline,
-            cancelled=transaction.is_aborted,
+            cancelled=transaction.should_stop,
             memory_bytes_max=self.settings.bytes_max,
             authorize=partial(self._authorize, transaction, transaction.request.login),
             memory=self.memory,

@@ -6,20 +6,28 @@ import random
 import time
 from collections.abc import Callable
 from dataclasses import dataclass, field
-from typing import Any
+from typing import Any, NamedTuple
 
 from rayft.actors.clock import server_clock
 from rayft.actors.process_memory import ProcessMemory
 from rayft.graph.cypher.temporal.values import Moment
 
-__all__ = ["Runtime", "Task"]
+__all__ = ["Load", "Runtime", "Task"]
 
 Task = Callable[[], None]
+
+
+class Load(NamedTuple):
+    """The tasks of the reader threads."""
+
+    waiting: int = 0  # for a thread, or for their next turn
+    long_running: int = 0  # that have outlasted their first turn
 
 
 @dataclass(frozen=True, kw_only=True)
 class Runtime:
     run_reads: Callable[[Task], None]  # runs a task in a reader thread
+    reader_load: Callable[[], Load] = Load
     clock: Callable[[], float] = server_clock  # seconds that only grow
     now: Callable[[], Moment] = time.time_ns  # the time of day, for queries
     time_of_day: Callable[[], float] = time.time  # the same in seconds since 1970, for the log

@@ -4,21 +4,17 @@ The *short lane* is one queue, which the thread that has received the requests u
 itself (``server/worker.py``). Its tasks do a bounded amount of work, and their replies leave
 together.
 
-The *long lane* is the reader threads, in which tasks take turns. NumPy gives up the interpreter's
-lock at every step, so threads that compute at the same time wake one another all the while: with
-four of them, a scan took three times the processor time. A task that has had its turn for long goes
-on beside the others.
+The *long lane* is the reader threads, in which tasks take turns (``reader_pool.py``).
 """
 
 from __future__ import annotations
 
-import threading
 from collections.abc import Callable
 from functools import partial
 
-from rayft.actors import limits
 from rayft.actors.execution.context import RequestContext
-from rayft.actors.execution.runtime import Task
+from rayft.actors.execution.reader_pool import seconds_waited
+from rayft.actors.execution.runtime import Runtime, Task
 from rayft.actors.rpc.replies import Reply
 
 __all__ = ["Replies", "Scheduler"]
@@ -33,20 +29,30 @@ class Scheduler:
 
     Args:
         run_short: queues a task in the short lane, which calls ``flush`` when its queue is empty.
-        run_long: runs a task in a reader thread.
+        runtime: has the reader threads.
     """
 
     def __init__(
         self,
         run_short: Callable[[Task], None],
-        run_long: Callable[[Task], None],
+        runtime: Runtime,
         reply_all: Callable[[Replies], None],
     ) -> None:
         self._run_short = run_short
-        self._run_long = run_long
+        self._run_long = runtime.run_reads
+        self._load = runtime.reader_load
         self._reply_all = reply_all
         self._replies: Replies = []  # of the short lane
-        self._turn = threading.Lock()  # replaced when its holder has had it for too long
+
+    @property
+    def waiting(self) -> int:
+        """How many statements wait for a reader thread, or for their next turn."""
+        return self._load().waiting
+
+    @property
+    def long_running(self) -> int:
+        """How many statements have outlasted their first turn."""
+        return self._load().long_running
 
     def short(self, step: Step, context: RequestContext) -> None:
         self._run_short(partial(self._short, step, context))
@@ -65,10 +71,7 @@ class Scheduler:
             self._replies.append((context, reply))
 
     def _long(self, step: Step, context: RequestContext) -> None:
-        while not (turn := self._turn).acquire(timeout=limits.TURN_SECONDS):
-            if turn is self._turn:
-                self._turn = threading.Lock()
         reply = step(context)
-        turn.release()
+        context.run_seconds = max(context.run_seconds - seconds_waited(), 0.0)
         if reply is not None:
             self._reply_all([(context, reply)])

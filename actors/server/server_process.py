@@ -20,11 +20,12 @@ from typing import Any
 import ray
 import structlog
 
-from rayft.actors import driver_without_pandas, limits  # noqa: F401  # before neo4j
+from rayft.actors import driver_without_pandas  # noqa: F401  # before neo4j
 from rayft.actors.addresses import Place
 from rayft.actors.errors import DirectoryRefused, DiskFailure, Outdated, Restart, ServerRemoved
 from rayft.actors.execution.algorithms import TaskRunner
 from rayft.actors.execution.engine_factory import NewEngine
+from rayft.actors.execution.reader_pool import ReaderPool
 from rayft.actors.formats import installed_version, outdated_text
 from rayft.actors.logs import configure_logs, event_file
 from rayft.actors.oom_score import take_oom_score_of_parent
@@ -46,7 +47,6 @@ from rayft.actors.server.info import raft_info, restarting, storage_info
 from rayft.actors.server.mailbox import ServerMailbox
 from rayft.actors.server.server_loop import ServerLoop
 from rayft.actors.server.server_settings import ServerSettings
-from rayft.actors.server.threads import Readers
 from rayft.actors.server.timer import Timer
 from rayft.actors.state_machine.events import NOBODYS_TOKEN
 from rayft.actors.storage.data_directory import DataDirectory, removed_text
@@ -119,10 +119,11 @@ class ServerProcess:
             on_gateway_back=self._announce_again,
             channels=self._channels,
         )
-        self._readers = Readers(limits.READER_THREADS, self._fail)
+        self._readers = ReaderPool(self._fail)
         self._pulse = Pulse(self._directory.path)
         surroundings = Surroundings(
             run_reads=self._readers.submit,
+            reader_load=self._readers.load,
             fail=self._fail,
             pause=time.sleep,
             process_memory=RealMemory(),

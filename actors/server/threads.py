@@ -1,12 +1,11 @@
-"""Threads of a server: the log's, the state machine's, and the readers.
+"""The log's thread and the state machine's thread of a server.
 
-The first two own what they work on, and take their tasks from a queue (``worker.py``). What they
-have to say goes back into the server loop's inbox.
+They own what they work on, and take their tasks from a queue (``worker.py``). What they have to say
+goes back into the server loop's inbox.
 """
 
 from __future__ import annotations
 
-import queue
 import threading
 import time
 from collections.abc import Callable, Iterable, Iterator, Sequence
@@ -46,7 +45,7 @@ from rayft.graph.errors import CorruptionError
 from rayft.graph.storage.index.vectors import VectorIndex
 from rayft.graph.storage.snapshot import write_snapshot
 
-__all__ = ["LogThread", "MachineThread", "Readers", "start_thread"]
+__all__ = ["LogThread", "MachineThread", "start_thread"]
 
 log = structlog.get_logger()
 
@@ -66,29 +65,6 @@ NEIGHBOURS_RETRY_SECONDS = 600.0
 def start_thread(name: str, task: Task) -> None:
     """Run ``task`` in a thread of its own, which ends with the process."""
     threading.Thread(target=task, name=name, daemon=True).start()
-
-
-class Readers:
-    """Threads that run tasks in any order; an exception ends the process through ``on_failure``."""
-
-    def __init__(self, count: int, on_failure: Callable[[BaseException], None]) -> None:
-        self._count = count
-        self._on_failure = on_failure
-        self._tasks: queue.SimpleQueue[Task] = queue.SimpleQueue()
-
-    def start(self) -> None:
-        for number in range(self._count):
-            start_thread(f"reader-{number}", self._run)
-
-    def submit(self, task: Task) -> None:
-        self._tasks.put(task)
-
-    def _run(self) -> None:
-        while True:
-            try:
-                self._tasks.get()()
-            except BaseException as error:
-                self._on_failure(error)
 
 
 class LogThread:
