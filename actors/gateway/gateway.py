@@ -33,6 +33,7 @@ from rayft.actors.gateway.cluster.client import (
 )
 from rayft.actors.gateway.cluster.router import Router
 from rayft.actors.gateway.cluster.server_channel import ServerChannel
+from rayft.actors.gateway.cluster.termination import stop_retries
 from rayft.actors.gateway.cluster.vouching import vouch_for
 from rayft.actors.gateway.connections.admission import Admission, Visitor, descriptors_for
 from rayft.actors.gateway.connections.bolt_protocol import BoltProtocol, Services
@@ -270,6 +271,10 @@ class Gateway:
     def connections(self) -> list[dict[str, Any]]:
         """What ``dbms.listConnections`` shows of this gateway's clients."""
         return connections_of(self._router.clients)
+
+    async def stop_retries(self, names: list[str], user: str | None) -> dict[str, int]:
+        """Send terminated statements to no further server (``cluster/termination.py``)."""
+        return stop_retries(self._router, names, user)
 
     async def close_connections(self, numbers: list[int]) -> None:
         """End the connections of some clients at once."""

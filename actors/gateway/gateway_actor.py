@@ -97,6 +97,12 @@ class GatewayActor:
         return self._gateway.connections()
 
     @ray.method(concurrency_group="control")
+    def stop_retries(self, names: list[str], user: str | None) -> dict[str, int]:
+        """Send terminated statements to no further server, and say which server has each."""
+        found: dict[str, int] = self._wait(self._gateway.stop_retries(names, user))
+        return found
+
+    @ray.method(concurrency_group="control")
     def close_connections(self, numbers: list[int]) -> bool:
         """End the connections of some clients. True tells the caller that the call has arrived."""
         self._wait(self._gateway.close_connections(numbers))

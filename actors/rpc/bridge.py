@@ -58,6 +58,7 @@ METHODS = frozenset(
         "close_connections",
         "connections",
         "metadata",
+        "stop_retries",
         "deliver",
     }
 )

@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-__all__ = ["ENDED", "NOT_FOUND", "ROW", "connection_name", "transaction_name"]
+__all__ = ["ENDED", "NOT_FOUND", "ROW", "connection_name", "is_of_gateway", "transaction_name"]
 
 ENDED = "Transaction terminated."
 NOT_FOUND = "Transaction not found."
@@ -29,6 +29,11 @@ def transaction_name(gateway: int, identity: int) -> str:
     The low bits of a gateway's random key make it unique.
     """
     return f"neo4j-transaction-{gateway & 0xFFFFFF:x}-{identity}"
+
+
+def is_of_gateway(name: str, gateway: int) -> bool:
+    """Whether the id of a transaction may be one of that gateway."""
+    return name.startswith(transaction_name(gateway, 0)[:-1])
 
 
 def connection_name(gateway: int, number: int) -> str:

@@ -8,6 +8,7 @@ error                                  in autocommit          in a transaction
 =====================================  =====================  =====================================
 a code that drivers retry              FAILED                 FAILED
 Neo.ClientError.*                      FAILED, and a finding  FAILED, and a finding
+...Statement.ExecutionFailed           FAILED                 FAILED
 ...Transaction.TransactionCommitFailed UNKNOWN                UNKNOWN
 another code                           UNKNOWN, and a finding UNKNOWN, and a finding
 no connection was made                 FAILED                 FAILED
@@ -39,6 +40,8 @@ from neo4j.exceptions import DriverError, IncompleteCommit, Neo4jError
 from tests.checkers.history import Operation, Outcome
 from tests.cluster.running import connect
 
+# Two servers were lost under the statement, and it was not sent a third time.
+LOST_TWICE = "Neo.DatabaseError.Statement.ExecutionFailed"
 OUTCOME_UNKNOWN = "Neo.DatabaseError.Transaction.TransactionCommitFailed"
 SCHEMES = ("bolt", "neo4j")  # without and with routing
 CONNECTION_SECONDS = 5.0
@@ -255,7 +258,7 @@ def _judged(error: BaseException) -> tuple[Outcome, bool]:
     if not isinstance(error, Neo4jError):
         unsent = isinstance(error, DriverError) and str(error).startswith(_NOTHING_WAS_SENT)
         return (Outcome.FAILED if unsent else Outcome.UNKNOWN), False
-    if error.is_retryable():
+    if error.is_retryable() or error.code == LOST_TWICE:
         return Outcome.FAILED, False
     if error.code == OUTCOME_UNKNOWN:
         return Outcome.UNKNOWN, False

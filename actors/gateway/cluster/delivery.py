@@ -9,7 +9,9 @@ has answered:
   again under the same id, and an explicit transaction fails with a code that drivers retry.
 * If nobody leads until the deadline, the outcome is unknown. Drivers do not retry that code.
 
-So no retry of ours does anything twice, and nothing that may have happened is called undone.
+So no retry of ours does anything twice, and nothing that may have happened is called undone. A
+statement is not sent again if it was terminated, or if two servers have died under it
+(``suspects.py``).
 
 A request has one deadline. The time spent on waiting for a leader is taken from what the next
 server may use. A server answers or refuses, and never passes a request on.
@@ -23,11 +25,12 @@ from math import ceil
 from msgspec import Struct, structs
 
 from rayft.actors import formats, limits
-from rayft.actors.errors import NoLeader, NotLeader, OutcomeUnknown, Overloaded
+from rayft.actors.errors import NoLeader, NotDone, NotLeader, OutcomeUnknown, Overloaded
 from rayft.actors.execution.query_settings import DEFAULT_QUERIES, QuerySettings
 from rayft.actors.gateway.cluster import error_texts
 from rayft.actors.gateway.cluster.client import Client
 from rayft.actors.gateway.cluster.steps import AnswerLost, Ask, Pause, ServerLost, Steps
+from rayft.actors.gateway.cluster.suspects import Suspects
 from rayft.actors.gateway.cluster.view import ClusterView
 from rayft.actors.rpc.replies import ANSWERS, Reply, Status
 from rayft.actors.rpc.requests import (
@@ -39,11 +42,15 @@ from rayft.actors.rpc.requests import (
     Settle,
     StateRequest,
 )
+from rayft.bolt import status as codes
+from rayft.graph.errors import GraphError
 
 __all__ = ["Answer", "Delivery"]
 
 # The pause after a refusal, before the same server is asked again.
 RETRY_SECONDS = 0.02
+# After the death of a read's server, so that others that have died with it are noticed first.
+DEATH_SECONDS = 0.05
 # A server that has refused a read gets no other for so long.
 AVOID_SECONDS = 1.0
 # A gateway offers the leader a read only while it waits for fewer of its answers than this.
@@ -80,7 +87,10 @@ class Delivery:
         self._clock = view.clock
         self._timeout = replication_timeout_s
         self._ids = itertools.count(1)
-        self._open: dict[int, int] = {}  # the sizes of requests under way, by ascending id
+        self._open: dict[int, tuple[Request, int]] = {}  # with their sizes, by ascending id
+        self._terminated: set[int] = set()  # ids of requests that must not be sent again
+        self.in_doubt: set[int] = set()  # ids of writes whose outcome is being found out
+        self._suspects = Suspects()
         self._bytes = 0
 
     def new_id(self) -> int:
@@ -92,29 +102,46 @@ class Delivery:
         if self.view.leaving:
             raise NotLeader(error_texts.LEAVING)
 
+    def under_way(self) -> list[Request]:
+        """The requests that are not answered yet."""
+        return [request for request, _ in self._open.values()]
+
+    def terminate(self, request: Request) -> None:
+        """Do not send one of ``under_way`` again. A server that has it must be told, too."""
+        self._terminated.add(request.id)
+
     # ----------------------------------------------------------------- requests
 
     def write(self, client: Client, request: Request) -> Steps[Answer]:
         """Have the leader execute and commit a request exactly once, or not at all.
 
-        Raises ``NotLeader`` or ``Overloaded`` if it was not done, or ``OutcomeUnknown``.
+        Raises ``NotLeader``, ``Overloaded`` or ``GraphError`` if it was not done, or
+        ``OutcomeUnknown``.
         """
         deadline = self._admit(request)
         try:
             while True:
                 leader, term = yield from self._leader(client, deadline)
+                if self._terminated:
+                    self._check_not_terminated(request)
                 try:
                     reply = yield self._ask(client, leader, term, request, deadline)
                 except ServerLost as lost:
                     reply = yield from self._resolve(client, request, deadline, lost)
                     if reply.status is not Status.ABSENT:
                         return Answer(reply, leader, term)
+                    self._lost(request, leader, term, lost)
                     continue
                 except TimeoutError:
                     raise OutcomeUnknown(error_texts.UNKNOWN) from None
                 if _is_answered(reply):
+                    if self._suspects:
+                        self._suspects.note_answer(request, self._clock())
                     return Answer(reply, leader, term)
                 yield from self._refused(leader, term, reply)
+        except NotDone:
+            self._check_not_terminated(request)  # or a driver would run it again
+            raise
         finally:
             self._release(request)
 
@@ -143,7 +170,7 @@ class Delivery:
         """Ask one server after the other until one does not refuse. The request commits nothing.
 
         With ``away``, a follower is asked if there is one. Raises ``NotLeader`` if no server can
-        answer.
+        answer, or ``GraphError`` if the request is not to be sent again.
         """
         began, deadline = self._clock(), self._admit(request)
         may_offer = True
@@ -155,13 +182,19 @@ class Delivery:
                     term = self.view.term if request.linearizable else 0
                 else:
                     server, term = yield from self._await_reader(client, request, began, deadline)
+                if self._terminated:
+                    self._check_not_terminated(request)
                 try:
                     reply = yield self._ask(client, server, term, request, deadline)
-                except ServerLost:
+                except ServerLost as lost:
+                    if self._lost(request, server, term, lost) and request.read_only:
+                        yield Pause(DEATH_SECONDS)
                     continue
                 except TimeoutError:
                     raise NotLeader(error_texts.NO_LEADER) from None
                 if _is_answered(reply):
+                    if self._suspects:
+                        self._suspects.note_answer(request, self._clock())
                     return Answer(reply, server, term)
                 may_offer = False
                 if reply.status is Status.DECLINED:
@@ -170,6 +203,9 @@ class Delivery:
                     yield from self._refused(server, term, reply)
                 else:
                     yield from self._avoid(server, reply, began, deadline)
+        except NotDone:
+            self._check_not_terminated(request)
+            raise
         finally:
             self._release(request)
 
@@ -184,6 +220,7 @@ class Delivery:
         """Send a request that only ``server`` can answer, while it leads in ``term`` if not 0.
 
         Raises ``ServerLost``, or ``TimeoutError`` after ``seconds`` or the request's own limit.
+        Raises ``GraphError`` if it is the second server that has died under its statement.
         """
         if 0 < term < self.view.term:
             raise ServerLost
@@ -192,8 +229,14 @@ class Delivery:
             deadline = self._clock() + seconds
         try:
             reply: Reply = yield self._ask(client, server, term, request, deadline)
+        except ServerLost as lost:
+            if request.attempt:  # otherwise it was never sent
+                self._lost(request, server, term, lost)
+            raise
         finally:
             self._release(request)
+        if self._suspects:
+            self._suspects.note_answer(request, self._clock())
         return reply
 
     def settle(self, client: Client, request: Settle) -> Steps[Reply]:
@@ -256,12 +299,31 @@ class Delivery:
         if size and self._bytes and self._bytes + size > limits.OUTSTANDING_BYTES_MAX:
             raise Overloaded(error_texts.gateway_full(f"requests of {self._bytes} bytes"))
         request.id = next(self._ids)
-        self._open[request.id] = size
+        self._open[request.id] = request, size
         self._bytes += size
         return self._clock() + self.queries.seconds(request.timeout_ms) + self._timeout
 
     def _release(self, request: Request) -> None:
-        self._bytes -= self._open.pop(request.id)
+        self._bytes -= self._open.pop(request.id)[1]
+        if self._terminated:
+            self._terminated.discard(request.id)
+
+    def _check_not_terminated(self, request: Request) -> None:
+        if request.id in self._terminated:
+            raise GraphError(error_texts.TERMINATED, code=codes.TRANSACTION_TERMINATED)
+
+    def _lost(self, request: Request, server: int, term: int, lost: ServerLost) -> bool:
+        """Take note that a request is lost and was not done, and return whether its server died.
+
+        A leader that was replaced without having said that it steps down counts as dead. Raises
+        ``GraphError`` if the request is not to be sent again.
+        """
+        self._check_not_terminated(request)
+        if isinstance(lost, AnswerLost) or 0 < term <= self.view.vacant_term:
+            return False
+        death = server, term or self.view.lost_at.get(server)  # the same for all that it had
+        self._suspects.note_death(request, death, self._clock())
+        return True
 
     def _ask(
         self, client: Client, server: int, term: int, request: Request, deadline: float
@@ -331,20 +393,24 @@ class Delivery:
         question = Outcome(write=write.id)
         if isinstance(write, Begin) and write.statement is not None:
             question.statement = structs.replace(write.statement, parameters=b"")
-        while True:
-            try:
-                leader, term = yield from self._leader(client, deadline + self._timeout, after)
-                question.id = self.new_id()
-                reply: Reply = yield self._ask(client, leader, term, question, deadline)
-            except ServerLost:
-                continue
-            except (TimeoutError, NotLeader):
-                raise OutcomeUnknown(error_texts.UNKNOWN) from None
-            if reply.status is Status.FORGOTTEN:
-                raise OutcomeUnknown(error_texts.UNKNOWN)
-            if reply.status is not Status.NOT_LEADER:
-                return reply
-            yield from self._refused(leader, term, reply)
+        self.in_doubt.add(write.id)
+        try:
+            while True:
+                try:
+                    leader, term = yield from self._leader(client, deadline + self._timeout, after)
+                    question.id = self.new_id()
+                    reply: Reply = yield self._ask(client, leader, term, question, deadline)
+                except ServerLost:
+                    continue
+                except (TimeoutError, NotLeader):
+                    raise OutcomeUnknown(error_texts.UNKNOWN) from None
+                if reply.status is Status.FORGOTTEN:
+                    raise OutcomeUnknown(error_texts.UNKNOWN)
+                if reply.status is not Status.NOT_LEADER:
+                    return reply
+                yield from self._refused(leader, term, reply)
+        finally:
+            self.in_doubt.discard(write.id)
 
     # ----------------------------------------------------------------- readers
 

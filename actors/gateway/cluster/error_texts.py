@@ -26,6 +26,7 @@ __all__ = [
     "PARTS_LOST",
     "ROWS_LOST",
     "STALE",
+    "TERMINATED",
     "TIMED_OUT",
     "UNKNOWN",
     "UNKNOWN_CHANGE",
@@ -95,6 +96,7 @@ ISOLATED = (
     "This server has lost its connection to a majority of the cluster, and does not lead any more. "
     "Nothing was done; use another server."
 )
+TERMINATED = "The transaction was terminated. Nothing of it was done."
 NO_ANSWER = "The server did not answer in time. Nothing of the transaction was done."
 TIMED_OUT = (
     "The transaction was open for longer than its timeout and was closed. Nothing of it was done. "

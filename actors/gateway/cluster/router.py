@@ -120,6 +120,11 @@ class Router:
         finally:
             steps.close()
 
+    def server_of(self, request: Request) -> int:
+        """The server whose answer to a request is awaited; 0 if no server has it."""
+        waiting = self._waiting.get(request.id)
+        return 0 if waiting is None else waiting.ask.server
+
     def notify(self, request: Request, server_id: int = 0) -> None:
         """Send a request that has no reply to one server, or to all."""
         request.id = self.delivery.new_id()

@@ -47,7 +47,7 @@ class ClusterView:
         self._readers_term = self._unheard_term = 0
         self._term_leader = 0  # who leads in ``term``, or did
         self._lost_leader: Introduction | None = None  # out of reach when it was last heard of
-        self._lost_at: dict[int, float] = {}  # when each lost server was last heard of
+        self.lost_at: dict[int, float] = {}  # when each lost server was last heard of
         self._home_leads = False  # according to the home server's own announcement
         self._deposed_at: float | None = (
             None  # when ``home`` stepped down, if no leader is in reach
@@ -100,7 +100,7 @@ class ClusterView:
         if server is None or server.introduction is not gone:
             return
         del self.servers[gone.server_id]
-        self._lost_at[gone.server_id] = self.clock()
+        self.lost_at[gone.server_id] = self.clock()
         if self.leader == gone.server_id:
             self.leader, self._lost_leader = 0, gone
 
@@ -180,8 +180,8 @@ class ClusterView:
     def silent(self) -> dict[int, int | None]:
         """The members that are out of reach, each with the seconds since when, if known."""
         now = self.clock()
-        known = self.readers if self.readers is not None else frozenset(self._lost_at)
+        known = self.readers if self.readers is not None else frozenset(self.lost_at)
         return {
-            server: round(now - self._lost_at[server]) if server in self._lost_at else None
+            server: round(now - self.lost_at[server]) if server in self.lost_at else None
             for server in sorted(known - self.servers.keys())
         }

@@ -10,16 +10,14 @@ import asyncio
 from datetime import UTC, datetime
 from typing import Any, Final
 
-from rayft.actors.auth.users import ROLES
-from rayft.actors.gateway.cluster.client import CLUSTER, close_clients, connections_of
+from rayft.actors.gateway.cluster.client import close_clients, connections_of
 from rayft.actors.gateway.commands.clients import call_actor
 from rayft.actors.gateway.commands.context import Context
-from rayft.actors.gateway.commands.user_tables import own_user
+from rayft.actors.gateway.commands.user_tables import own_name_unless_administrator
 from rayft.actors.rpc.introduction import Introduction
 from rayft.actors.statements.transaction_rows import connection_name
 from rayft.bolt import status as codes
 from rayft.graph.errors import GraphError
-from rayft.graph.rights import Right
 
 __all__ = ["kill_connection", "kill_connections", "list_connections"]
 
@@ -33,11 +31,7 @@ _NOT_FOUND: Final = "No connection found with this id"
 async def _visible(context: Context) -> dict[str, _Connection]:
     """The connections that the user may see, by their ids."""
     caller = context.caller
-    only_of: str | None = None
-    if caller.client.login.number != CLUSTER.number:
-        user = await own_user(context)
-        if not any(Right.ADMINISTER in ROLES.get(role, ()) for role in user["roles"]):
-            only_of = caller.client.login.name
+    only_of = await own_name_unless_administrator(context)
     others = [
         each for each in caller.view.gateway_processes.values() if each.key != caller.view.key
     ]

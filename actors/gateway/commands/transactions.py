@@ -13,20 +13,26 @@ from typing import Any, Final
 
 from neo4j.time import DateTime, Duration
 
+from rayft.actors import formats, limits
 from rayft.actors.bookmarks import bookmark_of
-from rayft.actors.gateway.commands.clients import BoltClient, all_clients
+from rayft.actors.errors import NotDone
+from rayft.actors.gateway.cluster.termination import IN_DOUBT, NOWHERE, stop_retries
+from rayft.actors.gateway.commands.clients import BoltClient, all_clients, call_actor
 from rayft.actors.gateway.commands.context import Context
 from rayft.actors.gateway.commands.databases import default_language
 from rayft.actors.gateway.commands.servers import ask_all
 from rayft.actors.gateway.commands.tables import Table, select
+from rayft.actors.gateway.commands.user_tables import own_name_unless_administrator
 from rayft.actors.gateway.session.options import bookmark_index, checked_key
 from rayft.actors.rpc import requests
+from rayft.actors.rpc.introduction import Introduction
 from rayft.actors.rpc.replies import Status
 from rayft.actors.statements.transaction_rows import (
     ENDED,
     NOT_FOUND,
     ROW,
     connection_name,
+    is_of_gateway,
     transaction_name,
 )
 from rayft.bolt import status as codes
@@ -46,6 +52,14 @@ _OUTCOMES: Final = {
     Status.ABSENT: "not committed",  # and it never will be, however late it arrives
     Status.FORGOTTEN: "unknown",
 }
+_IN_DOUBT: Final = (
+    "The transaction's server was lost, and it is not known yet whether the transaction was "
+    "committed. It is not sent again."
+)
+_GATEWAY_SILENT: Final = (
+    "The transaction's server has stopped it. Its gateway did not answer, and may have sent it to "
+    "another server."
+)
 # Rows that SHOW TRANSACTIONS may make of those of the step before it.
 _JOINED_ROWS_MAX: Final = 100_000
 
@@ -186,18 +200,59 @@ def _shown(row: dict[str, Any], server: int, client: BoltClient | None, version:
 async def _terminate(context: Context, ids: Sequence[str | None]) -> list[list[Any]]:
     """Terminate transactions on whichever server they run, and return a row for each."""
     names = [name for name in ids if name is not None]
+    places = await _stop_retries(context, names)
     answers = await ask_all(context.caller, requests.Terminate, names=names)
-    silent = ", ".join(str(server) for server, answer in answers.items() if answer is None)
-    unknown = f"{NOT_FOUND} Server {silent} did not answer, and may be running it."
     rows = []
     for name in ids:
-        messages = [(answer or {}).get(name, NOT_FOUND) for answer in answers.values()]
-        # Two servers may know a transaction that was on its way when its leader changed.
-        known = sorted((text for text in messages if text != NOT_FOUND), key=ENDED.__eq__)
-        rows.append(
-            [name, "", known[0]] if known else [name, None, unknown if silent else NOT_FOUND]
-        )
+        message = NOT_FOUND if name is None else _outcome_of(name, places, answers)
+        rows.append([name, None if message.startswith(NOT_FOUND) else "", message])
     return rows
+
+
+async def _stop_retries(context: Context, names: list[str]) -> dict[str, int | None]:
+    """Tell the gateways of transactions first, and return where each has its statement.
+
+    None stands for a gateway that is silent. A transaction that waits for nothing is left out.
+    """
+    view = context.caller.view
+    user: str | None = context.caller.client.login.name
+    try:
+        async with asyncio.timeout(limits.INFORMATION_SECONDS_MAX):
+            user = await own_name_unless_administrator(context)
+    except (NotDone, TimeoutError):
+        pass  # no server says whether the user may do more
+    places: dict[str, int | None] = {**stop_retries(context.caller.router, names, user)}
+
+    async def tell(gateway: Introduction) -> None:
+        own = [name for name in names if is_of_gateway(name, gateway.key)]
+        if own and gateway.key != view.key and gateway.format >= formats.TYPED_MESSAGES:
+            found = await call_actor(gateway, "stop_retries", own, user)
+            places.update(dict.fromkeys(own) if found is None else found)
+
+    await asyncio.gather(*map(tell, list(view.gateway_processes.values())))
+    return places
+
+
+def _outcome_of(name: str, places: dict[str, int | None], answers: dict[int, Any]) -> str:
+    """What TERMINATE has achieved, from the answers of the transaction's gateway and of servers."""
+    place = places.get(name)
+    if place == NOWHERE:
+        return ENDED
+    if place == IN_DOUBT:
+        return _IN_DOUBT
+    if place is not None:  # other servers may still have what was sent to them before
+        answers = {place: answers.get(place)}
+    known = {(answer or {}).get(name, NOT_FOUND) for answer in answers.values()} - {NOT_FOUND}
+    if known - {ENDED}:
+        return str(min(known - {ENDED}))
+    if known:
+        return _GATEWAY_SILENT if place is None and name in places else ENDED
+    silent = ", ".join(str(server) for server, answer in answers.items() if answer is None)
+    if silent and place is not None:
+        return f"Server {silent} did not answer, and may be running it. It is not sent again."
+    if silent:
+        return f"{NOT_FOUND} Server {silent} did not answer, and may be running it."
+    return NOT_FOUND
 
 
 FUNCTIONS: Final[dict[type, Any]] = {

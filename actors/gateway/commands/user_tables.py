@@ -5,7 +5,7 @@ from __future__ import annotations
 from collections.abc import Mapping, Sequence
 from typing import Any, Final, TypeAlias
 
-from rayft.actors.auth.users import ROLES
+from rayft.actors.auth.users import CLUSTER, ROLES
 from rayft.actors.errors import OLDER
 from rayft.actors.gateway.commands.context import Context
 from rayft.actors.gateway.commands.tables import Table
@@ -16,7 +16,7 @@ from rayft.graph.cypher.syntax import commands as c
 from rayft.graph.errors import GraphError
 from rayft.graph.rights import Right
 
-__all__ = ["FUNCTIONS", "own_user"]
+__all__ = ["FUNCTIONS", "own_name_unless_administrator", "own_user"]
 
 Users: TypeAlias = Sequence[Mapping[str, Any]]
 
@@ -46,6 +46,15 @@ async def own_user(context: Context) -> Mapping[str, Any]:
     """Fetch the record of the client's user from any server."""
     users: Users = await context.caller.read(requests.ShowMyself(read_only=True))
     return users[0] if users else _NAMELESS
+
+
+async def own_name_unless_administrator(context: Context) -> str | None:
+    """The user whose work the client may see and end; None if it may do so with everybody's."""
+    login = context.caller.client.login
+    if login.number == CLUSTER:
+        return None
+    roles = (await own_user(context))["roles"]
+    return None if any(Right.ADMINISTER in ROLES.get(role, ()) for role in roles) else login.name
 
 
 async def _all_users(context: Context, *, with_hashes: bool = False) -> Users:

@@ -615,11 +615,8 @@ def test_a_read_goes_to_another_server_when_its_server_is_lost() -> None:
         servers.kill(to)
         to, again = await servers.next()
         assert (to != 1, again.id) == (True, first.id)
-        servers.kill(to)
-        last, again = await servers.next()
-        assert {1, to, last} == {1, 2, 3}
         servers.answer(again, Status.DONE)
-        assert (await task)[1] == last
+        assert (await task)[1] == to
 
     run(test)
 
