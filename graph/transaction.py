@@ -305,6 +305,10 @@ class Transaction:
             self._overlay = None
         if write_set.empty:
             return counters
+        memory = self._limits.memory
+        if memory is not None and memory.refusing and growth_bytes(self.base, write_set):
+            self._overlay = None
+            return None  # the operators will say why
         if self._explicit and self._pending is None:
             self._pending = write_set
         elif self._pending is not None:

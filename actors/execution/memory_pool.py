@@ -69,6 +69,8 @@ _STEP_BYTES = 512
 # A transaction that holds less, and is younger, is not closed to make room.
 _LARGE_BYTES = _MIB
 _OLD_SECONDS = 2.0
+# A statement that holds less is stopped if memory, once short, grows by this part of the limit.
+_GROWTH_PART = 0.01
 
 
 def default_limit(machine_bytes: int, servers: int) -> int:
@@ -89,12 +91,13 @@ class Measurement:
 class Loan:
     """The memory that one statement, or one request's parameters, holds."""
 
-    __slots__ = ("__weakref__", "_pool", "size_bytes", "transaction")
+    __slots__ = ("__weakref__", "_pool", "resident_before", "size_bytes", "transaction")
 
     def __init__(self, pool: MemoryPool, transaction: OpenTransaction | None) -> None:
         self._pool = pool
         self.transaction = transaction
         self.size_bytes = 0
+        self.resident_before = 0  # the server's memory when it was first found to be short
 
     def resize(self, size_bytes: int, /) -> None:
         """Hold so much from now on. Raises ``GraphError`` if the statement must stop."""
@@ -211,10 +214,17 @@ class MemoryPool:
             excess -= size
             if transaction is asking.transaction:
                 break
-        if excess > 0 or not fits:
+        if (excess > 0 or not fits) and self._is_to_blame(asking):
             size, asking.size_bytes = asking.size_bytes, asking.size_bytes - more_bytes
             self._note_stop(size)
             raise self._error(size)
+
+    def _is_to_blame(self, loan: Loan) -> bool:
+        """Whether a statement holds much, or may do so unknowingly, since memory still grows."""
+        resident = self.resident_bytes()
+        loan.resident_before = loan.resident_before or resident
+        grown = resident - loan.resident_before
+        return loan.size_bytes >= _LARGE_BYTES or grown > _GROWTH_PART * self.limit_bytes
 
     def _excess(self, more_bytes: int) -> float:
         """Bytes above the part for queries. A loan may be taken before its memory is, or after."""

@@ -1,0 +1,319 @@
+"""The limit on memory, with whole servers whose resident memory the test sets."""
+
+from __future__ import annotations
+
+from pathlib import Path
+from types import SimpleNamespace
+from typing import Any
+
+import pytest
+from little_cluster import LittleCluster, Server
+
+from rayft.actors.errors import Restart
+from rayft.actors.execution.memory_pool import default_limit
+from rayft.actors.execution.query_settings import QuerySettings
+from rayft.actors.process_memory import ProcessMemory, machine_bytes
+from rayft.actors.rpc.replies import Reply, Status
+from rayft.actors.rpc.requests import Begin, Commit, FreeMemory, Pull, Run, StorageInfo
+from rayft.actors.server.reclaimer import servers_on_host
+from rayft.actors.state_machine.log_commands import FRAGMENT_BYTES
+from rayft.bolt.limits import RESULTS
+from rayft.bolt.packstream import unpack
+from rayft.bolt.status import MEMORY_POOL_OUT_OF_MEMORY
+from rayft.graph.errors import GraphError
+from tests.make_request import Autocommit
+
+MIB = 2**20
+LIMIT = 100 * MIB
+LARGE = "UNWIND range(1, 2000) AS i CREATE (:N {name: 'name' + i})"
+SMALL = "CREATE (:N {name: 'small'})"
+
+
+class Memory(ProcessMemory):
+    """``freed_mib`` stays resident until it is trimmed."""
+
+    def __init__(self) -> None:
+        self.used_mib = 10.0
+        self.freed_mib = 0.0
+
+    def resident_bytes(self) -> int:
+        return int((self.used_mib + self.freed_mib) * MIB)
+
+    def trim(self) -> None:
+        self.freed_mib = 0
+
+
+def limited_cluster(**settings: Any) -> LittleCluster:
+    cluster = LittleCluster(queries=QuerySettings(server_bytes_max=LIMIT), **settings)
+    for server in cluster.servers.values():
+        server.memory = Memory()
+        server.start()
+    cluster.write("UNWIND range(1, 10) AS i CREATE (:N {i: i})")
+    return cluster
+
+
+def follower(cluster: LittleCluster) -> Server:
+    leader = cluster.leader()
+    return next(server for server in cluster.servers.values() if server is not leader)
+
+
+def is_refused(reply: Reply) -> bool:
+    assert reply.status is not Status.FAILED or reply.head.decode() == MEMORY_POOL_OUT_OF_MEMORY
+    return reply.status is Status.FAILED
+
+
+def storage(cluster: LittleCluster) -> dict[str, Any]:
+    rows, _ = unpack(cluster.ask(StorageInfo).body, 0, RESULTS)
+    return {item: value for _, item, value in rows}
+
+
+# --- Writes ---------------------------------------------------------------------------------------
+
+
+@pytest.mark.parametrize("of_leader", [True, False])
+@pytest.mark.parametrize(
+    ("used_mib", "refused", "large", "small"),
+    [(60, None, False, False), (72, "large", True, False), (80, "adding", True, True)],
+)
+def test_the_voter_with_the_least_room_decides(
+    of_leader: bool, used_mib: int, refused: str | None, large: bool, small: bool
+) -> None:
+    cluster = limited_cluster()
+    leader = cluster.leader()
+    server = leader if of_leader else follower(cluster)
+    server.memory.used_mib = used_mib
+    cluster.pass_time(2.0)
+    assert storage(cluster).get("refused_writes") == refused
+    assert list(leader.machine.unhealthy()) == ([server.id] if refused else [])
+    reply = cluster.write(LARGE)
+    assert is_refused(reply) == large
+    assert (b"Server %d has no room in memory" % server.id in reply.body) == large
+    assert is_refused(cluster.write(SMALL)) == small
+    assert leader.leads
+
+
+def test_what_frees_memory_works_when_it_is_full_and_then_writes_do() -> None:
+    cluster = limited_cluster()
+    cluster.write("CREATE INDEX by_i FOR (n:N) ON (n.i)")
+    for _ in range(20):  # until a generated function runs it
+        cluster.write("CREATE (:N {text: toString(rand())})")
+    leader = cluster.leader()
+    leader.memory.used_mib = 80
+    cluster.pass_time(2.0)
+    root = leader.machine.replica.database.head
+    heap = root.node_columns[root.key_names.ids["text"]].heap
+    values = heap.count
+    for statement in (
+        "CREATE (:N {text: toString(rand())})",
+        "MATCH (n:N) SET n.text = 'new'",
+        "CREATE INDEX FOR (n:N) ON (n.text)",
+    ):
+        assert is_refused(cluster.write(statement)), statement
+    assert heap.count == values, "a refused write has left its values behind"
+    for statement in (
+        "MATCH (n:N) RETURN count(n)",
+        "MERGE (n:N {i: 1})",
+        "MATCH (n:N) REMOVE n.text",
+        "DROP INDEX by_i",
+        "MATCH (n:N) DETACH DELETE n",
+    ):
+        assert cluster.ask(Autocommit, statement, rows=-1).status is Status.DONE, statement
+    leader.memory.used_mib, leader.memory.freed_mib = 10, 70
+    cluster.pass_time(0.2)
+    assert not is_refused(cluster.write(LARGE))
+    cluster.pass_time(11.0)
+    assert leader.machine.unhealthy() == {} and "refused_writes" not in storage(cluster)
+
+
+def test_a_transaction_is_refused_at_commit_if_memory_has_filled_since() -> None:
+    cluster = limited_cluster()
+    begun = cluster.submit(Begin)
+    cluster.answer(begun)
+    assert not is_refused(cluster.ask(Run, LARGE, transaction=begun))
+    follower(cluster).memory.used_mib = 72
+    cluster.pass_time(0.2)
+    assert is_refused(cluster.ask(Commit, transaction=begun))
+    assert cluster.leader().view().node_count == 10
+
+
+def test_writes_count_until_the_servers_have_measured_them() -> None:
+    cluster = limited_cluster()
+    follower(cluster).memory.used_mib = 69
+    cluster.pass_time(0.2)
+    outcomes = [is_refused(cluster.write(LARGE)) for _ in range(5)]  # no time passes
+    assert not outcomes[0] and outcomes[-1]
+    assert storage(cluster)["refused_writes"] == "large"
+    cluster.pass_time(0.2)
+    assert not is_refused(cluster.write(LARGE))
+
+
+def test_a_server_that_is_gone_holds_up_no_writes() -> None:
+    cluster = limited_cluster()
+    server = follower(cluster)
+    server.memory.used_mib = 80
+    cluster.pass_time(2.0)
+    server.die()
+    cluster.pass_time(7.0)
+    assert not is_refused(cluster.write(LARGE))
+
+
+# --- One budget for all that runs -----------------------------------------------------------------
+
+
+def sorted_rows(count: int) -> str:
+    return f"UNWIND range(1, {count}) AS i RETURN toString(i) AS text ORDER BY i DESC"
+
+
+def test_unread_results_add_up_and_the_largest_makes_room() -> None:
+    cluster = limited_cluster()
+    leader = cluster.leader()
+    large = cluster.submit(Autocommit, sorted_rows(120_000), rows=1)
+    assert cluster.answer(large).status is Status.MORE
+    held_mib = storage(cluster)["query_memory"] / MIB
+    assert held_mib > 4
+    pool = leader.machine.executor.memory
+    leader.memory.resident_bytes = lambda: int((87 - held_mib) * MIB) + pool.lent_bytes()
+    assert cluster.ask(Autocommit, sorted_rows(30_000), rows=1).status is Status.MORE
+    reply = cluster.ask(Pull, cursor=large, rows=1)
+    assert is_refused(reply) and b"--memory_limit" in reply.body
+    assert storage(cluster)["query_memory"] / MIB < held_mib
+    assert storage(cluster)["transactions_stopped_for_memory"] == 1
+
+
+def test_a_query_that_does_not_fit_is_stopped_and_small_ones_are_not() -> None:
+    cluster = limited_cluster()
+    cluster.leader().memory.used_mib = 96
+    assert is_refused(cluster.ask(Autocommit, sorted_rows(50_000), rows=1))
+    assert cluster.ask(Autocommit, sorted_rows(10), rows=-1).status is Status.DONE
+    assert storage(cluster)["query_memory"] == 0
+
+
+def test_freed_memory_is_returned_before_anybody_is_stopped() -> None:
+    cluster = limited_cluster()
+    cluster.leader().memory.freed_mib = 85
+    assert cluster.ask(Autocommit, sorted_rows(50_000), rows=1).status is Status.MORE
+
+
+def test_the_memory_of_queries_is_not_taken_for_data() -> None:
+    cluster = limited_cluster()
+    cluster.pass_time(0.2)
+    cluster.ask(Autocommit, sorted_rows(30_000), rows=1)
+    cluster.leader().memory.used_mib = 85
+    cluster.pass_time(3.0)
+    assert not is_refused(cluster.write(LARGE))
+
+
+def test_loans_that_are_not_yet_resident_count() -> None:
+    pool = limited_cluster().leader().machine.executor.memory
+    first, second = pool.borrow(None), pool.borrow(None)
+    first.resize(50 * MIB)
+    with pytest.raises(GraphError, match="all running queries share"):
+        second.resize(50 * MIB)
+    del first
+    second.resize(50 * MIB)
+
+
+def test_an_idle_transaction_is_closed_when_memory_runs_out_and_told_why() -> None:
+    cluster = limited_cluster()
+    begun = cluster.submit(Begin)
+    cluster.answer(begun)
+    cluster.leader().memory.used_mib = 85
+    cluster.pass_time(3.0)
+    assert cluster.ask(Run, "RETURN 1", transaction=begun, rows=-1).status is Status.DONE
+    cluster.leader().memory.used_mib = 90
+    cluster.pass_time(0.2)
+    assert is_refused(cluster.ask(Run, "RETURN 1", transaction=begun))
+
+
+# --- Memory comes back ----------------------------------------------------------------------------
+
+
+def test_all_servers_drop_deleted_strings_without_another_write() -> None:
+    cluster = limited_cluster()
+    cluster.write("UNWIND range(1, 5000) AS i CREATE (:Gone {name: 'name' + i})")
+    cluster.pass_time(0.2)
+    cluster.write("MATCH (n:Gone) DELETE n")
+    cluster.pass_time(0.3)
+    roots = [server.view() for server in cluster.servers.values()]
+    for root in (*roots, cluster.leader().machine.replica.database.leader_view.root):
+        assert root.node_columns[root.key_names.ids["name"]].heap.count == 1
+
+
+def test_the_log_stays_within_its_part_of_the_limit() -> None:
+    cluster = limited_cluster(log_size_snapshot_threshold=100_000)
+    leader = cluster.leader()
+    for turn in range(16):
+        cluster.write(f"MATCH (n:N {{i: 1}}) SET n.text = apoc.text.repeat('{turn:x}', 1000000)")
+        cluster.pass_time(0.1)
+    cluster.pass_time(6.0)
+    status = leader.core.status()
+    kept_bytes = (status.last_index - status.first_index) * FRAGMENT_BYTES
+    assert kept_bytes < 10 * MIB
+
+
+def test_free_memory_answers_when_even_a_little_garbage_is_gone() -> None:
+    cluster = limited_cluster()
+    cluster.write("UNWIND range(1, 5000) AS i CREATE (:Kept {i: i, name: 'name' + i})")
+    cluster.pass_time(0.2)
+    cluster.write("MATCH (n:Kept) WHERE n.i <= 500 DELETE n")
+    cluster.pass_time(0.3)
+    leader = cluster.leader()
+    name = leader.view().key_names.ids["name"]
+    assert leader.view().node_columns[name].heap.count == 5001
+    assert cluster.ask(FreeMemory).status is Status.DONE
+    assert leader.view().node_columns[name].heap.count == 4501
+
+
+@pytest.mark.parametrize(("used_mib", "restarts"), [(10, False), (60, True)])
+def test_a_snapshot_is_not_loaded_beside_a_large_graph(used_mib: int, restarts: bool) -> None:
+    cluster = limited_cluster(log_size_snapshot_threshold=10)
+    server = follower(cluster)
+    server.memory.used_mib, server.cut = used_mib, True
+    for _ in range(30):
+        cluster.write(SMALL)
+    server.cut = False
+    cluster.pass_time(3.0)
+    assert isinstance(server.ended, Restart) == restarts
+    if restarts:
+        server.start()
+        cluster.pass_time(3.0)
+    assert server.alive and server.view().node_count == 40
+
+
+# --- The default limit ----------------------------------------------------------------------------
+
+
+@pytest.mark.parametrize(
+    ("cgroup", "files", "mib"),
+    [
+        ("0::/a/b", {"a/b/memory.max": "max", "a/memory.max": 300 * MIB}, 300),
+        ("0::/a/b", {"a/b/memory.max": 200 * MIB, "a/memory.max": 300 * MIB}, 200),
+        ("0::/not/in/the/container", {"memory.max": 400 * MIB}, 400),
+        ("4:cpu,memory:/a\n0::/", {"memory/a/memory.limit_in_bytes": 500 * MIB}, 500),
+        ("4:memory:/", {"memory/memory.limit_in_bytes": 2**63 - 4096}, None),
+    ],
+)
+def test_cgroups(tmp_path: Path, cgroup: str, files: dict[str, Any], mib: int | None) -> None:
+    host_bytes = machine_bytes(tmp_path)
+    paths = {"proc/self/cgroup": cgroup} | {f"sys/fs/cgroup/{n}": v for n, v in files.items()}
+    for name, value in paths.items():
+        (tmp_path / name).parent.mkdir(parents=True, exist_ok=True)
+        (tmp_path / name).write_text(f"{value}\n")
+    assert machine_bytes(tmp_path) == (mib * MIB if mib else host_bytes)
+
+
+@pytest.mark.parametrize(
+    ("hosts", "sharing"),
+    [
+        (["10.0.0.1", "10.0.0.2", "10.0.0.3"], [1, 1, 1]),
+        (["10.0.0.1", "10.0.0.1", "[fd00::3]"], [2, 2, 1]),
+        (["localhost", "127.0.0.2", "[::1]"], [3, 3, 3]),
+    ],
+)
+def test_servers_of_one_machine_share_it(hosts: list[str], sharing: list[int]) -> None:
+    addresses = [f"{host}:700{number}" for number, host in enumerate(hosts)]
+    members = [SimpleNamespace(address=address, witness=False) for address in addresses]
+    members.append(SimpleNamespace(address=addresses[0], witness=True))
+    membership: Any = SimpleNamespace(members=members)
+    assert [servers_on_host(membership, address) for address in addresses] == sharing
+    assert 3 * default_limit(4096 * MIB, 3) <= default_limit(4096 * MIB, 1) < 3500 * MIB
