@@ -5,7 +5,7 @@ PYTHON ?= python
 # How long what runs for a while does so.
 SECONDS ?= 60
 
-.PHONY: verify fix reference test slow libraries conformance differential both-ways referee fuzz fuzz-bolt simulate mutations nemesis soak bad-neighbours hosts bench
+.PHONY: verify fix reference test slow libraries conformance differential both-ways referee fuzz fuzz-bolt simulate mutations nemesis soak bad-neighbours hosts screenshots bench
 
 verify:
 	$(PYTHON) -m ruff format --check .
@@ -109,6 +109,10 @@ bad-neighbours:
 FAULTS ?= leader-power leader-cable server raylet
 hosts:
 	$(PYTHON) -m tests.hosts $(FAULTS)
+
+# Each view of the web page with 3,500 nodes, in both themes and at three widths: build/screenshots/.
+screenshots:
+	$(PYTHON) -m tests.gateway.screenshots
 
 bench:
 	$(PYTHON) benchmarks/load.py

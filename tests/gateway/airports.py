@@ -61,7 +61,7 @@ def _place(rng: random.Random) -> str:
 
 
 def _airport(rng: random.Random, number: int) -> dict[str, Any]:
-    city = "東京" if number == 3 else _place(rng)
+    city = "Αθήνα" if number == 3 else _place(rng)
     airport: dict[str, Any] = {
         "code": _code(number),
         "city": city,

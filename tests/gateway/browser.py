@@ -9,7 +9,9 @@ from typing import Any
 
 import pytest
 
-__all__ = ["opened_page"]
+from rayft.actors.gateway.http.answers import TYPED_JSON, Lines
+
+__all__ = ["layout_faults", "memory_shortage", "opened_page", "run_query", "wait_for_rest"]
 
 PATIENCE_MS = 60_000
 # Else it would look for updates and the like on other hosts.
@@ -35,3 +37,78 @@ def opened_page() -> Iterator[Any]:
         page.set_default_timeout(PATIENCE_MS)
         yield page
         browser.close()
+
+
+@contextmanager
+def memory_shortage(page: Any) -> Iterator[None]:
+    """Meanwhile, SHOW STORAGE INFO tells the page that three servers are short of memory."""
+    items = {
+        "memory_usage": 950 << 20,
+        "memory_limit": 1_000 << 20,
+        "waiting_queries": 12,
+        "refused_writes": "adding",
+    }
+    form = Lines(f"{TYPED_JSON}+jsonl")
+    rows = [(server, item, value) for server in (1, 2, 3) for item, value in items.items()]
+    body = form.head(["server id", "item", "value"]) + form.rows(rows) + form.end({})
+
+    def answer(route: Any) -> None:
+        if route.request.post_data_json["statement"] == "SHOW STORAGE INFO":
+            route.fulfill(body=body)
+        else:
+            route.fallback()
+
+    page.route("**/query/v2", answer)
+    try:
+        yield
+    finally:
+        page.unroute("**/query/v2", answer)
+
+
+def run_query(page: Any, query: str) -> None:
+    """Runs a text in the editor, and waits until its result is shown."""
+    editor = page.get_by_label("Cypher query")
+    if not editor.is_visible():
+        page.get_by_role("link", name="Query").click()
+    editor.fill(query)
+    editor.press("Control+Enter")
+    wait_for_rest(page)
+
+
+def wait_for_rest(page: Any) -> None:
+    """Waits until no query runs, and each picture in sight is arranged and painted."""
+    page.evaluate(
+        """async (patience) => {
+            const deadline = performance.now() + patience;
+            const busy = () => [...document.querySelectorAll('[aria-busy]')];
+            for (let calm = 0; calm < 3; ) {
+                if (performance.now() > deadline) throw new Error('The page stays busy.');
+                await new Promise(requestAnimationFrame);
+                calm = busy().some((element) => element.checkVisibility()) ? 0 : calm + 1;
+            }
+        }""",
+        PATIENCE_MS,
+    )
+
+
+def layout_faults(page: Any) -> list[str]:
+    """The words and numbers that are broken across lines, and whether the page is too wide."""
+    return list(
+        page.evaluate(
+            r"""() => {
+            const main = document.querySelector('main');
+            const faults = main.scrollWidth > main.clientWidth ? ['the page is too wide'] : [];
+            const walker = document.createTreeWalker(main, NodeFilter.SHOW_TEXT);
+            for (let node; (node = walker.nextNode()); ) {
+                for (const word of node.data.matchAll(/(?<!\w)-?\d[\d,.]*\d|[A-Za-z_]{2,}/g)) {
+                    const range = new Range();
+                    range.setStart(node, word.index);
+                    range.setEnd(node, word.index + word[0].length);
+                    const lines = new Set([...range.getClientRects()].map((box) => box.top));
+                    if (lines.size > 1) faults.push(`"${word[0]}" is broken`);
+                }
+            }
+            return faults;
+        }"""
+        )
+    )

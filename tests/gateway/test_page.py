@@ -2,13 +2,20 @@
 
 from __future__ import annotations
 
+import re
 from collections.abc import Iterator
 from pathlib import Path
 from typing import Any
 
 import pytest
 
-from tests.gateway.browser import opened_page
+from tests.gateway.browser import (
+    layout_faults,
+    memory_shortage,
+    opened_page,
+    run_query,
+    wait_for_rest,
+)
 from tests.gateway.running import GatewayProcess
 
 
@@ -38,52 +45,165 @@ def page(gateway: GatewayProcess) -> Iterator[Any]:
     assert [text for text in complaints if not text.startswith(expected)] == []
 
 
-def run(page: Any, query: str) -> None:
-    page.get_by_role("link", name="Query").click()
-    page.get_by_label("Cypher query").fill(query)
-    page.keyboard.press("Control+Enter")
-    page.locator(".results:not([aria-busy])").wait_for()
+def newest(page: Any) -> Any:
+    """The frame of the latest run."""
+    return page.locator(".frame").first
 
 
-def test_a_query_that_fails(page: Any) -> None:
-    run(page, "RETRUN 1")
-    assert "Invalid input 'RETRUN'" in page.get_by_role("alert").last.inner_text()
+def click(page: Any, name: str, role: str = "button") -> None:
+    newest(page).get_by_role(role, name=name).click()
+    wait_for_rest(page)
 
 
-def test_only_the_last_of_two_runs_is_shown(page: Any) -> None:
+def drawn(page: Any) -> str:
+    return str(newest(page).locator("canvas").get_attribute("aria-label")).removeprefix("Graph of ")
+
+
+def test_an_error_is_marked_in_the_editor_and_ends_the_run(page: Any) -> None:
+    run_query(page, "RETURN 1; // first\nRETURN '😀😀', /* here: */ wrong; RETURN 3")
+    alert = newest(page).get_by_role("alert").inner_text()
+    assert "Variable `wrong` not defined" in alert
+    assert "Not run: 1 later statement." in alert
+    assert page.locator(".editor .mistake").all_inner_texts() == ["wrong"]
+
+
+def test_a_run_stops_the_one_before(page: Any) -> None:
     page.get_by_role("link", name="Query").click()
     page.get_by_label("Cypher query").fill("UNWIND range(1, 100000000) AS x RETURN sum(x) AS slow")
     page.keyboard.press("Control+Enter")
-    run(page, "RETURN 7 AS quick")
-    assert page.locator(".results th").all_inner_texts() == ["#", "quick"]
-    assert page.get_by_text("Stopped.").count() == 0
+    run_query(page, "RETURN 7 AS quick")
+    assert newest(page).locator("th").all_inner_texts() == ["#", "quick"]
+    page.locator(".frame").nth(1).get_by_text("Stopped.").wait_for()
 
 
 def test_what_is_stored_stays_text(page: Any) -> None:
     name = "<script>document.title = 'run'</script><img src=x onerror=alert(1)>"
-    run(page, f'CREATE (n:`<b>` {{name: "{name}"}}) RETURN n; MATCH (n:`<b>`) RETURN n.name')
+    run_query(page, f'CREATE (n:`<b>` {{name: "{name}"}}) RETURN n; MATCH (n:`<b>`) RETURN n.name')
     assert page.locator("td", has_text=name).count() == 1
-    run(page, "MATCH (n:`<b>`) DELETE n")
+    run_query(page, "MATCH (n:`<b>`) DELETE n")
     assert page.title() == "Query – Rayft"
 
 
 def test_ten_thousand_rows_come_as_they_are_scrolled_to(page: Any, tmp_path: Path) -> None:
-    run(page, "UNWIND range(1, 10000) AS x RETURN x, '=1+' + x AS formula")
-    rows = page.locator(".results tbody tr")
+    run_query(page, "UNWIND range(1, 10000) AS x RETURN x, '=1+' + x AS formula")
+    rows = newest(page).locator("tbody tr")
     page.locator(".status", has_text="1,000+ rows").wait_for()
     before = rows.count()
     assert before < 1_000
-    page.get_by_role("region", name="Rows").evaluate("box => box.scrollTo(0, box.scrollHeight)")
+    newest(page).get_by_label("Rows").evaluate("box => box.scrollTo(0, box.scrollHeight)")
     rows.nth(before).wait_for()
     with page.expect_download() as waiting:
-        page.get_by_role("button", name="CSV").click()
+        newest(page).get_by_role("button", name="CSV").click()
     waiting.value.save_as(tmp_path / "rows.csv")
     lines = (tmp_path / "rows.csv").read_text().split("\n")
     assert (lines[0].strip(), lines[10_000].strip()) == ("x,formula", "10000,'=1+10000")
 
 
+def test_a_table_sorts_all_rows_and_tells_texts_from_numbers(page: Any) -> None:
+    run_query(
+        page,
+        """UNWIND range(1, 1500) AS x
+        RETURN x, toString(x) AS s, CASE x WHEN 1499 THEN range(1, 768) END AS e""",
+    )
+    click(page, "x")
+    click(page, "x")
+    newest(page).locator("tbody tr:first-child", has_text="1500").wait_for()
+    cells = newest(page).locator("tbody tr").nth(1).locator("td").all_inner_texts()
+    assert cells == ["2", "1499", '"1499"', "[1, 2, 3, … 765 more] Show all"]
+
+
+def test_an_earlier_result_stays_and_says_that_its_further_rows_are_gone(page: Any) -> None:
+    run_query(page, "UNWIND range(1, 5000) AS x RETURN x")
+    run_query(page, "RETURN 1")
+    assert "The further rows were not kept" in page.locator(".frame").nth(1).inner_text()
+
+
+def test_commands(page: Any) -> None:
+    run_query(page, """:param day => date('2026-01-31')\n:param {"n": 2}\nRETURN $day.year + $n""")
+    assert newest(page).locator(".rows td").all_inner_texts() == ["1", "2028"]
+    run_query(page, ":param clear\n:use memgraph\n:help\n:schema\n:use sales")
+    text = newest(page).inner_text()
+    for part in ("no parameters", "Queries now go to memgraph", "Ctrl-Enter", "Constraints"):
+        assert part in text
+    assert 'There is no database "sales". Rayft has one database' in text
+    run_query(page, ":clear")
+    assert page.locator(".frame").count() == 0
+
+
+def test_a_picture_has_what_was_returned_and_says_what_it_leaves_out(page: Any) -> None:
+    run_query(
+        page,
+        """CREATE (hub:Hub {name: 'H'}) WITH hub UNWIND range(1, 312) AS i
+        CREATE (hub)-[:TO]->(s:Spoke {i: i})-[:BACK]->(hub) RETURN s""",
+    )
+    assert "Drawn: 300 of 312 nodes." in newest(page).inner_text()
+    click(page, "Draw more")
+    assert drawn(page) == "312 nodes and 0 relationships"
+
+    run_query(page, "MATCH (h:Hub)-[r:TO]->(s) RETURN h, r, s LIMIT 20")
+    assert drawn(page) == "21 nodes and 20 relationships"
+    click(page, "Other relationships", "switch")
+    assert drawn(page) == "21 nodes and 40 relationships"
+    newest(page).locator("canvas").press("ArrowRight")
+    click(page, "Neighbours")
+    assert "100 of 312 neighbours of H." in newest(page).inner_text()
+    click(page, "All neighbours")
+    assert drawn(page) == "313 nodes and 624 relationships"
+    click(page, "Hide")
+    assert drawn(page) == "312 nodes and 0 relationships"
+    assert "Hidden: 1 node." in newest(page).inner_text()
+    run_query(page, "MATCH (n:Hub|Spoke) DETACH DELETE n")
+
+
+@pytest.mark.parametrize(
+    ("nodes", "links", "hubs"), [(21, 20, 1), (150, 0, 1), (150, 60, 17), (400, 6_000, 17)]
+)
+def test_nodes_never_overlap_and_fill_the_canvas(
+    page: Any, nodes: int, links: int, hubs: int
+) -> None:
+    least_gap, aspect = page.evaluate(
+        """async ([count, length, hubs]) => {
+            const { arrange } = await import('/browser/layout.js');
+            const nodes = Array.from({ length: count }, (_, i) => ({ radius: i % 7 ? 30 : 60 }));
+            const links = Array.from({ length }, (_, i) => [i % hubs, (i + 1) % count]);
+            const steps = arrange(nodes, links, 1000, 400);
+            let step;
+            while (!(step = steps.next()).done);
+            const places = step.value;
+            const gap = (a, b) => Math.hypot(a.x - b.x, a.y - b.y) - a.radius - b.radius;
+            const least = (a, i) => Math.min(...places.slice(i + 1).map((b) => gap(a, b)));
+            const extent = (values) => Math.max(...values) - Math.min(...values);
+            const [wide, high] = ['x', 'y'].map((axis) => extent(places.map((p) => p[axis])));
+            return [Math.min(...places.map(least)), wide / high];
+        }""",
+        [nodes, links, hubs],
+    )
+    assert least_gap > 0
+    assert aspect == pytest.approx(1000 / 400, rel=0.25)
+
+
+def test_a_style_holds_in_all_views_and_a_saved_query_comes_back(page: Any) -> None:
+    run_query(page, "MATCH (c:City) RETURN c")
+    page.once("dialog", lambda dialog: dialog.accept("Cities"))
+    page.get_by_role("button", name="Save", exact=True).click()
+    click(page, "Style of City")
+    click(page, "red", "radio")
+    run_query(page, ":clear")
+    page.locator(".sidebar").get_by_role("button", name="Cities", exact=True).click()
+    assert page.get_by_label("Cypher query").input_value() == "MATCH (c:City) RETURN c"
+
+    page.get_by_role("link", name="Schema").click()
+    swatch = page.locator(".schema tr", has_text="City").locator(".swatch")
+    assert swatch.evaluate("dot => dot.style.background") == "rgb(196, 53, 59)"
+    window = page.viewport_size
+    page.set_viewport_size({"width": 360, "height": 700})
+    faults = layout_faults(page)
+    page.set_viewport_size(window)
+    assert faults == []
+
+
 def test_a_plan(page: Any) -> None:
-    run(page, "PROFILE MATCH (p:Person) RETURN p.name")
+    run_query(page, "PROFILE MATCH (p:Person) RETURN p.name")
     assert "NodeByLabelScan" in page.locator(".plan").inner_text()
 
 
@@ -102,8 +222,16 @@ def test_the_other_views(page: Any) -> None:
     assert page.locator(".server").count() == 3
 
     page.get_by_role("link", name="Schema").click()
-    page.get_by_role("button", name="Person").click()
+    page.locator(".schema table").get_by_role("button", name="Person").click()
     page.get_by_role("img", name="Graph of 12 nodes").wait_for()
+
+
+def test_a_cluster_that_is_short_of_memory(page: Any) -> None:
+    with memory_shortage(page):
+        page.get_by_role("link", name="Cluster").click()
+        page.get_by_role("alert").get_by_text("Writes that add data are refused").wait_for()
+        assert re.search(r"950 MiB of 1000 MiB\s+Waiting queries\s+12", page.inner_text(".servers"))
+    page.locator(".refusal").wait_for(state="hidden")
 
 
 def test_a_server_that_does_not_answer(gateway: GatewayProcess, page: Any) -> None:

@@ -3,8 +3,10 @@
 // Rows come as typed JSON, one to a line, and are read only as far as somebody wants them: the
 // server stops when its client does.
 
-const PATH = "/db/neo4j/query/v2";
-const ACCEPT = "application/vnd.neo4j.query.v1.2+jsonl";
+import { plain, toTyped } from "./values.js";
+
+export const DEFAULT_DATABASE = "neo4j";
+const TYPED_JSON = "application/vnd.neo4j.query.v1.2";
 
 /** The database refused; `code` is one of Neo4j's. */
 export class QueryFailed extends Error {
@@ -41,13 +43,17 @@ async function send(path, options) {
   }
 }
 
-/** Begin a query. Raises QueryFailed, ServerLost, or, if `signal` ends it, an AbortError. */
-export async function run(statement, parameters = {}, { read, counters = false, signal } = {}) {
+/** Begins a query. Raises QueryFailed, ServerLost, or, if `signal` ends it, an AbortError. */
+export async function run(statement, values = {}, options = {}) {
+  const { read, counters = false, signal, database = DEFAULT_DATABASE } = options;
+  const parameters = Object.fromEntries(
+    Object.entries(values).map(([name, value]) => [name, toTyped(value)]),
+  );
   const body = { statement, parameters, includeCounters: counters, bookmarks };
   if (read) body.accessMode = "READ";
-  const answer = await send(PATH, {
+  const answer = await send(`/db/${encodeURIComponent(database)}/query/v2`, {
     method: "POST",
-    headers: { "Content-Type": "application/json", Accept: ACCEPT },
+    headers: { "Content-Type": TYPED_JSON, Accept: `${TYPED_JSON}+jsonl` },
     body: JSON.stringify(body),
     signal,
   });
@@ -60,11 +66,22 @@ export async function run(statement, parameters = {}, { read, counters = false, 
   return result;
 }
 
-/** All rows of a small result, as objects of plain values. */
-export async function ask(statement, parameters = {}, options = {}) {
+/** A result that has been read to its end. Also raises an error that follows the first rows. */
+async function finished(statement, parameters, options) {
   const result = await run(statement, parameters, options);
   await result.read(Infinity);
-  const { plain } = await import("./values.js");
+  if (result.error) throw result.error;
+  return result;
+}
+
+/** All rows of a query that only reads, as lists of typed values. */
+export async function readAll(statement, parameters = {}, options = {}) {
+  return (await finished(statement, parameters, { ...options, read: true })).rows;
+}
+
+/** All rows of a small result, as objects of plain values. */
+export async function ask(statement, parameters = {}, options = {}) {
+  const result = await finished(statement, parameters, options);
   return result.rows.map((row) =>
     Object.fromEntries(result.fields.map((field, place) => [field, plain(row[place])])),
   );
@@ -84,14 +101,17 @@ export class Result {
   summary = null; // known at the end
   error = null; // a query may fail after its first rows
 
+  isClosed = false; // the page has given up the rows that were not read
+
   #lines;
 
   constructor(stream) {
     this.#lines = lines(stream);
   }
 
+  /** Whether no more rows will come. */
   get complete() {
-    return this.summary !== null || this.error !== null;
+    return this.summary !== null || this.error !== null || this.isClosed;
   }
 
   /** Read until there are `count` rows, or no more. */
@@ -99,6 +119,7 @@ export class Result {
     while (!this.complete && (this.rows.length < count || !this.fields.length)) {
       const { value, done } = await this.#next();
       if (done) {
+        if (this.complete) return; // another reader has reached the end meanwhile
         this.error = new ServerLost("The connection ended before the result did.");
         return;
       }

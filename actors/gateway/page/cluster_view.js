@@ -1,15 +1,24 @@
 // How the servers are, and which queries run. Asked again every few seconds while it is looked at.
 
 import { QueryFailed, ask, metrics } from "./api.js";
-import { button, h } from "./dom.js";
+import { button, fill, h } from "./dom.js";
 import { pageAt, session } from "./session.js";
-import { simpleTable } from "./table.js";
-import { bytes, duration } from "./values.js";
+import { tableCard } from "./table.js";
+import { bytes, duration, shorten } from "./values.js";
 
 const SECONDS = 3;
+// What the leader's item "refused_writes" of SHOW STORAGE INFO means.
+const REFUSALS = {
+  all: "Writes are refused: disks are nearly full. Make room on them.",
+  adding:
+    "Writes that add data are refused: memory is nearly full. Delete data, or raise --memory_limit.",
+  large:
+    "Large writes that add data are refused: memory is nearly full. Delete data, or raise --memory_limit.",
+};
 
 export class ClusterView {
   #timer = 0;
+  #sorting = {}; // of the running queries
   #queries = null; // how many this server had answered, and when
 
   /** `tell(error)` hears of failures, and null when they are over. */
@@ -17,14 +26,16 @@ export class ClusterView {
     this.tell = tell;
     this.summary = h("p", { role: "status" });
     this.servers = h("div", { class: "servers" });
-    this.transactions = h("div", { class: "scroll" });
-    const running = h(
-      "section",
-      { class: "card" },
-      h("h2", {}, "Running queries"),
+    this.refusal = h("p", { class: "card refusal", role: "alert", hidden: true });
+    this.transactions = h("div");
+    this.element = h(
+      "div",
+      { class: "view cluster" },
+      this.refusal,
+      this.summary,
+      this.servers,
       this.transactions,
     );
-    this.element = h("div", { class: "view cluster" }, this.summary, this.servers, running);
   }
 
   async shown() {
@@ -42,7 +53,7 @@ export class ClusterView {
     const [servers, storage, transactions, rate] = await Promise.all([
       listServers(),
       ask("SHOW STORAGE INFO").catch(none),
-      ask("SHOW TRANSACTIONS").catch(none),
+      ask("SHOW TRANSACTIONS").catch((error) => error),
       this.#rate(),
     ]);
     const facts = new Map(storage.map((row) => [`${row["server id"]} ${row.item}`, row.value]));
@@ -51,6 +62,11 @@ export class ClusterView {
     const state = leader
       ? `${nameOf(leader)} leads.`
       : "No server leads: writes wait until a majority is back.";
+    const refused = facts.get(`${leader?.id} refused_writes`);
+    const refusal = refused ? (REFUSALS[refused] ?? "Writes are refused.") : "";
+    // An alert is read aloud whenever its text is set.
+    if (this.refusal.textContent !== refusal) this.refusal.textContent = refusal;
+    this.refusal.hidden = !refusal;
     this.summary.textContent = `${up} of ${servers.length} servers are up. ${state} ${rate}`;
     this.servers.replaceChildren(...servers.map((server) => card(server, facts)));
     this.#list(transactions);
@@ -71,15 +87,25 @@ export class ClusterView {
   }
 
   #list(transactions) {
+    if (transactions instanceof Error) {
+      const message = `The running queries are unknown: ${transactions.message}`;
+      fill(this.transactions, h("p", { class: "card warning" }, message));
+      return;
+    }
+    const age = (seconds) => ({ number: seconds, text: duration(seconds) });
     const rows = transactions
       .filter((row) => !/^SHOW (TRANSACTIONS|STORAGE INFO|SERVERS)$/.test(row.currentQuery))
       .map((row) => [
         row.currentQuery
-          ? h("code", {}, row.currentQuery)
+          ? h(
+              "code",
+              { class: "statement-text", title: row.currentQuery },
+              shorten(row.currentQuery, 500),
+            )
           : h("span", { class: "faint" }, "between two queries"),
         row.username || "–",
         row.clientAddress,
-        duration((Date.now() - new Date(row.startTime)) / 1000),
+        age(Math.max(Date.now() - new Date(row.startTime), 0) / 1000),
         row.server,
         session.isAdministrator || row.username === session.name
           ? button("End", () => this.#end(row.transactionId), {
@@ -88,9 +114,7 @@ export class ClusterView {
           : "",
       ]);
     const heads = ["Query", "User", "Client", "For", "Server", ""];
-    this.transactions.replaceChildren(
-      rows.length ? simpleTable(heads, rows) : h("p", { class: "faint" }, "None"),
-    );
+    fill(this.transactions, tableCard("Running queries", heads, rows, this.#sorting));
   }
 
   async #end(id) {
@@ -120,14 +144,26 @@ async function listServers() {
 /** Without the right to ask the leader, nobody tells us the numbers of servers. */
 const nameOf = ({ id, bolt_address: address }) => (id ? `Server ${id}` : (address ?? "A server"));
 
+/** How much memory a server uses, with a bar if it has a limit. */
+function memory(used, limit) {
+  if (!used || !limit) return used && bytes(used);
+  const bar = { value: used, max: limit, low: 0.7 * limit, high: 0.85 * limit, optimum: 0 };
+  return [
+    `${bytes(used)} of ${bytes(limit)}`,
+    h("meter", { ...bar, "aria-label": "Share of the limit on memory" }),
+  ];
+}
+
 function card(server, facts) {
   const { id, role, health, lag, version, note, bolt_address: address } = server;
   const fact = (item) => facts.get(`${id} ${item}`);
   const lines = [
     ["Behind", lag == null ? null : lag === 0 ? "no" : `${lag.toLocaleString()} log entries`],
-    ["Memory", fact("memory_usage") && bytes(fact("memory_usage"))],
+    ["Memory", memory(fact("memory_usage"), fact("memory_limit"))],
+    ["Waiting queries", fact("waiting_queries")?.toLocaleString()],
     ["Disk", fact("disk_usage") && bytes(fact("disk_usage"))],
     ["Nodes", fact("vertex_count")?.toLocaleString()],
+    ["Relationships", fact("edge_count")?.toLocaleString()],
     ["Version", version],
   ].filter(([, value]) => value != null);
   return h(

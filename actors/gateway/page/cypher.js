@@ -16,8 +16,8 @@ const PIECES = new RegExp(
     String.raw`(?<quoted>\x60[^\x60]*(?:\x60|$))`,
     String.raw`(?<parameter>\$\w+)`,
     String.raw`(?<number>\b\d[\w.]*)`,
-    String.raw`(?<label>(?<=[:|&!]\s*)[\p{L}_]\w*)`,
-    String.raw`(?<word>[\p{L}_][\w]*(?:\.[\p{L}_]\w*)*)`,
+    String.raw`(?<label>(?<=[:|&!]\s*)[\p{L}_][\p{L}\w]*)`,
+    String.raw`(?<word>[\p{L}_][\p{L}\w]*(?:\.[\p{L}_]\w*)*)`,
     String.raw`(?<end>;)`,
     String.raw`(?<other>[^])`,
   ].join("|"),
@@ -41,16 +41,33 @@ export function pieces(query) {
   return found;
 }
 
-/** The statements of a text, without the semicolons between them. */
+/**
+ * The statements and commands of a text, as {text, start}, without their semicolons.
+ * A command begins with a colon, and also ends with its line unless a bracket is open.
+ */
 export function statements(query) {
-  const found = [""];
-  for (const { kind, text } of pieces(query)) {
-    if (kind === "end") found.push("");
-    else if (kind !== "comment") found[found.length - 1] += text;
-    else found[found.length - 1] += " ";
+  const found = [];
+  let [current, depth] = [null, 0];
+  for (const { kind, text, start } of pieces(query)) {
+    const isCommand = current?.text.startsWith(":") && !/^:auto\b/i.test(current.text);
+    if (kind === "end" || (isCommand && text === "\n" && depth <= 0)) current = null;
+    else if (kind !== "comment" && text.trim()) {
+      if (!current) {
+        [current, depth] = [{ start }, 0];
+        found.push(current);
+      }
+      current.text = query.slice(current.start, start + text.length);
+      if (kind === "other") depth += "([{".includes(text) - ")]}".includes(text);
+    }
   }
-  return found.map((statement) => statement.trim()).filter(Boolean);
+  return found;
 }
+
+/** A query for some nodes with a label. */
+export const labelQuery = (label) => `MATCH (n:${quoted(label)})\nRETURN n LIMIT 25`;
+
+/** A query for some relationships of a type, with their nodes. */
+export const typeQuery = (type) => `MATCH (n)-[r:${quoted(type)}]->(m)\nRETURN n, r, m LIMIT 25`;
 
 /** A name as Cypher writes it. */
 export function quoted(name) {

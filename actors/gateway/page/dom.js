@@ -12,12 +12,32 @@ export function h(tag, properties = {}, ...children) {
     else if (value === true) element.setAttribute(name, "");
     else if (value !== false && value != null) element.setAttribute(name, value);
   }
-  element.append(...children.flat(Infinity).filter((child) => child != null && child !== false));
+  fill(element, children);
   return element;
+}
+
+/** Replaces the children of an element. Lists are flattened; null and false are left out. */
+export function fill(element, ...children) {
+  element.replaceChildren(
+    ...children.flat(Infinity).filter((child) => child != null && child !== false),
+  );
 }
 
 export function button(text, onclick, properties = {}) {
   return h("button", { type: "button", onclick, ...properties }, text);
+}
+
+/** A button that lets the element `target()` cover the window, until it or Escape is pressed. */
+export function fullScreenButton(target) {
+  const onKey = (event) => event.key === "Escape" && toggle();
+  const toggle = () => {
+    const isFull = target().classList.toggle("full-screen");
+    element.textContent = isFull ? "Leave full screen" : "Full screen";
+    if (isFull) addEventListener("keydown", onKey);
+    else removeEventListener("keydown", onKey);
+  };
+  const element = button("Full screen", toggle);
+  return element;
 }
 
 /** A row of tabs; `select(name)` shows the one that the user chose. */

@@ -3,24 +3,25 @@
 import { complete } from "./completion.js";
 import { pieces } from "./cypher.js";
 import { h } from "./dom.js";
+import { loadList, storeList } from "./storage.js";
 
 const HISTORY_MAX = 200;
-const HISTORY_KEY = "rayft.history";
 
 export class Editor {
   #offers = [];
   #start = 0;
   #picked = 0;
-  #history = stored();
+  #history = loadList("history", (query) => typeof query === "string");
   #place = this.#history.length;
 
   /** `run()` is called for Ctrl-Enter. */
   constructor(run) {
     this.area = h("textarea", {
-      rows: "4",
+      rows: "3",
       spellcheck: "false",
       autocapitalize: "off",
       autocomplete: "off",
+      placeholder: "Write a query, or :help",
       "aria-label": "Cypher query",
       "aria-describedby": "editor-keys",
       "aria-controls": "offers",
@@ -46,6 +47,7 @@ export class Editor {
       this.list,
       h("p", { id: "editor-keys", class: "unseen" }, keys),
     );
+    new ResizeObserver(() => requestAnimationFrame(() => this.#fitHeight())).observe(this.element);
   }
 
   get text() {
@@ -57,14 +59,20 @@ export class Editor {
     this.#paint();
   }
 
+  /** Underlines the word at this index of the text, until the text changes. */
+  markError(index) {
+    this.#paint(Math.min(index, this.text.trimEnd().length - 1));
+    this.area.setSelectionRange(index, index);
+    const mark = this.colours.querySelector(".mistake");
+    if (mark) this.area.scrollTop = mark.offsetTop - this.area.clientHeight / 2;
+  }
+
+  /** Adds a query to the history, unless it may contain a password. */
   remember(query) {
+    if (/password/i.test(query)) return;
     this.#history = [...this.#history.filter((old) => old !== query), query].slice(-HISTORY_MAX);
     this.#place = this.#history.length;
-    try {
-      localStorage.setItem(HISTORY_KEY, JSON.stringify(this.#history));
-    } catch {
-      // Full, or switched off: the history lasts as long as the page.
-    }
+    storeList("history", this.#history);
   }
 
   get history() {
@@ -78,12 +86,21 @@ export class Editor {
     this.#offer(offers);
   }
 
-  #paint() {
-    const spans = pieces(this.text).map(({ kind, text }) => h("span", { class: kind }, text));
+  #paint(errorIndex = -1) {
+    const spans = pieces(this.text).map(({ kind, text, start }) => {
+      const isWrong = start <= errorIndex && errorIndex < start + text.length;
+      return h("span", { class: isWrong ? `${kind} mistake` : kind }, text);
+    });
     this.colours.replaceChildren(...spans, "\n");
-    const lines = Math.min(Math.max(this.text.split("\n").length, 4), 16);
-    this.area.rows = lines;
+    this.area.setAttribute("aria-invalid", String(errorIndex >= 0));
+    this.#fitHeight();
     this.#follow();
+  }
+
+  /** Makes the text area as high as its text, including lines that wrap. */
+  #fitHeight() {
+    this.area.style.height = "";
+    if (this.area.scrollHeight) this.area.style.height = `${this.area.scrollHeight + 2}px`;
   }
 
   #follow() {
@@ -150,14 +167,5 @@ export class Editor {
   #recall(step) {
     this.#place = Math.min(Math.max(this.#place + step, 0), this.#history.length);
     this.text = this.#history[this.#place] ?? "";
-  }
-}
-
-function stored() {
-  try {
-    const found = JSON.parse(localStorage.getItem(HISTORY_KEY));
-    return Array.isArray(found) ? found.filter((query) => typeof query === "string") : [];
-  } catch {
-    return [];
   }
 }

@@ -28,7 +28,7 @@ export function json(fields, rows) {
   return JSON.stringify(objects, null, 2);
 }
 
-/** Reads the rest of a result, and saves it as "csv" or "json". */
+/** Reads the rest of a result, up to a limit, and saves it as "csv" or "json". */
 export async function save(result, format) {
   await result.read(ROWS_MAX);
   const data = { csv, json }[format](result.fields, result.rows);

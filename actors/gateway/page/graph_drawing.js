@@ -1,144 +1,224 @@
-// Draws a graph on a canvas: circles with captions, arrows with types.
+// Paints a graph on a canvas: circles with captions, and arrows with types.
+//
+// Everything is computed in pixels of the screen, so that no text gets too small to read. A text
+// without room is left out, and `draw` says so.
 
-export const RADIUS = 28;
-const LINES_MAX = 3;
-// Further away, texts would be dust.
-const TEXT_SCALE_MIN = 0.4;
+import { Grid } from "./layout.js";
 
-/** The colours of the page, which change with its theme. */
-export function pageColours(element) {
-  const style = getComputedStyle(element);
-  const colour = (name) => style.getPropertyValue(name).trim();
-  return {
-    text: colour("--text"),
-    line: colour("--graph-line"),
-    page: colour("--panel"),
-    accent: colour("--accent"),
-  };
-}
+const FONT_PX_MIN = 9;
+const TYPE_FONT_PX = 10;
+const CAPTION_RADIUS_PX_MIN = 11;
+// A type that more relationships in sight have would hide the picture, and is not written.
+const LINKS_OF_TYPE_MAX = 60;
+const FADED = 0.15;
 
-/** `view`: {x, y, scale}, `marked`: a set of nodes, `chosen`: a node or relationship. */
-export function draw(canvas, nodes, links, view, { colours, marked, chosen }) {
+const font = (pixels) => `${pixels}px system-ui, sans-serif`;
+
+/** The circle of a node on the screen. `view` is {x, y, scale}: where the origin is, and the zoom. */
+export const circleOf = (node, view) => ({
+  x: node.x * view.scale + view.x,
+  y: node.y * view.scale + view.y,
+  radius: node.radius * view.scale,
+});
+
+/**
+ * Paints `scene`: {nodes, links, chosen, marked}. If `marked` is a set, what is not in it fades.
+ * Returns a list of what had no room, such as "captions".
+ */
+export function draw(canvas, { nodes, links, chosen, marked }, view) {
   const context = canvas.getContext("2d");
-  const ratio = devicePixelRatio || 1;
-  context.setTransform(ratio, 0, 0, ratio, 0, 0);
-  context.fillStyle = colours.page;
-  context.fillRect(0, 0, canvas.width, canvas.height);
-  context.translate(canvas.width / ratio / 2 + view.x, canvas.height / ratio / 2 + view.y);
-  context.scale(view.scale, view.scale);
-  const withText = view.scale > TEXT_SCALE_MIN;
-  context.font = "10.5px system-ui, sans-serif";
-  context.textAlign = "center";
-  context.textBaseline = "middle";
-  for (const link of links) drawLink(context, link, colours, withText, link.id === chosen?.id);
-  for (const node of nodes) {
-    const faded = marked.size > 0 && !marked.has(node);
-    context.globalAlpha = faded ? 0.2 : 1;
-    drawNode(context, node, colours, withText, node.id === chosen?.id);
+  const style = getComputedStyle(canvas);
+  const [text, line, panel, accent] = ["--text", "--graph-line", "--panel", "--accent"].map(
+    (name) => style.getPropertyValue(name).trim(),
+  );
+  const { clientWidth: width, clientHeight: height } = canvas;
+  const inSight = ({ x, y, radius = 0 }) =>
+    x > -radius && y > -radius && x < width + radius && y < height + radius;
+  context.setTransform(canvas.width / width, 0, 0, canvas.height / height, 0, 0);
+  Object.assign(context, { fillStyle: panel, textAlign: "center", textBaseline: "middle" });
+  context.fillRect(0, 0, width, height);
+
+  const isFaded = (entity) => marked && !marked.has(entity);
+  const curves = links.map((link) => ({ link, ...curveOf(link, view) }));
+  const inFront = curves.filter(({ link }) => !isFaded(link));
+  // Many lines are paler, so that they do not merge into a surface.
+  const paleness = (count) => Math.min(Math.max(Math.sqrt(100 / count), 0.08), 1);
+  for (const curve of marked
+    ? [...curves.filter(({ link }) => isFaded(link)), ...inFront]
+    : curves) {
+    const { link } = curve;
+    const alpha = isFaded(link) ? FADED * paleness(curves.length) : paleness(inFront.length);
+    context.globalAlpha = link.isOther && !marked ? alpha / 2 : alpha;
+    context.strokeStyle = context.fillStyle = link === chosen ? accent : line;
+    context.lineWidth = link === chosen ? 3 : link.isOther || view.scale < 0.6 ? 1 : 1.5;
+    drawCurve(context, curve, view.scale);
+  }
+
+  const omitted = new Set();
+  const circles = nodes.map((node) => ({ node, ...circleOf(node, view) })).filter(inSight);
+  const typed = inFront.filter((curve) => inSight(pointOn(curve, 0.5)));
+  Object.assign(context, { globalAlpha: 1, fillStyle: text, strokeStyle: panel, lineWidth: 5 });
+  const allTyped = drawTypes(context, typed, circles);
+  for (const circle of circles) {
+    context.globalAlpha = isFaded(circle.node) ? 0.35 : 1;
+    drawCircle(context, circle, circle.node === chosen && text);
+    if (circle.radius < CAPTION_RADIUS_PX_MIN) omitted.add("captions");
+    else if (!drawCaption(context, circle)) omitted.add("whole captions");
   }
   context.globalAlpha = 1;
+  if (omitted.has("captions")) omitted.delete("whole captions");
+  return allTyped ? [...omitted] : [...omitted, "all relationship types"];
 }
 
-function drawNode(context, node, colours, withText, isChosen) {
-  context.beginPath();
-  context.arc(node.x, node.y, RADIUS, 0, 2 * Math.PI);
-  context.fillStyle = node.colour;
-  context.fill();
-  if (isChosen) {
-    context.lineWidth = 4;
-    context.strokeStyle = colours.accent;
-    context.stroke();
-  }
-  if (!withText) return;
-  context.fillStyle = "#fff";
-  const lines = (node.lines ??= broken(context, node.caption));
-  lines.forEach((line, place) => {
-    context.fillText(line, node.x, node.y + (place - (lines.length - 1) / 2) * 12);
-  });
-}
-
-/** The caption in lines that fit into the circle. */
-function broken(context, caption) {
-  const width = RADIUS * 1.8;
-  const fits = (line) => context.measureText(line).width <= width;
-  const lines = [""];
-  for (const word of caption.split(/\s+/)) {
-    const longer = `${lines.at(-1)} ${word}`.trim();
-    if (fits(longer)) lines[lines.length - 1] = longer;
-    else if (lines.at(-1)) lines.push(word);
-    else lines[0] = word;
-  }
-  const shown = lines.slice(0, LINES_MAX).map((line) => {
-    let short = line;
-    while (!fits(short) && short.length > 1) short = `${short.replace(/…$/, "").slice(0, -1)}…`;
-    return short;
-  });
-  if (lines.length > LINES_MAX) shown[LINES_MAX - 1] = `${shown[LINES_MAX - 1].replace(/…$/, "")}…`;
-  return shown;
-}
-
-function drawLink(context, link, colours, withText, isChosen) {
-  const { source, target, place } = link;
-  context.strokeStyle = context.fillStyle = isChosen ? colours.accent : colours.line;
-  context.lineWidth = isChosen ? 3 : 1.5;
-  context.beginPath();
+/** A relationship on the screen, as the four points of a cubic Bézier curve. */
+export function curveOf({ source, target, lane, bundle }, view) {
+  const [from, to] = [circleOf(source, view), circleOf(target, view)];
   if (source === target) {
-    const y = source.y - RADIUS - 14 - place * 8;
-    context.arc(source.x, y, 16 + place * 4, 0, 2 * Math.PI);
-    context.stroke();
-    if (withText) label(context, link.type, source.x, y - 18 - place * 4, 0, colours);
-    return;
+    const angle = -Math.PI / 2 + (lane * 2 * Math.PI) / Math.max(bundle.length, 4);
+    const at = (turn, reach) => ({
+      x: from.x + Math.cos(angle + turn) * (from.radius + reach * view.scale),
+      y: from.y + Math.sin(angle + turn) * (from.radius + reach * view.scale),
+    });
+    return { points: [at(-0.45, 0), at(-0.55, 55), at(0.55, 55), at(0.45, 1)], isLoop: true };
   }
-  const [x, y] = [target.x - source.x, target.y - source.y];
+  const [x, y] = [to.x - from.x, to.y - from.y];
   const length = Math.hypot(x, y) || 1;
-  // Several between two nodes are bent to both sides.
-  const side = (source.id < target.id ? 1 : -1) * (place % 2 ? -1 : 1);
-  const bend = Math.ceil(place / 2) * 34 * side;
-  const middle = {
-    x: (source.x + target.x) / 2 - (y / length) * bend,
-    y: (source.y + target.y) / 2 + (x / length) * bend,
-  };
-  const end = towards(target, middle, RADIUS + 2);
-  const begin = towards(source, middle, RADIUS);
-  context.moveTo(begin.x, begin.y);
-  context.quadraticCurveTo(middle.x, middle.y, end.x, end.y);
+  // Several relationships between two nodes bend to both sides.
+  const lanes = Math.min(20, 110 / bundle.length) * Math.min(view.scale, 1.5);
+  const bend = (lane - (bundle.length - 1) / 2) * lanes * (source.id < target.id ? 1 : -1);
+  const control = (share) => ({
+    x: from.x + x * share - (y / length) * bend,
+    y: from.y + y * share + (x / length) * bend,
+  });
+  const free = (length - from.radius - to.radius) / length / 3;
+  const [first, second] = [1, 2].map((third) => control(from.radius / length + third * free));
+  return { points: [towards(from, first, 0), first, second, towards(to, second, 1)] };
+}
+
+/** The point at `share` (0 to 1) of a curve. */
+export function pointOn({ points: [a, b, c, d] }, share) {
+  const rest = 1 - share;
+  const mix = (axis) =>
+    rest ** 3 * a[axis] +
+    3 * rest * share * (rest * b[axis] + share * c[axis]) +
+    share ** 3 * d[axis];
+  return { x: mix("x"), y: mix("y") };
+}
+
+/** The point `gap` outside a circle, in the direction of `aim`. */
+function towards(circle, aim, gap) {
+  const share = (circle.radius + gap) / (Math.hypot(aim.x - circle.x, aim.y - circle.y) || 1);
+  return { x: circle.x + (aim.x - circle.x) * share, y: circle.y + (aim.y - circle.y) * share };
+}
+
+function drawCurve(context, { points: [start, first, second, tip] }, scale) {
+  context.beginPath();
+  context.moveTo(start.x, start.y);
+  if (scale < 0.25)
+    context.lineTo(tip.x, tip.y); // neither bends nor arrowheads could be seen
+  else context.bezierCurveTo(first.x, first.y, second.x, second.y, tip.x, tip.y);
   context.stroke();
-  arrow(context, middle, end);
-  if (withText && length > 70) {
-    const angle = Math.atan2(y, x);
-    const upright = Math.abs(angle) > Math.PI / 2 ? angle + Math.PI : angle;
-    const [mx, my] = [(begin.x + end.x) / 4 + middle.x / 2, (begin.y + end.y) / 4 + middle.y / 2];
-    label(context, link.type, mx, my, upright, colours);
-  }
-}
-
-function towards(from, to, distance) {
-  const length = Math.hypot(to.x - from.x, to.y - from.y) || 1;
-  return {
-    x: from.x + ((to.x - from.x) / length) * distance,
-    y: from.y + ((to.y - from.y) / length) * distance,
-  };
-}
-
-function arrow(context, from, tip) {
-  const angle = Math.atan2(tip.y - from.y, tip.x - from.x);
+  if (scale < 0.25) return;
+  const angle = Math.atan2(tip.y - second.y, tip.x - second.x);
+  const size = Math.min(4 + 5 * scale, 11);
   context.beginPath();
   context.moveTo(tip.x, tip.y);
   for (const side of [0.4, -0.4]) {
-    context.lineTo(tip.x - 9 * Math.cos(angle + side), tip.y - 9 * Math.sin(angle + side));
+    context.lineTo(tip.x - size * Math.cos(angle + side), tip.y - size * Math.sin(angle + side));
   }
   context.fill();
 }
 
-function label(context, text, x, y, angle, colours) {
-  context.save();
-  context.translate(x, y);
-  context.rotate(angle);
-  context.font = "9px system-ui, sans-serif";
-  const width = context.measureText(text).width + 6;
-  context.fillStyle = colours.page;
-  context.fillRect(-width / 2, -6, width, 12);
-  context.fillStyle = colours.text;
-  context.fillText(text, 0, 0);
-  context.restore();
+/** Writes each type where it covers no node and no other type. Returns whether all had room. */
+function drawTypes(context, curves, circles) {
+  const counts = new Map();
+  for (const { link } of curves) counts.set(link.type, (counts.get(link.type) ?? 0) + 1);
+  Object.assign(context, { font: font(TYPE_FONT_PX), lineJoin: "round" });
+  const taken = new Grid(Math.max(...circles.map((circle) => circle.radius), 10) + TYPE_FONT_PX);
+  for (const circle of circles) taken.add(circle);
+  const isFree = (dot) =>
+    taken.near(dot).every(({ x, y, radius }) => Math.hypot(x - dot.x, y - dot.y) > radius + 5);
+  const written = curves.filter((curve) => {
+    if (counts.get(curve.link.type) > LINKS_OF_TYPE_MAX) return false;
+    const [start, , , end] = curve.points;
+    const angle = curve.isLoop ? 0 : Math.atan((end.y - start.y) / (end.x - start.x || 1e-9));
+    const width = context.measureText(curve.link.type).width;
+    // The text is taken as a row of dots.
+    const count = Math.ceil(width / 8);
+    const dotsAround = ({ x, y }) =>
+      Array.from({ length: count + 1 }, (_, index) => {
+        const along = (index / count - 0.5) * width;
+        return { x: x + along * Math.cos(angle), y: y + along * Math.sin(angle), radius: 5 };
+      });
+    const middles = [0.5, 0.62, 0.38, 0.74, 0.26].map((share) => pointOn(curve, share));
+    const middle = middles.find((point) => dotsAround(point).every(isFree));
+    if (!middle) return false;
+    for (const dot of dotsAround(middle)) taken.add(dot);
+    context.save();
+    context.translate(middle.x, middle.y);
+    context.rotate(angle);
+    context.strokeText(curve.link.type, 0, 0);
+    context.fillText(curve.link.type, 0, 0);
+    context.restore();
+    return true;
+  });
+  return written.length === curves.length;
+}
+
+function drawCircle(context, { node, x, y, radius }, ringColour) {
+  context.beginPath();
+  context.arc(x, y, radius, 0, 2 * Math.PI);
+  context.fillStyle = node.colour;
+  context.fill();
+  if (!ringColour) return;
+  Object.assign(context, { lineWidth: 3, strokeStyle: ringColour });
+  context.stroke();
+}
+
+/** Writes a caption in the largest font in which it fits. Returns false if it had to be cut. */
+function drawCaption(context, { node, x, y, radius }) {
+  let pixels = Math.round(Math.min(Math.max(radius * 0.42, 10), 15)) + 1;
+  let wrapped;
+  do {
+    pixels -= 1;
+    context.font = font(pixels);
+    wrapped = wrap(context, node.caption, radius, pixels);
+  } while (!wrapped.isWhole && pixels > FONT_PX_MIN);
+  context.fillStyle = "#fff";
+  wrapped.lines.forEach((line, index, { length }) => {
+    context.fillText(line, x, y + (index - (length - 1) / 2) * pixels * 1.15 + 0.5);
+  });
+  return wrapped.isWhole;
+}
+
+/** A caption as lines that fit into a circle. An ellipsis stands where it is cut. */
+function wrap(context, caption, radius, pixels) {
+  const words = caption.trim().split(/\s+/);
+  const linesMax = Math.max(Math.floor((1.45 * radius) / (1.15 * pixels)), 1);
+  let lines = [];
+  for (let count = 1; count <= linesMax; count += 1) {
+    const fits = (line, index) => {
+      const height = (Math.abs(index - (count - 1) / 2) * 1.15 + 0.3) * pixels;
+      return context.measureText(line).width <= 2 * Math.sqrt(radius ** 2 - height ** 2) - 2;
+    };
+    lines = [words[0]];
+    for (const word of words.slice(1)) {
+      const longer = `${lines.at(-1)} ${word}`;
+      if (lines.length === count || fits(longer, lines.length - 1))
+        lines[lines.length - 1] = longer;
+      else lines.push(word);
+    }
+    if (lines.every(fits)) return { lines, isWhole: true };
+    if (count === Math.min(linesMax, words.length)) {
+      return { lines: lines.map((line, index) => cutToFit(line, (short) => fits(short, index))) };
+    }
+  }
+  return { lines };
+}
+
+function cutToFit(line, fits) {
+  if (fits(line)) return line;
+  const letters = [...line].slice(0, 30);
+  while (letters.length > 1 && !fits(`${letters.join("")}…`)) letters.pop();
+  return `${letters.join("")}…`;
 }

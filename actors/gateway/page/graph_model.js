@@ -1,130 +1,96 @@
-// The nodes and relationships of results, ready to be drawn: each once, with a colour and a caption.
+// The nodes and relationships that a picture was given, and which of them it draws.
 
-import { plain, shorten, text } from "./values.js";
+import { COLOURS, SIZES, captionOf, decidingLabel, styleOf } from "./label_styles.js";
+import { text } from "./values.js";
 
-export const NODES_MAX = 2_000;
-
-// Tell-apart colours that carry white text, on light and on dark pages.
-const COLOURS = [
-  "#5b5bd6",
-  "#d9622b",
-  "#1f8a7d",
-  "#b8437f",
-  "#3b7dc4",
-  "#8a6d1f",
-  "#7a4fbf",
-  "#c4403b",
-  "#4c8a3a",
-  "#66728c",
-];
-const NAMES = [
-  "name",
-  "title",
-  "label",
-  "caption",
-  "username",
-  "email",
-  "code",
-  "id",
-  "uuid",
-  "key",
-];
+// With more, arranging and painting take many seconds.
+export const NODES_MAX = 5_000;
+export const LINKS_MAX = 100_000;
 
 export class GraphModel {
-  nodes = new Map(); // by element id
+  nodes = new Map(); // all that were given, by element id
   links = new Map();
-  labels = new Map(); // how many nodes have it as their first label
-  cut = false; // there were more nodes than can be drawn
-  #colours = new Map();
+  otherLinks = new Map(); // relationships among the drawn nodes that no query returned
+  hidden = new Set(); // the nodes that the user has hidden
+  limit = 300; // how many nodes are drawn, besides those that the user asked for
 
-  /** Take in all nodes and relationships of a typed value. Returns whether any was new. */
-  add(typed) {
-    const before = this.nodes.size + this.links.size;
-    this.#visit(typed);
-    return this.nodes.size + this.links.size > before;
+  drawnNodes = [];
+  drawnLinks = [];
+
+  /** Takes in the nodes and relationships of rows. `asked`: they are drawn beyond the limit. */
+  add(rows, { asked = false, links = this.links } = {}) {
+    const visit = ({ $type: type, _value: value }) => {
+      if (type === "Node") {
+        if (!this.nodes.has(value._element_id)) this.nodes.set(value._element_id, nodeOf(value));
+        this.nodes.get(value._element_id).asked ||= asked;
+      } else if (type === "Relationship") {
+        if (!links.has(value._element_id)) links.set(value._element_id, linkOf(value));
+      } else if (type === "List" || type === "Path") value.forEach(visit);
+      else if (type === "Map") Object.values(value).forEach(visit);
+    };
+    for (const row of rows) row.forEach(visit);
   }
 
-  #visit({ $type: type, _value: value }) {
-    if (type === "Node") this.#addNode(value);
-    else if (type === "Relationship") this.#addLink(value);
-    else if (type === "List" || type === "Path") value.forEach((item) => this.#visit(item));
-    else if (type === "Map") Object.values(value).forEach((item) => this.#visit(item));
-  }
-
-  #addNode(value) {
-    const known = this.nodes.get(value._element_id);
-    if (known) return;
-    if (this.nodes.size >= NODES_MAX) {
-      this.cut = true;
-      return;
-    }
-    const label = value._labels[0] ?? "";
-    this.labels.set(label, (this.labels.get(label) ?? 0) + 1);
-    this.nodes.set(value._element_id, {
-      id: value._element_id,
-      labels: value._labels,
-      properties: value._properties,
-      caption: caption(value),
-      colour: this.colour(label),
-      x: 0,
-      y: 0,
-      placed: false,
-    });
-  }
-
-  #addLink(value) {
-    this.links.set(value._element_id, {
-      id: value._element_id,
-      type: value._type,
-      properties: value._properties,
-      start: value._start_node_element_id,
-      end: value._end_node_element_id,
-    });
-  }
-
-  colour(label) {
-    if (!this.#colours.has(label)) {
-      this.#colours.set(label, COLOURS[this.#colours.size % COLOURS.length]);
-    }
-    return this.#colours.get(label);
-  }
-
-  /** Relationships whose two ends are here, with the nodes themselves. */
-  drawn() {
-    const found = [];
-    const between = new Map();
-    for (const link of this.links.values()) {
-      const [source, target] = [this.nodes.get(link.start), this.nodes.get(link.end)];
-      if (!source || !target) continue;
+  /** Computes `drawnNodes` and `drawnLinks`, and how each node looks. */
+  update() {
+    this.drawnNodes = [...this.nodes.values()]
+      .filter((node, index) => (index < this.limit || node.asked) && !this.hidden.has(node))
+      .slice(0, NODES_MAX);
+    const drawn = new Map(this.drawnNodes.map((node) => [node.id, node]));
+    const others = [...this.otherLinks.values()].filter((link) => !this.links.has(link.id));
+    this.drawnLinks = [...this.links.values(), ...others]
+      .filter((link) => drawn.has(link.start) && drawn.has(link.end))
+      .slice(0, LINKS_MAX);
+    for (const node of this.drawnNodes) node.degree = 0;
+    const bundles = new Map(); // the relationships between each two nodes
+    for (const link of this.drawnLinks) {
       const pair = [link.start, link.end].sort().join();
-      const place = between.get(pair) ?? 0;
-      between.set(pair, place + 1);
-      found.push({ ...link, source, target, place });
+      if (!bundles.has(pair)) bundles.set(pair, []);
+      link.bundle = bundles.get(pair);
+      link.lane = link.bundle.push(link) - 1;
+      link.isOther = !this.links.has(link.id);
+      [link.source, link.target] = [drawn.get(link.start), drawn.get(link.end)];
+      link.source.degree += 1;
+      link.target.degree += 1;
     }
-    return found;
+    for (const node of this.drawnNodes) {
+      const { colour, size, captionKey } = styleOf(decidingLabel(node.labels));
+      node.colour = COLOURS[colour];
+      node.radius = SIZES[size](node.degree);
+      node.caption = captionOf(node, captionKey);
+    }
   }
 
-  /** Nodes with this text in a label or a property. */
+  /** The given relationships of which one end, or both, were not given. */
+  looseLinks() {
+    const isLoose = (link) => !this.nodes.has(link.start) || !this.nodes.has(link.end);
+    return [...this.links.values()].filter(isLoose);
+  }
+
+  /** The drawn nodes with this text in a label or a property, other than a list of numbers. */
   search(words) {
     const wanted = words.trim().toLowerCase();
-    if (!wanted) return [];
-    return [...this.nodes.values()].filter((node) =>
-      [...node.labels, ...Object.values(node.properties).map(text)].some((line) =>
+    const isEmbedding = ({ $type, _value }) =>
+      $type === "Vector" || ($type === "List" && _value[0]?.$type === "Float");
+    return this.drawnNodes.filter((node) => {
+      const values = Object.values(node.properties).filter((value) => !isEmbedding(value));
+      return [...node.labels, ...values.map(text)].some((line) =>
         line.toLowerCase().includes(wanted),
-      ),
-    );
+      );
+    });
   }
 }
 
-/** What people would call this node: its name or title, else a short text, else its label. */
-function caption(value) {
-  const properties = Object.entries(value._properties);
-  const lower = new Map(properties.map(([key, typed]) => [key.toLowerCase(), typed]));
-  const named = NAMES.map((name) => lower.get(name)).find((typed) => typed && text(typed));
-  const ending = properties.find(([key]) => /(name|title)$/i.test(key))?.[1];
-  const short = properties.find(
-    ([, { $type, _value }]) => $type === "String" && _value.length < 30,
-  );
-  const chosen = named ?? ending ?? short?.[1] ?? properties[0]?.[1];
-  return shorten(chosen ? String(plain(chosen) ?? "") : (value._labels[0] ?? ""), 40);
-}
+const nodeOf = (value) => ({
+  id: value._element_id,
+  labels: value._labels,
+  properties: value._properties,
+});
+
+const linkOf = (value) => ({
+  id: value._element_id,
+  type: value._type,
+  properties: value._properties,
+  start: value._start_node_element_id,
+  end: value._end_node_element_id,
+});

@@ -1,297 +1,329 @@
-// A graph that can be looked at and walked through: drag, zoom, search, click for properties,
-// double-click for neighbours. Arrow keys choose a node, Enter shows its neighbours.
+// A graph with its tools. It draws what it was given, fetches neighbours and further relationships
+// when it is asked to, and says above the picture what is left out.
 
-import { run } from "./api.js";
-import { button, download, h } from "./dom.js";
-import { RADIUS, draw, pageColours } from "./graph_drawing.js";
-import { GraphModel, NODES_MAX } from "./graph_model.js";
-import { Layout } from "./layout.js";
-import { text } from "./values.js";
+import { ask, readAll } from "./api.js";
+import { button, fill, h } from "./dom.js";
+import { GraphCanvas } from "./graph_canvas.js";
+import { entityDetails, overview, styleEditor } from "./graph_inspector.js";
+import { GraphModel, LINKS_MAX, NODES_MAX } from "./graph_model.js";
+import { counted, shorten } from "./values.js";
 
-const NEIGHBOURS = `MATCH (n)-[r]-(m) WHERE elementId(n) = $id RETURN r, m LIMIT 100`;
-// Relationships among nodes that a result has without them.
-const AMONG = `MATCH (n)-[r]->(m) WHERE elementId(n) IN $ids AND elementId(m) IN $ids RETURN r LIMIT 5000`;
+const NEIGHBOURS_AT_ONCE = 100;
+const OTHER_LINKS_AT_FIRST = 5_000;
+const NEIGHBOURS = "MATCH (n)-[r]-(m) WHERE elementId(n) = $id AND m <> n";
+const LOOPS = "MATCH (n)-[r]->(n) WHERE elementId(n) = $id";
+const AMONG = `MATCH (n)-[r]->(m) WHERE elementId(n) IN $ids AND elementId(m) IN $ids
+AND NOT elementId(r) IN $known`;
 
 export class GraphPanel {
   #model = new GraphModel();
-  #layout = new Layout();
-  #links = [];
-  #view = { x: 0, y: 0, scale: 1 };
-  #marked = new Set();
-  #chosen = null;
-  #held = null;
-  #frame = 0;
-  #fits = true; // until somebody moves it
+  #neighbours = new Map(); // for each expanded node, {fetched, total}
+  #others = { limit: OTHER_LINKS_AT_FIRST, left: 0 }; // `left`: how many were not fetched
+  #styledLabel = null; // the label whose style is being chosen
+  #work = Promise.resolve(); // changes of the graph run one after another
+  #failure = "";
 
-  /** `expands`: double-clicks ask for neighbours. `describe`: what is said of a node or relationship. */
-  constructor({ expands = true, describe = properties } = {}) {
-    this.expands = expands;
-    this.describe = describe;
-    this.canvas = h("canvas", { tabindex: "0", role: "img", "aria-describedby": "graph-keys" });
-    this.details = h("aside", { class: "details", "aria-live": "polite" });
-    this.legend = h("div", { class: "legend" });
-    const search = h("input", {
+  /**
+   * `remainder(model)` returns what the owner has not given to the panel, as {text, load}, or
+   * null. `load()` adds some of it; it is missing if no more can be had.
+   * `describeSchema(entity)` makes this a picture of the schema, whose nodes are labels.
+   * `tools` are further buttons.
+   */
+  constructor({ remainder = () => null, describeSchema = null, tools = [] } = {}) {
+    this.remainder = remainder;
+    this.describeSchema = describeSchema;
+    const picture = new GraphCanvas({
+      choose: (entity) => this.#choose(entity),
+      expand: (node) => node && !describeSchema && this.#expand(node, NEIGHBOURS_AT_ONCE),
+      hide: (node) => node && this.#hide([node]),
+    });
+    this.picture = picture;
+    this.search = h("input", {
       type: "search",
       placeholder: "Find in this graph",
       "aria-label": "Find in this graph",
-      oninput: () => this.#mark(search.value),
+      oninput: () => this.#find(),
     });
-    const tools = h(
-      "div",
-      { class: "tools" },
-      search,
-      button("+", () => this.#zoom(1.3), { "aria-label": "Zoom in", title: "Zoom in" }),
-      button("−", () => this.#zoom(1 / 1.3), { "aria-label": "Zoom out", title: "Zoom out" }),
-      button("Fit", () => this.fit(), { title: "Show all" }),
-      button("PNG", () => this.#save(), { title: "Save as a picture" }),
+    this.withOthers = h("input", {
+      type: "checkbox",
+      role: "switch",
+      onchange: () => this.#change(),
+    });
+    const others = h(
+      "label",
+      {
+        class: "switch",
+        title: "Also draw the relationships among these nodes that the query did not return",
+      },
+      this.withOthers,
+      "Other relationships",
     );
-    const keys = "Arrow keys choose a node, Enter shows its neighbours, + and - zoom, 0 shows all.";
+    const buttons = h(
+      "div",
+      { class: "bar end" },
+      button("+", () => picture.zoom(1.3), { "aria-label": "Zoom in", title: "Zoom in" }),
+      button("−", () => picture.zoom(1 / 1.3), { "aria-label": "Zoom out", title: "Zoom out" }),
+      button("Fit", () => picture.fit(), { title: "Show the whole graph" }),
+      button("PNG", () => picture.savePicture(), { title: "Save as a picture" }),
+      tools,
+    );
+    this.notes = h("div", { class: "notes", role: "status" });
+    this.details = h("aside", { class: "details", "aria-label": "Details", tabindex: "0" });
     this.element = h(
       "div",
-      { class: "graph" },
-      tools,
-      h("div", { class: "picture" }, this.canvas, this.legend, this.details),
-      h("p", { id: "graph-keys", class: "unseen" }, keys),
+      { class: "graph styled", onrestyle: () => this.#restyle() },
+      h("div", { class: "tools" }, this.search, !describeSchema && others, buttons),
+      this.notes,
+      h("div", { class: "stage" }, picture.element, this.details),
     );
-    this.#listen();
-    new ResizeObserver(() => this.#resize()).observe(this.canvas.parentElement);
-    matchMedia("(prefers-color-scheme: dark)").addEventListener("change", () => this.#paint());
+    // Styles may have changed while the panel was off the page.
+    new ResizeObserver(() => this.element.isConnected && this.#restyle()).observe(this.element);
   }
 
+  /** How many nodes the panel was given. */
   get size() {
     return this.#model.nodes.size;
   }
 
-  /** Take in the nodes and relationships of these rows. */
+  /** Takes in the nodes and relationships of these rows. `show()` draws them. */
   add(rows) {
-    let any = false;
-    for (const row of rows) for (const value of row) any = this.#model.add(value) || any;
-    if (any) this.#changed();
-    return any;
+    this.#model.add(rows);
   }
 
-  /** Ask for the relationships among the nodes that are here. */
-  async connect() {
-    const ids = [...this.#model.nodes.keys()];
-    if (ids.length < 2) return;
-    const result = await run(AMONG, { ids }, { read: true });
-    await result.read(Infinity);
-    this.add(result.rows);
+  /** Draws the graph as it is now. */
+  show({ keepPlaces = false } = {}) {
+    const { picture } = this;
+    this.#update();
+    const { drawnNodes, drawnLinks } = this.#model;
+    picture.show(drawnNodes, drawnLinks, { keepPlaces });
+    if (!drawnNodes.includes(picture.chosen) && !drawnLinks.includes(picture.chosen)) {
+      picture.chosen = null;
+    }
+    this.#find();
+    if (this.#styledLabel === null) this.#showDetails();
   }
 
-  #changed() {
-    const nodes = [...this.#model.nodes.values()];
-    this.#links = this.#model.drawn();
-    this.#layout.set(nodes, this.#links);
-    this.#layout.settle(150);
-    const kinds = [...this.#model.labels].map(([label, count]) =>
-      h(
-        "span",
-        {},
-        swatch(this.#model.colour(label)),
-        `${label || "no label"} ${this.expands ? count : ""}`,
-      ),
-    );
-    if (this.#model.cut) kinds.push(h("span", {}, `Only the first ${NODES_MAX} nodes are shown.`));
-    this.legend.replaceChildren(...kinds);
-    const sizes = `${nodes.length} nodes and ${this.#links.length} relationships`;
-    this.canvas.setAttribute("aria-label", `Graph of ${sizes}`);
-    this.#show(this.#chosen);
-    this.#animate();
+  #update() {
+    this.#model.update();
+    if (!this.describeSchema) return;
+    for (const node of this.#model.drawnNodes)
+      Object.assign(node, { caption: node.labels[0], radius: 38 });
   }
 
-  // ----------------------------------------------------------------- painting
-
-  #animate() {
-    if (this.#frame) return;
-    const next = () => {
-      this.#frame = 0;
-      if (!this.#layout.resting) this.#layout.step(this.#held);
-      if (this.#fits) this.#fitView();
-      this.#paint();
-      if (!this.#layout.resting && this.canvas.isConnected)
-        this.#frame = requestAnimationFrame(next);
-    };
-    this.#frame = requestAnimationFrame(next);
+  #restyle() {
+    const radii = () => this.#model.drawnNodes.map((node) => node.radius).join();
+    const before = radii();
+    this.#update();
+    this.show({ keepPlaces: radii() === before });
   }
 
-  #paint() {
-    if (!this.canvas.width || !this.canvas.isConnected) return;
-    const look = { colours: pageColours(this.canvas), marked: this.#marked, chosen: this.#chosen };
-    draw(this.canvas, this.#model.nodes.values(), this.#links, this.#view, look);
-  }
-
-  #resize() {
-    const { clientWidth: width, clientHeight: height } = this.canvas.parentElement;
-    const ratio = devicePixelRatio || 1;
-    this.canvas.width = width * ratio;
-    this.canvas.height = height * ratio;
-    this.canvas.style.width = `${width}px`;
-    this.canvas.style.height = `${height}px`;
-    if (this.#fits) this.#fitView();
-    this.#layout.warm(0.02);
-    this.#animate();
-  }
-
-  /** Show everything. */
-  fit() {
-    this.#fits = true;
-    this.#fitView();
-    this.#paint();
-  }
-
-  #fitView() {
-    const nodes = [...this.#model.nodes.values()];
-    const { clientWidth: width, clientHeight: height } = this.canvas;
-    if (!nodes.length || !width) return;
-    const [xs, ys] = [nodes.map((node) => node.x), nodes.map((node) => node.y)];
-    const [left, right] = [Math.min(...xs) - 50, Math.max(...xs) + 50];
-    const [top, bottom] = [Math.min(...ys) - 80, Math.max(...ys) + 50];
-    const scale = Math.min(width / (right - left), height / (bottom - top), 1.4);
-    this.#view = { scale, x: (-(left + right) / 2) * scale, y: (-(top + bottom) / 2) * scale };
-  }
-
-  #zoom(factor, at = { x: 0, y: 0 }) {
-    const view = this.#view;
-    const scale = Math.min(Math.max(view.scale * factor, 0.05), 4);
-    const grown = scale / view.scale;
-    this.#view = { scale, x: at.x - (at.x - view.x) * grown, y: at.y - (at.y - view.y) * grown };
-    this.#fits = false;
-    this.#paint();
-  }
-
-  #save() {
-    this.canvas.toBlob((blob) => download("graph.png", blob));
-  }
-
-  // ----------------------------------------------------------------- what the user does
-
-  #listen() {
-    const canvas = this.canvas;
-    let moving = null;
-    canvas.addEventListener("pointerdown", (event) => {
-      canvas.setPointerCapture(event.pointerId);
-      this.#held = this.#nodeAt(event);
-      moving = { x: event.clientX, y: event.clientY, far: 0 };
-    });
-    canvas.addEventListener("pointermove", (event) => {
-      if (!moving) return;
-      const [x, y] = [event.clientX - moving.x, event.clientY - moving.y];
-      moving = { x: event.clientX, y: event.clientY, far: moving.far + Math.hypot(x, y) };
-      if (moving.far < 4) return;
-      this.#fits = false;
-      if (this.#held) {
-        this.#held.x += x / this.#view.scale;
-        this.#held.y += y / this.#view.scale;
-        this.#layout.warm(0.3);
-      } else {
-        this.#view.x += x;
-        this.#view.y += y;
+  /** Runs `step`, which adds to the graph, then fetches the other relationships, and draws. */
+  #change(step = () => {}) {
+    this.#work = this.#work.then(async () => {
+      this.element.setAttribute("aria-busy", "true");
+      this.#failure = "";
+      try {
+        await step();
+        await this.#fetchOtherLinks();
+      } catch (error) {
+        this.#failure = error.message;
       }
-      this.#animate();
+      this.show();
+      this.element.removeAttribute("aria-busy");
     });
-    canvas.addEventListener("pointerup", (event) => {
-      if (moving?.far < 4) this.#show(this.#held ?? this.#linkAt(event));
-      moving = this.#held = null;
+  }
+
+  // ----------------------------------------------------------------- fetching more
+
+  async #fetchOtherLinks() {
+    const model = this.#model;
+    model.otherLinks.clear();
+    this.#others.left = 0;
+    if (!this.withOthers.checked) return;
+    this.#update();
+    const ids = model.drawnNodes.map((node) => node.id);
+    const known = model.drawnLinks.map((link) => link.id);
+    const { limit } = this.#others;
+    const rows = await readAll(`${AMONG} RETURN r LIMIT $limit`, { ids, known, limit });
+    model.add(rows, { links: model.otherLinks });
+    if (rows.length === limit)
+      this.#others.left = (await count(AMONG, "r", { ids, known })) - limit;
+  }
+
+  /** Fetches up to `more` further neighbours of a node, with their relationships to it. */
+  #expand(node, more) {
+    this.#change(async () => {
+      const { id } = node;
+      const limit = Math.min((this.#neighbours.get(node)?.fetched ?? 0) + more, NODES_MAX);
+      const [rows, loops, total] = await Promise.all([
+        readAll(
+          `${NEIGHBOURS} WITH DISTINCT n, m LIMIT $limit RETURN m, [(n)-[r]-(m) | r] AS links`,
+          { id, limit },
+        ),
+        readAll(`${LOOPS} RETURN r`, { id }),
+        count(NEIGHBOURS, "DISTINCT m", { id }),
+      ]);
+      this.#model.add([...rows, ...loops], { asked: true });
+      this.#neighbours.set(node, { fetched: rows.length, total });
     });
-    canvas.addEventListener("dblclick", (event) => this.#expand(this.#nodeAt(event)));
-    canvas.addEventListener(
-      "wheel",
-      (event) => {
-        event.preventDefault();
-        this.#zoom(Math.exp(-event.deltaY / 400), this.#place(event));
-      },
-      { passive: false },
+  }
+
+  async #fetchLooseEnds() {
+    const model = this.#model;
+    const ends = new Set(model.looseLinks().flatMap((link) => [link.start, link.end]));
+    const ids = [...ends].filter((id) => !model.nodes.has(id)).slice(0, NODES_MAX);
+    const rows = await readAll("MATCH (n) WHERE elementId(n) IN $ids RETURN n", { ids });
+    if (!rows.length) throw new Error("These nodes are not in the database.");
+    model.add(rows);
+  }
+
+  async #drawMore() {
+    const model = this.#model;
+    if (model.nodes.size < 2 * model.limit) await this.remainder(model)?.load?.();
+    if (model.nodes.size > model.limit) model.limit *= 2;
+  }
+
+  // ----------------------------------------------------------------- what is left out
+
+  #showNotes() {
+    const { found } = this.picture;
+    const { hidden } = this.#model;
+    const unhide = () => this.#change(() => hidden.clear());
+    const notes = [
+      this.#failure && [h("span", { class: "error" }, this.#failure)],
+      this.#limitNote(),
+      this.#looseLinksNote(),
+      ...[...this.#neighbours].map(([node, counts]) => this.#neighboursNote(node, counts)),
+      this.#otherLinksNote(),
+      hidden.size > 0 && [`Hidden: ${counted(hidden.size, "node")}.`, link("Show again", unhide)],
+      found && [`Found in the picture: ${counted(found.size, "node")}.`],
+    ];
+    fill(
+      this.notes,
+      notes.filter(Boolean).map((parts) => h("p", {}, parts)),
     );
-    canvas.addEventListener("keydown", (event) => this.#key(event));
   }
 
-  #key(event) {
-    const step = { ArrowRight: 1, ArrowDown: 1, ArrowLeft: -1, ArrowUp: -1 }[event.key];
-    const nodes = [...this.#model.nodes.values()];
-    if (step && nodes.length) {
-      const place = nodes.indexOf(this.#chosen);
-      this.#show(nodes[(place + step + nodes.length) % nodes.length]);
-    } else if (event.key === "Enter") this.#expand(this.#chosen);
-    else if (event.key === "+") this.#zoom(1.3);
-    else if (event.key === "-") this.#zoom(1 / 1.3);
-    else if (event.key === "0") this.fit();
-    else return;
-    event.preventDefault();
+  get #isFull() {
+    return this.#model.drawnNodes.length >= NODES_MAX || this.#model.drawnLinks.length >= LINKS_MAX;
   }
 
-  /** Where an event was, from the middle of the canvas. */
-  #place(event) {
-    const box = this.canvas.getBoundingClientRect();
-    return {
-      x: event.clientX - box.left - box.width / 2,
-      y: event.clientY - box.top - box.height / 2,
-    };
+  /** A button for more, or the reason why there is none. */
+  #offer(title, action) {
+    if (!this.#isFull) return link(title, action);
+    const limits = `${counted(NODES_MAX, "node")} and ${counted(LINKS_MAX, "relationship")}`;
+    return ` A picture has at most ${limits}.`;
   }
 
-  #inGraph(event) {
-    const { x, y } = this.#place(event);
-    return { x: (x - this.#view.x) / this.#view.scale, y: (y - this.#view.y) / this.#view.scale };
+  #limitNote() {
+    const model = this.#model;
+    const { nodes, links, hidden, drawnNodes, drawnLinks } = model;
+    const remainder = this.remainder(model);
+    const isCut = drawnNodes.length + hidden.size < nodes.size || drawnLinks.length >= LINKS_MAX;
+    if (!isCut && !remainder) return null;
+    const given = drawnLinks.filter((drawn) => !drawn.isOther).length;
+    const parts = [
+      `${drawnNodes.length.toLocaleString()} of ${counted(nodes.size, "node")}`,
+      links.size > 0 && `${given.toLocaleString()} of ${counted(links.size, "relationship")}`,
+    ];
+    const more = () => this.#change(() => this.#drawMore());
+    return [
+      isCut && `Drawn: ${parts.filter(Boolean).join(" and ")}. `,
+      remainder?.text,
+      (isCut || remainder.load) && this.#offer("Draw more", more),
+    ];
   }
 
-  #nodeAt(event) {
-    const { x, y } = this.#inGraph(event);
-    const found = [...this.#model.nodes.values()].filter(
-      (n) => Math.hypot(n.x - x, n.y - y) < RADIUS,
-    );
-    return found.at(-1) ?? null;
+  #looseLinksNote() {
+    const { length } = this.#model.looseLinks();
+    if (!length) return null;
+    return [
+      `Not drawn: ${counted(length, "relationship")} whose nodes the query did not return.`,
+      this.#offer("Fetch the nodes", () => this.#change(() => this.#fetchLooseEnds())),
+    ];
   }
 
-  #linkAt(event) {
-    const { x, y } = this.#inGraph(event);
-    const near = ({ source, target }) =>
-      Math.hypot((source.x + target.x) / 2 - x, (source.y + target.y) / 2 - y) < RADIUS;
-    return this.#links.find(near) ?? null;
+  #neighboursNote(node, { fetched, total }) {
+    if (fetched >= total || this.#model.hidden.has(node)) return null;
+    const left = total - fetched;
+    const name = shorten(node.caption, 30);
+    return [
+      `Fetched: ${fetched.toLocaleString()} of ${counted(total, "neighbour")} of ${name}.`,
+      left > NEIGHBOURS_AT_ONCE &&
+        !this.#isFull &&
+        link(`${NEIGHBOURS_AT_ONCE} more`, () => this.#expand(node, NEIGHBOURS_AT_ONCE)),
+      this.#offer("All neighbours", () => this.#expand(node, left)),
+    ];
   }
 
-  #mark(words) {
-    this.#marked = new Set(this.#model.search(words));
-    if (this.#marked.size === 1) this.#show([...this.#marked][0]);
-    this.#paint();
+  #otherLinksNote() {
+    if (!this.withOthers.checked || this.#failure) return null;
+    const drawn = this.#model.drawnLinks.filter((other) => other.isOther).length;
+    const { left } = this.#others;
+    if (left <= 0) return [`Drawn paler: ${counted(drawn, "other relationship")}.`];
+    const all = () => this.#change(() => (this.#others.limit = LINKS_MAX));
+    return [
+      `Drawn paler: ${drawn.toLocaleString()} of ${counted(drawn + left, "other relationship")}.`,
+      this.#offer("Draw the rest", all),
+    ];
   }
 
-  #show(entity) {
-    this.#chosen = entity;
-    this.details.replaceChildren(...(entity ? this.describe(entity) : []));
-    this.details.hidden = !entity;
-    this.#paint();
+  // ----------------------------------------------------------------- choosing and hiding
+
+  #find() {
+    const words = this.search.value.trim();
+    const found = words ? new Set(this.#model.search(words)) : null;
+    this.picture.found = found;
+    if (found?.size === 1 && document.activeElement === this.search) this.#choose([...found][0]);
+    this.picture.paint();
+    this.#showNotes();
   }
 
-  async #expand(node) {
-    if (!node || !this.expands) return;
-    const result = await run(NEIGHBOURS, { id: node.id }, { read: true });
-    await result.read(Infinity);
-    if (!this.add(result.rows)) this.details.append(h("p", {}, "All neighbours are here already."));
-    else await this.connect();
+  #choose(entity) {
+    this.picture.chosen = entity;
+    this.#styledLabel = null;
+    this.#showDetails();
+    this.picture.paint();
+  }
+
+  #hide(nodes) {
+    for (const node of nodes) this.#model.hidden.add(node);
+    this.#styledLabel = null;
+    this.show({ keepPlaces: true });
+  }
+
+  #editStyle(label) {
+    this.#styledLabel = label;
+    const actions = { hide: (nodes) => this.#hide(nodes), close: () => this.#choose(null) };
+    fill(this.details, styleEditor(label, this.#model.drawnNodes, actions));
+  }
+
+  #showDetails() {
+    const { chosen } = this.picture;
+    if (!chosen) {
+      const editStyle = (label) => this.#editStyle(label);
+      fill(this.details, overview(this.#model, { counts: !this.describeSchema, editStyle }));
+      return;
+    }
+    const back = button("← Overview", () => this.#choose(null), { class: "link back" });
+    if (this.describeSchema) {
+      fill(this.details, back, this.describeSchema(chosen));
+      return;
+    }
+    const { fetched, total } = this.#neighbours.get(chosen) ?? { fetched: 0, total: Infinity };
+    const buttons = [
+      fetched < total
+        ? button("Neighbours", () => this.#expand(chosen, NEIGHBOURS_AT_ONCE))
+        : h("span", { class: "faint" }, counted(total, "neighbour")),
+      button("Hide", () => this.#hide([chosen])),
+    ];
+    fill(this.details, back, entityDetails(chosen, chosen.labels ? buttons : []));
   }
 }
 
-export function swatch(colour) {
-  const element = h("i", { class: "swatch" });
-  element.style.background = colour;
-  return element;
-}
+const link = (title, action) => button(title, action, { class: "link" });
 
-/** What the panel says of a node or relationship. */
-function properties(entity) {
-  const kinds = entity.labels ?? [entity.type];
-  const rows = Object.entries(entity.properties).map(([key, value]) => [
-    h("dt", {}, key),
-    h("dd", {}, text(value)),
-  ]);
-  return [
-    h("h3", {}, entity.labels ? "Node" : "Relationship"),
-    h(
-      "p",
-      {},
-      kinds.map((kind) => h("span", { class: "kind" }, kind)),
-    ),
-    h("dl", {}, rows),
-    h("p", { class: "faint" }, entity.id),
-  ];
+async function count(match, what, parameters) {
+  const [row] = await ask(`${match} RETURN count(${what}) AS total`, parameters, { read: true });
+  return row.total;
 }

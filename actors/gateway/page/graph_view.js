@@ -1,15 +1,17 @@
-// The view of the graph itself: a part of it to begin with, and from there by double-clicks.
+// The view "Graph": a sample of the graph, or the nodes that a search finds, to explore from.
 
-import { run } from "./api.js";
-import { h } from "./dom.js";
+import { readAll } from "./api.js";
+import { catalog, refreshCatalog } from "./catalog.js";
+import { fullScreenButton, h } from "./dom.js";
 import { GraphPanel } from "./graph_panel.js";
+import { counted } from "./values.js";
 
-const NODES = 150;
-// Relationships first, so that the picture holds together; then nodes that have none.
-const SOME = `MATCH (n)-[r]->(m) RETURN n, r, m LIMIT ${NODES}`;
-const LONE = `MATCH (n) WHERE NOT (n)--() RETURN n LIMIT ${NODES}`;
+const RELATIONSHIPS = "MATCH (n)-[r]->(m) RETURN n, r, m LIMIT $limit";
+const LONE_NODES = "MATCH (n) WHERE NOT (n)--() RETURN n LIMIT $limit";
 const FOUND = `MATCH (n) WHERE any(key IN keys(n) WHERE toLower(toStringOrNull(n[key])) CONTAINS toLower($words))
-RETURN n LIMIT ${NODES}`;
+RETURN n LIMIT $limit`;
+// The first picture has a row for each so many pixels of the window, so that it can be read.
+const PIXELS_PER_ROW = 20_000;
 
 export class GraphView {
   #searches = 0;
@@ -35,24 +37,39 @@ export class GraphView {
   }
 
   async shown() {
-    if (!this.place.children.length) await this.find();
+    if (!this.place.querySelector(".graph")) await this.find();
   }
 
-  /** Show the nodes that have these words, or some of the graph if there are none. */
+  /** Shows the nodes that have the words of the search field, or a sample if it is empty. */
   async find() {
     const words = this.words.value.trim();
-    this.#searches += 1;
-    const number = this.#searches;
-    const panel = new GraphPanel();
-    for (const statement of words ? [FOUND] : [SOME, LONE]) {
-      if (panel.size >= NODES) break;
-      const result = await run(statement, { words }, { read: true });
-      await result.read(Infinity);
-      panel.add(result.rows);
-    }
-    if (number !== this.#searches) return; // somebody has searched again meanwhile
+    const number = (this.#searches += 1);
+    let limit = Math.ceil((innerWidth * innerHeight) / PIXELS_PER_ROW / 2);
+    let isComplete = false;
+    const load = async () => {
+      limit *= 2;
+      isComplete = true;
+      for (const statement of words ? [FOUND] : [RELATIONSHIPS, LONE_NODES]) {
+        const rows = await readAll(statement, { words, limit: limit + 1 });
+        panel.add(rows.slice(0, limit));
+        isComplete = rows.length <= limit;
+        if (!isComplete) return;
+      }
+    };
+    const remainder = (model) =>
+      isComplete ? null : { load, text: words ? `More nodes have "${words}".` : sampleText(model) };
+    const panel = new GraphPanel({ remainder, tools: [fullScreenButton(() => panel.element)] });
+    await refreshCatalog();
+    await load();
+    if (number !== this.#searches) return; // a later search has begun meanwhile
+    panel.show();
     const nothing = words ? `No node has "${words}" in a property.` : "There are no nodes yet.";
     this.place.replaceChildren(panel.size ? panel.element : h("p", { class: "card" }, nothing));
-    await panel.connect();
   }
+}
+
+function sampleText({ nodes, links }) {
+  const part = (size, total, noun) => `${size.toLocaleString()} of ${counted(total, noun)}`;
+  const ofNodes = part(nodes.size, catalog.nodeCount, "node");
+  return `This is a sample: ${ofNodes} and ${part(links.size, catalog.relationshipCount, "relationship")}.`;
 }

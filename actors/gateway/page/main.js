@@ -7,6 +7,7 @@ import { GraphView } from "./graph_view.js";
 import { QueryView } from "./query_view.js";
 import { SchemaView } from "./schema_view.js";
 import { findServers, loginForm, pageAt, recognise, session } from "./session.js";
+import { StatisticsView } from "./statistics_view.js";
 
 const main = document.getElementById("main");
 const notice = document.getElementById("notice");
@@ -24,10 +25,17 @@ function newViews() {
     location.hash = "#query";
     query.open(text).catch(tell);
   };
+  const edit = (text) => {
+    location.hash = "#query";
+    query.editor.text = text;
+  };
   views = {
     query: { title: "Query", view: query },
     graph: { title: "Graph", view: new GraphView() },
     cluster: { title: "Cluster", view: new ClusterView(tell) },
+    ...(session.isAdministrator && {
+      statistics: { title: "Statistics", view: new StatisticsView(edit) },
+    }),
     schema: { title: "Schema", view: new SchemaView(open) },
   };
 }
@@ -49,7 +57,7 @@ function tell(error) {
 }
 
 async function show() {
-  const name = location.hash.slice(1) in views ? location.hash.slice(1) : "query";
+  const name = Object.hasOwn(views, location.hash.slice(1)) ? location.hash.slice(1) : "query";
   for (const link of links.children) {
     if (link.hash === `#${name}`) link.setAttribute("aria-current", "page");
     else link.removeAttribute("aria-current");

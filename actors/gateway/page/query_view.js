@@ -1,152 +1,240 @@
-// The view for queries: editor, parameters, history, and a result for each statement.
+// The view "Query": the editor, the sidebar, and a frame for each run with the newest on top.
 
-import { ask, run } from "./api.js";
-import { learn } from "./completion.js";
-import { statements } from "./cypher.js";
-import { button, h } from "./dom.js";
+import { DEFAULT_DATABASE, ask, run } from "./api.js";
+import { catalog, refreshCatalog } from "./catalog.js";
+import { runCommand } from "./commands.js";
+import { quoted, statements } from "./cypher.js";
+import { button, fill, h } from "./dom.js";
 import { Editor } from "./editor.js";
 import { EXAMPLE, QUERIES } from "./example.js";
 import { resultView } from "./result_view.js";
 import { session } from "./session.js";
+import { Sidebar } from "./sidebar.js";
+import { counted, shorten } from "./values.js";
+
+// Older frames are removed, because each holds its rows in memory.
+const FRAMES_MAX = 20;
 
 export class QueryView {
-  #running = new AbortController(); // ends the queries whose results are shown
+  #running = new AbortController(); // ends the statements of the latest run
+  // Gives up the unread rows of the latest result. They hold memory in the server, and one of the
+  // six connections that a browser opens to it.
+  #closeResult = () => {};
+  #state = { parameters: {}, database: DEFAULT_DATABASE, clear: () => fill(this.results) };
 
   constructor() {
     this.editor = new Editor(() => this.run());
-    this.parameters = h("textarea", {
-      rows: "2",
-      spellcheck: "false",
-      placeholder: '{"name": "Ada"}',
-      "aria-label": "Parameters as JSON",
+    this.sidebar = new Sidebar({
+      run: (query) => this.open(query),
+      edit: (query) => this.#edit(query),
     });
     this.runButton = button("Run", () => this.run(), { class: "primary", title: "Ctrl-Enter" });
-    this.stopButton = button("Stop", () => this.stop(), { disabled: true });
+    this.stopButton = button("Stop", () => this.#running.abort(), { disabled: true });
     this.history = h("select", { "aria-label": "Earlier queries", onchange: () => this.#recall() });
+    this.settings = h("span", { class: "faint" });
     this.results = h("div", { class: "results" });
     this.start = h("div");
-    const parameters = h("details", {}, h("summary", {}, "Parameters"), this.parameters);
+    const save = button("Save", () => this.#save(), { title: "Keep this query in the browser" });
     const bar = h(
       "div",
       { class: "bar" },
       this.runButton,
       this.stopButton,
+      save,
       this.history,
-      parameters,
+      this.settings,
     );
     this.element = h(
       "div",
-      { class: "view query" },
-      h("div", { class: "card" }, this.editor.element, bar),
-      this.start,
-      this.results,
+      { class: "query" },
+      this.sidebar.element,
+      h(
+        "div",
+        { class: "view" },
+        h("div", { class: "card" }, this.editor.element, bar),
+        this.start,
+        this.results,
+      ),
     );
     this.#listHistory();
   }
 
   async shown() {
     this.editor.area.focus();
-    learn().catch(() => {}); // without it, there are fewer completions
-    await this.#greet();
+    await this.#refresh();
   }
 
-  /** What a visitor finds who has run nothing yet. */
-  async #greet() {
-    if (this.results.children.length) return;
-    const [found] = await ask(
-      "MATCH (n) RETURN count(n) AS nodes, count(CASE WHEN n:Work THEN 1 END) AS works",
-      {},
-      { read: true },
-    );
-    const empty = found.nodes === 0;
+  /** Brings the sidebar up to date, and offers the example graph or its queries. */
+  async #refresh() {
+    await refreshCatalog();
+    this.sidebar.refresh();
     const queries = QUERIES.map(([title, query]) =>
       button(title, () => this.open(query), { class: "chip" }),
     );
-    const load = button("Load the example graph", () => this.#load(), { class: "primary" });
-    const invitation = session.mayWrite
-      ? [
-          h("h2", {}, "This database is empty"),
-          h(
-            "p",
-            {},
-            "Write a query above, or begin with a small graph about the pioneers of computing.",
-          ),
-          load,
-        ]
-      : [h("h2", {}, "This database is empty")];
-    if (empty) this.start.replaceChildren(h("div", { class: "card" }, invitation));
-    else if (found.works) this.start.replaceChildren(h("div", { class: "bar" }, "Try:", queries));
-    else this.start.replaceChildren();
+    const invitation = session.mayWrite && [
+      h(
+        "p",
+        {},
+        "Write a query above, or begin with a small graph about the pioneers of computing.",
+      ),
+      button("Load the example graph", () => this.#loadExample(), { class: "primary" }),
+    ];
+    const hasExample = catalog.labels.has("Work") && catalog.types.has("BUILDS_ON");
+    fill(
+      this.start,
+      !catalog.nodeCount &&
+        h("div", { class: "card" }, h("h2", {}, "This database is empty"), invitation),
+      hasExample && h("div", { class: "bar" }, "Try:", queries),
+    );
   }
 
-  async #load() {
+  async #loadExample() {
+    fill(this.start);
     await ask(EXAMPLE);
-    await this.#greet();
     await this.open(QUERIES[0][1]);
   }
 
-  /** Put a query into the editor, and run it. */
+  /** Puts a query into the editor, and runs it. */
   async open(query) {
-    this.editor.text = query;
+    this.#edit(query);
     await this.run();
   }
 
+  #edit(query) {
+    this.editor.text = query;
+    this.editor.area.focus();
+  }
+
+  /** Runs the editor's statements in turn, up to the first that fails. Ends an earlier run. */
   async run() {
-    const text = this.editor.text.trim();
+    const { text } = this.editor;
     const all = statements(text);
     if (!all.length) return;
-    this.stop();
+    this.#running.abort();
     const running = new AbortController();
     this.#running = running;
-    this.editor.remember(text);
+    this.editor.text = text; // without the mark of an earlier error
+    this.editor.remember(text.trim());
     this.#listHistory();
-    this.runButton.disabled = true;
-    this.stopButton.disabled = false;
-    this.results.replaceChildren();
-    this.results.setAttribute("aria-busy", "true");
-    try {
-      for (const statement of all) {
-        if (all.length > 1) this.results.append(h("pre", { class: "statement" }, statement));
-        const result = await this.#result(statement, running.signal);
-        if (this.#running !== running) return; // the editor has been run again meanwhile
-        this.results.append(result);
+    this.#setBusy(true);
+    const body = this.#newFrame(text.trim(), running);
+    for (const [index, statement] of all.entries()) {
+      const waiting = h("p", { class: "outcome faint" }, "Running…");
+      if (all.length > 1)
+        body.append(h("pre", { class: "statement" }, shorten(statement.text, 300)));
+      body.append(waiting);
+      try {
+        waiting.replaceWith(await this.#execute(statement, running.signal));
+      } catch (error) {
+        waiting.replaceWith(failure(error, all.length - index - 1));
+        if (this.editor.text === text) this.#markError(error, statement);
+        break;
       }
-    } catch (error) {
-      if (this.#running !== running) return;
-      const message = error.name === "AbortError" ? "Stopped." : error.message;
-      const failure = h("pre", { class: "card error", role: "alert" }, message);
-      this.results.append(failure);
-      failure.scrollIntoView({ block: "nearest" });
     }
-    this.results.removeAttribute("aria-busy");
-    this.runButton.disabled = false;
-    this.stopButton.disabled = true;
-    learn().catch(() => {});
+    if (this.#running !== running) return;
+    this.#setBusy(false);
+    this.#refresh().catch(() => {}); // the frame already shows what is wrong with the server
   }
 
-  async #result(statement, signal) {
-    const parameters = JSON.parse(this.parameters.value.trim() || "{}");
+  async #execute(statement, runSignal) {
+    this.#closeResult();
+    // Neo4j Browser wants :auto before a statement that commits by itself. Here all do.
+    const text = statement.text.replace(/^:auto\b/i, "     ");
+    if (text.startsWith(":")) return runCommand(text, this.#state, runSignal);
+    const { parameters, database } = this.#state;
+    const closing = new AbortController();
+    const signal = AbortSignal.any([runSignal, closing.signal]);
     const begun = performance.now();
-    const result = await run(statement, parameters, { counters: true, signal });
-    return resultView(result, performance.now() - begun);
+    const result = await run(text, parameters, { counters: true, database, signal });
+    const element = await resultView(result, performance.now() - begun, signal);
+    // The statements after one that failed must not run, even if it failed after its first rows.
+    if (result.error) throw result.error;
+    this.#closeResult = () => closing.abort();
+    return element;
   }
 
-  /** End the query that runs, or whose rows are not read yet. */
-  stop() {
-    this.#running.abort();
+  #markError(error, { text, start }) {
+    const offset = /\(offset: (\d+)\)\)/.exec(error.message)?.[1];
+    if (offset === undefined || /^:(?!auto)/i.test(text)) return;
+    // The server counts characters, and JavaScript counts halves of some.
+    this.editor.markError(start + [...text].slice(0, Number(offset)).join("").length);
+  }
+
+  /** Puts a frame for a run on top of the others, and returns the element for its results. */
+  #newFrame(text, running) {
+    const body = h("div");
+    const fold = button(
+      "Fold",
+      () => {
+        body.hidden = !body.hidden;
+        fold.textContent = body.hidden ? "Unfold" : "Fold";
+      },
+      { class: "quiet" },
+    );
+    const close = () => {
+      running.abort();
+      frame.remove();
+    };
+    const head = h(
+      "div",
+      { class: "head" },
+      h("code", { title: shorten(text, 2_000) }, shorten(text.replace(/\s+/g, " "), 300)),
+      button("Edit", () => this.#edit(text), { class: "quiet", title: "Put into the editor" }),
+      fold,
+      button("×", close, { class: "quiet", "aria-label": "Close this result", title: "Close" }),
+    );
+    const frame = h("article", { class: "frame" }, head, body);
+    this.results.prepend(frame);
+    this.results.children[FRAMES_MAX]?.remove();
+    return body;
+  }
+
+  #setBusy(isBusy) {
+    if (isBusy) this.results.setAttribute("aria-busy", "true");
+    else this.results.removeAttribute("aria-busy");
+    this.runButton.disabled = isBusy;
+    this.stopButton.disabled = !isBusy;
+    const { parameters, database } = this.#state;
+    const names = Object.keys(parameters).map((name) => `$${quoted(name)}`);
+    this.settings.textContent = [
+      database !== DEFAULT_DATABASE && `Database: ${database}`,
+      names.length > 0 && `Parameters: ${names.join(", ")}`,
+    ]
+      .filter(Boolean)
+      .join(" · ");
+  }
+
+  async #save() {
+    const query = this.editor.text.trim();
+    if (!query) return this.editor.area.focus();
+    const firstLine = query.split("\n")[0].replace(/^\/\/\s*/, "");
+    const name = prompt("Save this query in the browser as:", shorten(firstLine, 60))?.trim();
+    if (name) this.sidebar.save(name, query);
   }
 
   #listHistory() {
     const options = this.editor.history.map((query, place) =>
-      h("option", { value: place }, query.replace(/\s+/g, " ").slice(0, 80)),
+      h("option", { value: place }, shorten(query.replace(/\s+/g, " "), 80)),
     );
     this.history.replaceChildren(h("option", { value: "" }, "History"), ...options);
   }
 
   #recall() {
     const query = this.editor.history[Number(this.history.value)];
-    if (this.history.value !== "" && query) this.editor.text = query;
+    if (this.history.value !== "" && query) this.#edit(query);
     this.history.value = "";
-    this.editor.area.focus();
   }
+}
+
+/** An error's message. The line that it quotes does not wrap, so that the caret points right. */
+function failure(error, skipped) {
+  const message = error.name === "AbortError" ? "Stopped." : error.message;
+  const [, words = message, excerpt] = /^([^]*)\n(".*"\n *\^)$/.exec(message) ?? [];
+  return h(
+    "div",
+    { class: "outcome", role: "alert" },
+    h("p", { class: "error" }, words),
+    excerpt && h("pre", { class: "sideways" }, excerpt),
+    skipped > 0 && h("p", {}, `Not run: ${counted(skipped, "later statement")}.`),
+  );
 }

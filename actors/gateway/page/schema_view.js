@@ -1,10 +1,15 @@
-// Labels, relationship types, indexes and constraints, with the graph that the types make.
+// The view "Schema": labels, relationship types, indexes and constraints, with the graph that the
+// labels and types make.
 
-import { ask, run } from "./api.js";
-import { quoted } from "./cypher.js";
-import { button, h } from "./dom.js";
+import { ask, readAll } from "./api.js";
+import { catalog, refreshCatalog } from "./catalog.js";
+import { labelQuery, quoted, typeQuery } from "./cypher.js";
+import { button, fill, fullScreenButton, h } from "./dom.js";
 import { GraphPanel } from "./graph_panel.js";
-import { simpleTable } from "./table.js";
+import { swatch } from "./label_styles.js";
+import { tableCard } from "./table.js";
+
+const read = (statement) => ask(statement, {}, { read: true });
 
 export class SchemaView {
   /** `open(query)` runs a query in the view for queries. */
@@ -14,95 +19,76 @@ export class SchemaView {
   }
 
   async shown() {
-    const read = { read: true };
-    const [counts, properties, indexes, constraints] = await Promise.all([
-      ask("CALL db.stats.retrieve('GRAPH COUNTS') YIELD data", {}, read),
-      ask("CALL db.schema.nodeTypeProperties()", {}, read),
-      ask("SHOW INDEXES", {}, read),
-      ask("SHOW CONSTRAINTS", {}, read),
+    const [ofNodes, ofTypes, cards, picture] = await Promise.all([
+      read("CALL db.schema.nodeTypeProperties()"),
+      read("CALL db.schema.relTypeProperties()"),
+      indexCards(),
+      readAll("CALL db.schema.visualization()"),
+      refreshCatalog(),
     ]);
-    const panel = new GraphPanel({ expands: false, describe: (type) => this.#describe(type) });
-    const types = await run("CALL db.schema.visualization()", {}, read);
-    await types.read(Infinity);
-    panel.add(types.rows);
-    const { nodes, relationships } = counts[0].data;
-    const keys = propertiesByLabel(properties);
-    this.element.replaceChildren(
+    const panel = new GraphPanel({
+      describeSchema: (entity) => this.#describe(entity),
+      tools: [fullScreenButton(() => panel.element)],
+    });
+    panel.add(picture);
+    panel.show();
+    const labels = [...catalog.labels].map(([label, count]) => [
+      this.#link([swatch(label), label], labelQuery(label)),
+      count,
+      keyList(ofNodes.filter((row) => row.nodeLabels.includes(label))),
+    ]);
+    const types = [...catalog.types].map(([type, count]) => [
+      this.#link(type, typeQuery(type)),
+      count,
+      keyList(
+        ofTypes.filter((row) =>
+          [type, type.replaceAll("`", "``")].includes(row.relType.slice(2, -1)),
+        ),
+      ),
+    ]);
+    fill(
+      this.element,
       panel.size ? panel.element : h("p", { class: "card" }, "There are no labels yet."),
       h(
         "div",
         { class: "columns" },
-        section(
-          "Labels",
-          ["Label", "Nodes", "Properties"],
-          nodes
-            .filter((row) => row.label)
-            .map((row) => [
-              this.#link(row.label, `MATCH (n:${quoted(row.label)}) RETURN n LIMIT 100`),
-              row.count.toLocaleString(),
-              [...(keys.get(row.label) ?? [])].join(", "),
-            ]),
-        ),
-        section(
-          "Relationship types",
-          ["Type", "Relationships"],
-          relationships
-            .filter((row) => row.relationshipType)
-            .map((row) => [
-              this.#link(
-                row.relationshipType,
-                `MATCH (n)-[r:${quoted(row.relationshipType)}]->(m) RETURN n, r, m LIMIT 100`,
-              ),
-              row.count.toLocaleString(),
-            ]),
-        ),
-        section(
-          "Indexes",
-          ["Name", "Type", "On", "State"],
-          indexes.map((row) => [row.name, row.type, target(row), row.state]),
-        ),
-        section(
-          "Constraints",
-          ["Name", "Type", "On"],
-          constraints.map((row) => [row.name, row.type, target(row)]),
-        ),
+        tableCard("Labels", ["Label", "Nodes", "Properties"], labels),
+        tableCard("Relationship types", ["Type", "Relationships", "Properties"], types),
       ),
+      cards,
     );
   }
 
-  #link(name, query) {
-    return button(name, () => this.open(query), { class: "link" });
+  #link(content, query) {
+    return button(content, () => this.open(query), { class: "link" });
   }
 
-  #describe(entity) {
-    const name = entity.labels?.[0] ?? entity.type;
-    const pattern = entity.labels
-      ? `(n:${quoted(name)}) RETURN n`
-      : `p=()-[:${quoted(name)}]->() RETURN p`;
-    return [h("h3", {}, name), this.#link("Show some", `MATCH ${pattern} LIMIT 100`)];
+  #describe({ labels, type }) {
+    const query = labels ? labelQuery(labels[0]) : typeQuery(type);
+    return [h("h3", {}, labels?.[0] ?? type), this.#link("Show some", query)];
   }
 }
 
-const target = (row) =>
-  `${(row.labelsOrTypes ?? []).join("|")}(${(row.properties ?? []).join(", ")})`;
-
-function section(title, heads, rows) {
-  const content = rows.length ? simpleTable(heads, rows) : h("p", { class: "faint" }, "None");
-  return h(
-    "section",
-    { class: "card" },
-    h("h2", {}, title),
-    h("div", { class: "scroll" }, content),
-  );
+/** Two cards, with the indexes and with the constraints of the database. */
+export async function indexCards() {
+  const [indexes, constraints] = await Promise.all(["SHOW INDEXES", "SHOW CONSTRAINTS"].map(read));
+  const cells = (row) => [row.name, row.type, h("code", {}, target(row))];
+  return [
+    tableCard(
+      "Indexes",
+      ["Name", "Type", "On", "State"],
+      indexes.map((row) => [...cells(row), row.state]),
+    ),
+    tableCard("Constraints", ["Name", "Type", "On"], constraints.map(cells)),
+  ];
 }
 
-function propertiesByLabel(rows) {
-  const found = new Map();
-  for (const { nodeLabels, propertyName } of rows) {
-    for (const label of nodeLabels) {
-      if (!found.has(label)) found.set(label, new Set());
-      if (propertyName) found.get(label).add(propertyName);
-    }
-  }
-  return found;
+function target({ entityType, labelsOrTypes, properties }) {
+  if (!labelsOrTypes?.length) return entityType === "NODE" ? "all labels" : "all types";
+  return `${labelsOrTypes.map(quoted).join("|")}(${(properties ?? []).map(quoted).join(", ")})`;
+}
+
+function keyList(rows) {
+  const keys = new Set(rows.map((row) => row.propertyName).filter(Boolean));
+  return [...keys].sort().map((key) => h("span", { class: "kind" }, key));
 }

@@ -1,7 +1,5 @@
 // Values as the Query API's typed JSON has them: {$type, _value}.
 
-const LINE_LENGTH = 200;
-
 /** The value as JSON without types. Whole numbers that JavaScript would round stay texts. */
 export function plain({ $type: type, _value: value }) {
   switch (type) {
@@ -39,7 +37,14 @@ function plainMap(map) {
   return Object.fromEntries(Object.entries(map).map(([key, value]) => [key, plain(value)]));
 }
 
-/** A short text for a cell of a table. */
+/** The typed form of a text, a whole number, or a list of these. A typed value stays as it is. */
+export function toTyped(value) {
+  if (Array.isArray(value)) return { $type: "List", _value: value.map(toTyped) };
+  if (typeof value === "string") return { $type: "String", _value: value };
+  return typeof value === "number" ? { $type: "Integer", _value: String(value) } : value;
+}
+
+/** The value as text without quotes, for captions, searches and CSV. */
 export function text(typed) {
   const { $type: type, _value: value } = typed;
   if (type === "Null") return "null";
@@ -53,7 +58,7 @@ export function text(typed) {
   return String(value);
 }
 
-export function shorten(line, length = LINE_LENGTH) {
+export function shorten(line, length) {
   return line.length > length ? `${line.slice(0, length)}…` : line;
 }
 
@@ -68,8 +73,15 @@ function mapText(map) {
   return `{${entries.join(", ")}}`;
 }
 
-/** "3 minutes", for people. */
+/** A number with its noun, such as "1 node" or "3,500 nodes". */
+export function counted(number, noun) {
+  return `${number.toLocaleString()} ${noun}${number === 1 ? "" : "s"}`;
+}
+
+/** A length of time in a fitting unit, such as "3 min". */
 export function duration(seconds) {
+  if (seconds < 1) return `${(1000 * seconds).toFixed(seconds < 0.01 ? 1 : 0)} ms`;
+  if (seconds < 10) return `${seconds.toFixed(1)} s`;
   if (seconds < 60) return `${Math.round(seconds)} s`;
   if (seconds < 3600) return `${Math.round(seconds / 60)} min`;
   return `${Math.round(seconds / 3600)} h`;

@@ -1,0 +1,115 @@
+// The editor's commands, which begin with a colon, as in Neo4j Browser and in the shell.
+
+import { DEFAULT_DATABASE, ask, readAll } from "./api.js";
+import { pieces, quoted } from "./cypher.js";
+import { h } from "./dom.js";
+import { indexCards } from "./schema_view.js";
+import { simpleTable } from "./table.js";
+import { valueView } from "./value_view.js";
+
+const HELP = [
+  [":param name => value", "Sets the parameter $name. The value is any Cypher expression."],
+  [":param {a: 1, b: 2}", "Sets several parameters."],
+  [":params", "Shows the parameters."],
+  [":param clear", "Forgets all parameters."],
+  [":schema", "Shows the indexes and constraints."],
+  [":use name", "Sends the following queries to this database."],
+  [":clear", "Removes all results."],
+  [":help", "Shows this list."],
+];
+const KEYS = [
+  ["Ctrl-Enter", "Runs the editor's text. Semicolons separate statements."],
+  ["Ctrl-Up, Ctrl-Down", "Go through earlier queries."],
+  ["Tab", "Takes the offered completion."],
+  ["Click on a node", "Shows its properties, and buttons for its neighbours and to hide it."],
+  ["Double-click on a node", "Fetches its neighbours."],
+  ["Wheel", "Zooms a picture that has been clicked."],
+  ["Escape", "Leaves the full screen."],
+];
+const DATABASES =
+  "Rayft has one database with a graph. Its name is neo4j, and memgraph is a second name for it. " +
+  "The database system answers only SHOW commands and statements about users and servers.";
+const ASSIGNMENT = /^(?:`(?<quotedName>[^`]+)`|(?<name>[\p{L}\w]+))\s*(?:=>|:|\s)(?<value>[^]+)$/u;
+
+/**
+ * Runs a command, and returns the element that shows its outcome. Raises an error for the user.
+ * `state` is {parameters, database, clear()} of the view, which the command may change.
+ */
+export async function runCommand(text, state, signal) {
+  const [, name, rest] = /^:(\w*)\s*([^]*)$/.exec(text);
+  const command = COMMANDS.get(name.toLowerCase());
+  if (!command) throw new Error(`There is no command :${name}. :help lists the commands.`);
+  return h("div", { class: "outcome" }, await command(rest, state, signal));
+}
+
+const COMMANDS = new Map([
+  ["param", parameters],
+  ["params", parameters],
+  ["schema", indexCards],
+  ["use", use],
+  ["clear", (_, state) => state.clear()],
+  ["help", help],
+  ...["begin", "commit", "rollback"].map((name) => [name, refuseTransaction]),
+]);
+
+function help() {
+  const rows = (list, tag) =>
+    list.map(([what, effect]) => [h(tag, { class: "short" }, what), effect]);
+  return [
+    simpleTable(["Command", "Effect"], rows(HELP, "code")),
+    simpleTable(["Key or gesture", "Effect"], rows(KEYS, "span")),
+  ];
+}
+
+function refuseTransaction() {
+  throw new Error(
+    "On this page each statement is a transaction of its own. The shell has :begin, :commit and :rollback.",
+  );
+}
+
+async function parameters(text, state, signal) {
+  if (text === "clear" || /^\{\s*\}$/.test(text)) state.parameters = {};
+  else if (text && text !== "list") {
+    const [[map]] = await readAll(`RETURN ${asMap(text)} AS map`, state.parameters, { signal });
+    if (map.$type !== "Map")
+      throw new Error("Write :param name => value, or :param {name: value}.");
+    // The server refuses nodes and the like as parameters: now, and not with each later query.
+    await readAll("RETURN 1", map._value, { signal });
+    state.parameters = { ...state.parameters, ...map._value };
+  }
+  const rows = Object.entries(state.parameters).map(([name, value]) => [
+    h("code", {}, `$${quoted(name)}`),
+    valueView(value),
+  ]);
+  return rows.length ? simpleTable(["Parameter", "Value"], rows) : "There are no parameters.";
+}
+
+/** The argument of :param as a map of Cypher. Keys may be in quotes, as in JSON. */
+function asMap(text) {
+  if (!text.startsWith("{")) {
+    const { quotedName, name = quotedName, value } = ASSIGNMENT.exec(text)?.groups ?? {};
+    if (!value || value.trim() === "=>")
+      throw new Error("Write :param name => value, such as :param limit => 10.");
+    return `{${quoted(name)}: ${value.trim()}}`;
+  }
+  const isKey = ({ kind, text: piece, start }) =>
+    kind === "string" &&
+    /^\s*:(?!:)/.test(text.slice(start + piece.length, start + piece.length + 20));
+  return pieces(text)
+    .map((piece) => (isKey(piece) ? quoted(piece.text.slice(1, -1)) : piece.text))
+    .join("");
+}
+
+async function use(text, state, signal) {
+  const database = text.replace(/^`(.*)`$/, "$1") || DEFAULT_DATABASE;
+  try {
+    await ask("SHOW CURRENT USER", {}, { database, signal });
+  } catch (error) {
+    if (!/DatabaseNotFound|Request\.Invalid/.test(error.code)) throw error;
+    throw new Error(
+      `There is no database "${database}". ${DATABASES} Queries still go to ${state.database}.`,
+    );
+  }
+  state.database = database;
+  return `Queries now go to ${database}. ${DATABASES}`;
+}

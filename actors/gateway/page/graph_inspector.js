@@ -1,0 +1,100 @@
+// What stands beside a graph: its labels and types, the style of a label, and the properties of
+// the chosen node or relationship.
+
+import { button, h } from "./dom.js";
+import { COLOURS, SIZES, setStyle, styleOf, swatch } from "./label_styles.js";
+import { valueView } from "./value_view.js";
+
+const labelsOf = (node) => (node.labels.length ? node.labels : [""]);
+
+/** The labels and types of the drawn graph with their counts. A label opens its style. */
+export function overview({ drawnNodes, drawnLinks }, { counts, editStyle }) {
+  const count = (number) => counts && h("span", { class: "count" }, number.toLocaleString());
+  const labels = tally(drawnNodes.flatMap(labelsOf)).map(([label, number]) =>
+    button(
+      [swatch(label), h("span", {}, label || "no label"), count(number)],
+      () => editStyle(label),
+      {
+        class: "entry",
+        "aria-label": `Style of ${label || "nodes without a label"}`,
+      },
+    ),
+  );
+  const types = tally(drawnLinks.map((link) => link.type)).map(([type, number]) =>
+    h("div", { class: "entry" }, h("span", {}, type), count(number)),
+  );
+  return [
+    h("h3", {}, counts ? "Nodes" : "Labels", count(drawnNodes.length)),
+    labels,
+    h("h3", {}, counts ? "Relationships" : "Types", count(drawnLinks.length)),
+    types,
+    h("p", { class: "faint advice" }, "Click a label for its colour, size and caption."),
+  ];
+}
+
+function tally(names) {
+  const counts = new Map();
+  for (const name of names) counts.set(name, (counts.get(name) ?? 0) + 1);
+  return [...counts].sort(([a], [b]) => a.localeCompare(b));
+}
+
+/** The choice of colour, size and caption for a label. `hide(nodes)` hides those that have it. */
+export function styleEditor(label, nodes, { hide, close }) {
+  const style = styleOf(label);
+  const own = nodes.filter((node) => labelsOf(node).includes(label));
+  const keys = new Set([style.captionKey, ...own.flatMap((node) => Object.keys(node.properties))]);
+  const group = `colour-${Math.random()}`;
+  const colours = Object.entries(COLOURS).map(([colour, code]) => {
+    const choice = h("input", {
+      type: "radio",
+      name: group,
+      "aria-label": colour,
+      checked: colour === style.colour,
+      onchange: () => setStyle(label, { colour }),
+    });
+    choice.style.background = code;
+    return choice;
+  });
+  const select = (title, field, values) =>
+    h(
+      "label",
+      { class: "field" },
+      title,
+      h(
+        "select",
+        { onchange: (event) => setStyle(label, { [field]: event.target.value || undefined }) },
+        values.map((value) =>
+          h("option", { value, selected: value === style[field] }, value || "(automatic)"),
+        ),
+      ),
+    );
+  return [
+    h("h3", {}, h("span", {}, swatch(label), label || "no label")),
+    h("div", { class: "colours", role: "radiogroup", "aria-label": "Colour" }, colours),
+    select("Size", "size", Object.keys(SIZES)),
+    select("Caption", "captionKey", ["", ...[...keys].filter(Boolean).sort()]),
+    h(
+      "div",
+      { class: "bar" },
+      button("Done", close),
+      button("Hide these nodes", () => hide(own)),
+    ),
+  ];
+}
+
+/** The labels or the type of a node or relationship, `buttons`, and its properties. */
+export function entityDetails(entity, buttons) {
+  const kinds = entity.labels
+    ? entity.labels.map((label) => h("span", { class: "kind" }, swatch(label), label))
+    : [h("span", { class: "kind" }, entity.type)];
+  const rows = Object.entries(entity.properties)
+    .sort(([a], [b]) => a.localeCompare(b))
+    .map(([key, value]) => h("div", {}, h("dt", {}, key), h("dd", {}, valueView(value))));
+  return [
+    h("h3", {}, entity.caption ?? `${entity.source.caption} → ${entity.target.caption}`),
+    h("p", {}, kinds),
+    buttons.length > 0 && h("div", { class: "bar" }, buttons),
+    h("dl", { class: "properties" }, rows),
+    h("p", { class: "faint advice" }, `Element id: ${entity.id}`),
+  ];
+}

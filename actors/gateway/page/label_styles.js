@@ -1,0 +1,85 @@
+// The colour, size and caption of each label. They hold in all views, and the browser keeps them.
+
+import { catalog } from "./catalog.js";
+import { h } from "./dom.js";
+import { loadList, storeList } from "./storage.js";
+import { shorten, text } from "./values.js";
+
+// Each of these carries white text, on light and on dark pages.
+export const COLOURS = {
+  indigo: "#5b5bd6",
+  orange: "#c4531d",
+  teal: "#1a7f73",
+  pink: "#b8437f",
+  blue: "#2f72b8",
+  ochre: "#8a6d1f",
+  green: "#457f34",
+  red: "#c4353b",
+  purple: "#8a45b5",
+  grey: "#66728c",
+};
+// The radius of a node with so many relationships in the picture.
+export const SIZES = {
+  small: () => 20,
+  medium: () => 30,
+  large: () => 44,
+  "by relationships": (degree) => Math.min(18 + 5 * Math.log2(degree + 1), 60),
+};
+const CAPTION_KEYS = "name title label caption username email code id uuid key".split(" ");
+const STORED_MAX = 1_000;
+
+const isStyle = (style) => style?.colour in COLOURS && style.size in SIZES;
+const styles = new Map(loadList("styles", isStyle).map((style) => [style.label, style]));
+const store = () => storeList("styles", [...styles.values()].slice(-STORED_MAX));
+
+/**
+ * {colour, size, captionKey, chosenAt} of a label; "" stands for nodes without one. A new label
+ * gets the colour that the fewest labels have. Without a `captionKey`, the page chooses captions.
+ */
+export function styleOf(label) {
+  if (!styles.has(label)) {
+    const taken = [...styles.values()].map((style) => style.colour);
+    const uses = (colour) => taken.filter((other) => other === colour).length;
+    const [colour] = label ? Object.keys(COLOURS).sort((a, b) => uses(a) - uses(b)) : ["grey"];
+    styles.set(label, { label, colour, size: "medium" });
+    store();
+  }
+  return styles.get(label);
+}
+
+/** Changes a label's style. Each element of the class "styled" gets the event "restyle". */
+export function setStyle(label, change) {
+  Object.assign(styleOf(label), change, { chosenAt: Date.now() });
+  store();
+  for (const element of document.querySelectorAll(".styled")) {
+    element.dispatchEvent(new Event("restyle"));
+  }
+}
+
+/** Which of a node's labels decides its style: the one styled last, or else the rarest. */
+export function decidingLabel(labels) {
+  const chosenAt = (label) => styleOf(label).chosenAt ?? 0;
+  const count = (label) => catalog.labels.get(label) ?? 0;
+  return [...labels].sort((a, b) => chosenAt(b) - chosenAt(a) || count(a) - count(b))[0] ?? "";
+}
+
+/** A dot in the colour of a label. */
+export function swatch(label) {
+  const paint = () => (element.style.background = COLOURS[styleOf(label).colour]);
+  const element = h("i", { class: "swatch styled", onrestyle: paint });
+  paint();
+  return element;
+}
+
+/** The property `captionKey` of a node; else its name or title, a short text, or its label. */
+export function captionOf({ labels, properties }, captionKey) {
+  const entries = Object.entries(properties);
+  const find = (test) => entries.find(([key, value]) => test(key, value))?.[1];
+  const chosen =
+    find((key) => key === captionKey) ??
+    CAPTION_KEYS.map((name) => find((key) => key.toLowerCase() === name)).find(Boolean) ??
+    find((key) => /(name|title)$/i.test(key)) ??
+    find((_, { $type, _value }) => $type === "String" && _value.length < 30) ??
+    find((_, { $type }) => $type !== "List" && $type !== "Vector");
+  return shorten(chosen ? text(chosen) : (labels[0] ?? ""), 80);
+}

@@ -1,0 +1,201 @@
+"""Takes screenshots of each view of the page, with a generated network of 3,500 airports.
+
+    python -m tests.gateway.screenshots [SCENE ...]    # writes build/screenshots/
+    python -m tests.gateway.screenshots --manual       # writes docs/page.png
+
+Each scene is taken in both themes and at three widths, on real servers. The run fails if a word is
+broken across lines, or if the page is wider than its window. For the rest, look at the pictures.
+"""
+
+from __future__ import annotations
+
+import argparse
+import sys
+import tempfile
+from collections.abc import Callable
+from pathlib import Path
+from typing import Any
+
+from tests.gateway.airports import load_airports
+from tests.gateway.browser import layout_faults, opened_page, run_query, wait_for_rest
+from tests.gateway.running import ROOT, GatewayProcess
+
+WINDOWS = [(1440, 900), (820, 1180), (390, 844)]
+ROUTES = "MATCH (a:Airport {code: 'TDJ'})-[r:ROUTE]->(b)\nRETURN a, r, b LIMIT 20"
+ALL_ROUTES = "MATCH (a:Airport)-[r:ROUTE]->(b) RETURN a, r, b"
+VALUES = """MATCH (a:Airport)
+RETURN a.code, a.postcode, a.passengers, a.latitude, a.description, a.embedding, a"""
+FOR_MANUAL = """MATCH path = (:Continent)-->(:Country)-[:CONTAINS]->(hub:Airport)
+WHERE hub.passengers > 20000000
+CALL (hub) { MATCH route = (hub)-[:ROUTE]->() RETURN route LIMIT 5 }
+RETURN path, route"""
+
+
+def click(page: Any, name: str, role: str = "button") -> None:
+    page.get_by_role(role, name=name).first.click()
+    wait_for_rest(page)
+
+
+def routes(page: Any) -> None:
+    run_query(page, ROUTES)
+
+
+def other_relationships(page: Any) -> None:
+    run_query(page, "MATCH (a:Airport) RETURN a LIMIT 25")
+    click(page, "Other relationships", "switch")
+
+
+def embedding(page: Any) -> None:
+    run_query(page, ROUTES)
+    page.locator("canvas").press("ArrowRight")
+
+
+def style(page: Any) -> None:
+    run_query(page, FOR_MANUAL)
+    click(page, "Style of Airport")
+    page.get_by_label("Caption").select_option("city")
+    page.get_by_label("Size").select_option("by relationships")
+
+
+def neighbours(page: Any) -> None:
+    run_query(page, "MATCH (a:Airport {code: 'TDJ'}) RETURN a")
+    page.locator("canvas").press("ArrowRight")
+    click(page, "Neighbours")
+
+
+def all_routes(page: Any) -> None:
+    run_query(page, ALL_ROUTES)
+
+
+def full_screen(page: Any) -> None:
+    run_query(page, "MATCH (a:Airport) WHERE a.passengers > 50000 RETURN a")
+    for _ in range(3):
+        click(page, "Draw more")
+    click(page, "Other relationships", "switch")
+    click(page, "Full screen")
+
+
+def table(page: Any) -> None:
+    run_query(page, VALUES)
+    click(page, "Table", "tab")
+
+
+def json(page: Any) -> None:
+    run_query(page, VALUES)
+    click(page, "JSON", "tab")
+
+
+def plan(page: Any) -> None:
+    run_query(page, f"PROFILE {FOR_MANUAL}")
+
+
+def commands(page: Any) -> None:
+    run_query(page, ":help")
+    run_query(page, ":param {code: 'TDJ', since: date('2026-01-31'), limit: 20}\n:schema\n:use x")
+    run_query(page, "MATCH (a:Airport {code: $code})\nRETURN b.city")
+
+
+def sidebar(page: Any) -> None:
+    page.get_by_label("Cypher query").fill(ROUTES)
+    page.once("dialog", lambda dialog: dialog.accept("Routes from the largest hub"))
+    click(page, "Save")
+
+
+def graph(page: Any) -> None:
+    click(page, "Graph", "link")
+    page.locator(".place canvas").wait_for()
+
+
+def cluster(page: Any) -> None:
+    run_query(page, ALL_ROUTES)  # its unread rows keep it running
+    click(page, "Cluster", "link")
+    page.locator(".server").first.wait_for()
+
+
+def statistics(page: Any) -> None:
+    run_query(page, f"{FOR_MANUAL}; MATCH (a:Airport) WHERE a.postcode = '83055' RETURN a.code")
+    click(page, "Statistics", "link")
+    page.locator(".statistics table").wait_for()
+
+
+def schema(page: Any) -> None:
+    click(page, "Schema", "link")
+    page.locator(".schema table").first.wait_for()
+
+
+SCENES: list[Callable[[Any], None]] = [
+    routes,
+    other_relationships,
+    embedding,
+    style,
+    neighbours,
+    all_routes,
+    full_screen,
+    table,
+    json,
+    plan,
+    commands,
+    sidebar,
+    graph,
+    cluster,
+    statistics,
+    schema,
+]
+
+
+def play(page: Any, url: str, scene: Callable[[Any], None], width: int, height: int) -> None:
+    """Opens the page, and brings it into the state of a scene."""
+    page.set_viewport_size({"width": width, "height": height})
+    page.goto(url)
+    page.locator(".sidebar .entry").first.wait_for(state="attached")
+    scene(page)
+    wait_for_rest(page)
+
+
+def take(page: Any, url: str, names: list[str], directory: Path) -> list[str]:
+    """Saves the screenshots of the named scenes, or of all. Returns the faults that were found."""
+    faults: list[str] = []
+    page.add_init_script("localStorage.clear()")
+    page.on("pageerror", lambda error: faults.append(str(error)))
+    for scene in (scene for scene in SCENES if not names or scene.__name__ in names):
+        for width, height in WINDOWS:
+            name = f"{scene.__name__}-{width}"
+            play(page, url, scene, width, height)
+            faults += (f"{name}: {fault}" for fault in layout_faults(page))
+            # The picture is to show what lies below the window, too.
+            page.evaluate(
+                """() => { if (document.querySelector('.full-screen')) return;
+                    document.body.style.height = 'auto'; document.body.style.minHeight = '100%' }"""
+            )
+            for theme in ("light", "dark"):
+                page.emulate_media(color_scheme=theme)
+                wait_for_rest(page)
+                whole = not page.locator(".full-screen").count()
+                page.screenshot(path=directory / f"{name}-{theme}.png", full_page=whole)
+    return faults
+
+
+def main() -> None:
+    parser = argparse.ArgumentParser(description=__doc__)
+    parser.add_argument("scenes", nargs="*", help=", ".join(scene.__name__ for scene in SCENES))
+    parser.add_argument("--manual", action="store_true", help="take only the picture of the README")
+    arguments = parser.parse_args()
+    if unknown := set(arguments.scenes) - {scene.__name__ for scene in SCENES}:
+        parser.error(f"there is no scene {', '.join(sorted(unknown))}")
+    with (
+        tempfile.TemporaryDirectory() as directory,
+        GatewayProcess(Path(directory), servers="real") as gateway,
+        gateway.driver() as driver,
+        opened_page() as page,
+    ):
+        load_airports(driver)
+        url = f"http://127.0.0.1:{gateway.port}/"
+        if arguments.manual:
+            play(page, url, lambda page: run_query(page, FOR_MANUAL), 1440, 940)
+            page.screenshot(path=ROOT / "docs" / "page.png")
+        elif faults := take(page, url, arguments.scenes, ROOT / "build" / "screenshots"):
+            sys.exit("\n".join(faults))
+
+
+if __name__ == "__main__":
+    main()
