@@ -51,7 +51,7 @@ Mapped = list[tuple[Table, TableMapping]]
 def import_nodes(
     runner: QueryRunner, source: Any, label: str | Sequence[str], key: Any, append: bool
 ) -> ImportSummary:
-    """See ``Database.import_nodes``."""
+    """Import the rows of a frame as nodes, for ``Database.import_nodes``."""
     frame = _KeyedFrame(source)
     labels = (label,) if isinstance(label, str) else tuple(label)
     _check_names("label", labels)
@@ -72,7 +72,7 @@ def import_relationships(
     missing_nodes: str,
     append: bool,
 ) -> ImportSummary:
-    """See ``Database.import_relationships``."""
+    """Import the rows of a frame as relationships, for ``Database.import_relationships``."""
     if missing_nodes not in _MISSING_NODES:
         raise _refused(f"missing_nodes is 'raise', 'create' or 'skip', not {missing_nodes!r}")
     _check_names("type", [kind])
@@ -95,7 +95,7 @@ def import_relationships(
 def import_networkx(
     runner: QueryRunner, graph: Any, label: str | None, kind: str | None, key: str | None
 ) -> ImportSummary:
-    """See ``Database.import_networkx``."""
+    """Import the nodes and edges of a NetworkX graph, for ``Database.import_networkx``."""
     if not hasattr(graph, "is_multigraph"):
         raise _refused(f"a graph of NetworkX is needed, not {type(graph).__name__}")
     for what, name in (("label", label), ("type", kind), ("key", key)):

@@ -516,8 +516,8 @@ class Database:
             right: what a user needs to call it: read, write, load, schema or administer.
 
         Raises:
-            ValueError: the function cannot be called from Cypher. QueryError: the database refused
-                the registration.
+            ValueError: the function cannot be called from Cypher.
+            QueryError: the database refused the registration.
         """
         from rayft.actors.execution.user_code import make_registration
 

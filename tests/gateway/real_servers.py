@@ -25,7 +25,7 @@ TICK_SECONDS = 0.05
 
 
 class RealServers(LittleCluster):
-    """See the module."""
+    """Three real servers in a gateway's process and event loop, without Ray or disks."""
 
     def __init__(self, gateway: Gateway) -> None:
         self._gateway = gateway

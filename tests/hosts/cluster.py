@@ -32,7 +32,7 @@ with neo4j.GraphDatabase.driver(url, **settings) as driver:
 
 
 class RayCluster:
-    """See the module."""
+    """A database on a rig's hosts, which ``ray up`` starts."""
 
     def __init__(self, rig: Rig) -> None:
         self.rig = rig

@@ -51,7 +51,7 @@ _STAMP = re.compile(r'"timestamp": "[^"]*",? ?')  # taken out, so that like line
 
 
 class Deployment(ABC):
-    """See the module. A context manager; ``start`` first."""
+    """A running cluster that faults are injected into. Call ``start`` inside its ``with``."""
 
     def __init__(self, **raft: int) -> None:
         """``raft``: constants that differ from those of raft.json."""

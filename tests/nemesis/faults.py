@@ -42,7 +42,7 @@ class Impossible(Exception):
 
 
 class Nemesis(ABC):
-    """See the module. ``inject`` and ``heal`` alternate; ``heal`` may be called twice."""
+    """One kind of fault. ``inject`` and ``heal`` alternate; ``heal`` may be called twice."""
 
     name: ClassVar[str]
     causes: ClassVar[str] = ""  # in lines of logs that would be findings without these faults

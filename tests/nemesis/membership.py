@@ -28,7 +28,7 @@ NO_MEMBERS = ("waiting", "removed")  # servers that run and are known
 
 
 class Membership(Nemesis):
-    """See the module."""
+    """Transfers the leadership, and adds, removes and replaces servers."""
 
     name = "membership"
     causes = '"kind": "removed"'  # what a server says that was

@@ -52,7 +52,7 @@ Transaction = neo4j.Transaction | neo4j.ManagedTransaction
 
 
 class Workload(ABC):
-    """See the module. ``step`` is called by several threads, each with a client of its own."""
+    """What clients do. Several threads call ``step``, each with a client of its own."""
 
     name: ClassVar[str]
 

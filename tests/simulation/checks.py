@@ -104,7 +104,7 @@ def fail(check: str, text: str) -> None:
 
 
 class Checks:
-    """See the module."""
+    """Checks Raft's invariants and the equality of states after every event."""
 
     def __init__(self, world: World) -> None:
         self.world = world

@@ -87,7 +87,7 @@ class Unknown(Exception):
 
 
 class Clients:
-    """See the module."""
+    """Sends requests to the simulated cluster, and records their history."""
 
     def __init__(self, world: World) -> None:
         self.world = world

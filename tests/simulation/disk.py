@@ -89,7 +89,7 @@ class _Handle:
 
 
 class SimulatedDisk:
-    """See the module. ``count`` counts operations and the faults that happened."""
+    """A disk that can lose power. ``count`` counts its operations and faults."""
 
     def __init__(self, random: Random, count: Counter[str]) -> None:
         self.random = random

@@ -52,7 +52,7 @@ class _Directory(DataDirectory):
 
 
 class Host:
-    """See the module."""
+    """A simulated host, whose disk and clock outlive its processes."""
 
     def __init__(self, world: World, host_id: int, *, joins: bool = False) -> None:
         self.id = host_id

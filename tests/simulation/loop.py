@@ -19,7 +19,7 @@ __all__ = ["SimulatedLoop"]
 
 
 class SimulatedLoop(asyncio.AbstractEventLoop):
-    """See the module. Work is begun from outside by ``call_soon`` alone."""
+    """An event loop in virtual time. Work is begun from outside by ``call_soon`` alone."""
 
     def __init__(self, scheduler: Scheduler) -> None:
         self._scheduler = scheduler

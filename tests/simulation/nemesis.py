@@ -32,7 +32,7 @@ _TRAP_LOOKS = 60
 
 
 class Nemesis:
-    """See the module."""
+    """Chooses faults and their victims, and checks that they have happened."""
 
     def __init__(self, world: World) -> None:
         self.world = world

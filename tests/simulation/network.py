@@ -26,7 +26,7 @@ UNREACHABLE = 0.2  # how often a sender notices that its message cannot go out
 
 
 class Network:
-    """See the module. Links are ordered pairs of host ids."""
+    """A simulated, lossy network. Links are ordered pairs of host ids."""
 
     def __init__(self, world: World) -> None:
         self._world = world

@@ -198,7 +198,7 @@ def address_of(server_id: int) -> str:
 
 
 class Process:
-    """See the module. Raises what ``Assembly`` raises if the directory cannot be used."""
+    """One incarnation of a simulated server. The constructor raises as ``Assembly`` does."""
 
     def __init__(self, host: Host) -> None:
         self.host = host

@@ -76,7 +76,7 @@ class Skipped(Exception):
 
 
 class Database(Protocol):
-    """See the module. ``blind``: texts of expected values that its client library cannot hold."""
+    """A database that scenarios run on. ``blind`` has the values that its client cannot hold."""
 
     blind: re.Pattern[str] | None
 

@@ -150,6 +150,13 @@ def starred_literal(source: Source) -> Iterator[str]:
             yield f"{node.lineno}: a starred literal; write its items without the star"
 
 
+def empty_docstring(source: Source) -> Iterator[str]:
+    """A docstring says what its subject is or does, and does not only point elsewhere."""
+    for number, line in enumerate(source.text.splitlines(), 1):
+        if re.search(r'"""See the module\b', line):
+            yield f"{number}: the docstring only points elsewhere; say what this is or does"
+
+
 def _running_nodes(tree: ast.AST) -> Iterator[ast.AST]:
     """All nodes but those below ``if TYPE_CHECKING``, which never run."""
     for node in ast.iter_child_nodes(tree):
@@ -283,6 +290,7 @@ def _allowed(finding: str, source: Source, exceptions: dict[str, str]) -> str | 
         (no_theory, {}),
         (left_to_do, {}),
         (starred_literal, {}),
+        (empty_docstring, {}),
         (code_from_data, CODE_FROM_DATA),
         (ray_elsewhere, {}),
         (impure_import, ALLOWED_IMPORTS),
@@ -319,6 +327,7 @@ BREACHES: list[tuple[Rule, str, str]] = [
     (long_function, "graph/x.py", f"class C:\n  async def f():\n{LONG_BODY}"),
     (no_theory, "graph/x.py", "x = 1"),
     (left_to_do, "graph/x.py", "x = 1  # TODO: more"),
+    (empty_docstring, "graph/x.py", 'class C:\n    """See the module. Thread-safe."""'),
     (starred_literal, "graph/x.py", "f(*(a, b), c)"),
     (starred_literal, "graph/x.py", "x = {*[a, b], c}"),
     (code_from_data, "graph/x.py", "import pickle"),

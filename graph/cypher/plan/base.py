@@ -22,7 +22,7 @@ class Plan:
 
 @dataclass(frozen=True, slots=True)
 class Argument(Plan):
-    """The rows from outside: see the module."""
+    """The leaf that yields the rows which an outer plan passes in."""
 
 
 def children(plan: Plan) -> tuple[Plan, ...]:

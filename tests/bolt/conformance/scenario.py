@@ -80,7 +80,7 @@ class Step:
 
 @dataclass(frozen=True)
 class Scenario:
-    """See the module.
+    """The steps that a driver takes, and what must come of each.
 
     needs: what a driver must be able to do, beside running queries: see ``columns.py``.
     since: the first version of Bolt that has what this is about.

@@ -50,7 +50,7 @@ class _Servers(LittleCluster):
 
 
 class BoltCluster:
-    """See the module; a context manager."""
+    """Real servers and gateways in one process, without Ray; a context manager."""
 
     def __init__(
         self,

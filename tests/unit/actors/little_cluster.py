@@ -235,7 +235,7 @@ class Server:
 
 
 class LittleCluster:
-    """See the module."""
+    """Whole servers in one thread, with disks in memory and a clock that tests set."""
 
     def __init__(self, size: int = 3, disks: Any = None, **settings: Any) -> None:
         self.now = 1_000.0
