@@ -69,7 +69,7 @@ INTRODUCED_SECONDS_MAX = 30.0
 
 
 def bridge_secret() -> bytes:
-    """What both ends know; it follows from the cluster's Ray token."""
+    """The secret of calls between Ray clusters, derived from the cluster's Ray token."""
     return hmac.digest(ray_token().encode(), b"rayft: calls between Ray clusters", "sha256")
 
 
@@ -100,7 +100,7 @@ class _Method:
 
 
 class Call:
-    """As the reference that Ray returns: it can be awaited, and has a future."""
+    """The result of a bridged call, which can be awaited like a Ray object reference."""
 
     __slots__ = ("_future",)
 
@@ -179,7 +179,7 @@ class _Line:
 
 
 def _settle(future: Future[Any], outcome: Any) -> None:
-    """Unless whoever called waits no longer."""
+    """Complete a call's future with a result or error, unless it was cancelled."""
     with suppress(InvalidStateError):
         if isinstance(outcome, RayError):
             future.set_exception(outcome)
@@ -201,7 +201,7 @@ def _unavailable(reason: str) -> ActorUnavailableError:
 
 
 def as_seen_from_afar(ours: Sequence[Introduction], endpoint: str) -> list[Introduction]:
-    """Actors of this host, as those of another Ray cluster can call them.
+    """Rewrite this host's introductions so that another Ray cluster can call the actors.
 
     ``endpoint``: where their server listens for other hosts.
     """
@@ -237,7 +237,7 @@ class Switchboard:
         self._since = time.monotonic()
 
     def serve(self, connection: Connection) -> None:
-        """Calls that come on a connection, until it ends."""
+        """Serve the calls that arrive on a connection, until it ends."""
         reader = FrameReader()
         while data := connection.receive():
             for frame in reader.feed(data):
@@ -284,7 +284,7 @@ class Switchboard:
 
 
 class _Loader(pickle.Unpickler):
-    """Plain values, introductions and who they are of; nothing that could run code."""
+    """An unpickler that accepts only plain values and introductions, so that no code runs."""
 
     def find_class(self, module: str, name: str) -> Any:
         now = BETWEEN_SERVERS.get(module, {}).get(name, module)
@@ -296,7 +296,7 @@ class _Loader(pickle.Unpickler):
 
 
 def _load(message: bytes) -> Any:
-    """Raises ``ValueError`` for what cannot be read."""
+    """Unpickle a bridged call or answer. Raises ``ValueError`` if it cannot be read."""
     try:
         return _Loader(io.BytesIO(message)).load()
     except Exception as error:  # pickle has no common one

@@ -167,7 +167,7 @@ class ServerProcess:
         self._incarnation = self._directory.identity.incarnation
 
     def stop(self, hand_over: bool = False) -> None:
-        """End cleanly: what was acknowledged is on the disk already.
+        """Stop the server cleanly. What was acknowledged is durable already.
 
         With ``hand_over`` a leader first hands its leadership to another server. It asks a few
         times, each for as long as an election takes: a busy successor is still better than none.
@@ -218,7 +218,7 @@ class ServerProcess:
         self._mailbox.submit(gateway, data, stream, number)
 
     def introduce(self, newcomers: list[Introduction]) -> None:
-        """Meet servers and gateways; older lives of them are forgotten."""
+        """Record the servers and gateways that are introduced, in place of older incarnations."""
         for newcomer in newcomers:
             if newcomer.kind == "server":
                 self._meet_server(newcomer)
@@ -228,7 +228,7 @@ class ServerProcess:
                 self._announce_again()
 
     def _announce_again(self) -> None:
-        """A gateway may not know who leads."""
+        """Announce the leader again, for a gateway that may have missed it."""
         self._assembly.announce_again()
         self._mailbox.tick()
 
@@ -263,7 +263,7 @@ class ServerProcess:
         self._inbox.post(PeerRefused(newcomer.server_id, f"a server is refused: {reason}"))
 
     def refused(self, by: int, kind: str, reason: str) -> None:
-        """Server ``by`` takes nothing from this one; see the kinds in ``transport.py``."""
+        """Handle the news that server ``by`` rejects this one. ``transport.py`` has the kinds."""
         if self._incarnation == 0 or self._stopping.is_set():
             return
         log.error("refused", by=by, kind=kind, reason=reason)
@@ -295,16 +295,16 @@ class ServerProcess:
         }
 
     def watch(self) -> dict[str, str] | None:
-        """Why it ended for good, or None: it was told to stop."""
+        """Block until the server stops; return why it must not restart, or None."""
         self._stopping.wait()
         return self._verdict
 
     def restart_wanted(self) -> None:
-        """Returns when an operator wants this server to be restarted (``RESTART SERVER``)."""
+        """Block until an operator asks for this server's restart (``RESTART SERVER``)."""
         self._restart_wanted.wait()
 
     def status(self) -> dict[str, Any] | None:
-        """What the supervisor and the handle show; ``None`` if it has not started yet."""
+        """The server's status for the supervisor and the handle; ``None`` before its start."""
         if not self._incarnation:
             return None
         assembly = self._assembly
@@ -344,7 +344,7 @@ class ServerProcess:
                 os._exit(0)
 
     def _fail(self, error: BaseException) -> None:
-        """A thread or the disk failed: end the process; the next one starts from the disk."""
+        """End the process after a thread or the disk has failed. The next starts from the disk."""
         if isinstance(error, Outdated):
             self._end(OUTDATED, str(error))
             return
@@ -359,7 +359,7 @@ class ServerProcess:
     # ----------------------------------------------------------------- callbacks
 
     def _removed(self) -> None:
-        """This server has applied its own removal."""
+        """Stop for good, because this server has applied its own removal."""
         server_id = self._settings.server_id
         self._end(REMOVED, removed_text(server_id, self._settings.directory))
 

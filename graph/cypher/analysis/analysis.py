@@ -79,7 +79,7 @@ class Access(Enum):
 
 @dataclass(frozen=True, slots=True)
 class Analysed:
-    """A statement that means something.
+    """A statement that has passed semantic analysis, with what was found out about it.
 
     ``columns``: names of the result columns, in order (none for a statement that returns nothing,
     and for SHOW without YIELD, whose columns are fixed elsewhere). ``parameters``: names of all
@@ -231,7 +231,7 @@ class _Analysis(SubqueryAnalysis):
             )
 
     def _check_before_batches(self, clauses: tuple[Clause, ...]) -> None:
-        """What an outer transaction has written, inner ones could not see."""
+        """Refuse writes before CALL IN TRANSACTIONS, which the inner transactions could not see."""
         wrote = False
         for clause in clauses:
             if isinstance(clause, CallSubquery) and clause.transactions is not None:

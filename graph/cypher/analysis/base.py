@@ -85,12 +85,12 @@ class Base:
             self.remarks.setdefault(key, Remark(kind, subject, position))
 
     def remark_on_name(self, kind: str, name: str, position: int) -> None:
-        """A query asks for a label of a node, or the type of a relationship, of this kind."""
+        """Note that a query uses a label or a relationship type, which may turn out unknown."""
         if kind == "node" or kind == "relationship":
             self.remark("label" if kind == "node" else "type", name, position)
 
     def remark_on_search(self, path: PathPattern) -> None:
-        """A search for shortest paths without an upper bound, or for a single relationship."""
+        """Note a shortest-path search without an upper bound, or over a single relationship."""
         step = path.singles[0] if path.shortest is not None and path.singles else None
         if step is not None and step.hops is None:
             self.remark("fixed", "", path.position)
@@ -113,7 +113,7 @@ class Base:
         return result
 
     def undefined(self, name: str, position: int, scope: Scope) -> NoReturn:
-        """A variable is none of those in scope; which one may have been meant."""
+        """Refuse an undefined variable, and suggest one in scope that may have been meant."""
         hint = ""
         known = [other for other in scope if not other.startswith(" ")]
         same = (other for other in known if other.lower() == name.lower())

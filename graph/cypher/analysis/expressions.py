@@ -109,7 +109,7 @@ class ExpressionAnalysis(Base):
 
     @abstractmethod
     def check_collect(self, query: syntax.Query, scope: Scope, position: int) -> str:
-        """Check ``COLLECT { query }``; the kind of its elements."""
+        """Check ``COLLECT { query }``, and return the kind of its elements."""
 
     # ------------------------------------------------------------------ entries
 

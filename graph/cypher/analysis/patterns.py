@@ -268,7 +268,7 @@ class PatternAnalysis(ExpressionAnalysis):
         self.aggregation = before
 
     def _remark_on_part(self, part: NodePattern | RelationshipPattern) -> None:
-        """Names that the graph may not know; what CREATE and MERGE name need not be there."""
+        """Note the labels, types and keys that a pattern asks for, which may turn out unknown."""
         is_node = isinstance(part, NodePattern)
         kind = "node" if is_node else "relationship"
         for name in part.labels if isinstance(part, NodePattern) else part.types:
@@ -283,7 +283,7 @@ class PatternAnalysis(ExpressionAnalysis):
                 self.remark("key", key, part.position)
 
     def remark_on_match(self, clause: Match, scope: Scope) -> None:
-        """Patterns that share no variable, hints, and searches for shortest paths."""
+        """Note a MATCH's disconnected patterns, its hints, and its shortest-path searches."""
         groups = _connected(clause.patterns) if len(clause.patterns) > 1 else []
         if len(groups) > 1:
             self.remark("product", " and ".join(groups), clause.position)

@@ -42,7 +42,7 @@ REMARKS_MAX: Final = 100
 
 
 class Remark(NamedTuple):
-    """``kind``: a key of ``_WORDS``; ``subject``: a name, or how it is written."""
+    """A remark on a query: its ``kind``, a key of ``_WORDS``, and the name that it is about."""
 
     kind: str
     subject: str
@@ -119,7 +119,7 @@ _OLD_ALTERNATIVES: Final = re.compile(r"\|\s*:")
 
 
 def old_alternatives(text: str) -> Iterator[Remark]:
-    """``[:A|:B]``, which the tree does not tell from ``[:A|B]``."""
+    """Yield a remark for each ``[:A|:B]``, which the tree does not tell from ``[:A|B]``."""
     if _OLD_ALTERNATIVES.search(text) is None:
         return
     before = ""

@@ -78,7 +78,7 @@ class SubqueryAnalysis(ProjectionAnalysis):
 
     @abstractmethod
     def query(self, query: Query, imported: Scope, place: Place) -> tuple[str, ...]:
-        """Check a query that stands in ``place`` and sees ``imported``; its columns."""
+        """Check a query that stands in ``place`` and sees ``imported``, and return its columns."""
 
     @abstractmethod
     def check_clause(self, clause: Clause) -> None:
@@ -105,7 +105,7 @@ class SubqueryAnalysis(ProjectionAnalysis):
         self._inner(query, scope, Place.EXPRESSION)
 
     def check_collect(self, query: Query, scope: Scope, position: int) -> str:
-        """Check ``COLLECT { query }``; the kind of its elements."""
+        """Check ``COLLECT { query }``, and return the kind of its elements."""
         if not returns_rows(query):
             self.fail(
                 "InvalidClauseComposition",

@@ -1,4 +1,4 @@
-"""The face of the compiler: a table from plan nodes to the functions that make their operators."""
+"""The compiler's entry point, with the table from plan nodes to their operators."""
 
 from __future__ import annotations
 

@@ -1,4 +1,4 @@
-"""Operators with more than one input."""
+"""Compiles the plan nodes that have more than one input."""
 
 from __future__ import annotations
 

@@ -1,4 +1,4 @@
-"""Operators that repeat paths and select among them."""
+"""Compiles the plan nodes that repeat paths and select among them."""
 
 from __future__ import annotations
 

@@ -1,4 +1,4 @@
-"""Operators that follow relationships."""
+"""Compiles the plan nodes that follow relationships."""
 
 from __future__ import annotations
 

@@ -1,4 +1,4 @@
-"""Operators that turn rows into rows."""
+"""Compiles the plan nodes that turn rows into rows."""
 
 from __future__ import annotations
 

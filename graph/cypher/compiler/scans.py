@@ -1,4 +1,4 @@
-"""Operators of scans and index lookups."""
+"""Compiles the plan nodes of scans and index lookups."""
 
 from __future__ import annotations
 

@@ -1,4 +1,4 @@
-"""Operators of CALL { } and FOREACH."""
+"""Compiles the plan nodes of CALL { } and FOREACH."""
 
 from __future__ import annotations
 

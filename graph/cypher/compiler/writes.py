@@ -1,4 +1,4 @@
-"""Operators that change the graph."""
+"""Compiles the plan nodes that change the graph."""
 
 from __future__ import annotations
 

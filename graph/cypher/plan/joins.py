@@ -1,4 +1,4 @@
-"""Nodes with more than one input."""
+"""The plan nodes that have more than one input."""
 
 from __future__ import annotations
 

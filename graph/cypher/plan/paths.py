@@ -1,4 +1,4 @@
-"""Paths that are repeated, and paths that are selected among others."""
+"""The plan nodes for quantified paths, and for selecting among paths."""
 
 from __future__ import annotations
 

@@ -1,4 +1,4 @@
-"""Steps through the graph, from what is bound to what a pattern binds next."""
+"""The plan nodes that follow relationships from bound nodes."""
 
 from __future__ import annotations
 

@@ -1,4 +1,4 @@
-"""Rows to rows: filters, projections, aggregation, order."""
+"""The plan nodes from rows to rows: filters, projections, aggregation and order."""
 
 from __future__ import annotations
 
@@ -16,7 +16,7 @@ class Filter(Plan):
 
 @dataclass(frozen=True, slots=True)
 class Extend(Plan):
-    """Adds columns."""
+    """Adds a column for each of ``items``, and keeps the input's columns."""
 
     input: Plan
     items: tuple[tuple[str, Expression], ...]
@@ -24,7 +24,7 @@ class Extend(Plan):
 
 @dataclass(frozen=True, slots=True)
 class Project(Plan):
-    """These columns and no others (but for hidden ones of the run)."""
+    """Replaces the input's columns by ``items``, and keeps only the run's hidden ones."""
 
     input: Plan
     items: tuple[tuple[str, Expression], ...]
@@ -73,7 +73,7 @@ class Distinct(Plan):
 
 @dataclass(frozen=True, slots=True)
 class Sort(Plan):
-    """``items``: (column, descending)."""
+    """Sorts its input by ``items``, each a column and whether it descends."""
 
     input: Plan
     items: tuple[tuple[str, bool], ...]

@@ -1,4 +1,4 @@
-"""Ways to a first node or relationship: each joins its input rows with what it finds."""
+"""The plan nodes that find a first node or relationship for each input row."""
 
 from __future__ import annotations
 
@@ -61,7 +61,7 @@ class DynamicLabelScan(Plan):
 
 @dataclass(frozen=True, slots=True)
 class IndexSeek(Plan):
-    """What has ``values`` for ``keys``."""
+    """Finds the entities whose ``keys`` equal ``values``, through an index."""
 
     input: Plan
     variable: str
@@ -74,7 +74,7 @@ class IndexSeek(Plan):
 
 @dataclass(frozen=True, slots=True)
 class IndexIn(Plan):
-    """What has one of the list ``values`` for ``key``."""
+    """Finds the entities whose ``key`` is in the list ``values``, through an index."""
 
     input: Plan
     variable: str
@@ -116,7 +116,7 @@ class KeyRange:
 
 @dataclass(frozen=True, slots=True)
 class IndexRange(Plan):
-    """What has the values ``equal`` for the first of ``keys``, and the next key in a range.
+    """Finds the entities whose first keys are ``equal`` and whose next key is in a range.
 
     Rows come in the order of the index for each input row. Either bound may be missing. A filter
     above has the last word on bounds and branches.
@@ -166,7 +166,7 @@ class IndexRange(Plan):
 
 @dataclass(frozen=True, slots=True)
 class IndexSearch(Plan):
-    """What has a string for ``key`` for which ``comparison value`` holds.
+    """Finds the entities whose string ``key`` satisfies ``comparison value``, through an index.
 
     ``comparison``: ``STARTS WITH``, ``ENDS WITH``, ``CONTAINS`` or ``=``; ``kind``: the index's,
     which is ``text`` or ``point``.
@@ -184,7 +184,7 @@ class IndexSearch(Plan):
 
 @dataclass(frozen=True, slots=True)
 class IndexArea(Plan):
-    """What may have a point for ``key`` that lies in an area; a filter above decides.
+    """Finds the entities whose point ``key`` may lie in an area. A filter above decides.
 
     ``shape``: ``distance``, and ``values`` are the centre and how far the point may be from it; or
     ``box``, and they are its corners.

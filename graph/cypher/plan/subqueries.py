@@ -10,9 +10,9 @@ from rayft.graph.cypher.syntax import Expression
 
 @dataclass(frozen=True, slots=True)
 class Guard:
-    """Outer rows may run together if the map ``value`` has none of ``keys``, or (if there is an
+    """The condition under which outer rows of a writing subquery may run together.
 
-    expression beside the key) the same value for it.
+    The map ``value`` must have none of ``keys``, or for a key with an expression, that same value.
     """
 
     value: Expression

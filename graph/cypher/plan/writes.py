@@ -1,4 +1,4 @@
-"""Nodes that change the graph. Each consumes its input before it writes."""
+"""The plan nodes that change the graph. Each consumes its input before it writes."""
 
 from __future__ import annotations
 
@@ -10,7 +10,7 @@ from rayft.graph.cypher.syntax import Expression
 
 @dataclass(frozen=True, slots=True)
 class CreateNode:
-    """``names``: expressions that give more labels, each a string or a list of them."""
+    """A node that CREATE or MERGE makes. ``names`` are expressions that give more labels."""
 
     variable: str
     labels: tuple[str, ...]
@@ -20,7 +20,7 @@ class CreateNode:
 
 @dataclass(frozen=True, slots=True)
 class CreateRelationship:
-    """``name``: the expression that gives the type, where ``type`` is empty."""
+    """A relationship that CREATE or MERGE makes. ``name`` gives its type if ``type`` is empty."""
 
     variable: str
     type: str
@@ -74,10 +74,11 @@ class Delete(Plan):
 
 @dataclass(frozen=True, slots=True)
 class Merge(Plan):
-    """``fast``: ``node`` (one node by its properties), ``relationship`` (one relationship between
+    """MERGE: runs ``match`` for each row, and creates the pattern where it finds nothing.
 
-    bound nodes) or ``""``: row by row, ``match`` for a row and, where it finds nothing, create.
-    ``bound``: variables of the pattern that are bound before.
+    ``fast`` selects a vectorized form: ``node`` for one node by its properties, ``relationship``
+    for one relationship between bound nodes, or ``""`` for row by row. ``bound`` are the pattern's
+    variables that are bound before.
     """
 
     input: Plan

@@ -156,7 +156,7 @@ def _by_id(
 
 
 def _by_identity(variable: str, value: Expression, kind: Kind, *, many: bool) -> AccessPath:
-    """The way for ``variable = value`` or ``variable IN value``: by the ids of these entities."""
+    """The access path for ``variable = value`` or ``variable IN value``, by the entities' ids."""
     entity = "node" if kind is Kind.NODE else "relationship"
     member = Variable(f"{HIDDEN}member")
     fits = IsTyped(operand=member, type=ValueType((TypeName(entity.upper()),)), negated=False)

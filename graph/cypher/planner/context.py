@@ -192,7 +192,7 @@ class PlannerContext:
     def lift_term(
         self, plan: Plan, term: LabelTerm | None, scope: Scope
     ) -> tuple[Plan, LabelTerm | None]:
-        """As ``lift``, for the expressions in a label expression."""
+        """Lift the patterns out of the expressions in a label expression."""
         lifted: Any = None
         if term is not None:
             # What lifts is a rewrite of any tree; the type says expression for everybody else.
@@ -284,7 +284,7 @@ def _takes_all(node: Any) -> bool:
 
 
 def _without_patterns(node: Reduce, name: str, pair: Variable) -> Reduce:
-    """The same with the patterns of its body in its list, beside the element that they are for.
+    """Rewrite a ``reduce`` so that the patterns of its body are computed in its list.
 
     Args:
         name, pair: fresh variables: for an element, and for it with its patterns.

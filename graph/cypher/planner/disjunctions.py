@@ -33,7 +33,7 @@ Access = Callable[[list[Expression]], AccessPath | None]
 
 
 def union_of(parts: Sequence[AccessPath]) -> AccessPath:
-    """The way to what any of ``parts`` finds. It answers the predicates that all of them answer."""
+    """The access path that unites ``parts``. It answers the predicates that all of them do."""
     first = parts[0]
     entity = "node" if first.kind is Kind.NODE else "relationship"
 

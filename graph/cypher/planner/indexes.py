@@ -86,7 +86,7 @@ class Bound:
 
 @dataclass(frozen=True)
 class _Wanted:
-    """One index and the predicates on ``variable`` that it might answer.
+    """One index, and the predicates on ``variable`` that it might answer.
 
     ``tests``: predicates that ask for the label alone, which each way through the index answers.
     """
@@ -135,7 +135,7 @@ def index_paths(
     statistics: Statistics,
     tests: tuple[Expression, ...] = (),
 ) -> Iterator[AccessPath]:
-    """All ways through indexes on one label (of nodes) or type (of relationships).
+    """All access paths through the indexes on one label or relationship type.
 
     Args:
         entity: ``node`` or ``relationship``.
@@ -166,7 +166,7 @@ Equalities = dict[str, tuple[Expression, Expression]]
 def equalities(
     variable: str, predicates: list[Expression], bound: set[str]
 ) -> Iterator[tuple[str, tuple[Expression, Expression]]]:
-    """key -> (value, predicate) of ``variable.key = value`` with a value known beforehand."""
+    """Yield key and (value, predicate) for each ``variable.key = value`` with a known value."""
     for predicate in predicates:
         if not (isinstance(predicate, Binary) and predicate.operator == "="):
             continue
@@ -262,7 +262,7 @@ def _searches(wanted: _Wanted, equal: Equalities) -> Iterator[AccessPath]:
 
 
 def _worse(index: IndexUse) -> float:
-    """A range index is better at what others can do too: it bisects where they read all."""
+    """The cost factor of an index: slightly higher unless it is a range index."""
     return 1.0 if index.kind == "range" else 1.01
 
 
@@ -292,7 +292,7 @@ def _search(wanted: _Wanted, comparison: str, value: Expression) -> Callable[[Pl
 
 
 def _areas(wanted: _Wanted) -> Iterator[AccessPath]:
-    """``point.distance(n.key, centre) < distance`` and ``point.withinBBox(n.key, low, high)``."""
+    """The access paths of a point index for ``point.distance`` and ``point.withinBBox``."""
     index = wanted.index
     if index.kind != "point":
         return

@@ -71,13 +71,13 @@ def _keeps_most(condition: Expression) -> bool:
 
 
 def _is_bound(condition: Expression) -> bool:
-    """Whether it is like ``a.x < b.x``, which keeps a good part; a distance may keep little."""
+    """Whether a condition is a plain comparison such as ``a.x < b.x``, which keeps many rows."""
     compares = isinstance(condition, Binary) and condition.operator in ("<", "<=", ">", ">=")
     return compares and not any(isinstance(part, FunctionCall) for part in walk(condition))
 
 
 def _searches(path: PathPattern) -> bool:
-    """Whether paths of several lengths are looked at."""
+    """Whether a path pattern matches paths of several lengths."""
     repeats = any(step.hops is not None for step in path.relationships)
     return repeats or path.selector is not None or path.shortest is not None
 
@@ -97,7 +97,7 @@ def _joins(group: list[Clause], clause: Clause) -> bool:
 
 
 def _is_plain(match: Match) -> bool:
-    """Whether it asks for all matches of nodes and single relationships, and names no paths."""
+    """Whether a MATCH is not optional, and has only single relationships and unnamed paths."""
     return not match.optional and all(
         path.variable is None
         and path.shortest is None

@@ -88,7 +88,7 @@ class Edge:
 
     @property
     def parts(self) -> tuple[str, str, str]:
-        """The variables of its nodes and its own."""
+        """The variables of the edge's left node, of the edge itself, and of its right node."""
         return self.left, self.variable, self.right
 
     @property
@@ -137,7 +137,7 @@ class Edge:
 
     @property
     def forwards(self) -> bool:
-        """Whether it must be walked from left to right: a test looks at the way so far."""
+        """Whether the edge must be walked from left to right, as its test reads the path so far."""
         return self.test is not None and bool(free_variables(self.test) & {WALKED, WEIGHT})
 
     @property

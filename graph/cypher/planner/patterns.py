@@ -157,7 +157,7 @@ class PatternSolver:
     # ----------------------------------------------------------------- building the graph
 
     def add(self, patterns: tuple[PathPattern, ...], where: Expression | None) -> None:
-        """Add what a MATCH asks for; of several, the later ones see the variables of the first."""
+        """Add the patterns and the predicate of a MATCH to the pattern graph."""
         self.clauses += 1
         for name in free_variables((patterns, where)):
             if name in self.outer:
@@ -493,7 +493,7 @@ class PatternSolver:
             self._filter(Quantifier("all", EDGE, Variable(edge.variable), edge.test))
 
     def _differ(self, edge: Edge) -> None:
-        """Relationships that are bound, or that an index has found, are none of the others."""
+        """Add predicates that an edge's relationship differs from those that are bound already."""
         found = Variable(EDGE if edge.many else edge.variable)
         if edge.many and edge.mode is not PathMode.WALK:
             listed = Variable(edge.variable)
@@ -611,7 +611,7 @@ class PatternSolver:
         return _OUTER_ROWS if isinstance(self.plan, Argument) else max(self.plan.rows, 1.0)
 
     def _starts(self, names: Collection[str]) -> list[AccessPath]:
-        """The best way to each of the unbound nodes, and relationships, among ``names``."""
+        """The best access path to each unbound node and relationship among ``names``."""
         unbound = {*names} - self.bound
         nodes = [name for name in self.graph.nodes if name in unbound]
         edges = [edge for edge in self.graph.edges if edge.variable in unbound]
@@ -666,7 +666,9 @@ class PatternSolver:
         return kept
 
     def _access(self, name: str, bound: set[str] | None = None) -> AccessPath:
-        """The best way to a node, by the values of ``bound``; as a rule, of all that is bound."""
+        """The best access path to a node, given the variables ``bound``; by
+        default all bound ones.
+        """
         return best_start(
             name,
             self.graph.labels.get(name, set()),

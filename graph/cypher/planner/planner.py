@@ -125,7 +125,7 @@ class _SinglePlanner:
         tree: p.Plan | None = None,
         scope: Scope | None = None,
     ) -> None:
-        """``tree``, ``scope``: what the clauses go on from, if that is not the argument alone."""
+        """``tree`` and ``scope`` are the plan and the variables that the clauses continue from."""
         self.context = context
         self.query = query
         self.procedures = procedures

@@ -128,7 +128,7 @@ def plan_projection(
 
 
 def _items(projection: Projection, scope: Scope, hidden: tuple[str, ...]) -> Items:
-    """``hidden``: with what the names begin that ``*`` leaves out."""
+    """The items of a projection. ``*`` leaves out the names that begin with a ``hidden`` prefix."""
     items: Items = []
     if projection.star:
         new = {item.name for item in projection.items}

@@ -113,5 +113,5 @@ class Sample:
 
 
 def _average(total: float, count: int) -> float:
-    """Of what was never seen there may still be some."""
+    """An average over a sample that is never 0, since the sample may have missed some."""
     return max(total, 0.5) / max(count, 1)

@@ -37,7 +37,9 @@ Patterns = tuple[PathPattern, ...]
 
 
 class Filtered(NamedTuple):
-    """``others`` are found first, with the predicate ``before``; then ``path``, with ``after``.
+    """A shortest path with a predicate, split from the other patterns of its MATCH.
+
+    ``others`` are found first, with the predicate ``before``; then ``path``, with ``after``.
 
     ``search``: the kind of ``shortestPath`` that it was.
     """

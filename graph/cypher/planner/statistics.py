@@ -50,11 +50,11 @@ def statistics_of(root: Root) -> Statistics:
 
 
 def graph_magnitude(root: Root) -> tuple[int, int, bool]:
-    """Equal for roots whose counts are of like magnitude, and that have all ends or not."""
+    """A coarse size of a root's graph, which changes when its plans should be made anew."""
     nodes = root.alive.count.bit_length() // _BITS
     return nodes, root.table.count.bit_length() // _BITS, bool(root.dangling)
 
 
 def schema_key(root: Root) -> tuple[Any, ...]:
-    """Equal for roots with the same indexes."""
+    """A key that is equal for roots with the same indexes."""
     return tuple([index.info for index in root.schema.indexes.values()])

@@ -1,4 +1,4 @@
-"""Ways that no single label or index gives: alternatives, and labels that are values.
+"""Access paths that no single label or index gives: alternatives, and dynamic labels.
 
 ``n:A|B`` is the union of the best way to an ``A`` and the best way to a ``B``: with an index on
 either, two lookups. So is ``[r:A|B]`` with an index on either type, and an OR of predicates

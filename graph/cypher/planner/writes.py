@@ -277,7 +277,7 @@ def _fast_way(
     on_create: tuple[p.UpdateItem, ...],
     on_match: tuple[p.UpdateItem, ...],
 ) -> str:
-    """``node``, ``relationship`` or ``""``: see ``plan.Merge``.
+    """Which vectorized form a MERGE can use: ``node``, ``relationship``, or ``""`` for none.
 
     The fast ways look up all rows at once and then create what is missing. That is the same as
     row after row if what ON CREATE and ON MATCH write cannot change what a later row finds, and

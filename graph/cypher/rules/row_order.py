@@ -7,7 +7,7 @@ finds what earlier rows created. So the rows may run together if
 * what one write does is neither read nor overwritten by anything else in the inner plan, and
 * each write gets its rows in the order of the outer rows.
 
-What a node reads and what a write does is told by ``effects.py``. ``SET n += row`` is the
+What a node reads and what a write does is defined in ``effects.py``. ``SET n += row`` is the
 exception: its keys are in the data. So it gets a *guard*, which looks at the maps of a chunk before
 it runs: none may have a key that anybody else looks at, unless ``n`` was found by it with the same
 value.
@@ -117,10 +117,10 @@ def _ordered(plan: p.Plan) -> p.Plan:
 
 
 def streams_in_order(plan: p.Plan, *, renumbered: bool) -> bool:
-    """Whether an inner plan works through its argument row by row, so that it may begin anew
+    """Whether an inner plan handles its argument row by row, and so can restart midway.
 
-    behind a row of which enough has come. ``renumbered``: the rows are counted anew then, as
-    ``Recall`` needs it.
+    It restarts after a row for which enough has come. ``renumbered`` says that the rows are then
+    numbered anew, as ``Recall`` needs it.
     """
     passed = (*_STREAMS, p.Recall) if renumbered else _STREAMS
     while isinstance(plan, passed) and not isinstance(plan, p.Argument):
@@ -155,7 +155,7 @@ def _bound(inner: p.Plan) -> frozenset[str]:
 
 
 class _Judge:
-    """Looks whether a write in an inner plan is noticed, or undone, by another part of it."""
+    """Decides whether a write in an inner plan is noticed, or undone, by another part of it."""
 
     def __init__(self, inner: p.Plan, plain: frozenset[str]) -> None:
         self.nodes = list(steps(inner))

@@ -1,4 +1,4 @@
-"""A filter on a pattern's existence needs no column of booleans."""
+"""Turns a filter on a pattern's existence into a semi-join, without a boolean column."""
 
 from __future__ import annotations
 

@@ -38,9 +38,9 @@ class Piece:
 
 @dataclass(frozen=True, slots=True)
 class PlannedPiece:
-    """``columns``: those of the rows that it begins with. ``fields``: those that come out.
+    """The plan of one piece, with the ``columns`` it begins with and the ``fields`` it gives.
 
-    ``nulls``: of a body, those of the fields that are null where it has failed.
+    ``nulls`` are the fields of a body that are null after a failed batch.
     """
 
     plan: p.Plan
@@ -50,7 +50,7 @@ class PlannedPiece:
 
 
 def cut(query: Query) -> tuple[Piece, ...]:
-    """Source, body, source, body ... and the rest; any but a body may be empty."""
+    """Cut a query into alternating sources and bodies, and a rest. Only bodies are never empty."""
     (part,) = query.parts
     pieces: list[Piece] = []
     clauses: list[Clause] = []
@@ -67,7 +67,7 @@ def cut(query: Query) -> tuple[Piece, ...]:
 def plan_pieces(
     pieces: tuple[Piece, ...], statistics: Statistics, procedures: Procedures
 ) -> list[PlannedPiece]:
-    """Plans of all pieces, rewritten."""
+    """Plan and rewrite all pieces of a statement."""
     scope: Scope = {}
     planned: list[tuple[p.Plan, Scope]] = []
     fields: tuple[str, ...] = ()
