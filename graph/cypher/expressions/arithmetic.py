@@ -1,10 +1,11 @@
 """Vectorised arithmetic on INT and FLOAT vectors.
 
 A kernel gives ``None`` where it sees that an integer might overflow or a divisor is zero, in a
-null's place or not: then the whole chunk goes through the scalar operators of ``arithmetic``, which
-know about nulls and raise the error if there is one. So the fast path needs no exact test, only one
-that never misses. Chunks of a few rows take the scalar path at once, because the fixed cost of
-NumPy calls is larger: ``reduce`` computes one row at a time, however long its list is.
+null's place or not: then the whole chunk goes through the scalar operators of
+``value_arithmetic.py``, which know about nulls and raise the error if there is one. So the fast
+path needs no exact test, only one that never misses. Chunks of a few rows take the scalar path at
+once, because the fixed cost of NumPy calls is larger: ``reduce`` computes one row at a time,
+however long its list is.
 """
 
 from __future__ import annotations
@@ -137,7 +138,7 @@ def _typed(operator: str, left: Vector, right: Vector, length: int) -> Vector | 
 
 
 class ArithmeticNode(BinaryNode):
-    """``left operator right`` for one of ``+ - * / % ^ ||``."""
+    """Evaluates ``left operator right`` for one of ``+ - * / % ^ ||``."""
 
     __slots__ = ("operator",)
 
@@ -155,7 +156,7 @@ class ArithmeticNode(BinaryNode):
 
 
 class LongArithmeticNode(Compiled):
-    """``a + b - c ...`` from left to right."""
+    """Evaluates a chain such as ``a + b - c`` from left to right."""
 
     __slots__ = ("operands", "operators")
 
@@ -181,7 +182,7 @@ def _full(data: Array, length: int) -> Array:
 
 
 class NegateNode(Compiled):
-    """``-operand``."""
+    """Evaluates ``-operand``."""
 
     __slots__ = ("operand_node",)
 

@@ -13,7 +13,7 @@ __all__ = ["CallNode"]
 
 
 class CallNode(Compiled):
-    """``function(arguments)``."""
+    """Evaluates a call of a function."""
 
     __slots__ = ("arguments", "function")
 

@@ -39,7 +39,7 @@ __all__ = [
 
 
 class ListNode(Compiled):
-    """``[a, b, c]``."""
+    """Evaluates a list literal, ``[a, b, c]``."""
 
     __slots__ = ("items",)
 
@@ -56,7 +56,7 @@ class ListNode(Compiled):
 
 
 class MapNode(Compiled):
-    """``{key: value, ...}``."""
+    """Evaluates a map literal, ``{key: value, ...}``."""
 
     __slots__ = ("keys", "values")
 
@@ -290,7 +290,7 @@ class MembershipNode(BinaryNode):
         return bool_vector(self._are_members(boxed(left, length), lists, context))
 
     def _where_needed(self, chunk: Chunk, lists: list[Any], context: Context) -> Vector:
-        """What is looked for in null or in an empty list is not computed, so it cannot fail."""
+        """Evaluate IN only for rows with a non-empty list, so that other rows cannot fail."""
         found: list[bool | None] = [None if items is None else False for items in lists]
         rows = [row for row, items in enumerate(lists) if items not in (None, [], ())]
         if rows:

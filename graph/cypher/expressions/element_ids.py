@@ -16,7 +16,7 @@ _NOBODY = -1
 
 
 class NumbersAsked(Compiled):
-    """Element ids as numbers, in lists too; what is no id of this database and kind becomes -1."""
+    """Converts element ids, also in lists, to numbers; -1 for those that name nothing here."""
 
     __slots__ = ("inner", "kind")
 
@@ -32,7 +32,7 @@ class NumbersAsked(Compiled):
 
 
 def numbers_asked(value: Any, kind: Kind, database: str) -> Any:
-    """What ``NumbersAsked`` gives for one value."""
+    """Convert one element id, or a list of them, to the numbers of entities."""
     if value is None:
         return None
     if type(value) is str:

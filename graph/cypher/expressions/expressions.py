@@ -1,8 +1,8 @@
 """The compiler from syntax trees of expressions to ``Compiled`` objects.
 
 ``compile_expression`` is called once per plan, ``evaluate`` once per chunk; see ``evaluation.py``
-for what a compiled expression is, and ``expressions_*.py`` for the operations. Whatever is computed
-of literals and parameters alone is wrapped so that a run computes it once.
+for what a compiled expression is, and the other files of this folder for the operations. Whatever
+is computed of literals and parameters alone is wrapped so that a run computes it once.
 
 Aggregations and patterns do not belong here: the planner replaces them by variables that stand for
 columns of its operators before it compiles (``trees.substitute``).

@@ -135,7 +135,7 @@ class MatchesLabelsNode(Compiled):
     def __init__(
         self, subject: Compiled, test: LabelTerm, names: Mapping[DynamicLabels, Compiled]
     ) -> None:
-        """``names``: the compiled expression of each ``$(...)`` in ``test``."""
+        """``names`` has the compiled expression of each ``$(...)`` in ``test``."""
         super().__init__(subject, *names.values())
         self.subject = subject
         self.test = test
@@ -194,7 +194,7 @@ class MatchesLabelsNode(Compiled):
 def _has_names(
     entities: _Entities, names: tuple[str, ...], every: bool, length: int, context: Context
 ) -> BoolArray:
-    """All of the names (true of none), or any of them."""
+    """Which entities have all of the labels or types, or without ``every`` any of them."""
     known = [name for name in names if entities.known(name)]
     if every and len(known) < len(names):
         return np.zeros(length, dtype=np.bool_)

@@ -70,7 +70,7 @@ def _pieces(
 
 
 class OncePerRow(Compiled):
-    """What does not depend on the element, in the body of a comprehension or quantifier."""
+    """Evaluates a part of a comprehension that ignores the element, once for each row."""
 
     __slots__ = ("inner", "names")
 

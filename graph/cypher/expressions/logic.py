@@ -160,7 +160,7 @@ class XorNode(BinaryNode):
 
 
 class NotNode(Compiled):
-    """``NOT operand``."""
+    """Evaluates ``NOT operand``."""
 
     __slots__ = ("operand_node",)
 

@@ -36,7 +36,7 @@ class JavaPattern:
     __slots__ = ("_compiled", "_untimed_chars_max", "has_stray_brace")
 
     def __init__(self, pattern: str) -> None:
-        """Raises ``ValueError`` if the pattern is malformed or too large."""
+        """Compile a pattern. Raises ``ValueError`` if it is malformed or too large."""
         try:
             translation = translate(pattern)
             self._compiled = regex.compile(translation.text, translation.flags, cache_pattern=False)

@@ -666,9 +666,7 @@ class PatternSolver:
         return kept
 
     def _access(self, name: str, bound: set[str] | None = None) -> AccessPath:
-        """The best access path to a node, given the variables ``bound``; by
-        default all bound ones.
-        """
+        """The best access path to a node, given the variables ``bound`` or all bound ones."""
         return best_start(
             name,
             self.graph.labels.get(name, set()),

@@ -67,7 +67,7 @@ def _merge(call: Call, arguments: tuple[Any, ...]) -> Iterator[Chunk]:
 
 
 def _add_nodes(call: Call, given: WriteSet, step: WriteSet) -> int:
-    """Add the new nodes to ``step``; the id of the first one."""
+    """Add the new nodes to ``step``, and return the id of the first."""
     nodes = [op for op in given if isinstance(op, CreateNodes)]
     count = sum(len(op.ids) for op in nodes)
     numbers = np.concatenate([op.ids for op in nodes]) if nodes else np.arange(0)
@@ -80,7 +80,7 @@ def _add_nodes(call: Call, given: WriteSet, step: WriteSet) -> int:
 
 
 def _add_relationships(call: Call, given: WriteSet, step: WriteSet) -> int | None:
-    """Add the new relationships to ``step``; the first of their consecutive ids."""
+    """Add the new relationships to ``step``, and return the first of their consecutive ids."""
     relationships = [op for op in given if isinstance(op, CreateRelationships)]
     if not relationships:
         return None

@@ -1,4 +1,4 @@
-"""Changes as a stream: ``db.cdc.*`` as in Neo4j, and what a second database follows this one by."""
+"""Change data capture: ``db.cdc.*`` as in Neo4j, and the procedures that a standby calls."""
 
 from __future__ import annotations
 
@@ -39,14 +39,14 @@ Row = tuple[Any, ...]
 
 
 def identifier(root: Root, number: int, place: int = _AFTER_ALL) -> str:
-    """Names a change, or the end of a transaction; reading goes on behind it."""
+    """The identifier of a change, or of a transaction's end, after which reading resumes."""
     database = UUID(root.database).bytes
     packed = _IDENTIFIER.pack(_VERSION, database, number, place, root.changes.branch())
     return urlsafe_b64encode(packed).decode()
 
 
 def _position(root: Root, text: str) -> tuple[int, int]:
-    """Transaction and place in it. Raises ``GraphError``."""
+    """Decode an identifier to a transaction and a place in it. Raises ``GraphError``."""
     try:
         version, database, number, place, branch = _IDENTIFIER.unpack(urlsafe_b64decode(text))
     except (ValueError, struct.error):
@@ -107,7 +107,7 @@ def _metadata(root: Root, values: list[Any]) -> dict[str, Any]:
 
 
 def _query(call: Call, arguments: Row) -> Iterator[Chunk]:
-    """Rows are made as they are asked for: a transaction's are never all in memory."""
+    """Run ``db.cdc.query``, making rows lazily so that no transaction is whole in memory."""
     root: Root = call.root
     _check_enabled(root)
     start, selectors = arguments

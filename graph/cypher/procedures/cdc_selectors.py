@@ -22,7 +22,7 @@ _OPERATIONS: Final = ("c", "u", "d")
 
 
 def _has_labels(event: Mapping[str, Any], wanted: Any) -> bool:
-    """All before the change, or all after it. Its states may have only the labels that differ."""
+    """Whether a node has all wanted labels before its change, or all of them after it."""
     states = event.get("state", {})
     lost, gained = (set((states.get(when) or {}).get("labels", ())) for when in ("before", "after"))
     before = set(event["labels"])
@@ -92,7 +92,7 @@ def _selects(selector: Mapping[str, Any], change: Change) -> bool:
 
 
 def check_selectors(selectors: Any) -> None:
-    """Raises ``CypherArgumentError``: one of them cannot be understood."""
+    """Validate the selectors of ``db.cdc.query``. Raises ``CypherArgumentError``."""
     for selector in selectors or ():
         if not isinstance(selector, Mapping):
             raise _wrong(f"a selector must be a map, not {selector!r}")

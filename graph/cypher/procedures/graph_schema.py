@@ -33,7 +33,10 @@ class Group:
 
 @dataclass(slots=True)
 class Survey:
-    """``connections``: relationships by (type, place of the source's group, of the target's)."""
+    """The groups of a graph's nodes and relationships, and the connections between them.
+
+    ``connections`` has the relationships by type and by the places of both ends' groups.
+    """
 
     nodes: list[Group]
     relationships: dict[str, Group]

@@ -92,7 +92,7 @@ def _older_names(config: dict[str, Any]) -> dict[str, Any]:
 
 
 def _refused(text: str, kind: str = VECTOR) -> GraphError:
-    """Neo4j has another code for the settings of full-text indexes."""
+    """The error for a wrong option, whose code Neo4j chooses by the kind of index."""
     return CypherArgumentError(text) if kind == FULLTEXT else GraphError(text, code=_ARGUMENTS)
 
 

@@ -74,8 +74,7 @@ class Call:
 
 @dataclass(frozen=True)
 class Procedure:
-    """One of ``run``, ``rows`` and ``compute`` is given; ``arguments`` has one value for each of
-    ``inputs``.
+    """A procedure's signature, and exactly one of the functions ``run``, ``rows`` and ``compute``.
 
     ``run(root, arguments)`` gives rows with one value for each of ``outputs``, and so does
     ``rows(call, arguments)``, one after another, of which those for many calls go on together. It

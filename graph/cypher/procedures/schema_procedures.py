@@ -1,4 +1,4 @@
-"""Procedures that tell of the schema and of what the graph is made of, as in Neo4j and APOC."""
+"""Procedures that describe the schema and the graph's contents, as in Neo4j and APOC."""
 
 from __future__ import annotations
 
@@ -46,7 +46,7 @@ def java_type(name: str) -> str:
 
 
 def chunk(names: Iterable[tuple[str, str]], rows: list[Row]) -> list[Chunk]:
-    """Rows as a procedure gives them that computes."""
+    """Turn rows into the chunks that a procedure's ``compute`` returns."""
     columns = {name: objects([row[i] for row in rows]) for i, (name, _) in enumerate(names)}
     return [Chunk(columns, len(rows))]
 
@@ -211,7 +211,7 @@ def _nothing(root: Root, arguments: Row) -> list[Row]:
 
 
 def _await(call: Call, arguments: Row) -> list[Chunk]:
-    """Until an index is filled, or all are. The last argument says for how many seconds."""
+    """Wait until one index, or all, are populated, for the seconds in the last argument."""
     *names, seconds = arguments
     for name in names:
         _known_index(call.root, (name,))

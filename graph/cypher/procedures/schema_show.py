@@ -234,7 +234,7 @@ def _flat(chosen: Iterable[Any]) -> list[Any]:
 
 
 def _given(what: str) -> Procedure:
-    """Behind a clause whose rows come as a parameter."""
+    """The procedure for a SHOW clause whose rows the gateway passes in as a parameter."""
     columns = server_tables.SHOWN_COLUMNS[what] + server_tables.MORE_COLUMNS[what]
     key = server_tables.CHOSEN_BY[what]
 
@@ -350,7 +350,7 @@ def _literal(value: str | int | bool) -> str:
 
 
 def _pattern(info: IndexInfo | ConstraintInfo) -> tuple[str, list[str]]:
-    """``(n:`L`)`` and ``n.`a```, or the same of a relationship."""
+    """The pattern and the properties of an index or constraint, as its command has them."""
     variable = "n" if info.entity == NODE else "r"
     labels = info.labels if isinstance(info, IndexInfo) else (info.label,)
     label = "|".join(map(quoted_name, labels))
@@ -401,7 +401,7 @@ def _constraint_row(numbered: tuple[int, ConstraintInfo]) -> Row:
 
 
 def _constraint_row_25(numbered: tuple[int, ConstraintInfo]) -> Row:
-    """The same after CYPHER 25: other columns, other names of the types of uniqueness."""
+    """A row of SHOW CONSTRAINTS in Cypher 25, which has other columns and type names."""
     *begin, owned, data_type, options, made, label, classification = _constraint_row(numbered)
     if numbered[1].kind == UNIQUE:
         begin[2] = f"{numbered[1].entity.upper()}_PROPERTY_UNIQUENESS"

@@ -38,7 +38,7 @@ def _text(*names: str) -> tuple[tuple[str, str], ...]:
 
 
 def _info(name: str) -> Any:
-    """The time of creation is not kept: null."""
+    """Make the function for ``db.info`` or ``dbms.info``. The time of creation is null."""
     return lambda root, arguments: [(root.database.replace("-", "").upper(), name, None)]
 
 
@@ -52,7 +52,7 @@ def _list_config(root: Root, arguments: Row) -> list[Row]:
 
 
 def _checked_name(root: Root, arguments: Row) -> list[Row]:
-    """Names need no creation: they exist as soon as something has them."""
+    """Refuse an empty name, and do nothing else: names exist once something has them."""
     if not arguments[0]:
         raise CypherArgumentError(
             "A name must have at least one character.", code="Neo.ClientError.Schema.TokenNameError"
@@ -75,7 +75,7 @@ def _of_gateways(
 
 
 def _query_jmx(root: Root, arguments: Row) -> list[Row]:
-    """There is no Java virtual machine, so a valid pattern matches no bean."""
+    """Answer ``dbms.queryJmx`` with no rows, because there is no Java virtual machine."""
     if not _JMX_PATTERN.fullmatch(arguments[0] or ""):
         raise CypherArgumentError(
             f"{arguments[0]!r} is no pattern of JMX names. It has a domain and keys, as in"

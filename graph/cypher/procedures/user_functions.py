@@ -130,7 +130,7 @@ def _chunk(outputs: tuple[tuple[str, str], ...], rows: list[list[Any]]) -> Chunk
 
 
 def describe_function(name: str, inputs: Sequence[str], defaults: int, text: str) -> Description:
-    """``inputs`` as in ``Procedure``, of which the last ``defaults`` may be left out."""
+    """Describe a user's function, of whose ``inputs`` the last ``defaults`` are optional."""
     least = len(inputs) - defaults
     arguments = [
         f"{each} {'= ... ' if place >= least else ''}:: ANY" for place, each in enumerate(inputs)
@@ -141,8 +141,7 @@ def describe_function(name: str, inputs: Sequence[str], defaults: int, text: str
 def with_user_functions(
     shown: Mapping[str, Procedure], functions: Functions, columns: Sequence[str]
 ) -> dict[str, Procedure]:
-    """SHOW commands (``procedures/schema_commands.py``) of which those of functions list these
-    ones, too."""
+    """Wrap the procedures behind SHOW FUNCTIONS, so that they list users' functions too."""
     rows = [_function_row(f.description, columns) for f in functions.values() if f.description]
 
     def wider(procedure: Procedure) -> Procedure:

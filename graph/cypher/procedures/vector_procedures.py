@@ -118,7 +118,7 @@ def _query(entity: str) -> Procedure:
 
 
 def _write(name: str, arguments: tuple[str, ...]) -> Procedure:
-    """For SHOW PROCEDURES; the parser makes a SET of each call (``parser/vector_writes.py``)."""
+    """Describe a procedure that sets a vector, which the parser rewrites to a SET."""
     kinds = ("relationship" if arguments[0] == "relationship" else "node", "string", "any")
     inputs = tuple(zip(arguments, kinds, strict=True))
     text = "Stores a vector with 32 bits for each number."
@@ -150,7 +150,7 @@ _COMPARISONS: dict[str, Callable[[Any, Any], bool | None]] = {
 
 
 def _search(entity: str, name: str) -> Procedure:
-    """What the clause SEARCH is written as: ``parser/search.py``."""
+    """The procedure to which the parser rewrites the clause SEARCH (``parser/search.py``)."""
 
     def search(call: Call, arguments: tuple[Any, ...]) -> list[Chunk]:
         index_name, query, limit, tests = arguments
