@@ -8,7 +8,7 @@ Three steps, each a value that can be printed and tested::
 
 ``parse`` and ``check`` are for a command: a mistake is printed on stderr and ends the process with
 status 2. ``plan_launch`` is ``check`` for programs and raises
-:class:`~actors.config.ConfigurationError` instead. Up to the end of ``check`` nothing is started,
+``ConfigurationError`` instead. Up to the end of ``check`` nothing is started,
 created or written, and neither Ray nor NumPy is imported, so a mistake is answered at once.
 
 There are three modes. *local-default* (no files): three servers on this machine. *all* (both files,

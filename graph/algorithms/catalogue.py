@@ -42,7 +42,7 @@ Runner = Callable[[Job, Budget], Columns]
 
 @dataclass(frozen=True, slots=True)
 class Algorithm:
-    """``outputs``: name, kind, and the name of the column that ``run`` gives.
+    """A graph algorithm. Each of its ``outputs`` has a name, a kind, and a column of ``run``.
 
     ``passes``: about how often a run looks at every relationship. ``nodes`` names the options
     that hold nodes.
@@ -110,13 +110,13 @@ _ONE_SEARCH = 10.0
 
 
 def _searches(job: Job) -> float:
-    """Of betweenness: a search counts for two passes, there and back."""
+    """The work of betweenness in passes over the graph: two for each search."""
     sample = job.options["sample"]
     return 2.0 * (job.graph.count if sample is None else min(sample, job.graph.count))
 
 
 def _from_sources(job: Job) -> float:
-    """Of Dijkstra's algorithm."""
+    """The work of Dijkstra's algorithm in passes over the graph, by its number of sources."""
     sources = job.options["sources"]
     return _ONE_SEARCH * (job.graph.count if sources is None else len(sources))
 

@@ -112,7 +112,7 @@ def label_propagation(
 
 
 def _propagate(parts: list[tuple[Any, Any]], labels: Labels, budget: Budget) -> int:
-    """One turn for every node; how many changed their label."""
+    """Run one round of label propagation, and return how many nodes changed their label."""
     moved = 0
     for nodes, matrix in parts:
         budget.check()
@@ -212,7 +212,7 @@ def _move(
 
 
 def modularity(matrix: Any, labels: Labels, resolution: float = 1.0) -> float:
-    """Of a partition: the weight inside communities beyond what chance would put there."""
+    """The modularity of a partition: the weight inside communities beyond the expected."""
     degrees = matrix.sum(axis=1)
     total = float(degrees.sum())
     inside = 0.0

@@ -61,7 +61,7 @@ class Graph:
 
     @property
     def count(self) -> int:
-        """Number of nodes."""
+        """The number of nodes in the projected graph."""
         return len(self.ids)
 
     @property

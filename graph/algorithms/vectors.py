@@ -25,7 +25,7 @@ _OUTPUTS = (("node1", "node"), ("node2", "node"), ("similarity", "float"))
 
 
 def vector_procedures() -> tuple[Procedure, ...]:
-    """One for all pairs of nodes that have the property, one for given pairs."""
+    """The procedures of vector similarity: one for all pairs of nodes, one for given pairs."""
     nodes = (("src_nodes", "list of node"), ("dst_nodes", "list of node"))
     return (
         Procedure(

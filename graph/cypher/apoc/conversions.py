@@ -120,7 +120,7 @@ def _relationship_json(context: Context, value: Any) -> dict[str, Any]:
 
 
 def json_value(context: Context, value: Any) -> Any:
-    """What JSON can hold of a value."""
+    """Convert a value to the types that JSON has."""
     if value is None or isinstance(value, (bool, int, str)):
         return value
     if isinstance(value, float):

@@ -59,7 +59,7 @@ def _unit(name: str) -> int:
 
 
 def _whole(value: int, unit: int) -> int:
-    """Divided towards zero."""
+    """Divide an integer by a unit, rounding towards zero."""
     return value // unit if value >= 0 else -(-value // unit)
 
 

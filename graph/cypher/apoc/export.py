@@ -183,7 +183,7 @@ def _in_cell(context: Context, value: Any) -> Any:
 
 @dataclass(frozen=True, slots=True)
 class _CsvWriter:
-    """``marks_nulls``: null is an empty cell without quotes, and an empty string has them."""
+    """Writes APOC's CSV. With ``marks_nulls``, only null is an empty cell without quotes."""
 
     context: Context
     delimiter: str

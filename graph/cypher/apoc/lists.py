@@ -595,7 +595,7 @@ def _compare(first: Any, second: Any) -> int:
 
 
 def _sorted_by(coll: List, names: List, read: Callable[[Any], dict[str, Any]]) -> list[Any]:
-    """By properties, downwards unless their name begins with ``^``."""
+    """Sort a list by properties, descending unless a name begins with ``^``."""
     found = list(coll)
     for name in reversed(names):
         key, upwards = name.removeprefix("^"), name.startswith("^")

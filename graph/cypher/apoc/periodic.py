@@ -74,7 +74,7 @@ _ROUNDS_MAX = LIST_ELEMENTS_MAX
 
 @dataclass(frozen=True, slots=True)
 class Unfolded:
-    """``until_zero``: the column of the batches that ends them with a 0."""
+    """The query that a periodic call means. A 0 in the column ``until_zero`` ends its batches."""
 
     query: Query
     parameters: dict[str, Any]

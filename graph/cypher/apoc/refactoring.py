@@ -169,7 +169,7 @@ def _merge_into(
 
 
 def _merge_alike(call: Call, node: NodeRef, options: MergeOptions, loops: set[int]) -> None:
-    """Of relationships with the same type and ends one stays."""
+    """Merge a node's relationships that have the same type and ends into one."""
     groups: dict[Any, list[_Link]] = {}
     for link in reversed(attached_links(call.changes.root, node)):  # the newest stays
         if link.id not in loops:

@@ -43,7 +43,7 @@ _PAGE = 4_096
     "Indexes on nodes, with the number of entries and how much they differ.",
 )
 def indexes(call: Call, config: Any) -> Iterator[Any]:
-    """All are always complete."""
+    """Yield a row for each index on nodes. All are reported as complete."""
     for info in call.root.indexes():
         if info.entity != NODE or info.kind in (LABEL, LOOKUP):
             continue
@@ -68,7 +68,7 @@ def indexes(call: Call, config: Any) -> Iterator[Any]:
     "The different values of an indexed property.",
 )
 def distinct_values(call: Call, label: str, key: str) -> Iterator[Any]:
-    """Without an index there is none to ask."""
+    """Yield the distinct values of an indexed property. It needs an index on it."""
     root = call.root
     if not any(
         (info.entity, info.label, info.properties) == (NODE, label, (key,))

@@ -103,8 +103,11 @@ def split(context: Context, text: str, pattern: str | None, limit: int | None) -
 
 
 def _split(text: str, pattern: JavaPattern, limit: int, check: Callable[[], None]) -> list[str]:
-    """As Java does it: no empty part at the beginning for a match of nothing, and none at the end
-    without a limit."""
+    """Split a text at a pattern as Java does, which drops some empty parts.
+
+    An empty match at the beginning gives no part, and without a limit the empty parts at the end
+    go.
+    """
     parts: list[str] = []
     at = 0
     for place in pattern.find(text, check):

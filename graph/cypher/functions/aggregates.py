@@ -166,7 +166,7 @@ class ExtremeAggregate(Aggregate):
             best.at(state.best, groups, data)
 
     def _loosen(self, state: ExtremeState) -> None:
-        """From typed to value by value."""
+        """Switch the state of ``min`` or ``max`` from typed arrays to arbitrary values."""
         seen = state.seen.tolist()
         state.values = [
             value if ok else None for value, ok in zip(state.best.tolist(), seen, strict=False)
@@ -313,7 +313,7 @@ class PercentileAggregate(Aggregate):
 
 
 class CollectedAggregate(Aggregate):
-    """One of APOC's, which gets the arguments of all rows at once."""
+    """An aggregate of APOC, which gets the arguments of all rows at once."""
 
     def __init__(self, function: Collected) -> None:
         self.function = function

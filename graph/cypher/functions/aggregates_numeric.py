@@ -1,4 +1,4 @@
-"""sum, avg, stDev, stDevP.
+"""The numeric aggregates: sum, avg, stDev and stDevP.
 
 Sums of integers are exact: 64-bit accumulators while an upper bound of all partial sums says that
 they cannot overflow, Python integers from then on. Floats add in row

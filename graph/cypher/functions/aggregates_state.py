@@ -39,7 +39,7 @@ class Aggregate:
     """An aggregate function. Immutable; see ``aggregates.py`` for the order of calls."""
 
     def create(self, budget: Budget | None = None) -> AggregateState:
-        """A state for one run."""
+        """Create the aggregate's state for one run."""
         raise NotImplementedError
 
     def update(
@@ -54,7 +54,7 @@ class Aggregate:
         raise NotImplementedError
 
     def finish(self, state: AggregateState, group_count: int) -> Vector:
-        """One value for each group."""
+        """Return the aggregate's result for each group."""
         raise NotImplementedError
 
     def of_values(self, values: list[Any]) -> Any:

@@ -113,7 +113,7 @@ def wrong_type(function: str, expected: str, value: Any) -> CypherTypeError:
 
 
 def expect_int(function: str, value: Any) -> int:
-    """An Integer argument."""
+    """Return a function's argument if it is an Integer, or raise a type error."""
     if type(value) is not int:
         raise wrong_type(function, "an Integer", value)
     return value
@@ -128,21 +128,21 @@ def expect_whole(function: str, value: Any) -> int:
 
 
 def expect_number(function: str, value: Any) -> float:
-    """An Integer or Float argument."""
+    """Return a function's argument if it is an Integer or Float, or raise a type error."""
     if type(value) is not int and type(value) is not float:
         raise wrong_type(function, "a Number", value)
     return float(value) if type(value) is float else value
 
 
 def expect_string(function: str, value: Any) -> str:
-    """A String argument."""
+    """Return a function's argument if it is a String, or raise a type error."""
     if not isinstance(value, str):
         raise wrong_type(function, "a String", value)
     return value
 
 
 def expect_list(function: str, value: Any) -> Sequence[Any]:
-    """A List argument."""
+    """Return a function's argument if it is a List, or raise a type error."""
     if not isinstance(value, list) and type(value) is not tuple:
         raise wrong_type(function, "a List", value)
     found: Sequence[Any] = value

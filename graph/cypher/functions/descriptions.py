@@ -36,7 +36,7 @@ class Description:
 
     @property
     def built_in(self) -> bool:
-        """Whether it is Cypher's own, and not of APOC or of Memgraph's library."""
+        """Whether the function is Cypher's own, and not APOC's or Memgraph's."""
         return self.category != "" and not self.name.startswith("apoc.")
 
     @property

@@ -159,7 +159,7 @@ def to_integer(value: Any) -> int | None:
 
 
 def _float_to_integer(value: float) -> int:
-    """As Java does it: the nearest Integer there is, and 0 for NaN."""
+    """Convert a Float to an Integer as Java does: clamped to the range, and 0 for NaN."""
     return 0 if value != value else int(min(max(value, INT_MIN), INT_MAX))
 
 

@@ -55,7 +55,7 @@ _NOTHING: Any = object()
 
 
 def duration(value: Any, pattern: Any = _NOTHING) -> Duration:
-    """From a string, a map of (possibly fractional) amounts, or a duration."""
+    """Make a duration from a string, a map of amounts, or another duration."""
     if pattern is not _NOTHING:
         return read_duration(value, pattern)
     if isinstance(value, str):
@@ -103,7 +103,7 @@ class _Moment(NamedTuple):
         return epoch_nanos(zoned(self.date, time_of_ticks(self.ticks, self.zone)))
 
     def on(self, date: Date) -> _Moment:
-        """The same time of another day."""
+        """Return this moment's time of day on another date."""
         if self.known is None or date.to_ordinal() == self.date.to_ordinal():
             return self._replace(date=date)
         clock = time_of_ticks(self.ticks, self.zone)

@@ -43,7 +43,7 @@ _LATER_BITS = (1 << 80) - 1
 
 
 def random_bits(context: Context) -> int:
-    """Those of a random UUID, version 4 (RFC 9562, section 5.4): 6 of the 128 are fixed."""
+    """Draw the 128 bits of a random UUID of version 4 (RFC 9562, section 5.4)."""
     bits = context.random.getrandbits(128)
     bits = bits & ~(0xF << 76) | (0x4 << 76)
     return bits & ~(0x3 << 62) | (0x2 << 62)

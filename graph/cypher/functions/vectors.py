@@ -62,7 +62,7 @@ Measure = Callable[[FloatArray, FloatArray], FloatArray]
 
 
 def _cosine(a: FloatArray, b: FloatArray) -> FloatArray:
-    """By row; NaN where a vector has no direction."""
+    """The cosine similarity of each row, from 0 to 1; NaN for a zero vector."""
     lengths = np.sqrt((a * a).sum(axis=-1)) * np.sqrt((b * b).sum(axis=-1))
     found: FloatArray = (1 + np.clip((a * b).sum(axis=-1) / lengths, -1, 1)) / 2
     return found
@@ -187,7 +187,7 @@ def _wrong(what: str) -> CypherTypeError:
 
 
 def _read(text: str) -> list[float]:
-    """``"[1, 2.5, 3e2]"``."""
+    """Parse the numbers of a vector from a text such as ``"[1, 2.5, 3e2]"``."""
     inner = text.strip()
     if len(text) > _TEXT_CHARS_MAX or inner[:1] != "[" or inner[-1:] != "]":
         raise _wrong("a string must be numbers in brackets, such as [1, 2.5].")

@@ -40,7 +40,7 @@ _CLOSER: Final = {"(": ")", "[": "]", "{": "}"}
 
 
 class Brackets:
-    """Of each opening bracket: where it closes, whether ``,`` is directly in it, its last ``|``."""
+    """An index of a text's brackets: where each closes, its commas, and its last ``|``."""
 
     __slots__ = ("bar", "close", "has_comma")
 
@@ -117,7 +117,7 @@ class Cursor:
         return False
 
     def accept_any(self, word: str) -> bool:
-        """The same for a word that may be a keyword of the lexer or not."""
+        """Consume the next token if it is this word, whether it is a keyword or not."""
         return self.accept(word) or self.accept_word(word)
 
     def is_name(self) -> bool:

@@ -82,7 +82,7 @@ def map_comprehension(parser: ExpressionParser) -> Expression:
 
 
 def _entry(parser: ExpressionParser) -> tuple[Expression, Expression]:
-    """``key: value``; the first colon ends the key, which so cannot be a test of labels."""
+    """Read ``key: value`` in a map comprehension. The first colon ends the key."""
     at = parser.at
     while parser.kinds[at] not in (":", "}", "EOF"):
         at = parser.brackets.close.get(at, at) + 1

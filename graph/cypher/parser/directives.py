@@ -35,7 +35,7 @@ _UNITS: Final = ("MB", "KB")
 
 
 def read_directives(parser: Cursor) -> Expression | None:
-    """Read ``USING ...`` if it is next; the number of rows of PERIODIC COMMIT."""
+    """Read ``USING ...`` if it is next, and return the rows of PERIODIC COMMIT."""
     rows: Expression | None = None
     if not parser.accept_word("USING"):
         return None

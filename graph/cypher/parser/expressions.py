@@ -731,7 +731,7 @@ class ExpressionParser(PatternParser):
     # ------------------------------------------------------------------ binding a variable
 
     def binding(self) -> tuple[str, Expression]:
-        """``variable IN source``."""
+        """Read ``variable IN source``, and return both."""
         variable = self.name("a variable")
         self.expect("IN")
         return variable, self.climb(1)

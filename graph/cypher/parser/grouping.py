@@ -29,7 +29,7 @@ _INCOMPLETE: Final = "GROUP BY must name everything in the projection that does 
 
 
 class GroupBy(NamedTuple):
-    """``keys`` is None for ALL. ``at``: the token where they begin."""
+    """A parsed GROUP BY: the token ``at`` which its ``keys`` begin, which are None for ALL."""
 
     at: int
     keys: list[Expression] | None

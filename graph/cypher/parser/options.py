@@ -37,7 +37,7 @@ _ARGUMENT_ERROR: Final = "Neo.ClientError.Statement.ArgumentError"
 
 
 def read_options(parser: Cursor) -> str | None:
-    """Read ``CYPHER ...`` as often as it stands there; the version that is asked for.
+    """Read any ``CYPHER ...`` options, and return the version that they ask for.
 
     Raises:
         CypherSyntaxError: there is no such version, option or value, or two exclude each other.

@@ -658,7 +658,7 @@ class Parser(ExpressionParser):
         return tuple(found)
 
     def _enter(self) -> int:
-        """Begin clauses inside a clause; what ``_leave`` needs.
+        """Begin reading clauses inside a clause, and return what ``_leave`` needs.
 
         Their expressions are measured one by one, unless all of it stands in an expression.
         """

@@ -263,7 +263,7 @@ class PatternParser(Cursor):
     # ------------------------------------------------------------------ path searches
 
     def hops_and_search(self) -> tuple[Hops, Lambda | None, PathSearch | None]:
-        """Bounds, filter and search; the asterisk is next."""
+        """Read the bounds, filter and search of a relationship, from its asterisk on."""
         self.at += 1
         if self.accept_word("BFS"):
             bounds = self._bounds()
@@ -512,20 +512,20 @@ class PatternParser(Cursor):
         return False
 
     def patterns(self) -> tuple[PathPattern, ...]:
-        """One or more paths separated by commas."""
+        """Read one or more path patterns separated by commas."""
         paths = [self.path()]
         while self.accept(","):
             paths.append(self.path())
         return tuple(paths)
 
     def _path_mode(self) -> PathMode | None:
-        """``ACYCLIC``, ``TRAIL`` or ``WALK``, if one is next."""
+        """Read ``ACYCLIC``, ``TRAIL`` or ``WALK``, if one is next."""
         mode = next((mode for mode in PathMode if self.accept_word(mode.value)), None)
         self._paths_word()
         return mode
 
     def path(self) -> PathPattern:
-        """One path, with its variable, selector or ``shortestPath`` if they are there."""
+        """Read one path pattern, with its variable, selector or ``shortestPath``."""
         at = self.at
         variable = None
         if self.kinds[at] != "(" and self.kinds[at + 1 : at + 2] == ["="]:
@@ -724,7 +724,7 @@ class PatternParser(Cursor):
     # ------------------------------------------------------------------ selectors
 
     def _path_prefix(self) -> tuple[PathSelector | None, PathMode | None]:
-        """``ANY``, ``ANY 2``, ``ALL SHORTEST ACYCLIC``, ``SHORTEST 2 PATH GROUPS``, ``TRAIL``."""
+        """Read a path's selector and mode, such as ``ANY 2`` or ``ALL SHORTEST ACYCLIC``."""
         at = self.at
         position = self.starts[at]
         one = Literal(1, position=position)

@@ -58,7 +58,7 @@ class ScriptReader:
         return self._line_of(max(self._begin, 0))
 
     def feed(self, text: str) -> Iterator[ScriptStatement]:
-        """Take the next whole lines; the statements that end in them."""
+        """Take the next whole lines of a script, and yield the statements that end in them."""
         self._text += text
         if len(self._text) >= self._enough:
             yield from self._read(last=False)

@@ -90,7 +90,7 @@ def read_type(cursor: Cursor) -> ValueType:
 
 
 def _one(cursor: Cursor) -> tuple[TypeName, ...] | None:
-    """One member of a union, or the members of a union in brackets; None if no type is next."""
+    """Read one member of a union of types, or a bracketed union; None if none is next."""
     name = _known(cursor)
     if name is None:
         return None
@@ -118,7 +118,7 @@ def _one(cursor: Cursor) -> tuple[TypeName, ...] | None:
 
 
 def _vector(cursor: Cursor) -> TypeName:
-    """What stands behind VECTOR."""
+    """Read the coordinate type and the dimension that may follow VECTOR."""
     coordinates: str | None = None
     dimension: int | None = None
     if cursor.accept("<"):

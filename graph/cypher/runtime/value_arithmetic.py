@@ -3,7 +3,7 @@
 Integers have 64 bits and overflow is an error; integer division truncates toward zero and a zero
 divisor is an error; floats follow IEEE 754, so they never fail; ``^`` always gives a float. ``+``
 also joins strings (with numbers too) and lists, and moves dates by durations. Null in, null out.
-The vectorised forms in ``expressions_arithmetic`` agree with these and fall back to them wherever
+The vectorised forms in ``arithmetic.py`` agree with these and fall back to them wherever
 an error is possible, so that messages come from one place.
 """
 

@@ -72,7 +72,10 @@ REPLACING = "RETURN"
 
 @dataclass(frozen=True, slots=True)
 class With(Clause):
-    """``word``: what was written. After LET each item is a new variable, and none aggregates."""
+    """A WITH clause, or another one that is written as ``word`` and means the same.
+
+    After LET each item is a new variable, and none aggregates.
+    """
 
     projection: Projection
     where: Expression | None
@@ -150,7 +153,7 @@ class RemoveProperty:
 
 @dataclass(frozen=True, slots=True)
 class RemoveDynamicProperty:
-    """``subject[key]``."""
+    """The item ``subject[key]`` of a REMOVE clause."""
 
     subject: Expression
     key: Expression

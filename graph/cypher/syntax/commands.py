@@ -18,14 +18,14 @@ Text: TypeAlias = str | Parameter
 
 
 class Action:
-    """What a command asks for."""
+    """The base class of what a command asks for."""
 
     __slots__ = ()
 
 
 @dataclass(frozen=True, slots=True)
 class Command:
-    """A whole statement.
+    """A parsed command: its action, and the clauses around it.
 
     ``name`` is its first keywords, such as ``CREATE USER``. ``selection`` is the YIELD, WHERE and
     RETURN that apply to its rows. ``version`` is that of Cypher, if the text names one. ``secret``
@@ -295,7 +295,7 @@ class ShowTransactions(Action):
 
 @dataclass(frozen=True, slots=True)
 class TerminateTransactions(Action):
-    """At least one of the steps terminates."""
+    """A chain of transaction commands, of which at least one is TERMINATE."""
 
     steps: tuple[TransactionStep, ...]
 

@@ -184,7 +184,7 @@ class FunctionCall(Expression):
 
 @dataclass(frozen=True, slots=True)
 class CountStar(Expression):
-    """``count(*)``."""
+    """The expression ``count(*)``."""
 
 
 @dataclass(frozen=True, slots=True)

@@ -39,7 +39,7 @@ class DynamicLabels(LabelTerm):
 
 @dataclass(frozen=True, slots=True)
 class NotLabel(LabelTerm):
-    """``!term``."""
+    """The label expression ``!term``."""
 
     operand: LabelTerm
 

@@ -82,7 +82,7 @@ def negative(duration: Duration) -> Duration:
 
 
 def times(duration: Duration, factor: float | Fraction) -> Duration:
-    """Each part times ``factor``.
+    """Multiply each part of a duration by ``factor``.
 
     As in Neo4j, NaN times a duration is no time, and so is an infinite factor, but for months.
     """

@@ -173,7 +173,7 @@ def epoch_nanos(value: Moment) -> int:
 
 
 def date_time_of(moment: Moment) -> DateTime:
-    """In UTC, without a zone."""
+    """Convert a moment to a date-time in UTC, without a zone."""
     return date_time_of_instant(moment, None) if isinstance(moment, int) else moment
 
 
@@ -255,7 +255,7 @@ def _clock_text(hour: int, minute: int, second: int, nanos: int) -> str:
 
 
 def offset_text(seconds: int) -> str:
-    """``Z``, ``+01:00`` or ``+00:53:28``."""
+    """Format an offset from UTC as ``Z``, ``+01:00`` or ``+00:53:28``."""
     if seconds == 0:
         return "Z"
     minutes, second = divmod(abs(seconds), 60)

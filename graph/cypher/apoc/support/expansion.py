@@ -124,7 +124,7 @@ class Expansion:
 
     @staticmethod
     def of(root: Any, config: Mapping[str, Any]) -> Expansion:
-        """Raises ``ValueError`` for what is not understood."""
+        """Read the configuration of a path expansion. Raises ``ValueError`` if it is wrong."""
         from_start = bool(config.get("beginSequenceAtStart", True))
         labels, types = _filters(config, from_start)
         uniqueness = str(config.get("uniqueness") or "RELATIONSHIP_PATH").upper()

@@ -1,4 +1,4 @@
-"""How procedures of APOC are told which nodes, relationships and types are meant."""
+"""Reads the arguments by which APOC's procedures select nodes, relationships and types."""
 
 from __future__ import annotations
 

@@ -63,17 +63,17 @@ def properties_from(context: Context, value: Any) -> dict[str, Any]:
 
 
 def map_from(context: Context, value: Any) -> Mapping[str, Any]:
-    """As ``properties_from``; null is an empty map."""
+    """The properties of a map or entity; an empty map for null."""
     return {} if value is None else properties_from(context, value)
 
 
 def check_elements(count: int) -> None:
-    """Raises ``LimitError``: a list of so many elements may not be made."""
+    """Raise ``LimitError`` if a list of ``count`` elements would be too long."""
     if count > LIST_ELEMENTS_MAX:
         raise too_large(f"A list may hold at most {LIST_ELEMENTS_MAX} elements.")
 
 
 def check_chars(count: int) -> None:
-    """Raises ``LimitError``: a string of so many characters may not be made."""
+    """Raise ``LimitError`` if a string of ``count`` characters would be too long."""
     if count > STRING_CHARS_MAX:
         raise too_large(f"A string may hold at most {STRING_CHARS_MAX} characters.")

@@ -1,4 +1,4 @@
-"""Commands about servers.
+"""The grammar of the commands about servers.
 
 ::
 

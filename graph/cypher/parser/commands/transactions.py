@@ -1,4 +1,4 @@
-"""Commands about transactions.
+"""The grammar of the commands about transactions.
 
 ::
 

@@ -1,4 +1,4 @@
-"""Commands about users.
+"""The grammar of the commands about users.
 
 ::
 
