@@ -348,9 +348,11 @@ class BatchedStatement:
     def result(self) -> Result:
         """The statement's result, after the last step."""
         if self._result is None:
-            return Result((), iter(()), "w", self._counters)
-        found = self._result
-        return Result(found.fields, found.chunks(), "rw", self._counters)
+            result = Result((), iter(()), "w", self._counters)
+        else:
+            result = Result(self._result.fields, self._result.chunks(), "rw", self._counters)
+        result.met = self._context.notifications
+        return result
 
     def notifications(self, root: Root) -> tuple[Notification, ...]:
         """What the client should know of the statement, judged by the graph as it is now."""

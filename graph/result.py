@@ -40,11 +40,12 @@ class Result:
     __slots__ = (
         "_batches",
         "_describe",
+        "_notifications",
         "_vectors",
         "counters",
         "fields",
         "held",
-        "notifications",
+        "met",
         "profiled",
         "query_type",
     )
@@ -63,8 +64,9 @@ class Result:
         self.fields = fields
         self.query_type = query_type
         self.counters = counters
-        # What the client should know besides; whoever has run the statement sets it.
-        self.notifications: tuple[Notification, ...] = ()
+        self._notifications: tuple[Notification, ...] = ()
+        # The notifications of the run itself, which a read adds to while its rows are taken.
+        self.met: Sequence[Notification] = ()
         # Whether ``plan`` is a profile (with rows) and not only a plan.
         self.profiled = profiled
         self._batches = batches
@@ -72,6 +74,15 @@ class Result:
         self.held = held
         self._vectors = vectors
         self._describe = describe
+
+    @property
+    def notifications(self) -> tuple[Notification, ...]:
+        """What the client should know besides the rows; complete after the last of them."""
+        return (*self._notifications, *self.met) if self.met else self._notifications
+
+    @notifications.setter
+    def notifications(self, notifications: tuple[Notification, ...]) -> None:
+        self._notifications = notifications
 
     def chunks(self) -> Iterator[Batch]:
         """Yield the remaining rows as (row count, columns of Python values)."""

@@ -573,15 +573,20 @@ def _result(
     vectors: Callable[[int], VectorBatch] | None = None,
 ) -> Result:
     if prepared.mode is not Mode.PROFILE:
-        return Result(prepared.fields, batches, prepared.query_type, counters, vectors=vectors)
-    return Result(
-        prepared.fields,
-        batches,
-        prepared.query_type,
-        counters,
-        lambda: describe(executable.plan, executable.fields, prepared.literals, execution.profile),
-        profiled=True,
-    )
+        result = Result(prepared.fields, batches, prepared.query_type, counters, vectors=vectors)
+    else:
+        result = Result(
+            prepared.fields,
+            batches,
+            prepared.query_type,
+            counters,
+            lambda: describe(
+                executable.plan, executable.fields, prepared.literals, execution.profile
+            ),
+            profiled=True,
+        )
+    result.met = execution.context.notifications
+    return result
 
 
 def _lacks_dimensions(command: SchemaCommand, options: Any) -> bool:

@@ -13,12 +13,13 @@ import traceback
 from collections.abc import Callable, Iterator, Mapping
 from typing import Any
 
-from rayft.actors.execution.csv_files import ImportFolder
+from rayft.actors.execution.csv_sources.downloads import Downloads
+from rayft.actors.execution.csv_sources.files import CsvFiles
 from rayft.actors.execution.query_settings import QuerySettings
 from rayft.actors.execution.user_code import Registration, read_registration
 from rayft.actors.execution.watchdog import Watchdog
 from rayft.graph.cypher.functions.definition import Function, Functions
-from rayft.graph.cypher.procedures.load_csv import NO_FILES, load_csv
+from rayft.graph.cypher.procedures.load_csv import load_csv
 from rayft.graph.cypher.procedures.procedures import Procedure, Procedures
 from rayft.graph.cypher.procedures.user_functions import (
     describe_function,
@@ -85,8 +86,8 @@ def library_engine(
             procedures[registration.name] = _procedure(registration, code, reader)
         else:
             functions[registration.name.lower()] = _function(registration, code)
-    folder = settings.import_directory
-    load = load_csv(ImportFolder(folder).lines) if folder else NO_FILES
+    downloads = Downloads(settings.import_hosts, settings.download_bytes_max)
+    load = load_csv(CsvFiles(settings.import_directory, downloads).lines)
     engine = new_engine(procedures, functions, load)
     return engine
 

@@ -42,6 +42,9 @@ class QuerySettings:
     slow_seconds: float = 1.0
     # The resident memory of a server (``memory_pool.py``); 0: its share of the machine.
     server_bytes_max: int = 0
+    # The hosts, each with its port, from which LOAD CSV may fetch files, and the size of one.
+    import_hosts: tuple[str, ...] = ()
+    download_bytes_max: int = 256 << 20
 
     def seconds(self, timeout_ms: int) -> float:
         """The time limit of a transaction whose client asked for ``timeout_ms``, or 0."""

@@ -11,7 +11,9 @@ import os
 import click
 
 from rayft.actors import limits
-from rayft.actors.config import refuse_flag
+from rayft.actors.addresses import parse_address, write_host_port
+from rayft.actors.config import refuse_flag, shown
+from rayft.actors.execution.csv_sources.downloads import HTTPS_PORT
 from rayft.actors.execution.query_settings import (
     DEFAULT_QUERIES,
     ISOLATION_LEVELS,
@@ -97,6 +99,20 @@ query_options = flags(
         metavar="DIRECTORY",
         help="The only directory that LOAD CSV may read, on the server that executes the query.",
     ),
+    click.option(
+        "--import_hosts",
+        metavar="HOSTS",
+        default="",
+        help="The only hosts from which LOAD CSV may read https:// addresses, separated by commas, "
+        "such as data.neo4j.com,files.internal:8443.",
+    ),
+    click.option(
+        "--import_download_limit",
+        metavar="MIB",
+        default=str(DEFAULT_QUERIES.download_bytes_max >> 20),
+        show_default=True,
+        help="Maximum size of a file that LOAD CSV reads from such a host, in MiB.",
+    ),
 )
 
 
@@ -111,6 +127,8 @@ def read_query_options(
     read_staleness_limit_sec: str,
     allow_user_functions: bool,
     import_directory: str | None,
+    import_hosts: str,
+    import_download_limit: str,
 ) -> QuerySettings:
     """Convert the query flags to settings. Raises ``ConfigurationError``."""
     seconds = read_number("--query_execution_timeout_sec", query_execution_timeout_sec, SECONDS_MAX)
@@ -120,6 +138,7 @@ def read_query_options(
     slow_ms = read_number(
         "--slow_query_threshold_ms", slow_query_threshold_ms, SECONDS_MAX * 1000, 0
     )
+    download = read_number("--import_download_limit", import_download_limit, MEBIBYTES_MAX)
     return QuerySettings(
         seconds,
         mebibytes << 20,
@@ -130,7 +149,18 @@ def read_query_options(
         isolation_level,
         slow_seconds=slow_ms / 1000,
         server_bytes_max=_memory_limit(memory_limit) << 20,
+        import_hosts=tuple(map(_import_host, import_hosts.replace(",", " ").split())),
+        download_bytes_max=download << 20,
     )
+
+
+def _import_host(text: str) -> str:
+    has_port = text.rpartition(":")[2].isdigit() and ":" in text
+    try:
+        return write_host_port(*parse_address(text if has_port else f"{text}:{HTTPS_PORT}")).lower()
+    except ValueError:
+        remedy = "give whole names without https://, such as data.neo4j.com,files.internal:8443"
+        refuse_flag("--import_hosts", f"{shown(text)} is not a host", remedy)
 
 
 def _memory_limit(text: str) -> int:

@@ -10,12 +10,14 @@ says.
 
 from __future__ import annotations
 
+import re
 from collections.abc import Callable, Iterator
 from dataclasses import dataclass
 from typing import Any, NamedTuple
 
 import numpy as np
 
+from rayft.graph.cypher.procedures.csv_layout import layout_notifications
 from rayft.graph.cypher.procedures.procedures import Call, Procedure
 from rayft.graph.cypher.runtime.references import objects
 from rayft.graph.cypher.syntax.clauses import LOAD_CSV
@@ -23,9 +25,18 @@ from rayft.graph.errors import CypherArgumentError, CypherTypeError, GraphError
 from rayft.graph.rights import Right
 from rayft.graph.values.vector import Chunk, Kind, Vector
 
-__all__ = ["LOAD_CSV", "NO_FILES", "CsvForm", "CsvLines", "CsvSource", "load_csv"]
+__all__ = [
+    "LOAD_CSV",
+    "NO_FILES",
+    "NO_FILES_MESSAGE",
+    "CsvForm",
+    "CsvLines",
+    "CsvSource",
+    "load_csv",
+    "shown_name",
+]
 
-_MESSAGE = (
+NO_FILES_MESSAGE = (
     "LOAD CSV reads files of the server, from the folder that its operator names with "
     "--import_directory, and none is named."
 )
@@ -50,11 +61,17 @@ class CsvLines(NamedTuple):
 
 
 # Lines, some thousand at a time. Raises GraphError that says what is wrong with the file.
-CsvSource = Callable[[str, CsvForm], Iterator[CsvLines]]
+# While it waits, it calls its last argument, which raises if the statement is to stop.
+CsvSource = Callable[[str, CsvForm, Callable[[], None]], Iterator[CsvLines]]
 
 
-def _no_files(name: str, form: CsvForm) -> Iterator[CsvLines]:
-    raise GraphError(_MESSAGE, code="Neo.ClientError.Statement.ExternalResourceFailed")
+def shown_name(name: str) -> str:
+    """Return a file's name for a message, without the login and the query of an address."""
+    return re.sub(r"(?is)^(\w+://)(?:.*@)?([^?#]*).*", r"\1\2", name)
+
+
+def _no_files(name: str, form: CsvForm, check: Callable[[], None]) -> Iterator[CsvLines]:
+    raise GraphError(NO_FILES_MESSAGE, code="Neo.ClientError.Statement.ExternalResourceFailed")
 
 
 def load_csv(source: CsvSource) -> Procedure:
@@ -67,8 +84,11 @@ def load_csv(source: CsvSource) -> Procedure:
         delimiter, quote = _character("delimiter", delimiter), _character("quote", quote)
         form = CsvForm(delimiter, quote, ignore_bad)
         names: list[str] | None = None
-        for file, numbers, lines in source(name, form):
+        for batch, (file, numbers, lines) in enumerate(source(name, form, call.budget.check)):
             call.budget.check()
+            if not batch:
+                found = layout_notifications(shown_name(name), lines, delimiter, headers=headers)
+                call.execution.context.notify(found)
             if headers and names is None:
                 names, lines, numbers = lines[0], lines[1:], numbers[1:]
             rows = [[None if field == empty else field for field in line] for line in lines]

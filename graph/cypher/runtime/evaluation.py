@@ -27,6 +27,7 @@ from rayft.graph.cypher.runtime.deleted_relationships import DeletedRelationship
 from rayft.graph.cypher.runtime.references import boxed, tighten
 from rayft.graph.cypher.temporal.values import Moment
 from rayft.graph.errors import CypherArgumentError, GraphError
+from rayft.graph.notifications import Notification
 from rayft.graph.rights import Right
 from rayft.graph.storage.value_codes import Coded
 from rayft.graph.values import Node, Relationship
@@ -70,6 +71,7 @@ _KEPT_COLUMNS = frozenset({REQUEST_COLUMN, CASE_COLUMN, ROW_COLUMN})
 LARGE_VALUE = 1_000
 # Rows between two looks at the deadline: in the beginning, and at most. One row needs none.
 _FIRST_PIECE, _PIECE = 2, 256
+_NOTIFICATIONS_MAX = 10
 _Row = TypeVar("_Row")
 PARAMETER_MISSING = "Neo.ClientError.Statement.ParameterMissing"
 ENTITY_NOT_FOUND = "Neo.ClientError.Statement.EntityNotFound"
@@ -168,6 +170,13 @@ class Context:
     prepare: Callable[[str], Any] | None = None
     # How many statements this one runs within.
     nesting: int = 0
+    # What the run has met that its client should know.
+    notifications: list[Notification] = field(default_factory=list)
+
+    def notify(self, notifications: Iterable[Notification]) -> None:
+        """Add notifications to the result, each once and no more than a person reads."""
+        distinct = dict.fromkeys((*self.notifications, *notifications))
+        self.notifications[:] = islice(distinct, _NOTIFICATIONS_MAX)
 
     def parameter(self, name: str) -> Any:
         """The value of ``$name``.

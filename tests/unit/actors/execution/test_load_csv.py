@@ -10,12 +10,14 @@ from random import Random
 from typing import Any
 
 import pytest
+from bolt_cluster import BoltCluster
 from neo4j.time import DateTime
 
-from rayft.actors.execution.csv_files import FAILED
+from rayft.actors.execution.csv_sources import files
+from rayft.actors.execution.csv_sources.files import FAILED
 from rayft.actors.execution.engine_factory import library_engine
 from rayft.actors.execution.query_settings import QuerySettings
-from rayft.graph.engine import Engine, QueryLimits, Transaction
+from rayft.graph.engine import Engine, QueryLimits, Result, Transaction
 from rayft.graph.errors import CypherArgumentError, CypherTypeError, GraphError, LimitError
 from rayft.graph.storage.store import IdAllocator, Root
 
@@ -47,14 +49,19 @@ def folder(tmp_path: Path) -> Path:
     return folder
 
 
-def run(folder: Path, text: str, limits: QueryLimits | None = None, **parameters: Any) -> Any:
-    settings = QuerySettings(import_directory=str(folder))
+def result_of(
+    settings: QuerySettings, text: str, limits: QueryLimits | None = None, **parameters: Any
+) -> Result:
     world = {"now": DateTime(2024, 1, 1), "random": Random(1)}
     engine = library_engine({}, settings, lambda: world)
     transaction = Transaction(
         engine, Root.empty(), IdAllocator(0, 0), limits=limits or QueryLimits(), **world
     )
-    return transaction.run(engine.prepare(text), parameters).rows()
+    return transaction.run(engine.prepare(text), parameters)
+
+
+def run(folder: Path, text: str, limits: QueryLimits | None = None, **parameters: Any) -> Any:
+    return result_of(QuerySettings(import_directory=str(folder)), text, limits, **parameters).rows()
 
 
 @pytest.mark.parametrize(
@@ -140,8 +147,7 @@ def test_the_whole_path_of_a_file_in_the_folder(folder: Path) -> None:
         ("link.csv", "outside"),
         ("up/secret.csv", "outside"),
         ("/etc/passwd", "no such file"),
-        ("https://example.com/a.csv", "no URLs"),
-        ("ftp:a.csv", "no URLs"),
+        ("ftp:a.csv", "only file: and https:"),
         ("sub", "not a file"),
         ("", "not a file"),
         ("pipe.csv", "not a file"),
@@ -211,3 +217,60 @@ def test_an_import_in_batches(folder: Path) -> None:
     # A file that cannot be read further ends the statement, whatever an error in a batch means.
     with pytest.raises(GraphError, match="not well-formed"):
         run(folder, text.replace("many", "bad"))
+
+
+@pytest.mark.parametrize(
+    ("content", "expected"),
+    [
+        ("name;height\nAda;1,65\nBob;1,80\n", ["FIELDTERMINATOR ';'"]),
+        ("name\tage\r\nAda\t36\r\n", ["FIELDTERMINATOR '\\t'"]),
+        ("name|age\n", ["FIELDTERMINATOR '|'"]),
+        ("Sales 2024\nname,sum\nAda,1\n", ["title"]),
+        ("Sales,,\n,,\nname,sum,day\nAda,1,2\n", ["title"]),
+        ("sep=;\nname;sum;day\nAda;1;2\nBob;1;2\n", ["';'", "title"]),
+        ("Sales;;\nname;sum;day\nAda;1;2\n", ["';'", "title"]),
+        (CITIES, []),
+        ("name\nAda\nBob; Jr.\nEve\n", []),
+        (",name\n0,Ada\n1,Bob\n", []),
+        ("name,tags\nAda,a|b\nBob,c|d\nEve,e|f\n", []),
+        ("name,sum,\nAda,1,\n", []),
+        ("", []),
+    ],
+)
+def test_a_file_that_seems_misread(tmp_path: Path, content: str, expected: list[str]) -> None:
+    (tmp_path / "a.csv").write_bytes(content.encode())
+    text = "UNWIND [1, 2] AS i LOAD CSV WITH HEADERS FROM 'a.csv' AS row RETURN row.name"
+    result = result_of(QuerySettings(import_directory=str(tmp_path)), text)
+    result.rows()
+    for words, notification in zip(expected, result.notifications, strict=True):
+        assert words in notification.description and notification.severity == "WARNING"
+
+
+def test_quotes_before_another_delimiter(tmp_path: Path) -> None:
+    (tmp_path / "a.csv").write_text('"name";"age"\n')
+    with pytest.raises(GraphError, match="FIELDTERMINATOR ';'"):
+        run(tmp_path, "LOAD CSV FROM 'a.csv' AS row RETURN row")
+
+
+def test_a_line_without_end(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
+    monkeypatch.setattr(files, "LINE_CHARS_MAX", 100)
+    (tmp_path / "a.gz").write_bytes(gzip.compress(b"a\n" + b"a," * 1000))
+    with pytest.raises(GraphError, match="line 2 has 100 characters or more"):
+        run(tmp_path, "LOAD CSV FROM 'a.gz' AS row RETURN row")
+
+
+def test_drivers_get_the_notification(tmp_path: Path) -> None:
+    (tmp_path / "a.csv").write_text("name;age\nAda;36\n")
+    load = "LOAD CSV WITH HEADERS FROM 'a.csv' AS row"
+    create = "CREATE (:A {name: row.name})"
+    queries = QuerySettings(import_directory=str(tmp_path))
+    with BoltCluster(1, queries=queries) as cluster, cluster.driver() as driver:
+        summaries = [driver.execute_query(f"{load} {create}").summary]
+        for rest in ("RETURN row", create, f"CALL (row) {{ {create} }} IN TRANSACTIONS"):
+            with driver.session() as session:
+                summaries.append(session.run(f"{load} {rest}").consume())
+        for summary in summaries:
+            assert "FIELDTERMINATOR ';'" in summary.gql_status_objects[0].status_description
+        with driver.session() as session:
+            summary = session.run(f"{load} FIELDTERMINATOR ';' {create}").consume()
+        assert not any(status.is_notification for status in summary.gql_status_objects)

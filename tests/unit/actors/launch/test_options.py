@@ -78,6 +78,8 @@ BAD_FLAGS: dict[str, tuple[list[str], list[str]]] = {
         ["--coordination_config_file", "c.json"],
         ["--coordination_config_file needs --raft_config_file", "add --raft_config_file"],
     ),
+    "all hosts": (["--import_hosts=*"], ["--import_hosts", "is not a host"]),
+    "host as URL": (["--import_hosts=https://files"], ["--import_hosts", "without https://"]),
     "imports": (["--import_directory=nowhere"], ["--import_directory", "nowhere is not there"]),
     "coordination empty": (["--coordination_config_file="], ["the name of the file is empty"]),
     "raft empty": (["--raft_config_file", ""], ["the name of the file is empty"]),
@@ -368,6 +370,8 @@ def test_plan_launch_raises_for_programs(here: Path) -> None:
 def test_what_queries_may_do(here: Path, capsys: pytest.CaptureFixture[str]) -> None:
     assert plan().queries == QuerySettings()
     (here / "x").mkdir()
+    hosts = plan("--import_hosts=Files, files:8443,[::1]").queries.import_hosts
+    assert hosts == ("files:443", "files:8443", "[::1]:443") and not plan().queries.import_hosts
     assert plan("--import_directory=x").queries.import_directory == str(here / "x")
     queries = plan("--query-execution-timeout-sec=5", "--query_memory_limit", "64").queries
     assert queries == QuerySettings(seconds_max=5, bytes_max=64 << 20)

@@ -1,0 +1,77 @@
+"""Notices that LOAD CSV reads a file with the wrong delimiter, or takes a title for its first row.
+
+Neither is an error, but the query then finds null for each column. The first lines tell: most have
+equally many of another delimiter, or the first has fewer fields than the table below it.
+"""
+
+from __future__ import annotations
+
+from collections import Counter
+from collections.abc import Iterator
+from typing import Final
+
+from rayft.graph.notifications import Notification
+
+__all__ = ["DELIMITERS", "delimiter_advice", "layout_notifications"]
+
+DELIMITERS: Final = (",", ";", "\t", "|")
+_LINES: Final = 30
+
+
+def layout_notifications(
+    name: str, lines: list[list[str]], delimiter: str, *, headers: bool
+) -> Iterator[Notification]:
+    """Yield warnings about a file whose first lines were split at ``delimiter``."""
+    lines = lines[:_LINES]
+    texts = [delimiter.join(line) for line in lines]
+    for other in DELIMITERS:
+        usual = _usual([text.count(other) for text in texts])
+        if other == delimiter or not usual:
+            continue
+        first = next(at for at, text in enumerate(texts) if text.count(other) == usual)
+        if len(lines[first]) == 1:
+            yield _warning("CsvDelimiter", f"{name!r} {delimiter_advice(other)}.")
+            lines = [text.split(other) for text in texts]
+            break
+    if _has_title(lines):
+        taken = "the names of the columns" if headers else "a row"
+        yield _warning(
+            "CsvTitleRow",
+            f"{name!r} seems to begin with a title, which was taken for {taken}. Remove the lines "
+            "above the table, or read the file without headers and leave them out with WITH row "
+            "SKIP.",
+        )
+
+
+def delimiter_advice(delimiter: str) -> str:
+    """Return the end of a sentence about a file that seems to have this delimiter."""
+    return (
+        f"seems to have the delimiter {delimiter!r}: add FIELDTERMINATOR {delimiter!r} behind the "
+        f"variable, or DELIMITER {delimiter!r} in Memgraph's form"
+    )
+
+
+def _usual(counts: list[int]) -> int:
+    """Return the count that more than half of the lines have; 0 if there is none."""
+    count, times = Counter(counts).most_common(1)[0]
+    return count if 2 * times > len(counts) else 0
+
+
+def _has_title(lines: list[list[str]]) -> bool:
+    """A spreadsheet fills up a title's line with empty fields, and other programs do not."""
+    first, *others = lines
+    width = _usual([len(line) for line in others]) if others else 0
+    has_one_cell = bool(first[0]) and not any(first[1:])
+    is_above_table = any(len(line) == width and all(line[1:]) for line in others)
+    return has_one_cell and is_above_table and width > min(len(first), 2)
+
+
+def _warning(code: str, description: str) -> Notification:
+    return Notification(
+        f"Statement.{code}",
+        "LOAD CSV may have misread its file.",
+        description,
+        "GENERIC",
+        "01000",
+        f"warn: {description}",
+    )
