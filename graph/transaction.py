@@ -355,7 +355,7 @@ class Transaction:
         return _result(prepared, executable, execution, cursor, None, cursor.next_vectors)
 
     def _leave_cursors(self) -> None:
-        """Go on with a fork if somebody may still read this root."""
+        """Switch to a fork of the root if an open cursor may still read the present one."""
         if self._cursors and any(_open(ref) for ref in self._cursors):
             self.base = self.base.fork()
         self._cursors.clear()
@@ -404,7 +404,7 @@ class Transaction:
         return result
 
     def _in_transactions(self, prepared: Prepared, parameters: Mapping[str, Any]) -> Result:
-        """All batches here: they are committed with this transaction, or not at all.
+        """Run all batches of a statement inside this transaction, so that they commit with it.
 
         What one has done is taken back if it fails, so ON ERROR means what it says.
         """
@@ -494,7 +494,7 @@ class _Cursor:
             raise
 
     def next_vectors(self, rows: int) -> VectorBatch:
-        """See ``Result.next_vectors``."""
+        """The next rows as vectors, about ``rows`` at most (see ``Result.next_vectors``)."""
         self._rows[0] = rows
         try:
             chunk = next(self._chunks)
@@ -541,7 +541,7 @@ def new_execution(
     argument: Chunk = ONE_ROW,
     profile: Profile | None = None,
 ) -> Execution:
-    """The state of one run."""
+    """Create the state of one run of a plan, with its budget and context."""
     budget = Budget(limits) if profile is None else ProfiledBudget(limits, profile)
     context = Context(root, parameters, now, random, None, budget.check, budget)
     return Execution(context, budget, argument, limits.chunk_rows, profile=profile)

@@ -49,7 +49,7 @@ class BatchWriter:
         WORK.set(None)
 
     def run(self, text: str, parameters: dict[str, Any], name: str = "") -> list[list[Any]]:
-        """All rows of a statement. One without a ``name`` must be harmless if it is done twice.
+        """Run a statement and return its rows. Without a ``name`` it must be safe to repeat.
 
         Raises ``Refusal`` and ``NotReachable``.
         """
@@ -70,7 +70,7 @@ class BatchWriter:
 def write_frame(
     runner: QueryRunner, frame: Frame, statement: str, parameters: Mapping[str, Any]
 ) -> None:
-    """See ``Database.write``. An error gets a note that says how many rows were written."""
+    """Run a statement for a frame's rows. An error gets a note on how many were written."""
     writer, done = BatchWriter(runner), 0
     try:
         for rows in row_batches(frame):

@@ -87,7 +87,7 @@ class ConnectionPool:
         return self._portable[1]
 
     def check_open(self) -> None:
-        """Raises ``RayftError`` after ``close``."""
+        """Raise ``RayftError`` if the pool has been closed."""
         if self.closed:
             raise RayftError("this handle is closed: connect again")
 

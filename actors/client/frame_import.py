@@ -131,7 +131,7 @@ class _KeyedFrame:
         self.row_count = self._frame.row_count
 
     def keys(self, given: Any) -> tuple[str, ...]:
-        """Read the columns that an argument names: none, one, or a list; their names."""
+        """Read the key columns that an argument names, and return their names."""
         listed = given if isinstance(given, (list, tuple)) else [] if given is None else [given]
         names = tuple(map(str, listed))
         for name in names:

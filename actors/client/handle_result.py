@@ -290,7 +290,7 @@ class Result:
         self._rows.summary = summary
 
     def _fetch(self, count: int = 1) -> bool:
-        """Queue at least ``count`` records, if there are so many; whether any is queued."""
+        """Queue at least ``count`` records if there are so many; return whether any is queued."""
         with self._lock:
             while len(self._unread) < count and (bodies := self._next_bodies()):
                 index = self._index
@@ -442,7 +442,7 @@ class Result:
             return self._entities
 
     def _repr_html_(self) -> str:
-        """For notebooks: the first unread rows, and a picture of their nodes. They stay unread."""
+        """Render the first unread rows and their graph for a notebook, leaving them unread."""
         from rayft.actors.data_frames.notebook import ROWS_MAX, result_html
 
         with self._lock:

@@ -81,13 +81,13 @@ class ArrowColumns:
         return pa.Table.from_arrays(columns, names=list(self._names))
 
     def take_table(self) -> Any:
-        """``table``, and then ``drop_rows``."""
+        """Return the added rows as an Arrow table, and drop them."""
         table = self.table()
         self.drop_rows()
         return table
 
     def frame(self) -> Any:
-        """The same rows as a DataFrame of pandas, in which no integer is rounded.
+        """The added rows as a DataFrame of pandas, in which no integer is rounded.
 
         pandas makes floats of integers beside a null. Where that would round them, a column gets
         the type ``Int64`` instead, and lists and maps hold Python's own values.

@@ -28,7 +28,7 @@ _CLASSES: Final = "tex2jax_ignore mathjax_ignore"
 def result_html(
     fields: Sequence[str], rows: Sequence[Sequence[Any]], read: int, stats: Mapping[str, Any]
 ) -> str:
-    """The HTML for a result.
+    """Render a result as HTML.
 
     Args:
         rows: the next ones. More than ``ROWS_MAX`` mean that the result goes on.

@@ -17,7 +17,7 @@ __all__ = ["scalar_text", "value_text"]
 
 
 def value_text(value: Any, chars_max: int) -> str:
-    """At most ``chars_max`` characters. Only as much of a long value is looked at as is shown."""
+    """Format a value in at most ``chars_max`` characters, reading no more of it than that."""
     text = ""
     for piece in [value] if isinstance(value, str) else _pieces(value):
         text += piece

@@ -73,7 +73,7 @@ class OpenTransaction:
         return self.aborted is not None and self.stage is not Stage.EXECUTED
 
     def should_stop(self) -> bool:
-        """For its running statement: let others have their turn, and say whether it is aborted."""
+        """Let other statements take a turn, and return whether the transaction is aborted."""
         checkpoint()
         return self.aborted is not None and self.stage is not Stage.EXECUTED
 

@@ -67,7 +67,7 @@ class Database:
         self.head.changes = self.head.changes.applied(write_set, encoded)
 
     def compact(self, thorough: bool, goes_on: Callable[[], bool]) -> bool:
-        """Have the head let go of memory (``graph/storage/compaction.py``); whether it has."""
+        """Compact the head (``graph/storage/compaction.py``); return whether that freed memory."""
         if not compact(self.head, thorough=thorough, goes_on=goes_on):
             return False
         if self.version == self.view_version:  # otherwise the next commit replaces the view

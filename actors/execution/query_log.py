@@ -76,7 +76,7 @@ class _Call:
 
 
 class QueryLog:
-    """Thread-safe.
+    """Totals the statements of a server, and logs the slow ones. Thread-safe.
 
     Args:
         slow_seconds: a statement that takes at least this long is logged.

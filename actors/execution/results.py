@@ -209,7 +209,7 @@ def _head(
 
 
 class _Summary(NamedTuple):
-    """All that a summary says, but for a plan. Most results have the same as one before them."""
+    """The contents of a result's summary without its plan, as the key of a cache."""
 
     query_type: str
     milliseconds: int

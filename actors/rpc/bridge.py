@@ -275,7 +275,7 @@ class Switchboard:
         return next((one.handle for one in self._gateways() if one.key == key), None)
 
     def _introductions(self) -> list[Introduction]:
-        """This server and its gateways; the caller knows how it reaches them."""
+        """The introductions of this server and its gateways, without their Ray handles."""
         described = self._describe()
         if described is None:
             return []

@@ -92,7 +92,7 @@ class DiskRoom:
 
 @dataclass(frozen=True, slots=True)
 class MemoryRoom:
-    """To the leader: the memory of the sender's data, with the log applied up to ``index``."""
+    """A note to the leader with the memory of the sender's data as of log index ``index``."""
 
     data_bytes: int
     limit_bytes: int

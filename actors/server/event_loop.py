@@ -229,7 +229,7 @@ class RaftServer:
         return self._news
 
     def was_removed(self, server_id: int) -> bool:
-        """Whether that server was a member and is none any more, by an entry that is committed.
+        """Whether a committed entry has removed a server from the cluster.
 
         May be asked by any thread.
         """

@@ -84,7 +84,7 @@ class Reclaimer:
             done()
 
     def _compact(self, *, thorough: bool) -> None:
-        """In the state machine's thread."""
+        """Compact the graph for a limited time. It runs in the state machine's thread."""
         if self._machine.has_graph:
             until = self._clock() + _COMPACTION_SECONDS
             database = self._machine.replica.database

@@ -21,7 +21,7 @@ WritePulse = Callable[[int, int, int, int], None]
 
 
 class StallDetector:
-    """Belongs to the server loop. ``interval_ms`` is the time between two heartbeats."""
+    """Notices when the server loop was stalled. ``interval_ms`` is the heartbeat interval."""
 
     def __init__(self, core: RaftCore, interval_ms: int, write_pulse: WritePulse) -> None:
         self._core = core

@@ -287,7 +287,7 @@ class MachineThread:
         return self._saving
 
     def limit_log(self, bytes_max: int, kept_bytes_max: int) -> None:
-        """In the state machine's thread: set what memory allows the log, and a snapshot to keep."""
+        """Set the memory limits for the log. Call this in the state machine's thread."""
         self._compaction.bytes_max, self._compaction.kept_bytes_max = bytes_max, kept_bytes_max
         self._maybe_save()
 

@@ -73,9 +73,9 @@ class Speculation:
 
 
 class Replica:
-    """One thread owns a replica; the roots it hands out may be read by any thread.
+    """A server's replicated state. One thread owns it; any may read the roots it hands out.
 
-    ``newest_format``: up to which log entries are read (``formats.py``).
+    ``newest_format`` is the newest format of log entries that it reads (``formats.py``).
     """
 
     def __init__(self, newest_format: int = formats.NEWEST) -> None:

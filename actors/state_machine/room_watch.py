@@ -165,7 +165,7 @@ class RoomWatch:
 
     @property
     def memory_trouble(self) -> str:
-        """The same of its memory."""
+        """A description of this server's shortage of memory; empty if there is none."""
         return self._own.memory_trouble(self._clock())
 
     def troubles(self) -> dict[int, str]:
@@ -202,7 +202,7 @@ class RoomWatch:
             self._admitted.append((replica.applied_index + entries, size_bytes, self._clock()))
 
     def check_growth(self, size_bytes: int) -> None:
-        """Raises ``GraphError`` if some voter has no room in memory for so much more data."""
+        """Raise ``GraphError`` if some voter has no room in memory for so much more data."""
         small = size_bytes <= SMALL_GROWTH_BYTES
         if not size_bytes or (small and not self._pool.refusing):
             return

@@ -150,7 +150,7 @@ def _places(names: npt.NDArray[np.int64], size: int) -> IntArray:
 
 
 def _names(keys: Keys) -> npt.NDArray[np.int64]:
-    """The 128 bits of each id."""
+    """The 128-bit fingerprint of each id, by which the table stores it."""
     texts = keys.texts
     data, sizes = joined_utf8(texts)
     lengths = np.array(sizes, np.int64)

@@ -94,7 +94,7 @@ class _Run:
         return local, self.relationships[low:high], self.neighbours[low:high]
 
     def copy(self) -> _Run:
-        """The same entries in arrays of their own."""
+        """Copy the run's entries into arrays of their own."""
         low, high = self.offsets.item(0), self.offsets.item(CHUNK_IDS)
         neighbours, relationships = self.neighbours[low:high], self.relationships[low:high]
         return _Run(self.offsets - low, neighbours.copy(), relationships.copy())

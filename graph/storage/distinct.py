@@ -32,7 +32,7 @@ def distinct(ids: npt.NDArray[Integers]) -> npt.NDArray[Integers]:
 
 
 def among(ids: IntArray, others: IntArray) -> BoolArray:
-    """For each of ``ids``, in any order, whether it is in ``others``, ascending and each once."""
+    """Whether each of ``ids`` is in ``others``, which must be ascending and distinct."""
     if not len(others):
         return np.zeros(len(ids), dtype=np.bool_)
     places = np.minimum(np.searchsorted(others, ids), len(others) - 1)

@@ -98,7 +98,7 @@ class Delivery:
         return next(self._ids)
 
     def check_open(self) -> None:
-        """Raises ``NotLeader`` if the gateway is about to end."""
+        """Raise ``NotLeader`` if the gateway is about to end."""
         if self.view.leaving:
             raise NotLeader(error_texts.LEAVING)
 

@@ -25,7 +25,7 @@ REMEMBERED_SECONDS = 900.0
 
 
 class Suspects(dict[int, tuple[Hashable, float]]):
-    """By the hash of a statement: the last death under it, and when that was."""
+    """The last server death under each statement and its time, by the statement's hash."""
 
     def note_death(self, request: Request, death: Hashable, now: float) -> None:
         """Note that a request's server has died, and that nothing of the request was done.

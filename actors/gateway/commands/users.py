@@ -86,7 +86,7 @@ async def _hash(password: str) -> str:
 
 
 async def _check_old(caller: Caller, old: str, new: str) -> None:
-    """Raises ``GraphError`` unless ``old`` is the client's password, and ``new`` another one."""
+    """Raise ``GraphError`` unless ``old`` is the client's password, and ``new`` another one."""
     login = caller.client.login
     if not login.name:
         raise refused("No user is logged on, so there is no password to change")

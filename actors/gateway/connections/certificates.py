@@ -111,7 +111,7 @@ def _read(flag: str, path: str) -> bytes:
 
 
 def _check_dates(path: str, pem: bytes) -> datetime:
-    """When the first certificate of a file expires. It must be valid now."""
+    """Check that a file's first certificate is valid now, and return when it expires."""
     from cryptography import x509  # needed only where there is a certificate
 
     try:

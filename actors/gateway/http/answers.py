@@ -29,7 +29,7 @@ def is_typed(media_type: str) -> bool:
 
 
 class Document:
-    """An answer as one JSON document."""
+    """Encodes a response of the Query API as one JSON document."""
 
     def __init__(self, media_type: str) -> None:
         self.media_type = media_type
@@ -63,7 +63,7 @@ class Document:
 
 
 class Lines:
-    """An answer as JSON Lines."""
+    """Encodes a response of the Query API as JSON Lines."""
 
     def __init__(self, media_type: str) -> None:
         self.media_type = media_type

@@ -184,7 +184,7 @@ class Exchange(asyncio.Protocol):
             self._headers[key] = f"{self._headers[key]}, {text}" if key in self._headers else text
 
     async def _next(self) -> Any:
-        """The next event of h11."""
+        """Wait for the next HTTP event that h11 parses from the connection."""
         while (event := self._http.next_event()) is h11.NEED_DATA:
             self._arrived.clear()
             self._transport.resume_reading()

@@ -230,7 +230,7 @@ def _temporary_file() -> IO[bytes]:
 
 
 def _encoded_property(value: Any) -> bytes:
-    """Raises ``GraphError`` if the value cannot be a property."""
+    """Encode a driver's value as a property. Raises ``GraphError`` if it cannot be one."""
     is_plain_list = type(value) is list and _PLAIN.issuperset(map(type, value))
     return encode_value(property_value(value if is_plain_list else own_value(value)))
 

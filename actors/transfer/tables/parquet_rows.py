@@ -45,7 +45,7 @@ def write_parquet_rows(path: Path, columns: Sequence[str], rows: Iterable[Sequen
 def _spool(
     spool: IO[bytes], names: Sequence[str], rows: Iterable[Sequence[Any]]
 ) -> tuple[Any, list[int]]:
-    """Write batches of rows; the schema that holds all of them, and the bytes of each batch."""
+    """Write batches of rows, and return the schema that holds them all and their sizes."""
     from rayft.actors.data_frames.arrow_tables import ArrowColumns
     from rayft.actors.data_frames.arrow_types import mixed_paths, storage_type
 

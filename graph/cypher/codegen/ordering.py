@@ -109,7 +109,7 @@ def _projected(
 
 
 def _member_of_deferred(item: Expression, deferred: dict[str, _Deferred]) -> _Deferred | None:
-    """For ``m.key``, where ``m`` is a deferred ``n {.key}``: the same value without the map."""
+    """Rewrite ``m.key`` of a deferred map projection ``m`` to read the property directly."""
     if not isinstance(item, Property) or not isinstance(item.subject, Variable):
         return None
     whole = deferred.get(item.subject.name)

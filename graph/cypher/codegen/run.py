@@ -103,7 +103,7 @@ class Run:
     # limits
 
     def check_limits(self) -> None:
-        """Raises ``LimitError`` if the time is up or the statement was terminated."""
+        """Raise ``LimitError`` if the time is up or the statement was terminated."""
         self._time_budget.check()
 
     def refill(self, left: int) -> int:

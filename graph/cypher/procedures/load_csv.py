@@ -107,7 +107,7 @@ def load_csv(source: CsvSource) -> Procedure:
 
 
 def _map(names: list[str], row: list[Any]) -> dict[str, Any]:
-    """What a short line lacks is null; what a long one has too much has no name and is dropped."""
+    """Map a line's fields to the header's names. Missing ones are null, extra ones dropped."""
     found = dict(zip(names, row, strict=False))
     if len(row) < len(names):
         found.update(dict.fromkeys(names[len(row) :]))

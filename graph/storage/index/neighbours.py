@@ -128,7 +128,7 @@ class _Nodes:
         return np.arange(np.searchsorted(self.places, first_place), len(self.places))
 
     def digests(self) -> IntArray:
-        """The digest of each node."""
+        """The digest of each node of the HNSW graph."""
         found = np.empty_like(self._digests)
         found[self._by_digest] = self._digests
         return found

@@ -65,7 +65,7 @@ def nearest(
 def _present(
     root: IndexReads, index: VectorIndex, ids: IntArray, vector: Floats, keep: Keep | None
 ) -> tuple[IntArray, Floats]:
-    """Those of ``ids`` that are members with such a vector in this root, and their scores."""
+    """Score those of ``ids`` that are members with a fitting vector in this root."""
     if len(ids):
         ids = ids[root.members(index.info, ids)]
     if keep is not None and len(ids):

@@ -23,7 +23,7 @@ _RUN_CHARS = 1 << 18
 
 
 class _Run:
-    """Some strings in one, each between two separators."""
+    """Strings of a text index joined into one, with a separator around each."""
 
     __slots__ = ("keys", "places", "text")
 
@@ -60,7 +60,7 @@ class Texts:
         self._runs = (*runs, *[_Run(part) for part in _parts(keys)])
 
     def search(self, operator: str, text: str) -> Iterator[str]:
-        """At least all keys for which ``key operator text`` holds.
+        """Yield a superset of the strings for which ``key operator text`` holds.
 
         ``operator``: ``CONTAINS``, ``STARTS WITH`` or ``ENDS WITH``.
         """

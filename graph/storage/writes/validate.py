@@ -104,7 +104,7 @@ class _Created:
         self.singles.add(new)
 
     def missing(self, ids: IntArray) -> int | None:
-        """One of ``ids`` that was not created here, None if all were."""
+        """One of ``ids`` that the write set has not created; None if it has created all."""
         if len(ids) == 1 and ids.item(0) in self.singles:
             return None
         for array in self.arrays[-4:]:  # most often: the whole range created just before
