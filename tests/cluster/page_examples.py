@@ -10,10 +10,13 @@ The only change to the page's words is that its ports are replaced by free ones.
 
 from __future__ import annotations
 
+import os
+import pty
 import re
 import subprocess
 import sys
 from collections.abc import Mapping
+from contextlib import suppress
 from dataclasses import dataclass
 from pathlib import Path
 
@@ -23,6 +26,7 @@ _BLOCK = re.compile(
     r"^(?:<!-- example:(\w+) -->\n)?```(sh|cypher|python)\n(.*?)^```\n(?:\n```text\n(.*?)^```\n)?",
     re.DOTALL | re.MULTILINE,
 )
+_ESCAPE = re.compile(r"\x1b\[[0-9;?]*[a-zA-Z]")  # colours and movements of the cursor
 # Which server leads, and in which term, differs from run to run.
 _LEADER = re.compile(r"erver \d leads \(term \d+\)")
 
@@ -46,30 +50,36 @@ class Example:
         """What the block prints, after it has ended well. ``address`` replaces the default one."""
         program = {
             "sh": ["bash", "-e", "-o", "pipefail", "-c", self.code],
-            "cypher": ["memgraph_ha", "shell", "--format=table", "-c", self.code],
+            "cypher": ["memgraph_ha", "shell", "-c", self.code],
             "python": ["python3", "-c", self.code],
         }[self.language]
         environment = place.environment()
         environment["PATH"] = f"{Path(sys.executable).parent}:{environment['PATH']}"
         environment |= {"RAYFT_ADDRESS": address, "COLUMNS": "120"}
         environment.setdefault("NEO4J_PASSWORD", "secret")
-        done = subprocess.run(
-            program,
-            cwd=directory or place.path,
-            env=environment,
-            stdin=subprocess.DEVNULL,
-            stdout=subprocess.PIPE,
-            stderr=subprocess.STDOUT,
-            text=True,
-            timeout=START_SECONDS,
-        )
-        assert done.returncode == 0, f"{self.code}\nfailed:\n{done.stdout}"
-        self.check(done.stdout)
-        return done.stdout
+        status, printed = _run_on_terminal(program, directory or place.path, environment)
+        assert status == 0, f"{self.code}\nfailed:\n{printed}"
+        self.check(printed)
+        return printed
+
+
+def _run_on_terminal(
+    program: list[str], directory: Path, environment: Mapping[str, str]
+) -> tuple[int, str]:
+    """The exit status and the output of a program, which formats it for a reader's terminal."""
+    screen, terminal = pty.openpty()
+    options = {"stdin": subprocess.DEVNULL, "stdout": terminal, "stderr": terminal}
+    process = subprocess.Popen(program, cwd=directory, env=environment, **options)
+    os.close(terminal)
+    printed = b""
+    with open(screen, "rb", buffering=0) as output, suppress(OSError):  # how Linux reports the end
+        while chunk := output.read(65536):
+            printed += chunk
+    return process.wait(START_SECONDS), _ESCAPE.sub("", printed.decode())
 
 
 def examples(page: str, ports: Mapping[int, int]) -> list[Example]:
     """The blocks of a page below docs/, with these ports in place of the page's."""
     text = (ROOT / "docs" / page).read_text("utf-8")
-    text = re.sub(r"\b76\d\d\b", lambda port: str(ports[int(port[0])]), text)
+    text = re.sub(r"\b76\d\d\b", lambda port: str(ports.get(int(port[0]), "NO-PORT")), text)
     return [Example(*parts) for parts in _BLOCK.findall(text)]

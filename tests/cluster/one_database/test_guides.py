@@ -1,12 +1,14 @@
-"""The guides for users of Neo4j and Memgraph work as they are written.
+"""The examples in pages of the manual work as they are written.
 
-The database that the graph comes from is Rayft itself, which is emptied after the export. To export
+In "Coming from Neo4j", Rayft itself stands in for Neo4j, and is emptied after the export. To export
 from a real, empty Neo4j on this machine instead, set NEO4J_PORT to its Bolt port.
 """
 
 from __future__ import annotations
 
 import os
+import re
+import shutil
 from collections.abc import Iterator
 from typing import Any
 
@@ -66,8 +68,9 @@ def test_coming_from_neo4j(cluster: Cluster, session: Any) -> None:
             empty(session)
 
     assert graph and values(session, WHOLE_GRAPH) == graph
-    for line in ('"person_name", "UNIQUENESS"', '"plots", "FULLTEXT", "ONLINE"', "2 nodes"):
-        assert line in printed.splitlines(), printed
+    for row in (r'"person_name" +\| "UNIQUENESS"', r'"plots" +\| "FULLTEXT" +\| "ONLINE"'):
+        assert re.search(row, printed), printed
+    assert printed.splitlines()[-1] == "2 nodes"
 
 
 def test_coming_from_memgraph(cluster: Cluster, session: Any) -> None:
@@ -78,3 +81,19 @@ def test_coming_from_memgraph(cluster: Cluster, session: Any) -> None:
 
     query = "MATCH (a)-[:KNOWS]->(b) RETURN labels(a), a.born.year, properties(b)"
     assert list(session.run(query).single()) == [["User"], 1815, {"name": "Charles"}]
+
+
+def test_the_page_on_changes(cluster: Cluster, session: Any) -> None:
+    (program,) = (each for each in examples("guides/changes.md", {}) if each.language == "python")
+    try:
+        printed = program.run(cluster.place, cluster.address(1))
+    finally:
+        session.run("ALTER DATABASE neo4j SET OPTION txLogEnrichment 'OFF'").consume()
+    assert re.fullmatch(r"c .*'name': 'Ada'.*", printed.strip())
+
+
+@pytest.mark.skipif(not shutil.which("curl"), reason="needs curl")
+def test_the_page_on_http(cluster: Cluster, session: Any) -> None:
+    for step in examples("reference/http.md", {7687: cluster.first_port}):
+        step.run(cluster.place, cluster.address(1))
+    assert set(session.run("MATCH (p:Person) RETURN p.name").value()) == {"Ada", 1}
