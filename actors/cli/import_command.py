@@ -31,6 +31,7 @@ from rayft.actors.transfer.importer import Importer, Report, check
 from rayft.actors.transfer.mapping.options import Options
 from rayft.actors.transfer.script_runner import ScriptRunner, check_script
 from rayft.actors.transfer.table_import import constrain_keys
+from rayft.actors.transfer.tables.csv_dialects import DIALECTS
 from rayft.actors.transfer.unfinished import forget_all, id_at_start, undo_all, unfinished
 from rayft.graph.cypher.procedures.bulk_procedures import CREATE_ROWS
 from rayft.graph.cypher.procedures.procedures import NOT_FOUND as PROCEDURE_NOT_FOUND
@@ -117,6 +118,12 @@ def _repeated_option(flag: str, metavar: str, text: str, *name: str) -> Callable
 @_text_option("--delimiter", "", "CHARACTER", "Between cells. By default, it is found out.")
 @_text_option("--array-delimiter", ";", "CHARACTER", "Between members of a list.  [default: ;]")
 @_text_option("--encoding", "", "NAME", "Of the text. By default UTF-8, or what the file says.")
+@click.option(
+    "--dialect",
+    type=click.Choice(list(DIALECTS)),
+    help="Whether cells have quotes (csv), backslashes as escapes (text), both (mysql) or neither "
+    "(plain). By default, it is found out.",
+)
 @click.option("--decimal", type=click.Choice([",", "."]), help="What parts fractions in numbers.")
 @click.option("--dates", type=click.Choice(["dmy", "mdy"]), help="What 01/02/2024 means.")
 @click.option(

@@ -4,7 +4,7 @@ from __future__ import annotations
 
 import sys
 from collections.abc import Sequence
-from dataclasses import dataclass, replace
+from dataclasses import dataclass
 from pathlib import Path
 from typing import Any
 
@@ -50,7 +50,8 @@ class Plan:
     def meaning(self) -> str:
         """A text that is equal for imports that make the same rows of the same files."""
         mappings = [table.mapping for table in self.tables]
-        parts = (mappings, self.options.delimiter, self.options.encoding, self.append)
+        options = self.options
+        parts = (mappings, options.delimiter, options.encoding, options.dialect, self.append)
         return msgspec.json.encode(parts, order="deterministic").decode()
 
     def refuse_doubles(self, database: Database) -> None:
@@ -64,7 +65,7 @@ class Plan:
 
     def save(self, path: Path) -> None:
         pairs = [(mapped.table, mapped.mapping) for mapped in self.tables]
-        save_mapping(path, pairs, self.options.delimiter, self.options.encoding)
+        save_mapping(path, pairs, self.options)
         click.echo(f"Wrote {path}. To import by it: memgraph_ha import --mapping {path}")
 
 
@@ -74,17 +75,26 @@ def open_files(
     """The files that the command names, or else those that its mapping file names."""
     if not flags["mapping"]:
         return find_files(paths, flags["nodes"], flags["relationships"], options), None
-    reading = Options(options.delimiter, options.encoding)
+    reading = Options(options.delimiter, options.encoding, options.dialect)
     if options != reading or flags["nodes"] or flags["relationships"]:
         raise click.UsageError(
             "--mapping says what the tables mean; edit it instead of adding flags."
         )
     saved = MappingFile(flags["mapping"])
-    reading = Options(options.delimiter or saved.delimiter, options.encoding or saved.encoding)
+    reading = _with_saved(options, saved)
     files = find_files(paths, [], [], reading)
     for group in [] if paths else saved.groups:
         files.add(group, reading)
     return files, saved
+
+
+def _with_saved(options: Options, saved: MappingFile) -> Options:
+    """How files are read: as the flags say, or else as the mapping file does."""
+    return Options(
+        options.delimiter or saved.options.delimiter,
+        options.encoding or saved.options.encoding,
+        options.dialect or saved.options.dialect,
+    )
 
 
 def make_plan(
@@ -101,11 +111,7 @@ def make_plan(
         proposal = Proposal(saved.mappings(tables))
         used = [table for table, _ in proposal.tables]
         proposal.notes = [f"{t.origin} is not in the mapping" for t in tables if t not in used]
-        options = replace(
-            options,
-            delimiter=options.delimiter or saved.delimiter,
-            encoding=options.encoding or saved.encoding,
-        )
+        options = _with_saved(options, saved)
     else:
         proposal, options = _settled(files, options, database)
     mapped = [MappedTable(table, mapping, append=append) for table, mapping in proposal.tables]

@@ -149,7 +149,7 @@ def id_text(cell: Any) -> str:
         return str(cell)
     if isinstance(cell, (float, Decimal)) and math.isfinite(cell) and cell == int(cell):
         cell = int(cell)  # as pandas writes whole numbers of a column with gaps
-    return cell.hex() if isinstance(cell, (bytes, bytearray)) else text_of(cell).strip()
+    return cell.hex() if isinstance(cell, (bytes, bytearray)) else text_of(cell)
 
 
 def batches_of(rows: Iterable[NodeRow | RelationshipRow | Skipped]) -> Iterator[Batch]:

@@ -16,7 +16,7 @@ from rayft.actors.transfer.entities import FileProblem
 from rayft.actors.transfer.graphml import GraphMLSource
 from rayft.actors.transfer.json_lines import JsonLinesSource, is_graph_record
 from rayft.actors.transfer.mapping.options import NODES, RELATIONSHIPS, NamedTable, Options
-from rayft.actors.transfer.tables.arrow_tables import ParquetTable
+from rayft.actors.transfer.tables.arrow_tables import ParquetTable, is_part, parts_in
 from rayft.actors.transfer.tables.csv_tables import CsvTable
 from rayft.actors.transfer.tables.csv_writer import HEADER_END, SCHEMA_FILE
 from rayft.actors.transfer.tables.json_tables import first_object, json_tables
@@ -67,8 +67,11 @@ class Files:
         self.paths += group
         form = _format(group[-1], is_named=bool(kind))
         if form == "CSV":
-            table = CsvTable(group, options.delimiter, options.encoding)
+            table = CsvTable(group, options.delimiter, options.encoding, options.dialect)
             self.tables.append(NamedTable(table, kind, tuple(names)))
+            return
+        if all(map(is_part, group)):
+            self.tables.append(NamedTable(ParquetTable(group), kind, tuple(names)))
             return
         for path in group:
             tables = _chosen(self._open(path, form, options), path, options, is_named=bool(kind))
@@ -78,7 +81,7 @@ class Files:
 
     def _open(self, path: Path, form: str, options: Options) -> list[Table]:
         if form == "Parquet":
-            return [ParquetTable(path)]
+            return [ParquetTable([path])]
         if form == "SQLite":
             return sqlite_tables(path)
         if form == "workbook":
@@ -167,7 +170,8 @@ def _group(text: str) -> tuple[str, list[Path]]:
         found = sorted(glob.glob(name)) if set(name) & set("*?[") else [name]
         if not found:
             raise FileProblem(f"there are no files {name}")
-        paths += map(Path, found)
+        for path in map(Path, found):
+            paths += (path.is_dir() and parts_in(path)) or [path]
     return names, paths
 
 
@@ -175,9 +179,14 @@ def _groups_in(path: Path, notes: list[str]) -> list[list[Path]]:
     """Group the files of a path or folder, with a separate header first in its group."""
     if not path.is_dir():
         return [[path]]
+    if parts := parts_in(path):
+        return [parts]
     groups: list[list[Path]] = []
     for file in sorted(path.iterdir()):
         if file.name.endswith((HEADER_END, ".args")) or file.name.startswith((".", "~$")):
+            continue
+        if file.is_dir() and (parts := parts_in(file)):
+            groups.append(parts)
             continue
         if file.is_dir() or _form(file) not in _FORMATS or file.stem.lower() in _NO_DATA:
             notes.append(f"{file} is no file of data, and was left out")

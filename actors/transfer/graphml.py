@@ -241,6 +241,8 @@ class GraphMLSource:
                 continue
             attributes = element.attributes
             kind = attributes.get("label") or properties.pop("labelE", "")
+            if not kind and "label" not in properties and type(properties.get("type")) is str:
+                kind = properties.pop("type")  # as Result.to_networkx names it
             kind = kind or properties.pop("label", _UNNAMED)
             start, end = attributes.get("source", ""), attributes.get("target", "")
             yield RelationshipRow(start, end, str(kind), properties, origin)

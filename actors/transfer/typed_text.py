@@ -117,6 +117,8 @@ MONTH_NAMES: Final = {
     for number, name in enumerate(_MONTHS.split(), 1)
     for spelled in (name, name[:3])
 }
+_ZONE_GAP: Final = re.compile(r" (?=[+-]\d\d(?::?\d\d)?$)")
+_HALF_DAY: Final = re.compile(r" (\d\d?)(:[\d:.]+) ([AP])M$")
 _NAMED_MONTH: Final = re.compile(r"(\d{1,2})[ -]([A-Za-z]+)[ -](\d{4})")
 _PAIR: Final = re.compile(
     r"""\s*["']?(\w+)["']?\s*:\s*(?:"([^"]*)"|'([^']*)'|([^,}]*))\s*(?:,|$)"""
@@ -181,6 +183,9 @@ def _iso_date(text: str, reading: Reading) -> str:
     named = _NAMED_MONTH.fullmatch(text)
     if named and named[2].lower() in MONTH_NAMES:
         return f"{named[3]}-{MONTH_NAMES[named[2].lower()]:02}-{int(named[1]):02}"
+    if " " in text:
+        text = _ZONE_GAP.sub("", text).replace(" UTC", "Z")
+        text = _HALF_DAY.sub(lambda m: f" {int(m[1]) % 12 + 12 * (m[3] == 'P')}{m[2]}", text)
     text = re.sub(r"(?<=\d) (?=\d:\d\d)", " 0", text)  # an hour with one digit
     found = _YEAR_FIRST.fullmatch(text)
     if found:

@@ -5,6 +5,8 @@ from __future__ import annotations
 from dataclasses import dataclass, field, replace
 from typing import Final
 
+import numpy as np
+
 from rayft.actors.transfer.mapping import names
 from rayft.actors.transfer.mapping.model import Reference, TableMapping
 from rayft.actors.transfer.mapping.options import RELATIONSHIPS, NamedTable
@@ -42,7 +44,15 @@ class Draft:
     @property
     def plain_columns(self) -> list[str]:
         """The columns that are properties, unless they turn out to be references."""
-        return [name for name, column in self.profile.columns.items() if not column.role]
+        columns, numbers = self.profile.columns, self.profile.row_numbers
+        return [name for name, column in columns.items() if not column.role and name not in numbers]
+
+    @property
+    def unused_row_numbers(self) -> list[str]:
+        """The columns that are left out, because they only count the rows."""
+        profile = self.profile
+        used = {*self.key, *(n for r in (*self.ends, *self.references.values()) for n in r.columns)}
+        return [n for n in profile.row_numbers if n not in used and profile.counts_from_zero(n)]
 
     @property
     def id_columns(self) -> list[str]:
@@ -93,13 +103,50 @@ class Draft:
         is_unique = self.profile.distinct_share(first) == 1
         return first if is_text and is_unique and not is_foreign else ""
 
-    def _claim(self, column: str) -> tuple[bool, int, int, int]:
+    def _claim(self, column: str) -> tuple[int, ...]:
         """Rank this table as the owner of a column such as ``sku`` that several tables have."""
-        header = [names.words(name) for name in self.profile.table.header]
-        if names.words(column) not in header:
-            return False, 0, 0, 0
-        place = header.index(names.words(column))
-        return True, -len(self.subject), -place, self.profile.table.row_count
+        own, table = self.column_like(column), self.profile.table
+        if not own or self.profile.is_neo4j:
+            return ()
+        place = self.plain_columns.index(own)
+        # A table that extends the owner has unique values as well, but fewer or as many.
+        is_unique = self.profile.distinct_share(own) > 0.9
+        count = table.row_count if is_unique and not place else 0
+        return is_unique, count, -len(self.subject), -place, table.row_count
+
+    def column_like(self, column: str) -> str:
+        """The column of this table that has the same words as another's; empty if none has."""
+        wanted = names.words(column)
+        return next((name for name in self.plain_columns if names.words(name) == wanted), "")
+
+    def composite_key_in(self, other: Draft) -> tuple[str, ...]:
+        """The columns of this table's composite key, if another table refers to it by their names.
+
+        Such a key is a foreign key and a number within it, as the lines of an order have.
+        """
+        key: tuple[str, ...] = ()
+        for name in self.id_columns:
+            if other.column_like(name) and (not key or self.profile.distinct_share(*key) < 1):
+                key += (name,)
+        numbers = [n for n in key if n not in self.references and names.may_number_rows(n)]
+        if not numbers or self.references.keys().isdisjoint(key) or self.key not in ((), key):
+            return ()
+        theirs = tuple(map(other.column_like, key))
+        values = other.profile.values(*theirs)
+        if self.profile.distinct_share(*key) < 1 or not len(values):
+            return ()
+        # Where both tables number their rows alike, the number's name has to say whose it is.
+        own, foreign = (names.likeness(numbers[0], draft.subject) for draft in (self, other))
+        is_owner = own > foreign or bool(other.key) or other.profile.distinct_share(*theirs) < 0.9
+        is_contained = np.isin(values, self.profile.values(*key)).mean() >= 0.9
+        return key if is_owner and own >= foreign and is_contained else ()
+
+    def numbering(self) -> tuple[str, ...]:
+        """A foreign key and a column that numbers the rows within it; nothing if there is none."""
+        referring = {name for one in self.references.values() for name in one.columns}
+        numbers = [n for n in self.id_columns if names.may_number_rows(n) and n not in referring]
+        keys = ((*one.columns, number) for one in self.references.values() for number in numbers)
+        return next((key for key in keys if self.profile.distinct_share(*key) == 1), ())
 
     def mapping(self) -> TableMapping:
         profile = self.profile
@@ -116,7 +163,8 @@ class Draft:
                 columns[name] = column if stays else replace(column, name="")
         for name, column in columns.items():
             is_empty = name in profile.unnamed and not profile.samples[name]
-            if column.role not in ("", "ID") or name == self.type_column or is_empty:
+            is_unused = is_empty or name in self.unused_row_numbers
+            if column.role not in ("", "ID") or name == self.type_column or is_unused:
                 columns[name] = replace(column, name="")
         common = TableMapping(key=self.key, columns=columns, skip_footer=profile.has_footer)
         if not is_relationship:

@@ -155,6 +155,7 @@ class _Rows:
     def __init__(self, table: Table, mapping: TableMapping, block: Block) -> None:
         self._file = block.file or table.origin
         self._mapping = mapping
+        self._is_text = table.is_text  # blanks around an id are padding in text, and else data
         self._block = block
         self._raw = dict(zip(table.header, block.columns, strict=True))
         self._cells: dict[str, Sequence[Any]] = {}
@@ -207,12 +208,14 @@ class _Rows:
     def _id_texts(self, name: str) -> Sequence[Any]:
         cells = self.cells(name)
         text, kind = joined(cells), self._mapping.column(name).type
-        if text is not None and kind in ("string", NATIVE) and text.split(None, 1) == [text]:
-            return cells  # they have no blanks
+        is_plain = text is not None and kind in ("string", NATIVE)
+        if is_plain and (not self._is_text or (text and text.split(None, 1) == [text])):
+            return cells
         values = cells if kind == "string" and text is not None else self.vector(name).to_list()
         if set(map(type, values)) == {int}:
             return list(map(str, values))
-        return [None if value is None else id_text(value) for value in values]
+        texts = [None if value is None else id_text(value) for value in values]
+        return [text and text.strip() for text in texts] if self._is_text else texts
 
     def names(
         self, columns: Sequence[str], given: Sequence[str], *, are_labels: bool = False

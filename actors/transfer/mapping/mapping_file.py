@@ -17,7 +17,9 @@ import yaml
 
 from rayft.actors.transfer.entities import FileProblem
 from rayft.actors.transfer.mapping.model import Reference, TableMapping
+from rayft.actors.transfer.mapping.options import Options
 from rayft.actors.transfer.tables.csv_columns import Column, is_type
+from rayft.actors.transfer.tables.csv_dialects import DIALECTS
 from rayft.actors.transfer.tables.table import Table
 from rayft.actors.transfer.typed_text import Reading
 
@@ -75,6 +77,7 @@ class _Document(_Strict):
     tables: list[_Entry]
     delimiter: str = ""
     encoding: str = ""
+    dialect: str = ""
 
 
 class MappingFile:
@@ -87,7 +90,9 @@ class MappingFile:
         except (yaml.YAMLError, msgspec.ValidationError) as error:
             raise FileProblem(f"{path} is no mapping: {error}") from None
         self._entries = document.tables
-        self.delimiter, self.encoding = document.delimiter, document.encoding
+        if document.dialect not in ("", *DIALECTS):
+            raise FileProblem(f"{path}: the dialect is one of {', '.join(DIALECTS)}")
+        self.options = Options(document.delimiter, document.encoding, document.dialect)
 
     @property
     def groups(self) -> list[list[Path]]:
@@ -150,7 +155,7 @@ class MappingFile:
 
 
 def save_mapping(
-    path: Path, tables: Sequence[tuple[Table, TableMapping]], delimiter: str, encoding: str
+    path: Path, tables: Sequence[tuple[Table, TableMapping]], options: Options
 ) -> None:
     """Write mappings to a YAML file from which ``MappingFile`` reads them again."""
     entries = []
@@ -161,7 +166,8 @@ def save_mapping(
         entry.columns = {name: _written(name, mapping.column(name)) for name in table.header}
         entry.keep_blanks = table.is_text and not mapping.column(table.header[0]).trimmed
         entries.append(entry)
-    document = msgspec.json.decode(msgspec.json.encode(_Document(entries, delimiter, encoding)))
+    whole = _Document(entries, options.delimiter, options.encoding, options.dialect)
+    document = msgspec.json.decode(msgspec.json.encode(whole))
     for written in document["tables"]:
         for part in (written, written.get("start"), written.get("end")):
             for name in [name for name, value in (part or {}).items() if value == []]:

@@ -7,12 +7,14 @@
 from __future__ import annotations
 
 import re
+from collections import Counter
 from collections.abc import Sequence
 from functools import cache
 from typing import Final
 
 __all__ = [
     "Words",
+    "dates_an_event",
     "edge_columns",
     "fills_role",
     "is_amount",
@@ -21,6 +23,7 @@ __all__ = [
     "is_role",
     "label_of",
     "likeness",
+    "may_number_rows",
     "points_upward",
     "reference_type",
     "stem",
@@ -39,12 +42,14 @@ def _set(text: str) -> frozenset[str]:
 _ID_WORDS: Final = _set("id key no nr num number code ref fk pk sk uuid guid nummer #")
 _PREPOSITIONS: Final = _set("by to via of in at from for with")
 _AMOUNTS: Final = _set("count total max min avg per qty quantity amount sort display")
+_POSITIONS: Final = _set("line position pos seq sequence sequential ordering")
 _TABLE_PREFIXES: Final = _set("tbl tb t dim fact stg")
 _PEOPLE: Final = _set(
     "person user employee staff member customer client author account contact agent student "
     "teacher professor instructor worker player rep mitarbeiter"
 )
 _UPWARD: Final = _set("manager mgr boss supervisor report mentor superior vorgesetzter")
+_RELATIVES: Final = _set("father mother spouse")
 _STAFF_ROLES: Final = _UPWARD | _set(
     "rep salesperson sold handled approved approver head lead advisor adviser instructor"
 )
@@ -86,14 +91,19 @@ def subjects(names: Sequence[str]) -> list[Words]:
         parts = words(name.rpartition(".")[2]) or words(name) or ("row",)
         parts = tuple(word for word in parts if not word.isdigit()) or ("row", *parts)
         found.append(parts[1:] if parts[0] in _TABLE_PREFIXES and parts[1:] else parts)
-    while len(set(found)) > 2 and all(len(parts) > 1 for parts in found):
-        if len({parts[0] for parts in found}) == 1:
-            found = [parts[1:] for parts in found]
-        elif len({parts[-1] for parts in found}) == 1:
-            found = [parts[:-1] for parts in found]
-        else:
-            break
+    for place, rest in ((0, slice(1, None)), (-1, slice(-1))):
+        while word := _shared_word(found, place):
+            found = [parts[rest] if parts[place] == word else parts for parts in found]
     return found
+
+
+def _shared_word(subjects: Sequence[Words], place: int) -> str:
+    """The word that nearly all tables have at one end, unless one is about that word alone."""
+    different = set(subjects)
+    counts = Counter(parts[place] for parts in different)
+    word, count = max(counts.items(), key=lambda item: item[1], default=("", 0))
+    is_shared = count > 2 and count >= 0.8 * len(different)
+    return word if is_shared and (word,) not in different else ""
 
 
 def stem(column: str) -> Words:
@@ -118,6 +128,17 @@ def is_id_like(column: str) -> bool:
         return False
     is_fused = re.fullmatch(r".{4,}(id|key|nr|num[bm]er)", parts[-1]) is not None
     return parts[-1] in _ID_WORDS or parts[0] in ("id", "fk", "pk") or is_fused
+
+
+def may_number_rows(column: str) -> bool:
+    """Whether the column may tell apart rows that belong together, as lines of an order do."""
+    return is_id_like(column) or not _POSITIONS.isdisjoint(words(column)[-1:])
+
+
+def dates_an_event(column: str, has_dates: bool) -> bool:
+    """Whether the column says when something happened, and not when its row was last changed."""
+    is_time = has_dates or words(column)[-1:] in (("timestamp",), ("time",), ("date",), ("at",))
+    return is_time and not re.search(r"update|modif|changed", column, re.IGNORECASE)
 
 
 def is_amount(column: str) -> bool:
@@ -173,7 +194,8 @@ def fills_role(column: str, subject: Words) -> bool:
 def points_upward(column: str, subject: Words) -> bool:
     """Whether the column names a row above this one in its own table: a parent or a manager."""
     parts = set(stem(column))
-    return bool(parts & {"parent", "reply"} or (parts & _UPWARD and _is_person(subject)))
+    is_above = bool(parts & (_UPWARD | _RELATIVES)) and _is_person(subject)
+    return is_above or bool(parts & {"parent", "reply"})
 
 
 def edge_columns(header: Sequence[str]) -> tuple[str, str] | None:

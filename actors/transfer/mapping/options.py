@@ -50,6 +50,7 @@ class Options:
 
     delimiter: str = ""  # empty: it is found out
     encoding: str = ""
+    dialect: str = ""  # of ``tables/csv_dialects.py``
     array_delimiter: str = ";"
     decimal: str = ""
     dates: str = ""

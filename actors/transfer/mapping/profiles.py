@@ -29,6 +29,9 @@ __all__ = ["Profile"]
 # Eight bytes are kept of each cell. Of a larger table, the first rows stand for all.
 HASHED_CELLS_MAX: Final = 20_000_000
 SAMPLE_VALUES: Final = 200
+_SAMPLE_ROWS: Final = 1_000
+_VALUE_FORMS: Final = tuple(map(re.compile, (r"-?[\d.]+", r"\d{4}-\d\d-\d\d.*", r"\S+@\S+\.\w+")))
+_NUMBER_NAME: Final = re.compile(r"0|(19|20)\d\d")  # of a Series of pandas, or a year
 _MISSING: Final = hash(None)
 
 
@@ -40,11 +43,13 @@ class Profile:
         self.notes = list(table.notes)
         self.open: dict[str, Guessed] = {}  # columns that can be read in two ways
         self.unstorable: dict[str, str] = {}  # columns that no property can hold, and why
+        self.dated: set[str] = set()  # columns of dates or moments
         self.has_footer = False
         self.unnamed = [n for n, c in zip(table.header, table.raw_header, strict=True) if not c]
         self.samples: dict[str, list[str]] = {name: [] for name in table.header}
         self.is_whole = True  # whether the hashes are those of all rows
         self._pieces: dict[str, list[IntArray]] = {name: [] for name in table.header}
+        self._shares: dict[tuple[str, ...], float] = {}
         self._is_read = False
         self._options = options
         header = _header(named, options)
@@ -63,6 +68,24 @@ class Profile:
         if not self.is_neo4j:
             self._refuse_missing_header()
             self._read()
+        self.dated |= {name for name, column in self.columns.items() if "date" in column.type}
+
+    @cached_property
+    def row_numbers(self) -> list[str]:
+        """The columns in which pandas or R has numbered the rows. They fit every key by chance."""
+        found = []
+        for name in () if self.is_neo4j else self.table.header[:3]:
+            column, samples = self.columns[name], self.samples[name]
+            is_unnamed = name == column.name == "column 1" or column.name.startswith("Unnamed: ")
+            is_index = column.name in ("index", "level_0") and self.counts_from_zero(name)
+            if is_index or (is_unnamed and samples and all(map(str.isdigit, samples))):
+                found.append(name)
+        return found
+
+    def counts_from_zero(self, name: str) -> bool:
+        samples = self.samples[name]
+        is_count = bool(samples) and samples == [str(number) for number in range(len(samples))]
+        return is_count and self.distinct_share(name) == 1
 
     def with_role(self, role: str) -> tuple[str, ...]:
         return tuple(name for name, column in self.columns.items() if column.role == role)
@@ -73,27 +96,29 @@ class Profile:
         empty = np.arange(0)
         return {name: np.concatenate([empty, *some]) for name, some in self._pieces.items()}
 
-    def values(self, name: str) -> IntArray:
-        """The hashes of a column's different values."""
-        hashes = self._hashes[name]
-        return distinct(hashes[hashes != _MISSING])
+    def values(self, *names: str) -> IntArray:
+        """The hashes of the different values in a column, or of their combinations in several."""
+        mixed, filled = np.zeros(1, np.int64), np.ones(1, np.bool_)
+        for name in names:
+            mixed = mixed * 1_000_003 + self._hashes[name]
+            filled = filled & (self._hashes[name] != _MISSING)
+        return distinct(mixed[filled])
 
     def is_filled(self, name: str) -> bool:
         return not (self._hashes[name] == _MISSING).any()
 
     def distinct_share(self, *names: str) -> float:
         """The different combinations of values in some columns, as a share of all rows."""
-        mixed, filled = np.zeros(1, np.int64), np.ones(1, np.bool_)
-        for name in names:
-            mixed = mixed * 1_000_003 + self._hashes[name]
-            filled = filled & (self._hashes[name] != _MISSING)
-        return len(distinct(mixed[filled])) / len(mixed) if len(mixed) else 1.0
+        if names not in self._shares:
+            count = len(self._hashes[names[0]])
+            self._shares[names] = len(self.values(*names)) / count if count else 1.0
+        return self._shares[names]
 
     def _read(self) -> None:
         if self._is_read:
             return
         self._is_read = True
-        nulls = frozenset(self._options.null) or None
+        nulls = frozenset(self._options.null) or self.table.null_marks or None
         guesses = {
             name: TypeGuess(self.table, nulls)
             for name, column in self.columns.items()
@@ -117,6 +142,8 @@ class Profile:
         for name, guess in guesses.items():
             guessed = guess.result(self.columns[name], settled)
             self.columns[name] = guessed.column
+            if guess.has_dates:
+                self.dated.add(name)
             if guessed.open_flag:
                 self.open[name] = guessed
             if guess.unstorable:
@@ -132,6 +159,7 @@ class Profile:
                 yield last
             else:
                 self._refuse_second_header(block)
+                self._refuse_data_as_header(block)
             last = block
         if last is None:
             return
@@ -148,10 +176,31 @@ class Profile:
         is_numbered = header == [str(number) for number in range(len(header))]
         is_number = re.fullmatch(r"-?[\d.,]+", header[0]) is not None
         if self.table.is_typed_in and is_number and not is_numbered:
-            raise FileProblem(
-                f"{self.table.origin} seems to have no header: it begins with {header[0]}. Add a "
-                "row of names, or put a file with them first: --nodes LABEL=header.csv,data.csv"
-            )
+            raise self._no_header(f"it begins with {header[0]}")
+
+    def _refuse_data_as_header(self, block: Block) -> None:
+        """A first row is data if its cells recur below, or if one is a value as those below it."""
+        if not self.table.is_typed_in or self.is_neo4j or not len(block.lines):
+            return
+        header = [column.name for column in self.columns.values()]  # --column may rename them
+        if len(header) in (2, 3):  # an edge list
+            starts, ends = ([*cells[:_SAMPLE_ROWS]] for cells in block.columns[:2])
+            are_nodes = {*header[:2]} <= {*starts, *ends} and bool({*starts} & {*ends} - {None})
+            if are_nodes or header[0] == starts[0]:
+                raise self._no_header(f"{header[0]!r} of its first row also stands below")
+        # Names of a wide table may be numbers or dates, but then they are a series of one form.
+        for form in _VALUE_FORMS:
+            places = [place for place, name in enumerate(header) if form.fullmatch(name)]
+            cells = [cell for place in places for cell in block.columns[place][:_SAMPLE_ROWS]]
+            is_alike = all(form.fullmatch(str(cell).strip()) for cell in filter(None, cells))
+            if len(places) == 1 and is_alike and not _NUMBER_NAME.fullmatch(header[places[0]]):
+                raise self._no_header(f"its first row has {header[places[0]]}")
+
+    def _no_header(self, sign: str) -> FileProblem:
+        return FileProblem(
+            f"{self.table.origin} seems to have no header: {sign}. Add a row of names, or put a "
+            "file with them first: --nodes LABEL=header.csv,data.csv"
+        )
 
     def _refuse_second_header(self, block: Block) -> None:
         """Refuse a table whose first row of data looks like a second header."""

@@ -107,6 +107,14 @@ def _kinds(table: Table, ends: Sequence[str]) -> dict[str, list[tuple[str, str]]
     return choices | {"leave the table out": [("kind", f"{table.name}=skip")]}
 
 
+def _relationship_key(draft: Draft, ends: tuple[str, ...]) -> tuple[str, ...]:
+    """Both ends and a line's number, or the ends alone. Events may recur, and have no key."""
+    numbers = [name for name in draft.numbering()[-1:] if not names.is_pointer(name)]
+    is_event = any(names.dates_an_event(n, n in draft.profile.dated) for n in draft.plain_columns)
+    is_unique = draft.profile.distinct_share(*ends) == 1
+    return (*ends, *numbers) if numbers or (is_unique and not is_event) else ()
+
+
 def _subjects(tables: Sequence[Table]) -> list[names.Words]:
     """The subject of each table.
 
@@ -152,12 +160,17 @@ class _Proposer:
                 self._set_ends(draft)
             else:
                 self._find_references(draft)
+        self._find_composite_references()
         for draft in drafts:
             if not draft.kind and not draft.is_open:
                 self._settle_kind(draft)
         for draft in drafts:
             if draft.kind == NODES and not draft.key and not draft.key_is_given:
                 self._complete_key(draft)
+            draft.profile.notes += [
+                f"{name!r} only numbers the rows, and is left out; --id makes it the key"
+                for name in draft.unused_row_numbers
+            ]
             proposal.notes += [f"{draft.profile.table.origin}: {n}" for n in draft.profile.notes]
         if not proposal.questions:
             proposal.tables = [(draft.profile.table, draft.mapping()) for draft in drafts]
@@ -253,15 +266,10 @@ class _Proposer:
         used = [r for d in self._drafts for r in (*d.ends, *d.references.values())]
         wanted = {r.key for r in used if r.label == label}
         candidates: list[tuple[str, ...]]
-        candidates = [(n,) for n in draft.id_columns if (profile.columns[n].name,) in wanted]
-        if not draft.named.kind:
-            numbers = [
-                name
-                for name in draft.id_columns
-                if names.is_id_like(name) or names.words(name)[-1:] in (("line",), ("position",))
-            ]
-            numbers = [name for name in numbers if name not in draft.references]
-            candidates += [(first, second) for first in draft.references for second in numbers]
+        columns = (*draft.id_columns, *profile.row_numbers)
+        candidates = [(n,) for n in columns if (profile.columns[n].name,) in wanted]
+        if not draft.named.kind and (numbering := draft.numbering()):
+            candidates.append(numbering)
         draft.key = next((key for key in candidates if profile.distinct_share(*key) == 1), ())
 
     # ----------------------------------------------------------------- references
@@ -273,15 +281,19 @@ class _Proposer:
             profile, label = draft.profile, "".join(draft.labels[:1])
             others = [] if profile.is_neo4j else draft.id_columns
             unique = [name for name in others if profile.distinct_share(name) == 1]
+            texts = [n for n in unique if not all(map(str.isdigit, profile.samples[n]))]
             if draft.key:  # a second key is text: unique numbers are mostly amounts
-                unique = [n for n in unique if not all(map(str.isdigit, profile.samples[n]))]
+                unique = texts
             else:
-                unique = [n for n in unique if n == others[0] or not names.is_id_like(n)]
+                named = [n for n in texts if not names.is_id_like(n)]
+                unique = [n for n in unique if n == others[0] or n in named]
+                unique += profile.row_numbers[:1]
             natural = draft.natural_key(self._others(draft))
             for name in dict.fromkeys([*draft.key[: len(draft.key) == 1], *unique]):
                 is_key = draft.key == (name,) or name == natural
                 space, stored = draft.space if is_key else None, profile.columns[name].name
-                new = Target(label, stored, draft.subject, (), space, is_key)
+                is_number = not is_key and name in profile.row_numbers
+                new = Target(label, stored, draft.subject, (), space, is_key, is_number)
                 old = found.get((label, stored, space), new)
                 found[label, stored, space] = replace(old, columns=(*old.columns, (profile, name)))
         return list(found.values())
@@ -350,6 +362,30 @@ class _Proposer:
         order = {name: place for place, name in enumerate(table.header)}
         draft.references = dict(sorted(draft.references.items(), key=lambda item: order[item[0]]))
 
+    def _find_composite_references(self) -> None:
+        """Foreign keys of several columns that no database has declared."""
+        drafts = [d for d in self._drafts if not (d.kind == RELATIONSHIPS or d.profile.is_neo4j)]
+        found = []
+        for draft in drafts:
+            if draft.named.kind or draft.profile.table.foreign_keys:
+                continue
+            others = (owner for owner in drafts if owner.subject != draft.subject)
+            keys = [(owner, key) for owner in others if (key := owner.composite_key_in(draft))]
+            for owner, key in keys:
+                rivals = [one for one, its in keys if its == key and one.subject != owner.subject]
+                if not rivals or {*names.stem(key[-1])} & {*owner.subject}:
+                    found.append((draft, owner, key))
+        for draft, owner, key in found:
+            columns = tuple(map(draft.column_like, key))
+            if not self._flagged(draft, self._options.reference).keys().isdisjoint(columns):
+                continue
+            owner.key = key
+            stored = tuple(owner.profile.columns[name].name for name in key)
+            kind = names.reference_type("", owner.subject)
+            # It replaces the first column's own relationship, unless some rows have only that.
+            place = columns[0 if all(map(draft.profile.is_filled, columns)) else -1]
+            draft.references[place] = Reference(columns, owner.labels[0], stored, type=kind)
+
     def _has_id_of(self, draft: Draft, target: Target) -> bool:
         ids = (name for name in draft.id_columns if names.is_id_like(name))
         return any(names.likeness(name, target.subject) == 3 for name in ids) and any(
@@ -380,7 +416,10 @@ class _Proposer:
         draft.is_open = True
         name = f"{draft.profile.table.name}.{column}"
         choices = {f"to {target}": [(flag, f"{name}={target}")] for target in candidates}
+        label = names.label_of(names.stem(column))
         if flag == "reference":
+            if label and names.is_pointer(column) and all(t.label != label for t in self._targets):
+                choices[f"to new nodes :{label}"] = [(flag, f"{name}={label}")]
             choices["to none: it is a property"] = [(flag, f"{name}=none")]
         else:
             choices["to new nodes"] = [(flag, f"{name}={_IMPLIED_LABEL}")]
@@ -489,9 +528,8 @@ class _Proposer:
                     references.reverse()
                 draft.kind = RELATIONSHIPS
                 draft.ends = [replace(reference, type="") for reference in references]
-                is_dated = any("date" in column.type for column in profile.columns.values())
-                if not own_key and not draft.key_is_given:  # events may recur in a later file
-                    draft.key = ends if profile.distinct_share(*ends) == 1 and not is_dated else ()
+                if not own_key and not draft.key_is_given:
+                    draft.key = _relationship_key(draft, ends)
         elif not (draft.key or draft.key_is_given or is_referred_to or references):
             self._ask_for_kind(draft)
 

@@ -36,6 +36,7 @@ class Target:
     columns: tuple[tuple[Profile, str], ...] = ()  # where tables have the values
     space: str | None = None
     is_key: bool = True  # otherwise, it is only unique
+    is_row_number: bool = False  # only the ends of an edge list can mean these
 
     def reference(self, column: str, kind: str = "") -> Reference:
         label, key = (self.label, (self.property,)) if self.label and self.property else ("", ())
@@ -164,7 +165,7 @@ class Evidence:
 def judge_foreign_key(evidence: Evidence, targets: Sequence[Target]) -> Verdict:
     """Whether a column of a table refers to nodes, and to which."""
     name, column = evidence.name, (evidence.profile, evidence.column)
-    targets = [target for target in targets if column not in target.columns]
+    targets = [t for t in targets if column not in t.columns and not t.is_row_number]
     upward, role = names.points_upward(name, evidence.subject), names.is_role(name)
     has_ids = names.is_id_like(name) or names.is_pointer(name)
     if not len(evidence.values) or (names.is_amount(name) and not evidence.is_distinctive):
@@ -173,7 +174,8 @@ def judge_foreign_key(evidence: Evidence, targets: Sequence[Target]) -> Verdict:
         named = [target for target in targets if evidence.naming(target) == level]
         if level == 1 and not has_ids:
             named = [target for target in named if evidence.is_distinctive]
-        if not (has_ids or upward or role):  # such as "category" in the table of categories
+        # Neither "category" among categories nor "tag_id" in post_tags means its own table.
+        if not (upward or role) and (not has_ids or (level == 1 and len(named) > 1)):
             named = [target for target in named if not evidence.is_own(target)]
         fitting = _best([t for t in named if evidence.share(t) >= 0.5], evidence)
         if len(fitting) == 1 and (has_ids or not evidence.is_scale(fitting[0])):

@@ -117,6 +117,11 @@ class Layout:
     header_line: int = 0
     notes: Sequence[str] = field(default=())
 
+    @property
+    def has_graph_header(self) -> bool:
+        """Whether the header is one for ``neo4j-admin``, whose files are read as they are."""
+        return _names_graph(self.header)
+
 
 def find_layout(lines: Iterable[str], delimiter: str = "") -> Layout:
     """Delimiter and header, from the first lines.
@@ -135,7 +140,8 @@ def find_layout(lines: Iterable[str], delimiter: str = "") -> Layout:
     usual = Counter(len(cells) for _, cells in found).most_common(1)[0][0]
     for line, cells in found:
         filled = sum(cell is not None for cell in cells)
-        if filled >= max(usual - 1, 1 if usual == 1 else 2) or _names_graph(cells):
+        has_index = usual == len(cells) == 2 and cells[0] is None  # pandas gives it no name
+        if filled >= max(usual - 1, 1 if usual == 1 else 2) or has_index or _names_graph(cells):
             notes = []
             if line != found[0][0]:
                 notes.append(f"the header is in line {line}; what stands above it was left out")
@@ -143,7 +149,7 @@ def find_layout(lines: Iterable[str], delimiter: str = "") -> Layout:
     return Layout(delimiter, found[0][1], found[0][0])
 
 
-def _names_graph(cells: Cells) -> bool:
+def _names_graph(cells: Sequence[str | None]) -> bool:
     return any(_GRAPH_COLUMN.search(cell or "") for cell in cells)
 
 

@@ -9,6 +9,8 @@ from __future__ import annotations
 
 import json
 from collections.abc import Callable, Iterable, Iterator
+from contextlib import suppress
+from datetime import UTC, datetime, timedelta
 from functools import partial
 from pathlib import Path
 from typing import Any, Final
@@ -22,6 +24,13 @@ __all__ = ["first_object", "json_tables"]
 
 # More columns mean that the members of an object are data, such as ids, and not names.
 COLUMNS_MAX: Final = 2_000
+
+_EPOCH: Final = datetime(1970, 1, 1, tzinfo=UTC)
+_WRAPPERS: Final[dict[str, Callable[[str], Any]]] = {
+    **dict.fromkeys(("$oid", "$date"), str),
+    **dict.fromkeys(("$numberInt", "$numberLong"), int),
+    **dict.fromkeys(("$numberDouble", "$numberDecimal"), float),
+}
 
 Rows = Callable[[], Iterable[tuple[int, Any]]]
 
@@ -66,6 +75,7 @@ def json_tables(file: TextFile) -> list[Table]:
             document = json.load(text)
         except (ValueError, RecursionError) as error:
             raise FileProblem(f"{path} is neither JSON nor JSON Lines: {error}") from None
+    document = _from_split(document)
     members = document.items() if isinstance(document, dict) else ()
     lists = {key: rows for key, rows in members if _is_rows(rows)}
     if not lists or path.name.lower().removesuffix(".gz").endswith(("jsonl", "ndjson")):
@@ -90,6 +100,21 @@ def first_object(file: TextFile) -> dict[str, Any]:
     return row if isinstance(row, dict) else {}
 
 
+def _from_split(document: Any) -> Any:
+    """The rows of ``{"columns": [...], "data": [[...]]}``, as pandas writes; else the document."""
+    if not isinstance(document, dict) or not {"columns", "data"} <= document.keys():
+        return document
+    names, rows, index = document["columns"], document["data"], document.get("index")
+    if not (isinstance(names, list) and isinstance(rows, list)) or not all(
+        isinstance(row, list) and len(row) == len(names) for row in rows
+    ):
+        return document
+    found = [dict(zip(map(str, names), row, strict=True)) for row in rows]
+    if isinstance(index, list) and index != list(range(len(rows))):
+        found = [{"index": name, **row} for name, row in zip(index, found, strict=False)]
+    return found
+
+
 def _is_rows(value: Any) -> bool:
     return isinstance(value, list) and bool(value) and isinstance(value[0], dict)
 
@@ -107,8 +132,22 @@ def _lines(file: TextFile) -> Iterator[tuple[int, Any]]:
 def _flat(row: dict[str, Any], prefix: str = "") -> dict[str, Any]:
     found: dict[str, Any] = {}
     for name, value in row.items():
-        if isinstance(value, dict):
+        if isinstance(value, dict) and isinstance(value := _unwrapped(value), dict):
             found.update(_flat(value, f"{prefix}{name}."))
         else:
             found[prefix + name] = value
     return found
+
+
+def _unwrapped(value: dict[str, Any]) -> Any:
+    """The value in a wrapper of MongoDB's Extended JSON, such as ``{"$oid": "65a1"}``."""
+    if len(value) != 1:
+        return value
+    ((name, inner),) = value.items()
+    with suppress(ValueError, TypeError, OverflowError):
+        if name == "$date" and not isinstance(inner, str):  # milliseconds, before 1970
+            count = _unwrapped(inner) if isinstance(inner, dict) else inner
+            return (_EPOCH + timedelta(milliseconds=count)).isoformat()
+        if name in _WRAPPERS and isinstance(inner, str):
+            return _WRAPPERS[name](inner)
+    return value

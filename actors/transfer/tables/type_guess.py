@@ -14,16 +14,19 @@ from dataclasses import dataclass, replace
 from decimal import Decimal
 from typing import Any, Final
 
+from neo4j.time import Date, DateTime
+
 from rayft.actors.transfer.tables.csv_columns import NATIVE, Column
 from rayft.actors.transfer.tables.native_values import PLAIN_TYPES, native_value
 from rayft.actors.transfer.tables.table import Table
 from rayft.actors.transfer.typed_text import MONTH_NAMES
 from rayft.graph.values.vector import IntArray
 
-__all__ = ["NULL_MARKS", "Guessed", "TypeGuess"]
+__all__ = ["NULL_MARKS", "ZERO_DATES", "Guessed", "TypeGuess"]
 
+ZERO_DATES: Final = frozenset({"0000-00-00", "0000-00-00 00:00:00"})  # of MySQL
 # What databases write for a missing value. These are null in a column of text, too.
-_DATABASE_NULLS: Final = frozenset({"NULL", "\\N", "#N/A"})
+_DATABASE_NULLS: Final = ZERO_DATES | {"NULL", "\\N", "#N/A"}
 NULL_MARKS: Final = _DATABASE_NULLS | {
     "",
     "null",
@@ -53,6 +56,11 @@ _MONTH_NAME: Final = f"(?i:{'|'.join(MONTH_NAMES)})"
 _BLANKS: Final = " \u00a0\u202f'\u2019"  # between thousands
 _UNBROKEN: Final = rf"[1-9]\d{{0,2}}(?:[{_BLANKS[1:]}]\d{{3}}){{1,4}}"
 _AMOUNT: Final = re.compile(r"[$€£¥] ?-?[\d.,]+|-?[\d.,]+ ?(?:[$€£¥%]|[A-Z]{3}|[kcm]?[gml])")
+# Columns of text that can look like numbers or truth values: version 1.10, code 1E5, sex f.
+_TEXT_NAMES: Final = {
+    "double": re.compile(r"(version|release|code|sku)$", re.IGNORECASE),
+    "boolean": re.compile(r"(sex|gender)$", re.IGNORECASE),
+}
 _DATE_NAME: Final = re.compile(r"date|born|birth|datum", re.IGNORECASE)
 
 
@@ -60,7 +68,7 @@ def _decimal(point: str, comma: str) -> str:
     # Groups with plain blanks need a fraction: without one, they may be a telephone number.
     spaced = rf"[1-9]\d{{0,2}}(?:[{_BLANKS}]\d{{3}})+(?={point})|{_UNBROKEN}"
     whole = rf"(?:0|[1-9]\d{{0,17}}|[1-9]\d{{0,2}}(?:{comma}\d{{3}})+|{spaced}|(?={point}\d))"
-    return rf"[-\u2212]?(?:{whole}(?:{point}\d+)?(?:[eE][+-]?\d+)?|inf|Infinity)"
+    return rf"[-\u2212]?(?:{whole}(?:{point}\d+)?(?:[eE][+-]?\d+)?|inf|Infinity|NaN)"
 
 
 # (type, how it is written): what all cells look like. The first form that fits is taken.
@@ -71,14 +79,14 @@ _FORMS: Final[dict[Form, str]] = {
     ("long", ","): r"-?(?:0|[1-9]\d{0,17}|[1-9]\d{0,2}(?:\.\d{3}){1,4})",
     ("double", "."): _decimal(r"\.", ","),
     ("double", ","): _decimal(",", r"\."),
-    ("boolean", ""): r"(?i:true|false)",
+    ("boolean", ""): r"(?i:true|false)|t|f",  # the letters are PostgreSQL's
     ("date", ""): rf"\d{{4}}([-/.])\d\d\1\d\d|{_DAY}[ -]{_MONTH_NAME}[ -]\d{{4}}",
     ("localdatetime", ""): rf"\d{{4}}([-/])\d\d\1\d\d(?:{_CLOCK})?",
-    ("datetime", ""): rf"\d{{4}}-\d\d-\d\d{_CLOCK}(?:Z|[+-]\d\d(?::?\d\d)?)",
+    ("datetime", ""): rf"\d{{4}}-\d\d-\d\d{_CLOCK}(?:Z| UTC| ?[+-]\d\d(?::?\d\d)?)",
     ("date", "dmy"): rf"{_DAY}([./-]){_MONTH}\1\d{{4}}",
     ("date", "mdy"): rf"{_MONTH}([/-]){_DAY}\1\d{{4}}",
-    ("localdatetime", "dmy"): rf"{_DAY}([./-]){_MONTH}\1\d{{4}}(?:{_CLOCK})?",
-    ("localdatetime", "mdy"): rf"{_MONTH}([/-]){_DAY}\1\d{{4}}(?:{_CLOCK})?",
+    ("localdatetime", "dmy"): rf"{_DAY}([./-]){_MONTH}\1\d{{4}}(?:{_CLOCK}(?: [AP]M)?)?",
+    ("localdatetime", "mdy"): rf"{_MONTH}([/-]){_DAY}\1\d{{4}}(?:{_CLOCK}(?: [AP]M)?)?",
 }
 _PATTERNS: Final = {form: re.compile(text, re.ASCII) for form, text in _FORMS.items()}
 _NUMBERS: Final = frozenset({int, float, Decimal})
@@ -117,6 +125,7 @@ class TypeGuess:
         # Of the first cells: how many have each form, and the first one that has not.
         self._fitting = dict.fromkeys(self._forms, 0)
         self._misfits: dict[Form, tuple[int, str]] = {}
+        self._has_only_whole_numbers = True  # as pandas writes them beside a gap: 12.0
         self.unstorable = ""  # why no property can hold one of the cells
 
     def see(self, lines: IntArray, cells: Sequence[Any]) -> None:
@@ -136,6 +145,7 @@ class TypeGuess:
         for cell in list(texts)[: max(_SAMPLE - self._seen, 0)]:
             for form in self._fitting:
                 self._fitting[form] += bool(_PATTERNS[form].fullmatch(cell))
+            self._has_only_whole_numbers &= cell.removesuffix(".0").isdigit()
         self._seen += len(texts)
         are_digits = False
         for form in list(self._forms):
@@ -164,6 +174,11 @@ class TypeGuess:
                 return
 
     @property
+    def has_dates(self) -> bool:
+        """Whether the table's format has given cells as dates or moments."""
+        return any(issubclass(kind, (datetime.date, Date, DateTime)) for kind in self._natives)
+
+    @property
     def conventions(self) -> set[str]:
         """The ways of writing numbers or dates that fit all cells, where that matters."""
         ways = {how for _, how in self._forms}
@@ -187,6 +202,8 @@ class TypeGuess:
                 text = replace(column, type=self._text_type)
                 return Guessed(text, open_flag=flag, example=self._separated)
         kind = self._type(next((kind for kind, how in self._forms if how == way), ""))
+        if not self._natives and kind in _TEXT_NAMES and _TEXT_NAMES[kind].search(column.name):
+            kind = kind if self._has_only_whole_numbers else ""
         nulls = self._marks
         if self._given_nulls is None and not (kind or (self._natives and not self._seen)):
             nulls = nulls & _DATABASE_NULLS if self._table.is_typed_in else set()
@@ -227,6 +244,8 @@ class TypeGuess:
             if 2 * self._fitting[form] >= min(self._seen, _SAMPLE) and form in self._misfits:
                 line, cell = self._misfits[form]
                 return f"{name!r} stays text, because line {line} has {cell[:40]!r} there"
+            if re.fullmatch("[\uff0c-\uff19]+", str(self._first)):
+                return f"{name!r} stays text, because it has full-width digits: {self._first}"
             if _AMOUNT.fullmatch(str(self._first)):
                 return f"{name!r} stays text, because its numbers have a unit: {self._first}"
         if column.type == "long" and _DATE_NAME.search(name) and len(str(self._first)) == 5:

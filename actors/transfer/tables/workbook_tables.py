@@ -3,8 +3,10 @@
 from __future__ import annotations
 
 import re
+import zipfile
 from collections import Counter
-from collections.abc import Iterator, Sequence
+from collections.abc import Iterator
+from contextlib import suppress
 from pathlib import Path
 from typing import Any, Final
 
@@ -16,6 +18,8 @@ __all__ = ["workbook_tables"]
 
 # What programs call a sheet that nobody has named.
 _UNNAMED: Final = re.compile(r"(sheet|tabelle|feuil|feuille|hoja|foglio|blad|planilha) ?\d*", re.I)
+_REMARKS: Final = re.compile(r"read[ _-]?me|licen[cs]e", re.I)
+_UNCALCULATED: Final = re.compile(rb"</f>(<v ?/>|<v>0?</v>|</c>)")
 _EXACT_MAX: Final = 2**53  # a workbook has only doubles; up to here, they hold every integer
 _SAMPLE_ROWS: Final = 50
 
@@ -29,6 +33,8 @@ class _Sheet(Table):
         widths = [sum(cell is not None for cell in row) for _, row in rows[:_SAMPLE_ROWS]]
         usual = max(Counter(widths).most_common(), key=lambda pair: pair[::-1])[0]
         least = max(usual - 1, min(max(widths), 2))
+        if len(rows[0][1]) == usual == 2 and rows[0][1][0] is None:  # pandas' index has no name
+            least = 1
         first = next(number for number, width in enumerate(widths) if width >= least)
         line, header = rows[first]
         self._rows = rows[first + 1 :]
@@ -48,10 +54,9 @@ def workbook_tables(path: Path) -> list[Table]:
     try:
         with path.open("rb") as file:
             book = python_calamine.CalamineWorkbook.from_filelike(file)
-            sheets = {
-                name: _rows(book.get_sheet_by_name(name).to_python(skip_empty_area=False))
-                for name in book.sheet_names
-            }
+            sheets = {name: _rows(book.get_sheet_by_name(name)) for name in book.sheet_names}
+            visible = python_calamine.SheetVisibleEnum.Visible
+            hidden = {sheet.name for sheet in book.sheets_metadata if sheet.visible != visible}
     except python_calamine.CalamineError as error:
         raise FileProblem(
             f"{path} is no workbook that can be read ({error}). If it is an archive, unpack it"
@@ -59,16 +64,42 @@ def workbook_tables(path: Path) -> list[Table]:
     filled = {name: rows for name, rows in sheets.items() if rows}
     if not filled:
         raise FileProblem(f"{path} is empty: no sheet has cells")
+    remarks = [name for name in filled if _REMARKS.fullmatch(name)]
+    remarks = remarks if len(remarks) < len(filled) else []
+    filled = {name: rows for name, rows in filled.items() if name not in remarks}
     tables: list[Table] = []
     for name, rows in filled.items():
         is_unnamed = len(filled) == 1 and _UNNAMED.fullmatch(name)
         table = _Sheet(table_name(path) if is_unnamed else name, f"{path}[{name}]", path, rows)
         table.part = name
+        if name in hidden:
+            table.notes.append(f"the sheet is hidden; --kind '{table.name}=skip' leaves it out")
         tables.append(table)
+    tables[0].notes += [f"the sheet {name!r} is no table, and was left out" for name in remarks]
+    if _has_uncalculated_formulas(path):
+        tables[0].notes.append(
+            "the workbook has formulas that no spreadsheet has calculated, so their cells are "
+            "empty or 0. Open and save it in a spreadsheet to get their values"
+        )
     return tables
 
 
-def _rows(cells: Sequence[Sequence[Any]]) -> list[tuple[int, list[Any]]]:
+def _has_uncalculated_formulas(path: Path) -> bool:
+    """Libraries write formulas without values, and ask for a calculation on loading."""
+    with suppress(zipfile.BadZipFile, KeyError), zipfile.ZipFile(path) as archive:
+        if b'fullCalcOnLoad="1"' in archive.read("xl/workbook.xml"):
+            sheets = (name for name in archive.namelist() if name.startswith("xl/worksheets/s"))
+            return any(_UNCALCULATED.search(archive.read(name)) for name in sheets)
+    return False
+
+
+def _rows(sheet: Any) -> list[tuple[int, list[Any]]]:
+    """The rows that have cells. Cells that are merged downwards all have the value of the first."""
+    cells = sheet.to_python(skip_empty_area=False)
+    for (top, left), (bottom, right) in getattr(sheet, "merged_cell_ranges", None) or ():
+        for row in cells[top + 1 : bottom + 1] if left == right else ():
+            if left < len(row) and any(cell != "" for cell in row):
+                row[left] = cells[top][left]
     rows = ((number, list(map(_cell, row))) for number, row in enumerate(cells, 1))
     return [(number, row) for number, row in rows if any(cell is not None for cell in row)]
 

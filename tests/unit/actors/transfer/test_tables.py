@@ -107,7 +107,7 @@ def test_the_types_of_arrow(command: Command) -> None:
     assert node == {name: value for name, (_, value) in columns.items()}
 
 
-@pytest.mark.parametrize("cell", [[[1], [2]], {"a": 1}, [1, None]], ids=str)
+@pytest.mark.parametrize("cell", [[[1], [2]], [{"a": 1}], [1, None]], ids=str)
 def test_a_column_that_no_property_holds_is_named(command: Command, cell: Any) -> None:
     arrow, parquet = pytest.importorskip("pyarrow"), pytest.importorskip("pyarrow.parquet")
     parquet.write_table(arrow.table({"id": [1], "deep": [cell]}), "t.parquet")
