@@ -1,8 +1,12 @@
 """The memory of this process and of its machine: how much there is, and how to give some back.
 
-The C library keeps what a program has freed, in one arena for each thread that has asked, and only
-returns the end of an arena by itself. So a server uses a single arena, which costs nothing where
-one thread runs at a time, and asks for the free pages to be returned (``malloc_trim(3)``).
+Two allocators keep what a program has freed. glibc does so in an arena for each thread, and returns
+only the end of an arena by itself. So a server uses a single arena, which costs nothing where one
+thread runs at a time, and asks for the free pages to be returned (``malloc_trim(3)``). Python keeps
+small objects in blocks of a MiB, and returns a block only when all of it is free. After a large
+query or a deletion, a few survivors hold on to most blocks for good. So while much is being
+allocated, a server has glibc allocate its objects, where a survivor holds on to one page. At other
+times Python does it, since small transactions take 5 to 10% longer with glibc.
 """
 
 from __future__ import annotations
@@ -11,6 +15,8 @@ import ctypes
 import gc
 import os
 import sys
+import sysconfig
+import tracemalloc
 from collections.abc import Iterator
 from contextlib import suppress
 from pathlib import Path
@@ -18,6 +24,7 @@ from pathlib import Path
 __all__ = ["ProcessMemory", "RealMemory", "machine_bytes"]
 
 _M_ARENA_MAX = -8  # malloc.h of glibc
+_RAW, _MEM, _OBJ = range(3)  # PyMemAllocatorDomain of Python's C API
 # The file with a cgroup's limit, and where its hierarchy is mounted, by the controllers that
 # /proc/self/cgroup names: none in version 2.
 _CGROUP_FILES = {
@@ -41,6 +48,9 @@ class ProcessMemory:
     def collect(self) -> None:
         """Free objects that only refer to one another."""
 
+    def allocate_returnably(self, returnably: bool) -> None:
+        """Choose whether new objects lie where ``trim`` can return them, or are made fastest."""
+
 
 class RealMemory(ProcessMemory):
     """The memory of this process. Thread-safe."""
@@ -50,8 +60,11 @@ class RealMemory(ProcessMemory):
         self._page_bytes = os.sysconf("SC_PAGE_SIZE")
         self._libc = ctypes.CDLL(None)
         self._statm = os.open("/proc/self/statm", os.O_RDONLY) if sys.platform == "linux" else None
-        if hasattr(self._libc, "mallopt"):
+        self._allocators: dict[bool, _Allocator] = {}
+        if hasattr(self._libc, "malloc_trim"):
             self._libc.mallopt(_M_ARENA_MAX, 1)
+            self._allocators = _object_allocators()
+        self.allocate_returnably(True)  # for the snapshot and the log at the start
         self.empty_bytes = self.resident_bytes()
 
     def resident_bytes(self) -> int:
@@ -67,6 +80,34 @@ class RealMemory(ProcessMemory):
 
     def collect(self) -> None:
         gc.collect()
+
+    def allocate_returnably(self, returnably: bool) -> None:
+        if self._allocators and not tracemalloc.is_tracing():
+            for domain in (_MEM, _OBJ):
+                allocator = ctypes.byref(self._allocators[returnably])
+                ctypes.pythonapi.PyMem_SetAllocator(domain, allocator)
+
+
+class _Allocator(ctypes.Structure):
+    """``PyMemAllocatorEx``: a context, and four functions."""
+
+    _fields_ = [(name, ctypes.c_void_p) for name in ("ctx", "malloc", "calloc", "realloc", "free")]
+
+
+def _object_allocators() -> dict[bool, _Allocator]:
+    """Python's own allocator, under False, and one that takes new objects from malloc, under True.
+
+    They can be exchanged at any time, because Python's allocator frees and resizes for both. It
+    passes on the objects that are not its own, as it does with any of more than 512 bytes. Empty if
+    another allocator or a hook is in use.
+    """
+    raw, own = _Allocator(), _Allocator()
+    ctypes.pythonapi.PyMem_GetAllocator(_RAW, ctypes.byref(raw))
+    ctypes.pythonapi.PyMem_GetAllocator(_OBJ, ctypes.byref(own))
+    is_pymalloc = sysconfig.get_config_var("WITH_PYMALLOC") and not os.environ.get("PYTHONMALLOC")
+    if not is_pymalloc or sysconfig.get_config_var("Py_GIL_DISABLED") or raw.ctx or own.ctx:
+        return {}
+    return {False: own, True: _Allocator(None, raw.malloc, raw.calloc, own.realloc, own.free)}
 
 
 def machine_bytes(root: Path = Path("/")) -> int:

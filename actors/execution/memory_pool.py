@@ -21,6 +21,7 @@ from __future__ import annotations
 import threading
 from collections.abc import Callable
 from dataclasses import dataclass
+from functools import partial
 from math import inf
 from typing import Any, TypeVar
 from weakref import WeakSet
@@ -60,10 +61,17 @@ _MEASURE_SECONDS = 0.002
 # Returning memory, and collecting garbage, each take at most one part in so many of the time; more
 # when memory is short.
 _REST_TIMES, _REST_TIMES_WHEN_SHORT = 100, 4
+_REST_SECONDS_MAX = 5.0
 # The most that a byte of the log adds to the data, as far as it can be told beside running queries.
 _DATA_PER_LOG_BYTE = 16
 # What a byte of parameters becomes as Python objects, if they are small maps.
 _DECODED_PER_BYTE = 12
+# Objects are made returnably for some seconds after so much growth between two sweeps, or after so
+# large an entry. Beyond a part of the limit they always are, so that deleting brings room again.
+_GROWING_SECONDS = 2.0
+_GROWING_BYTES = 8 * _MIB
+_LARGE_ENTRY_BYTES = 64 * 1024
+_FILLED_PART = 0.5
 # An uncommitted change of one entity.
 _STEP_BYTES = 512
 # A transaction that holds less, and is younger, is not closed to make room.
@@ -91,19 +99,39 @@ class Measurement:
 class Loan:
     """The memory that one statement, or one request's parameters, holds."""
 
-    __slots__ = ("__weakref__", "_pool", "resident_before", "size_bytes", "transaction")
+    __slots__ = (
+        "__weakref__",
+        "_pool",
+        "error",
+        "reserved",
+        "resident_before",
+        "size_bytes",
+        "transaction",
+    )
 
     def __init__(self, pool: MemoryPool, transaction: OpenTransaction | None) -> None:
         self._pool = pool
         self.transaction = transaction
         self.size_bytes = 0
+        self.reserved = 0, 0  # for one step: its bytes, and the server's memory when it began
         self.resident_before = 0  # the server's memory when it was first found to be short
+        self.error: Callable[[], GraphError] | None = None  # once it is stopped to make room
+
+    @property
+    def total_bytes(self) -> int:
+        return self.size_bytes + self.reserved[0]
 
     def resize(self, size_bytes: int, /) -> None:
         """Hold so much from now on. Raises ``GraphError`` if the statement must stop."""
         more, self.size_bytes = size_bytes - self.size_bytes, size_bytes
         if more >= 0:
             self._pool.make_room(self, more)
+
+    def reserve(self, size_bytes: int, /) -> None:
+        """Expect to need so much more for a moment; 0 afterwards. Raises as ``resize`` does."""
+        self.reserved = size_bytes, self._pool.resident_bytes()
+        if size_bytes:
+            self._pool.make_room(self, size_bytes)
 
 
 class _Chore:
@@ -117,7 +145,11 @@ class _Chore:
 
     def run(self, rest_times: float) -> None:
         started = self._clock()
-        if self.due and started - self._ended_at >= rest_times * self._seconds:
+        rest = max(
+            min(rest_times * self._seconds, _REST_SECONDS_MAX),
+            min(rest_times, _REST_TIMES_WHEN_SHORT) * self._seconds,
+        )
+        if self.due and started - self._ended_at >= rest:
             self.due, self._ended_at = False, inf  # no other thread begins it meanwhile
             self._work()
             self._ended_at = self._clock()
@@ -141,7 +173,7 @@ class MemoryPool:
         self.limit_bytes = limit_bytes or default_limit(process.machine_bytes, 1)
         self.measured = Measurement(0, self.limit_bytes, 0)
         self.stopped = 0  # transactions, for lack of memory
-        self.log_bytes = 0  # that the state machine has applied; it counts them
+        self.log_bytes = 0  # that the state machine has applied
         # The state machine's ``RoomWatch`` sets these two: whether even a small write needs to ask,
         # and what refuses so many more bytes of data.
         self.refusing = False
@@ -151,6 +183,8 @@ class MemoryPool:
         self._trim = _Chore(process.trim, clock)
         self._collect = _Chore(process.collect, clock)
         self._measured_at = -inf
+        self._returnably = True  # see ``ProcessMemory.allocate_returnably``
+        self._growing_at = clock()
         self._quiet = 0, 0  # resident bytes and ``log_bytes``, when no statement held memory
         self._swept = 0, 0  # the same at the last sweep
 
@@ -163,7 +197,7 @@ class MemoryPool:
 
     def lent_bytes(self) -> int:
         """What running statements, open results and transactions say that they hold."""
-        return sum(loan.size_bytes for loan in self._all_loans())
+        return sum(loan.total_bytes for loan in self._all_loans())
 
     def has_room_for_graph(self) -> bool:
         """Whether another graph of any size that the servers admit fits beside the present one."""
@@ -196,39 +230,59 @@ class MemoryPool:
 
     def make_room(self, asking: Loan, more_bytes: int) -> None:
         """Let a loan grow, at the cost of a larger one if need be, or raise ``GraphError``."""
+        if asking.error is not None:
+            raise asking.error()
         now = self._clock()
         if not more_bytes and now - self._measured_at < _MEASURE_SECONDS:
             return
-        self._measured_at, self._trim.due = now, True
+        self._trim.due = True
+        if more_bytes or self.resident_bytes() > self._swept[0] + _GROWING_BYTES:
+            self.expect_growth()
         if self._excess(more_bytes) <= 0:
+            self._measured_at = now
             return
         self._release(_REST_TIMES_WHEN_SHORT)
+        self._stop_larger(asking, self._excess(more_bytes) - self._ending_bytes())
         excess = self._excess(more_bytes)
-        ending = [loan for loan in self._all_loans() if _is_ending(loan)]
-        fits = self.resident_bytes() + more_bytes <= LAST_PART * self.limit_bytes
-        excess -= sum(loan.size_bytes for loan in ending)
-        for transaction, size in self._holders():
-            if excess <= 0 or size <= max(asking.size_bytes, _LARGE_BYTES):
-                break
-            self._stop(transaction, size)
-            excess -= size
-            if transaction is asking.transaction:
-                break
-        if (excess > 0 or not fits) and self._is_to_blame(asking):
-            size, asking.size_bytes = asking.size_bytes, asking.size_bytes - more_bytes
+        # Those that are ending free their memory in a moment. Until then the last part serves.
+        fits = excess <= min(self._ending_bytes(), (LAST_PART - QUERIES_PART) * self.limit_bytes)
+        if not fits and self._is_to_blame(asking):
+            size, asking.size_bytes = asking.total_bytes, max(asking.size_bytes - more_bytes, 0)
             self._note_stop(size)
             raise self._error(size)
+
+    def _stop_larger(self, asking: Loan, excess: float) -> None:
+        """Stop the largest transactions that hold more than a loan, if that frees enough."""
+        least = max(asking.total_bytes, _LARGE_BYTES)
+        larger = [
+            (t, size) for t, size in self._holders() if size > least and t is not asking.transaction
+        ]
+        if not 0 < excess <= sum(size for _, size in larger):
+            return
+        for transaction, size in larger:
+            if excess > 0:
+                self._stop(transaction, size)
+                excess -= size
+        self._trim.run(0)
+
+    def _ending_bytes(self) -> int:
+        """What will be freed in a moment, since its transactions are aborted."""
+        return sum(loan.total_bytes for loan in self._all_loans() if _is_ending(loan))
 
     def _is_to_blame(self, loan: Loan) -> bool:
         """Whether a statement holds much, or may do so unknowingly, since memory still grows."""
         resident = self.resident_bytes()
         loan.resident_before = loan.resident_before or resident
         grown = resident - loan.resident_before
-        return loan.size_bytes >= _LARGE_BYTES or grown > _GROWTH_PART * self.limit_bytes
+        return loan.total_bytes >= _LARGE_BYTES or grown > _GROWTH_PART * self.limit_bytes
 
     def _excess(self, more_bytes: int) -> float:
         """Bytes above the part for queries. A loan may be taken before its memory is, or after."""
-        promised = self.measured.data_bytes + self.lent_bytes()
+        loans = self._all_loans()
+        promised = self.measured.data_bytes + sum(loan.total_bytes for loan in loans)
+        if steps := [loan.reserved for loan in loans if loan.reserved[0]]:
+            sizes, residents = zip(*steps, strict=True)
+            promised = max(promised, min(residents) + sum(sizes))
         return max(self.resident_bytes() + more_bytes, promised) - QUERIES_PART * self.limit_bytes
 
     def _holders(self) -> list[tuple[OpenTransaction, int]]:
@@ -238,13 +292,17 @@ class MemoryPool:
         }
         for loan in self._all_loans():
             if loan.transaction in sizes:
-                sizes[loan.transaction] += loan.size_bytes
+                sizes[loan.transaction] += loan.total_bytes
         found = [(t, size) for t, size in sizes.items() if not t.aborted and not _is_committing(t)]
         return sorted(found, key=lambda item: (-item[1], item[0].began_at))
 
     def _stop(self, transaction: OpenTransaction, size_bytes: int) -> None:
         self._note_stop(size_bytes)
-        self._transactions.evict(transaction, lambda: self._error(size_bytes))
+        error = partial(self._error, size_bytes)
+        for loan in self._all_loans():
+            if loan.transaction is transaction:
+                loan.error = error
+        self._transactions.evict(transaction, error)
 
     def _note_stop(self, size_bytes: int) -> None:
         self.stopped += 1
@@ -267,6 +325,23 @@ class MemoryPool:
 
     # ----------------------------------------------------------------- from time to time
 
+    def applying(self, entry_bytes: int) -> None:
+        """The state machine is about to apply an entry of the log."""
+        self.log_bytes += entry_bytes
+        if entry_bytes > _LARGE_ENTRY_BYTES:
+            self.expect_growth()
+
+    def expect_growth(self) -> None:
+        """Many objects are about to be made, whose memory should be returned when they are gone."""
+        self._growing_at = self._clock()
+        self._allocate_returnably(True)
+
+    def _allocate_returnably(self, returnably: bool) -> None:
+        with self._mutex:
+            if returnably != self._returnably:
+                self._returnably = returnably
+                self._process.allocate_returnably(returnably)
+
     def release(self) -> None:
         """Return all memory that is not in use, however long that takes."""
         self._collect.due = self._trim.due = True
@@ -285,12 +360,18 @@ class MemoryPool:
     def sweep(self, index: int) -> None:
         """Return freed memory, and measure the data. The log is applied up to ``index``."""
         log_bytes, resident = self.log_bytes, self.resident_bytes()
+        if resident > self._swept[0] + _GROWING_BYTES or resident > _FILLED_PART * self.limit_bytes:
+            self.expect_growth()
+        elif (
+            self._clock() - self._growing_at > _GROWING_SECONDS and self.lent_bytes() < _LARGE_BYTES
+        ):
+            self._allocate_returnably(False)
         self._trim.due |= self._swept != (resident, log_bytes) or bool(self._loans)
         short = resident > LARGE_WRITES_PART * self.limit_bytes
         self._release(_REST_TIMES_WHEN_SHORT if short else _REST_TIMES)
         resident, loans = self.resident_bytes(), self._all_loans()
         self._swept = resident, log_bytes
-        lent = sum(loan.size_bytes for loan in loans)
+        lent = sum(loan.total_bytes for loan in loans)
         if not loans or resident < self._quiet[0]:
             self._quiet = resident, log_bytes
         before, log_before = self._quiet
@@ -299,7 +380,7 @@ class MemoryPool:
         )
         self.measured = Measurement(data, self.limit_bytes, index)
         if resident > QUERIES_PART * self.limit_bytes:
-            self._evict(resident - QUERIES_PART * self.limit_bytes)
+            self._evict(resident - self._ending_bytes() - QUERIES_PART * self.limit_bytes)
 
     def _evict(self, excess: float) -> None:
         """Stop transactions that ask for nothing, since they are idle or consist of small steps.

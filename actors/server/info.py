@@ -40,7 +40,7 @@ def storage_info(request: Request, machine: StateMachine, directory: DataDirecto
     ``health`` and ``refused_writes`` have rows if they are not empty. A server without a graph has
     no counts to show.
     """
-    replica, pool = machine.replica, machine.executor.memory
+    replica, pool, scheduler = machine.replica, machine.executor.memory, machine.executor.scheduler
     items: list[tuple[str, Any]] = []
     if not isinstance(replica, LogOnlyReplica):
         root = replica.database.head
@@ -57,6 +57,9 @@ def storage_info(request: Request, machine: StateMachine, directory: DataDirecto
         ("data_memory", pool.measured.data_bytes),
         ("query_memory", pool.lent_bytes()),
         ("transactions_stopped_for_memory", pool.stopped),
+        ("long_queries", scheduler.long_running),
+        ("waiting_queries", scheduler.waiting),
+        ("waiting_writes", len(machine.writer.waiting)),
     ]
     texts = ("refused_writes", machine.room.refused_writes()), ("health", machine.health)
     items += [(item, text) for item, text in texts if text]

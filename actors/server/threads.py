@@ -421,6 +421,7 @@ class MachineThread:
         def task() -> None:
             if not self.machine.executor.memory.has_room_for_graph():
                 raise Restart("its memory limit has no room for a snapshot beside its old graph")
+            self.machine.executor.memory.expect_growth()
             try:
                 meta, stream = self._snapshots.load(name)
                 membership = meta.decoded_membership()

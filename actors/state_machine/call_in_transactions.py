@@ -66,7 +66,9 @@ class BatchedRun:
         self._transaction.stage = Stage.RUNNING
         try:
             note_outcome()
-            if self._transaction.aborted is not None:
+            if (reason := self._transaction.aborted) is not None:
+                if reason().code == codes.MEMORY_POOL_OUT_OF_MEMORY:
+                    raise reason()
                 raise GraphError("The statement was terminated.", code=codes.TRANSACTION_TERMINATED)
             step = statement.next(lambda: self._root)
             if step is not None and step.prepared.kind == "write":

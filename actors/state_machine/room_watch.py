@@ -24,7 +24,12 @@ import structlog
 
 from rayft.actors import formats, limits
 from rayft.actors.execution.failures import no_room
-from rayft.actors.execution.memory_pool import LARGE_WRITES_PART, SMALL_WRITES_PART, MemoryPool
+from rayft.actors.execution.memory_pool import (
+    LARGE_WRITES_PART,
+    LAST_PART,
+    SMALL_WRITES_PART,
+    MemoryPool,
+)
 from rayft.actors.rpc.peer_messages import DiskRoom, MemoryRoom
 from rayft.actors.state_machine.host import Host
 from rayft.actors.state_machine.log_commands import FRAGMENT_BYTES
@@ -49,6 +54,8 @@ SMALL_ENCODED_BYTES = 1024
 FULL_SECONDS = 1.5
 # A server is shown as short of memory for so long after a write was refused because of it.
 REFUSED_SECONDS = 10.0
+# What a server needs for a moment to apply a deletion, for each of its bytes in the log.
+_APPLIED_PER_BYTE = 10
 _MIB = 2**20
 
 
@@ -153,8 +160,11 @@ class RoomWatch:
 
     def _voters(self) -> list[tuple[int, _Room]]:
         """The voters that have reported lately, and this server."""
-        heeded = {self._host.server_id, *self._host.voters()}
-        return [(server, room) for server, room in list(self._rooms.items()) if server in heeded]
+        return [
+            (server, room)
+            for server, room in list(self._rooms.items())
+            if room is self._own or server in self._host.voters()
+        ]
 
     # ----------------------------------------------------------------- what operators see
 
@@ -191,7 +201,21 @@ class RoomWatch:
         """Count a write set that is about to be proposed. Raises ``GraphError`` without room."""
         if encoded_bytes > SMALL_ENCODED_BYTES or self._pool.refusing or write_set.has_schema:
             growth = growth_bytes(self._replica.database.head, write_set)
-            self.reserve(growth and max(growth, encoded_bytes), encoded_bytes)
+            if growth:
+                self.reserve(max(growth, encoded_bytes), encoded_bytes)
+            elif encoded_bytes > _MIB:
+                self._check_removal(_APPLIED_PER_BYTE * encoded_bytes)
+
+    def _check_removal(self, size_bytes: int) -> None:
+        """A follower cannot refuse an entry, and needs memory to apply even one that deletes."""
+        for server, room in self._voters():
+            memory = room.memory
+            if memory and memory.data_bytes + size_bytes > LAST_PART * memory.limit_bytes:
+                raise no_room(
+                    f"Server {server} would need about {size_bytes // _MIB} MiB to delete so much "
+                    f"at once, and its {_usage(memory)} (--memory_limit). Nothing was done. Divide "
+                    "the work with CALL { ... } IN TRANSACTIONS."
+                )
 
     def reserve(self, size_bytes: int, encoded_bytes: int = 0) -> None:
         """Count data that is about to be proposed. Raises ``GraphError`` without room."""

@@ -117,7 +117,7 @@ class StateMachine:
         """Apply committed entries, and answer the requests in them."""
         replies: Replies = []
         for entry in entries:
-            self.executor.memory.log_bytes += len(entry.data)
+            self.executor.memory.applying(len(entry.data))
             speculation = self._apply_one(entry)
             if speculation is not None:
                 replies += self.writer.committed(speculation, entry.index)

@@ -30,7 +30,6 @@ from typing import Any
 import neo4j
 from neo4j.exceptions import DriverError, Neo4jError
 
-import rayft
 from tests.cluster.running import SERVERS, Cluster, new_place, raft_info
 
 MIB = 2**20
@@ -45,6 +44,18 @@ SMALL_REST_SECONDS = 0.02
 
 READ = "MATCH (c:Counter {id: $id}) RETURN c.n"
 WRITE = "MATCH (c:Counter {id: $id}) SET c.n = c.n + 1"
+REGISTER = """
+import ctypes, os, rayft
+from rayft.actors.rpc.local_sockets import found_sockets
+
+def hold(seconds):
+    return ctypes.PyDLL(None).usleep(seconds * 1_000_000)  # PyDLL keeps the interpreter's lock
+
+os.environ.pop("RAYFT_ADDRESS", None), os.environ.pop("NEO4J_URI", None)
+assert found_sockets(), "the place has a directory for sockets of its own, with this database's"
+with rayft.connect() as db:
+    db.register(hold, "bad.hold")
+"""
 
 
 @dataclass(frozen=True)
@@ -284,14 +295,10 @@ class Neighbours:
         return self._at_once(texts * 5, self._sizes.endless_seconds)
 
     def held_interpreter(self) -> str:
-        def hold(seconds: int) -> int:
-            import ctypes
-
-            ctypes.PyDLL(None).usleep(seconds * 1_000_000)  # PyDLL keeps the interpreter's lock
-            return seconds
-
-        with rayft.connect(self._cluster.address(1)) as db:
-            db.register(hold, "bad.hold")
+        # Only a program of the database's own user may register a function.
+        program = [sys.executable, "-c", REGISTER]
+        registering = self._cluster.place.run_program(program)
+        assert registering.wait() == 0, registering.output
         return self._outcome(f"RETURN bad.hold({HOLD_SECONDS})")
 
     def bulk_delete(self) -> str:
@@ -370,7 +377,7 @@ def _turn(
     faults = []
     try:
         remark = work()
-    except (AssertionError, DriverError, Neo4jError, rayft.RayftError) as error:
+    except (AssertionError, DriverError, Neo4jError) as error:
         remark = ""
         faults.append(f"{type(error).__name__}: {error}")
     seconds = time.monotonic() - started

@@ -19,6 +19,11 @@ from rayft.graph.values.vector import Chunk, IntArray, Kind, Vector
 
 __all__ = ["DeleteOperator"]
 
+# Entities in one step of the write set. Every server needs memory for one step at a time.
+_STEP_ROWS = 65_536
+# What it takes to find the distinct ones among ids, and to delete an entity, for each of them.
+_JOINED_BYTES, _DELETED_BYTES = 24, 100
+
 
 class DeleteOperator(Operator):
     """Deletes what the expressions give; null and what is deleted already are passed over."""
@@ -50,7 +55,14 @@ class DeleteOperator(Operator):
             for _, found, _ in expand_pieces(root, nodes, "both", None):
                 execution.budget.check()
                 attached.append(found)
-            relationships = _joined(attached)
+            with execution.budget.reserving(_JOINED_BYTES * sum(map(len, attached))):
+                relationships = _joined(attached)
+            del attached
+        with execution.budget.reserving(_DELETED_BYTES * (len(nodes) + len(relationships))):
+            self._remove(execution, nodes, relationships)
+
+    def _remove(self, execution: Execution, nodes: IntArray, relationships: IntArray) -> None:
+        root = execution.context.root
         relationships = relationships[root.relationships_alive(relationships)]
         if len(relationships):
             context = execution.context
@@ -58,8 +70,10 @@ class DeleteOperator(Operator):
                 context.deleted_relationships = DeletedRelationships(root)
             context.deleted_relationships.remember(relationships)
         step = WriteSet()
-        step.delete_relationships(relationships)
-        step.delete_nodes(nodes)
+        for start in range(0, len(relationships), _STEP_ROWS):
+            step.delete_relationships(relationships[start : start + _STEP_ROWS])
+        for start in range(0, len(nodes), _STEP_ROWS):
+            step.delete_nodes(nodes[start : start + _STEP_ROWS])
         writer_of(execution).apply(step)
 
 

@@ -49,6 +49,8 @@ __all__ = [
 ]
 
 SEMANTIC_ERROR = "Neo.ClientError.Statement.SemanticError"
+# What the keys, tables and lists of a MERGE of many rows take for each row.
+_ROW_BYTES = 700
 PathParts = tuple[str, tuple[str, ...], tuple[str, ...]]
 
 
@@ -179,7 +181,8 @@ class BatchMergeOperator(Operator):
         chunk = gathered(self.input, execution)
         if chunk is None:
             return
-        joined = self.joined(execution, chunk)
+        with execution.budget.reserving(_ROW_BYTES * chunk.length):
+            joined = self.joined(execution, chunk)
         if joined is None:
             yield from self.general.rows(execution, [chunk])
         else:

@@ -40,6 +40,8 @@ Keys = list[npt.NDArray[Any]]
 _TOP_ROWS_HELD = 8192
 # An element of a list or map in an order key: a pair in a tuple.
 _KEY_BYTES = 64
+# What sorting takes for each row: for a key in NumPy, and to rank strings or other objects first.
+_SORTED_BYTES, _RANKED_BYTES = 24, 160
 # Keys that are hashed in one call, during which no other thread runs.
 _HASHED_KEYS = 65_536
 
@@ -47,10 +49,12 @@ _HASHED_KEYS = 65_536
 def permutation(chunk: Chunk, items: SortItems, partition: str | None, budget: Budget) -> IntArray:
     """The order of the rows by ``items`` (column, descending), within each partition."""
     keys: Keys = [] if partition is None else [chunk.columns[partition].data]
-    for name, descending in items:
-        keys.extend(_keys(chunk.columns[name], descending, budget))
-    # lexsort takes the most important key last.
-    return np.lexsort(keys[::-1])
+    ranked = any(chunk.columns[name].kind >= Kind.STRING for name, _ in items)
+    with budget.reserving(chunk.length * (_SORTED_BYTES * len(items) + _RANKED_BYTES * ranked)):
+        for name, descending in items:
+            keys.extend(_keys(chunk.columns[name], descending, budget))
+        # lexsort takes the most important key last.
+        return np.lexsort(keys[::-1])
 
 
 def _keys(vector: Vector, descending: bool, budget: Budget) -> Keys:

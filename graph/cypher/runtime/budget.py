@@ -33,8 +33,8 @@ TERMINATED = "Neo.ClientError.Transaction.Terminated"
 # An object in a column: the pointer and a small Python object. An estimate on the low side for
 # long strings, which is why budgets must leave room.
 _OBJECT_BYTES = 64
-# A statement reports to the shared memory when it holds so much more or less, and after so many
-# checks.
+# A statement reports to the shared memory when it holds so much more or less, and at each check
+# after so many.
 _REPORT_BYTES = 1 << 20
 _REPORT_CHECKS = 8
 
@@ -44,6 +44,9 @@ class Loan(Protocol):
 
     def resize(self, size_bytes: int, /) -> None:
         """Hold so much from now on. Raises ``GraphError`` if the statement must stop."""
+
+    def reserve(self, size_bytes: int, /) -> None:
+        """Expect to need so much more for a moment; 0 afterwards. Raises as ``resize`` does."""
 
 
 class SharedMemory(Protocol):
@@ -133,17 +136,34 @@ class Budget:
                 " done. Raise the timeout, or make the query do less.",
                 code=TIMED_OUT,
             )
+        self._checks += 1
+        if self._checks >= _REPORT_CHECKS or self.loan is not None:
+            self._report()
         if self._cancelled is not None and self._cancelled():
             raise LimitError("The transaction was terminated.", code=TERMINATED)
-        self._checks += 1
-        if not self._checks % _REPORT_CHECKS:
-            self._report()
 
     def _report(self) -> None:
         self._reported = self.used_bytes
         if self._memory is not None:
             self.loan = self.loan or self._memory.borrow(self._owner)
             self.loan.resize(self.used_bytes + self._written)
+
+    @contextmanager
+    def reserving(self, size_bytes: int) -> Iterator[None]:
+        """Around a step that needs so much at once, and cannot be stopped half-way.
+
+        It counts against the shared memory only. Raises ``GraphError`` if that has no room.
+        """
+        if size_bytes > _REPORT_BYTES:
+            self._report()
+        if self.loan is None or size_bytes <= _REPORT_BYTES:
+            yield
+            return
+        try:
+            self.loan.reserve(size_bytes)
+            yield
+        finally:
+            self.loan.reserve(0)
 
     def admit(self, growth_bytes: int) -> None:
         """Count a write that adds so much to the graph. Raises ``GraphError`` without room."""

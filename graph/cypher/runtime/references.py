@@ -40,6 +40,7 @@ NESTING_LEVELS_MAX = 200
 ELEMENTS_MAX = 10_000_000
 # A few milliseconds of walking.
 _CHECK_ELEMENTS = 50_000
+_FETCHED_ROWS = 4_096
 
 
 class Work:
@@ -252,10 +253,22 @@ def materialise_column(
     if not found_any:
         return values
     node_ids, relationship_ids = sorted(nodes), sorted(relationships)
-    node_of = dict(zip(node_ids, root.nodes(np.array(node_ids, np.int64)), strict=True))
-    found = root.relationships(np.array(relationship_ids, np.int64))
+    node_of = dict(zip(node_ids, _fetched(root.nodes, node_ids, deadline_check), strict=True))
+    found = _fetched(root.relationships, relationship_ids, deadline_check)
     relationship_of = dict(zip(relationship_ids, found, strict=True))
     return [_resolve(value, node_of, relationship_of) for value in values]
+
+
+def _fetched(
+    fetch: Callable[[Any], list[Any]], ids: list[int], check: Callable[[], None] | None
+) -> list[Any]:
+    """The entities with these ids. They take much memory, so ``check`` is called between slices."""
+    found: list[Any] = []
+    for start in range(0, len(ids), _FETCHED_ROWS):
+        if start and check is not None:
+            check()
+        found += fetch(np.array(ids[start : start + _FETCHED_ROWS], np.int64))
+    return found
 
 
 def _collect(value: Any, nodes: set[int], relationships: set[int], work: Work) -> bool:

@@ -1,0 +1,35 @@
+"""A real process gives back the memory of small objects, although a few of them survive."""
+
+from __future__ import annotations
+
+import platform
+import subprocess
+import sys
+
+import pytest
+
+from rayft.actors import process_memory
+
+PROGRAM = """
+import runpy, sys
+
+memory = runpy.run_path(sys.argv[1])["RealMemory"]()
+for returnably in (True, False):
+    memory.allocate_returnably(returnably)
+    before = memory.resident_bytes()
+    texts = ["x" * 200 + str(number) for number in range(200_000)]
+    grown = memory.resident_bytes() - before
+    memory.allocate_returnably(not returnably)  # either allocator frees the objects of the other
+    survivors, texts = texts[::1000], None
+    memory.trim()
+    print((memory.resident_bytes() - before) / grown)
+"""
+
+
+@pytest.mark.skipif(platform.libc_ver()[0] != "glibc", reason="other C libraries cannot be trimmed")
+def test_survivors_hold_on_to_little() -> None:
+    command = [sys.executable, "-I", "-c", PROGRAM, process_memory.__file__]
+    done = subprocess.run(command, capture_output=True, text=True, timeout=120, check=True)
+    left_by_malloc, left_by_python = map(float, done.stdout.split())
+    assert left_by_malloc < 0.2
+    assert left_by_python > 0.5, "Python returns them by itself now, so malloc is not needed"
