@@ -43,9 +43,9 @@ NICENESS = 10
 
 
 class TaskRunner:
-    """Runs jobs of at most ``work_here`` steps in this process, others as tasks.
+    """Runs graph algorithms: in this process up to ``work_here`` steps, else as Ray tasks.
 
-    A ``Runner`` (``graph/algorithms/catalogue.py``). Thread-safe.
+    It is a ``Runner`` (``graph/algorithms/catalogue.py``). Thread-safe.
     """
 
     def __init__(self, work_here: float = limits.ALGORITHM_STEPS_HERE) -> None:
@@ -76,7 +76,8 @@ class TaskRunner:
         task: Any = ray.remote(_run)
         try:
             result = task.options(
-                num_cpus=0,  # or it would wait for ever where all processors are promised
+                # Otherwise the task would wait for ever on a node whose CPUs are all reserved.
+                num_cpus=0,
                 max_retries=0,
                 scheduling_strategy=NodeAffinitySchedulingStrategy(node, soft=False),
             ).remote(ray.put(job), budget.left_bytes)

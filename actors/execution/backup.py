@@ -36,7 +36,7 @@ from rayft.graph.storage.store import Root
 
 __all__ = ["Backups", "LogPlace", "backup_rows"]
 
-# A row: large enough that its own cost does not count, small enough for any driver's buffers.
+# The size of a row of a backup: large enough to be efficient, small enough for any driver.
 ROW_BYTES = 128 * 1024
 
 

@@ -46,7 +46,10 @@ class ConflictLog:
             self.forget(self._recorded[0][0])
 
     def forget(self, version: int) -> None:
-        """Forget versions up to this one. Transactions that began before it will conflict."""
+        """Forget the keys written up to ``version``.
+
+        Transactions that began earlier will conflict.
+        """
         self._horizon = max(self._horizon, version)
         while self._recorded and self._recorded[0][0] <= version:
             _, keys = self._recorded.popleft()
@@ -59,11 +62,11 @@ class ConflictLog:
                     del self._latest[key]
 
     def reaches(self, since: int) -> bool:
-        """Whether all that was written after version ``since`` is known."""
+        """Whether the log still has all keys that were written after version ``since``."""
         return since >= self._horizon
 
     def conflict(self, since: int, keys: ConflictKeys) -> bool:
-        """Whether a version after ``since`` conflicts with these keys, or may do so."""
+        """Whether a write after version ``since`` conflicts with ``keys``, or may do so."""
         if not self.reaches(since):
             return True
         if not isinstance(keys, set):

@@ -85,14 +85,14 @@ class Database:
         self._view, self.view_version = root, version
 
     def lead(self) -> None:
-        """Begin to execute writes. Transactions of an earlier leadership conflict with all."""
+        """Begin to execute writes as the leader. Transactions of earlier terms will conflict."""
         self.version += 1
         self.conflicts.forget(self.version)
         self.show(self.head.fork(), self.version)
         self.ids = IdAllocator(self.head.next_node_id, self.head.next_relationship_id)
 
     def follow(self) -> None:
-        """Stop executing writes, and drop those that are not committed."""
+        """Stop executing writes as the leader, and drop those that are not committed."""
         if self.version != self.view_version:
             self.head, self.view_version = self.view().fork(), self.version
         self.leader_view = self.ids = None

@@ -48,7 +48,7 @@ _END = object()
 class GraphReader:
     """Lets a user's procedure run read queries on the state in which it was called.
 
-    They have the rights of the user who called the procedure.
+    The queries have the rights of the user who called the procedure.
     """
 
     __slots__ = ("_run",)
@@ -69,7 +69,7 @@ def library_engine(
 ) -> Engine:
     """Build an engine with the registered functions and procedures.
 
-    ``surroundings`` gives the time of day and the random numbers for their queries.
+    ``surroundings`` returns the time of day and the random numbers for the queries that they run.
     """
     functions: dict[str, Function] = {}
     procedures: dict[str, Procedure] = {}
@@ -149,7 +149,7 @@ def _row(name: str, row: Any, columns: tuple[str, ...]) -> tuple[Any, ...]:
 
 
 class _Code:
-    """A function that is loaded when it is called for the first time."""
+    """A user's registered function, which is unpickled at its first call."""
 
     def __init__(self, registration: Registration, allowed: bool) -> None:
         self._registration = registration

@@ -28,7 +28,10 @@ Reason = Callable[[], GraphError]
 
 
 class OpenTransactions:
-    """The tables of transactions and cursors. Thread-safe. ``send`` takes replies to a gateway."""
+    """The open transactions and cursors of a server. Thread-safe.
+
+    ``send`` passes replies to a gateway.
+    """
 
     def __init__(self, send: Callable[[int, list[Reply]], None]) -> None:
         self._send = send
@@ -78,14 +81,14 @@ class OpenTransactions:
             return list(self._open.values())
 
     def oldest_write_version(self) -> int | None:
-        """The oldest version that a transaction reads which may still commit writes."""
+        """The oldest version that is read by a transaction that may still commit writes."""
         views = [transaction.view for transaction in self.all() if transaction.may_write]
         return min((view.version for view in views if view is not None), default=None)
 
     # ----------------------------------------------------------------- cursors
 
     def add_cursor(self, cursor: Cursor) -> None:
-        """Keep a cursor until its transaction is closed. Raises ``GraphError`` without room."""
+        """Keep a cursor until its transaction closes. Raises ``GraphError`` at the cursor limit."""
         transaction = cursor.transaction
         with self._mutex:
             if len(self._cursors) >= limits.CURSORS_MAX:
@@ -118,7 +121,7 @@ class OpenTransactions:
     # ----------------------------------------------------------------- ending
 
     def abort(self, transaction: OpenTransaction, reason: Reason) -> None:
-        """Stop a transaction against its client's will, unless its writes are executed already.
+        """Abort a transaction, unless its writes are executed already.
 
         The transaction stays open, so that its next request is told why.
         """
@@ -131,7 +134,7 @@ class OpenTransactions:
             self._send(transaction.gateway, [Reply(transaction.request.id, Status.ABORTED)])
 
     def evict(self, transaction: OpenTransaction, reason: Reason) -> None:
-        """Abort a transaction, and let go of what it holds before its client asks again."""
+        """Abort a transaction, and release what it holds before its client's next request."""
         self.abort(transaction, reason)
         if transaction.running is None and transaction.is_aborted():
             self._remember(transaction, reason)

@@ -26,7 +26,7 @@ class QuerySettings:
 
     # No transaction runs longer; one whose client asks for less gets less.
     seconds_max: float = limits.QUERY_SECONDS_MAX
-    # What one statement may hold beyond the rows on their way.
+    # The memory that one statement may hold, apart from the rows being passed on.
     bytes_max: int = limits.QUERY_BYTES_MAX
     # Whether Python functions that users register may run in the servers.
     user_functions: bool = False
@@ -47,7 +47,7 @@ class QuerySettings:
     download_bytes_max: int = 256 << 20
 
     def seconds(self, timeout_ms: int) -> float:
-        """The time limit of a transaction whose client asked for ``timeout_ms``, or 0."""
+        """The time limit of a transaction whose client asked for ``timeout_ms`` (0: for none)."""
         return min(timeout_ms / 1000, self.seconds_max) if timeout_ms else self.seconds_max
 
 

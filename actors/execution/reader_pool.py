@@ -51,7 +51,7 @@ class _Level:
 
 @dataclass(slots=True, eq=False)
 class _Reader:
-    """A thread, and the account of its task."""
+    """A reader thread, with the processor time and the level of its current task."""
 
     pool: ReaderPool
     level: _Level
@@ -60,9 +60,9 @@ class _Reader:
     has_turn: threading.Event = field(default_factory=threading.Event)
     is_long: bool = False
     began_at: float = 0.0
-    look_at: float = 0.0  # its turn cannot be used up before then
+    look_at: float = 0.0  # the earliest time at which the task's turn can be used up
     first_cpu: float = 0.0  # the thread's processor time when the task began
-    turn_cpu: float = 0.0  # and when its turn is used up
+    turn_cpu: float = 0.0  # the thread's processor time at which the turn is used up
     waited: float = 0.0
 
 
@@ -76,7 +76,7 @@ _current = _Current()
 def checkpoint() -> None:
     """In a reader thread whose turn is used up, wait for the next one. Elsewhere do nothing.
 
-    Raises ``LimitError`` if the task turns out long, and there are too many such.
+    Raises ``LimitError`` if the task has become long, and there are too many long tasks.
     """
     reader = _current.reader
     if reader is not None and time.monotonic() >= reader.look_at:
@@ -129,7 +129,7 @@ class ReaderPool:
             self._offer(self._first)
 
     def load(self) -> Load:
-        """How many tasks wait, and how many are long."""
+        """Count the tasks that wait, and those that have run for long."""
         return Load(sum(map(self._waiting, self._levels)), self._long)
 
     # ----------------------------------------------------------------- turns; the lock is held
@@ -176,7 +176,7 @@ class ReaderPool:
             level.queue.remove(reader)
 
     def _watch(self) -> None:
-        """Take the turn from holders that keep others waiting for too long."""
+        """Take the turn away from tasks that keep other tasks waiting for too long."""
         with self._lock:
             while True:
                 now, until = time.monotonic(), inf

@@ -81,14 +81,15 @@ class _Rows:
 @dataclass(slots=True)
 class _Statement:
     prepared: Prepared
-    parameters: bytes  # as they came: values take ten times as much
+    parameters: bytes  # still encoded: decoded values take ten times the memory
     dialect: Dialect
     now: Moment
     seed: int
-    # What it was given for new nodes and relationships: (first id, how many).
+    # The ranges of ids that it got for new nodes and relationships, as (first id, count).
     nodes: list[tuple[int, int]] = field(default_factory=list)
     relationships: list[tuple[int, int]] = field(default_factory=list)
-    # Which way it ran. The other one may take ids and order rows differently: a needless conflict.
+    # Whether it ran as generated code. A replay that ran otherwise could take ids and order rows
+    # differently, and so cause a needless conflict.
     generated: bool = False
     counters: Counters | None = None
     rows: _Rows = field(default_factory=_Rows)
@@ -172,7 +173,7 @@ class Recording:
         parameters: dict[str, Any],
         only_if_small: bool,
     ) -> Result | None:
-        """Run a statement and keep it, or return None as ``Transaction.run_small`` does.
+        """Run and record a statement. With ``only_if_small``, return None unless it is small.
 
         Raises ``GraphError``.
         """

@@ -33,11 +33,11 @@ __all__ = ["Cursor", "reply_without_rows"]
 
 # Errors that a query meets at some row: the rows before it are results.
 _ROW_ERRORS = (CypherTypeError, CypherArgumentError)
-# Rows encoded in one go: bounds what a reply can exceed its size by.
+# How many rows are encoded at a time, which bounds how far a reply exceeds its size.
 ENCODED_ROWS_MAX = 256
-# A client that takes columns gets them behind so many rows: a small result costs less as rows.
+# A client that accepts columns gets them after so many rows: small results are cheaper as rows.
 ROWS_BEFORE_COLUMNS = 256
-# In one message. A program that reads records gets them by as many.
+# The most rows in one message of columns.
 COLUMNS_ROWS_MAX = 4_096
 
 
@@ -45,7 +45,7 @@ class Cursor:
     """A result being read, by one thread at a time.
 
     Args:
-        context: of the request that ran the statement.
+        context: the context of the request that ran the statement.
         index: the log index of the state that the result shows.
         by_row: runs the same read again, row by row. An error among the first rows then comes
             behind the rows before it, as later errors do.
@@ -70,12 +70,12 @@ class Cursor:
         self._by_row = by_row
         self._count = self._position = 0  # of the rows in ``_columns``
         self._columns: Sequence[Any] = ()  # lists, or vectors for ``encode_columns``
-        self._given = 0  # rows, of the whole result
+        self._given = 0  # how many rows of the result were sent
         self._by_columns = False
         self._columns_rows = ENCODED_ROWS_MAX  # for one COLUMNS message
         self._has_rows = False
         self._unreadable = False  # the client does not know the type of some value
-        self._failure: GraphError | None = None  # met behind the rows that were given
+        self._failure: GraphError | None = None  # an error that follows the rows sent so far
 
     def first_reply(self, bytes_max: int, clock: Callable[[], float]) -> Reply:
         """Answer RUN, and the PULL behind it if the statement asks for rows already."""
@@ -98,7 +98,8 @@ class Cursor:
     ) -> Reply:
         """Encode up to ``rows`` rows (-1: all) in about ``bytes_max``, then the summary.
 
-        Raises ``GraphError`` where the query does, but not before the rows in front of that.
+        Raises ``GraphError`` where the query does, but only after the rows before the error were
+        sent.
         """
         parts: list[bytes] = []
         given, size = self._given, 0
@@ -116,7 +117,7 @@ class Cursor:
         return Reply(request, status, self._index, taken, b"", b"".join(parts), tail)
 
     def _advance(self, taken: int) -> bool:
-        """Take the next chunk that has rows. An error waits if the reply has ``taken`` rows."""
+        """Fetch the next chunk with rows. An error is deferred if the reply has ``taken`` rows."""
         self._count = self._position = 0
         self._columns = ()
         try:
@@ -182,7 +183,7 @@ class Cursor:
 
 
 def reply_without_rows(context: RequestContext, index: int, **marks: bool) -> Reply:
-    """The whole answer to a write that was committed earlier, and whose rows are gone."""
+    """The reply for a write that was committed earlier, and whose rows are gone."""
     assert context.prepared is not None and context.statement is not None
     fields, dialect = context.prepared.fields, context.statement.dialect
     database, rows = context.database.name, NO_ROWS if fields else OMITTED

@@ -1,4 +1,4 @@
-"""Who may do what: one table for requests, one rule for statements, one guard who applies them.
+"""Authorization: the rights that requests and statements need, and the guard that checks them.
 
 Every request of a gateway passes the ``Guard`` of the server that it reaches, before anything else
 is done with it, and every query does again once it is parsed. The guard knows the users as of the
@@ -67,7 +67,7 @@ OPERATIONS: Mapping[type[Request], Need] = {
     requests.Register: PROCEDURE_RULES["rayft.handle.register"].need,
 }
 
-# What a user without the right is told that it would take.
+# The activity that each right permits, for the error of a user who lacks it.
 _TASKS = {
     Right.READ: "Reading the graph",
     Right.WRITE: "Writing to the graph",

@@ -30,14 +30,14 @@ TOO_LATE = (
 
 
 def transaction_rows(executor: Executor, asker: Request) -> list[list[Any]]:
-    """One row for each transaction that ``asker`` may see, as ``transaction_rows.ROW`` says."""
+    """A row of SHOW TRANSACTIONS for each transaction that the user of ``asker`` may see."""
     return [_row(executor, transaction) for transaction in _visible(executor, asker)]
 
 
 def terminate(
     executor: Executor, asker: Request, names: Iterable[str]
 ) -> dict[str, OpenTransaction | None]:
-    """Abort transactions, and return the one that each name has here, if ``asker`` may see it."""
+    """Abort the named transactions that ``asker`` may see; return each name's one or None."""
     found: dict[str, OpenTransaction | None] = dict.fromkeys(names)
     for transaction in _visible(executor, asker):
         name = transaction_name(transaction.gateway, transaction.request.id)

@@ -105,7 +105,10 @@ class Watchdog:
             self.look(time.monotonic())
 
     def look(self, now: float) -> None:
-        """Interrupt the calls whose check fails. ``now`` is in monotonic seconds."""
+        """Interrupt the users' calls that have exceeded a limit.
+
+        ``now`` is in monotonic seconds.
+        """
         with self._lock:
             frames = sys._current_frames()
             for thread, watched in list(self._calls.items()):

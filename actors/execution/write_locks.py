@@ -21,7 +21,7 @@ Resume = Callable[[], None]
 
 @dataclass(slots=True)
 class _Queue:
-    """The owners that wait for one key, oldest first, and since when its holder has had it."""
+    """The waiters for one lock, oldest first, with its holder and the time of acquisition."""
 
     waiters: dict[object, Resume] = field(default_factory=dict)
     holder: object = None
@@ -39,9 +39,9 @@ class WriteLocks:
         self._awaited: dict[object, int] = {}
 
     def acquire(self, owner: object, keys: set[int], resume: Resume) -> set[int] | None:
-        """Hold exactly these keys, and return those that ``owner`` did not hold before.
+        """Lock exactly ``keys`` for ``owner``, and return those that it did not hold before.
 
-        If another owner holds one of them, hold none, queue for that one, and return None.
+        If another owner holds one of them, release all, queue for that key, and return None.
         """
         with self._mutex:
             held = self._held.pop(owner, set())
@@ -57,7 +57,7 @@ class WriteLocks:
         return None if taken else keys - held
 
     def acquire_free(self, owner: object, keys: set[int]) -> None:
-        """Also hold those of the keys that nobody holds."""
+        """Lock those of ``keys`` that are free for ``owner``, in addition to its present locks."""
         with self._mutex:
             free = [key for key in keys if key not in self._holders]
             self._holders.update(dict.fromkeys(free, owner))
@@ -84,7 +84,7 @@ class WriteLocks:
             self.release(owner)
 
     def _hand_on(self, keys: Iterable[int]) -> list[Resume]:
-        """Give each key to its first waiter, or free it."""
+        """Pass the lock on each key to its first waiter, or free it."""
         resumed = []
         for key in keys:
             queue = self._queues.get(key)

@@ -30,7 +30,7 @@ __all__ = ["HTTPS_PORT", "DownloadFailed", "Downloads"]
 HTTPS_PORT: Final = 443
 SECONDS_MAX = 120.0  # for a file, with all redirects
 REDIRECTS_MAX: Final = 5
-# Files that a server holds at one time, which bounds their room on its disk.
+# How many downloads a server holds at one time, which bounds their disk space.
 FILES_MAX: Final = 8
 _SILENCE_SECONDS_MAX: Final = 20.0
 _CHECK_SECONDS: Final = 0.05
@@ -40,11 +40,14 @@ _AS_THEY_ARE: Final = "%/:=&?~+!$,;'@()*[]"
 
 
 class DownloadFailed(Exception):
-    """The message says why, and shows no more of an address than its host and port."""
+    """A download failed. The message shows no more of the URL than its host and port."""
 
 
 class Downloads:
-    """Thread-safe. ``hosts`` are ``host:port`` in lower case; another name of one is refused."""
+    """Downloads files from the allowed ``hosts``, each ``host:port`` in lower case.
+
+    Another name of an allowed host is refused. Thread-safe.
+    """
 
     def __init__(self, hosts: Collection[str], bytes_max: int) -> None:
         self._hosts = hosts
@@ -53,7 +56,7 @@ class Downloads:
 
     @contextmanager
     def open(self, url: str, check: Callable[[], None]) -> Iterator[IO[bytes]]:
-        """Give the body of an address as a file. Raises ``DownloadFailed``.
+        """Download ``url``, and yield its body as a file. Raises ``DownloadFailed``.
 
         ``check`` is called many times a second, and raises if the query is to stop.
         """
@@ -70,7 +73,7 @@ class Downloads:
 
 
 def _allowed(url: str, hosts: Collection[str]) -> tuple[str, int, str]:
-    """Return the host, the port and the request's target. Raises ``DownloadFailed``."""
+    """Return an allowed URL's host, port and request target, or raise ``DownloadFailed``."""
     try:
         parts = urlsplit(url)
         host, port = parts.hostname or "", HTTPS_PORT if parts.port is None else parts.port
@@ -90,7 +93,7 @@ def _allowed(url: str, hosts: Collection[str]) -> tuple[str, int, str]:
 
 
 class _Download:
-    """One file on its way."""
+    """The download of one file, which another thread can abort."""
 
     def __init__(self, hosts: Collection[str], bytes_max: int, file: IO[bytes]) -> None:
         self._hosts = hosts
@@ -132,7 +135,7 @@ class _Download:
             self._failure = f"the host's answer is damaged ({type(error).__name__})"
 
     def _get(self, url: str) -> str:
-        """Write the body to the file and return nothing, or return where a redirect leads."""
+        """Write the URL's body to the file and return "", or return a redirect's location."""
         host, port, target = _allowed(url, self._hosts)
         context = ssl.create_default_context()
         with closing(

@@ -29,7 +29,7 @@ from rayft.graph.errors import GraphError
 __all__ = ["CsvFiles"]
 
 FAILED = "Neo.ClientError.Statement.ExternalResourceFailed"
-# Lines that are handed on together.
+# The number of lines in a batch.
 LINES = 1_000
 # A field may be as long as a property (``graph.limits.VALUE_BYTES_MAX``); the default is 128 KiB.
 FIELD_CHARS_MAX = 64 * 2**20
@@ -73,7 +73,8 @@ class CsvFiles:
 
     def _open(self, name: str, path: str) -> IO[bytes]:
         try:
-            # No waiting for a pipe, and no link that was put there since the path was resolved.
+            # The flags avoid blocking on a pipe, and following a link made since the path was
+            # resolved.
             number = os.open(path, os.O_RDONLY | os.O_NONBLOCK | os.O_NOFOLLOW | os.O_CLOEXEC)
         except OSError as error:
             _fail(name, _WHERE if isinstance(error, FileNotFoundError) else str(error.strerror))
@@ -83,7 +84,7 @@ class CsvFiles:
         return os.fdopen(number, "rb")
 
     def _path(self, name: str) -> str:
-        """The real path of a file in the folder."""
+        """Resolve a file name of LOAD CSV to its real path inside the import directory."""
         path = name
         scheme = _SCHEME.match(name)
         if scheme is not None:
@@ -96,7 +97,8 @@ class CsvFiles:
             _fail(name, "this is not a valid file name")
         folder = os.path.realpath(self._folder)
         inside = os.path.realpath(os.path.join(folder, path.lstrip("/")))
-        if not os.path.exists(inside) and path.startswith("/"):  # the whole path is as good
+        # The absolute path of the file is accepted too.
+        if not os.path.exists(inside) and path.startswith("/"):
             inside = next((p for p in (os.path.realpath(path),) if _is_in(p, folder)), inside)
         if not _is_in(inside, folder):
             _fail(name, "it is outside of the server's import directory")
@@ -106,7 +108,7 @@ class CsvFiles:
 def _split(
     name: str, text: IO[str], form: CsvForm, check: Callable[[], None]
 ) -> Iterator[tuple[list[int], list[list[str]]]]:
-    """Yield batches of line numbers, and of those lines' fields."""
+    """Parse CSV text, and yield batches of line numbers with those lines' fields."""
     latest = ""
 
     def raw_lines() -> Iterator[str]:

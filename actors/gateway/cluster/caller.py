@@ -18,7 +18,7 @@ __all__ = ["Caller", "value_of"]
 
 
 class Caller:
-    """Asks servers for one client, or without one for the gateway itself, which has all rights.
+    """Sends requests to servers for one client, or for the gateway, which has all rights.
 
     The methods raise what those of ``Delivery`` raise, and ``GraphError`` if a server refuses.
     """
@@ -36,7 +36,7 @@ class Caller:
         return _checked(answer.reply)
 
     async def read(self, request: StateRequest) -> Any:
-        """Return the value that the leader, or any server if allowed, answers with."""
+        """Send a read request to the leader, or any server if allowed, and return its value."""
         self._delivery.check_open()
         answer = await self.router.run(self._delivery.read(self.client, request))
         return value_of(_checked(answer.reply))
@@ -44,7 +44,7 @@ class Caller:
     async def ask(
         self, server: int, request: Request, seconds: float = limits.INFORMATION_SECONDS_MAX
     ) -> Any:
-        """Ask one particular server, and return the value that it answers with in time."""
+        """Send a request to one server, and return the value of its reply within ``seconds``."""
         reply = await self.router.run(self._delivery.ask(self.client, request, server, 0, seconds))
         # The server does not know the client's login yet.
         if _checked(reply).status is not Status.DONE:
@@ -56,7 +56,7 @@ class Caller:
         return _checked(await self.router.run(self._delivery.settle(self.client, request)))
 
     async def administer(self, request: Administer, *, changes: bool) -> Any:
-        """The columns and rows with which the leader answers a statement about servers."""
+        """Send a statement about servers to the leader, and return its columns and rows."""
         steps = self._delivery.administer(self.client, request, changes=changes)
         return value_of(_checked(await self.router.run(steps)))
 

@@ -27,7 +27,7 @@ _PACKER = Packer()
 
 @dataclass(frozen=True, slots=True)
 class Login:
-    """Who is logged on. Servers look up the rights of ``number`` (``auth/users.py``)."""
+    """The identity of a logged-on client. Servers look up its rights by ``number``."""
 
     number: int
     name: str = ""  # the user's; empty if the login is no user's
@@ -87,7 +87,7 @@ def connections_of(clients: dict[int, Client]) -> list[dict[str, Any]]:
 
 
 def close_clients(clients: dict[int, Client], numbers: Iterable[int]) -> None:
-    """End those of the connections that are still open. Call this in the event loop."""
+    """Close the client connections with these numbers. Call this in the event loop."""
     for number in numbers:
         client = clients.get(number)
         if client is not None and client.close is not None:

@@ -47,9 +47,9 @@ from rayft.graph.errors import GraphError
 
 __all__ = ["Answer", "Delivery"]
 
-# The pause after a refusal, before the same server is asked again.
+# The pause in seconds after a refusal, before the same server is asked again.
 RETRY_SECONDS = 0.02
-# After the death of a read's server, so that others that have died with it are noticed first.
+# The pause after a read's server has died, in which other deaths are noticed.
 DEATH_SECONDS = 0.05
 # A server that has refused a read gets no other for so long.
 AVOID_SECONDS = 1.0
@@ -94,7 +94,7 @@ class Delivery:
         self._bytes = 0
 
     def new_id(self) -> int:
-        """An id that no other request of this gateway has."""
+        """Return a request id that no other request of this gateway has."""
         return next(self._ids)
 
     def check_open(self) -> None:
@@ -107,7 +107,7 @@ class Delivery:
         return [request for request, _ in self._open.values()]
 
     def terminate(self, request: Request) -> None:
-        """Do not send one of ``under_way`` again. A server that has it must be told, too."""
+        """Mark a request as terminated, so that it is not sent again. This tells no server."""
         self._terminated.add(request.id)
 
     # ----------------------------------------------------------------- requests
@@ -148,8 +148,8 @@ class Delivery:
     def commit(self, client: Client, request: Commit, server: int, term: int) -> Steps[Reply]:
         """Commit a transaction that was begun on ``server`` in ``term``.
 
-        ABSENT and NOT_LEADER say that it was not committed. Raises ``Overloaded`` if it was not
-        committed, or ``OutcomeUnknown``.
+        The statuses ABSENT and NOT_LEADER say that it was not committed. Raises ``Overloaded`` if
+        it was not committed, or ``OutcomeUnknown``.
         """
         if 0 < term < self.view.term:  # the transaction ended with its leader's term
             return Reply(request.id, Status.ABSENT)
@@ -167,7 +167,7 @@ class Delivery:
         return reply
 
     def read(self, client: Client, request: StateRequest, *, away: bool = False) -> Steps[Answer]:
-        """Ask one server after the other until one does not refuse. The request commits nothing.
+        """Send a read request to one server after another, until one does not refuse it.
 
         With ``away``, a follower is asked if there is one. Raises ``NotLeader`` if no server can
         answer, or ``GraphError`` if the request is not to be sent again.
@@ -240,7 +240,10 @@ class Delivery:
         return reply
 
     def settle(self, client: Client, request: Settle) -> Steps[Reply]:
-        """Ask leaders until one answers. Raises ``NotLeader`` or ``Overloaded`` if none does."""
+        """Ask leaders for a transaction's outcome until one answers.
+
+        Raises ``NotLeader`` or ``Overloaded`` if none does.
+        """
         self._admit(request)
         deadline = self._clock() + self._timeout
         try:
@@ -313,7 +316,7 @@ class Delivery:
             raise GraphError(error_texts.TERMINATED, code=codes.TRANSACTION_TERMINATED)
 
     def _lost(self, request: Request, server: int, term: int, lost: ServerLost) -> bool:
-        """Take note that a request is lost and was not done, and return whether its server died.
+        """Record that a request was lost and not executed; return whether its server died.
 
         A leader that was replaced without having said that it steps down counts as dead. Raises
         ``GraphError`` if the request is not to be sent again.
@@ -328,7 +331,7 @@ class Delivery:
     def _ask(
         self, client: Client, server: int, term: int, request: Request, deadline: float
     ) -> Ask:
-        """Fill in a request for one sending. Raises ``ServerLost`` if the server is gone."""
+        """Make the step that sends a request once. Raises ``ServerLost`` if the server is gone."""
         known = self.view.servers.get(server)
         if known is None:
             raise ServerLost
@@ -350,7 +353,7 @@ class Delivery:
     ) -> Steps[tuple[int, int]]:
         """Wait until a living server leads in a term later than ``after``; return it and its term.
 
-        ``deadline`` is that of the answer, which needs time, too. Raises ``NotLeader``.
+        ``deadline`` is the deadline of the answer, so the wait ends earlier. Raises ``NotLeader``.
         """
         view, now = self.view, self._clock()
         deadline -= self._timeout
@@ -383,7 +386,7 @@ class Delivery:
     def _resolve(
         self, client: Client, write: Request, deadline: float, lost: ServerLost
     ) -> Steps[Reply]:
-        """Find out whether a write was committed whose server was lost. ABSENT says no.
+        """Find out whether a write whose server was lost is committed. If not, return ABSENT.
 
         Only a leader of a later term can tell for good. One of the same term may still have the
         write in its queue, unless it has answered it. The question is not subject to the limits of

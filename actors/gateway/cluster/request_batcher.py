@@ -41,7 +41,7 @@ class RequestBatcher:
         self._lingering = False  # a timer is set that sends whatever waits then
 
     def put(self, request: Request, *, urgent: bool = True) -> None:
-        """Send a request soon. One that is not ``urgent`` waits for the next message."""
+        """Queue a request for the server. If not ``urgent``, it waits for the next message."""
         self._requests.append(request)
         if self._flushing:
             return
@@ -53,7 +53,7 @@ class RequestBatcher:
             self._loop.call_later(LINGER_SECONDS, self._end_lingering)
 
     def close(self) -> None:
-        """Drop what waits, because the server is lost."""
+        """Drop the queued requests, because the server is lost."""
         self._requests = []
 
     def _end_lingering(self) -> None:
@@ -72,7 +72,7 @@ class RequestBatcher:
 
 
 def _messages(batch: list[Request]) -> Iterator[list[Request]]:
-    """The batch in pieces that fit into a message each. A larger request travels alone."""
+    """Split requests into lists that fit into a message each. A larger one goes alone."""
     piece: list[Request] = []
     size = 0
     for request in batch:

@@ -47,7 +47,7 @@ class _Waiting(Struct):
 
 
 class Router:
-    """The way from the gateway in front of server ``home`` to all servers.
+    """Sends the requests of the gateway of server ``home`` to all servers.
 
     ``send`` takes a message for a server, and raises if it cannot be sent.
     """
@@ -135,7 +135,7 @@ class Router:
     # ----------------------------------------------------------------- news
 
     def on_replies(self, replies: list[Reply]) -> None:
-        """Take the replies of one message."""
+        """Pass each reply of a server's message to the step that waits for it."""
         for reply in replies:
             if reply.status is _ABORTED:
                 self.delivery.open_transactions.discard(reply.id)
@@ -157,14 +157,14 @@ class Router:
         return True
 
     def lose(self, gone: Introduction) -> None:
-        """Take note that a process has ended, or is out of reach."""
+        """Record that a server or gateway has ended, or is out of reach."""
         self.view.lose(gone)
         self._drop_lost_servers()
 
     def on_announcement(
         self, server_id: int, term: int, leader: int, role: int = Role.FOLLOWER
     ) -> None:
-        """Take note of who leads according to a server: see ``ClusterView.on_announcement``."""
+        """Record a server's announcement of the leader: see ``ClusterView.on_announcement``."""
         view = self.view
         before, vacant_before = (view.term, view.leader), view.vacant_term
         view.on_announcement(server_id, term, leader, role)
@@ -190,7 +190,7 @@ class Router:
             waiting.resume(result)
 
     def _lose(self, request: Request) -> None:
-        """End a request that could not be sent."""
+        """Fail a request that could not be sent with ``ServerLost``."""
         if waiting := self._waiting.get(request.id):
             self._end(waiting, ServerLost())
 

@@ -32,7 +32,7 @@ TTL_LASTING_SECONDS = 7 * 24 * 3600
 
 
 def routing_table(view: ClusterView, database: str) -> dict[str, Any]:
-    """Bolt's ``rt``, which drivers keep under the name ``database``.
+    """Build the routing table (Bolt's ``rt``) that drivers keep under the name ``database``.
 
     The table has the gateways of the servers that may answer reads and that the leader hears. The
     leader's gateway writes. While that is gone, the others do, by sending writes to the leader. The
@@ -63,7 +63,7 @@ def routing_table(view: ClusterView, database: str) -> dict[str, Any]:
 
 
 def home_routing_table(table: dict[str, Any], hello: Mapping[str, Any]) -> dict[str, Any]:
-    """Adapt a table to a client that named no database. ``hello`` is what it said of itself."""
+    """Adapt a routing table to a client that named no database, by the driver in ``hello``."""
     driver = _driver(hello)
     if driver in ("neo4j-python", "neo4j-javascript"):
         del table["db"]

@@ -61,7 +61,7 @@ class _Protocol(asyncio.Protocol):
         self._transport: Any = None
         self._answer = b""
         self._reader: FrameReader | None = None
-        self._number = 0  # of the server's messages: the last one that came
+        self._number = 0  # the number of the last message received from the server
         self._unacknowledged_bytes = 0
         self.ended: asyncio.Future[None] = asyncio.get_running_loop().create_future()
 
@@ -191,7 +191,7 @@ class ServerChannel:
                 protocol.close()  # whoever listens there does not answer
 
     async def _connect(self) -> _Protocol | None:
-        """A connection to the first endpoint that can be reached."""
+        """Connect to the server's first endpoint that can be reached; None if none can."""
         for endpoint in self._server.endpoints:
             target = target_of(endpoint)
             if target is None:

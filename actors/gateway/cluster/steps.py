@@ -23,7 +23,7 @@ class Step(Struct, gc=False):
 
 
 class Ask(Step):
-    """Send a request to a living server. The result is its ``Reply``.
+    """The step that sends a request to a living server. Its result is the ``Reply``.
 
     Ends with ``ServerLost``, or with ``TimeoutError`` at the deadline.
     """
@@ -36,7 +36,7 @@ class Ask(Step):
 
 
 class Pause(Step):
-    """Wait for some seconds. With ``for_leader``, a new leader ends the pause."""
+    """The step that waits for ``seconds``. With ``for_leader``, a new leader ends it early."""
 
     seconds: float
     for_leader: bool = False

@@ -101,7 +101,10 @@ class MappingFile:
         return [[self._path.parent / name for name in files] for files in distinct]
 
     def mappings(self, tables: Sequence[Table]) -> list[tuple[Table, TableMapping]]:
-        """Each entry with its table. Raises ``FileProblem`` if a table or a column is missing."""
+        """Pair each mapping with its table.
+
+        Raises ``FileProblem`` for a missing table or column.
+        """
         found = []
         for entry in self._entries:
             named = [table for table in tables if table.name == entry.table]

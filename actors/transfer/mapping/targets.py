@@ -209,7 +209,7 @@ def _judge_by_values(evidence: Evidence, targets: Sequence[Target]) -> Verdict:
 
 
 def judge_end(evidence: Evidence, targets: Sequence[Target]) -> Verdict:
-    """Which nodes a column means that is known to be an end of relationships."""
+    """Decide which nodes a column refers to that is known to be a relationship's end."""
     keys = [target for target in targets if target.is_key]
     named = [target for target in keys if evidence.naming(target) >= 2]
     if len(named) == 1 and (evidence.share(named[0]) > 0 or not len(evidence.values)):
