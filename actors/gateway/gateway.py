@@ -184,8 +184,8 @@ class Gateway:
     async def stop(self, drain: bool) -> None:
         """Close the listener and all connections.
 
-        With ``drain``, first let clients finish what is under way, and tell those that come with
-        something new to go elsewhere, which their drivers do.
+        With ``drain``, first let clients finish what is under way, and refuse new transactions so
+        that drivers turn to another gateway.
         """
         if self._listener is not None:
             self._listener.close()

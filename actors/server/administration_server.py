@@ -95,7 +95,7 @@ _WAIT = (RefusalReason.CHANGE_IN_PROGRESS, RefusalReason.NOT_READY, RefusalReaso
 
 @dataclass(frozen=True, slots=True)
 class AdminRequest:
-    """A statement of a client; ``deadline`` in seconds of the server's clock."""
+    """A client's statement about servers. ``deadline`` is in seconds of the server's clock."""
 
     gateway: int
     request: Administer
@@ -106,8 +106,8 @@ class AdminRequest:
 class PeerMet:
     """The event that a server has introduced itself and was accepted.
 
-    ``peers``: directories that it knows; ``format``: the newest that it reads (``formats.py``);
-    ``version``: of rayft, for people; ``witness``: it keeps no graph.
+    ``peers`` are the data directories that it knows, ``format`` is the newest that it reads
+    (``formats.py``), ``version`` is its release, and ``witness`` says that it keeps no graph.
     """
 
     server_id: int
@@ -157,7 +157,7 @@ class _Pending:
     gateway: int
     request: Administer
     statement: ServerAction
-    patience: float  # until when it may wait before it is proposed
+    patience: float  # the time until which it may wait to be proposed
     deadline: float
     index: int = 0  # of its entry, once proposed
     term: int = 0
@@ -170,10 +170,10 @@ class Administrator:
     """Executes statements about servers on the leader: membership, transfer and SHOW SERVERS.
 
     Args:
-        core: stepped here with changes, reads and transfers.
+        core: the Raft core, which is given membership changes, reads and transfers.
         reply: sends a reply to a gateway.
-        place, incarnation: this server's own.
-        silent_ms: after so long without an answer a server is called down.
+        place, incarnation: those of this server.
+        silent_ms: after so long without an answer a server counts as down.
         unhealthy: returns the servers' health problems, by id.
         has_users: whether the cluster has any, so that clients should have to log on.
         preferred: chooses the preferred leader.
@@ -205,13 +205,14 @@ class Administrator:
         self._preferred = preferred or PreferredLeader((), silent_ms, bool)
         me = PeerRecord(place, alive=True, incarnation=incarnation, version=installed_version())
         self.met: dict[int, PeerRecord] = {core.server_id: me}
-        self.wanted: dict[int, str] = {}  # servers asked for that have not come yet: address
+        # The addresses, by id, of servers to be added that have not started.
+        self.wanted: dict[int, str] = {}
         self._pending: dict[int, _Pending] = {}  # by token
         self._notes: set[int] = set()  # tokens of the leader's own changes
         self._note_at = 0.0
         self._next_token = FIRST_TOKEN
         self._now = 0.0
-        self._caught_up: set[int] = set()  # learners that have been, under this leadership
+        self._caught_up: set[int] = set()  # the learners that have caught up under this leadership
 
     # ----------------------------------------------------------------- news
 
@@ -481,7 +482,7 @@ class Administrator:
         )
 
     def _prefer(self) -> None:
-        """Transfer the leadership to whom the operator prefers, when that is possible."""
+        """Transfer the leadership to the operator's preferred server, when that is possible."""
         server = self._preferred.successor(self._core, self.met, self._unhealthy, self._now)
         if server:
             log.info("transferring the leadership to the preferred server", server=server)

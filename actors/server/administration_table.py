@@ -1,4 +1,4 @@
-"""What SHOW SERVERS shows, and in which words a change of membership is refused.
+"""The rows of SHOW SERVERS, and the error texts for refused changes of membership.
 
 Plain functions over the core's state and over whom this server has met; used by the leader alone.
 """
@@ -102,7 +102,7 @@ def server_rows(
 def _missing_connections(
     server_id: int, up: Sequence[int], met: Mapping[int, PeerRecord]
 ) -> list[str]:
-    """Followers that are up and could not elect a leader together, should this one go.
+    """Describe the live followers that cannot reach each other to elect a new leader.
 
     One that was just started speaks with the leader some tenths of a second before it does with
     the others.
@@ -179,7 +179,7 @@ def refusal_text(
 ) -> tuple[str, str]:
     """The status code and message for a refused statement about servers.
 
-    Without a reason the server to be added did not come in time.
+    A ``reason`` of None means that the server to be added did not start in time.
     """
     code = codes.DATABASE_UNAVAILABLE if reason in _PASSING else codes.STATEMENT_ARGUMENT_ERROR
     return code, _refusal(statement, reason, core, met) + _NOTHING

@@ -63,7 +63,7 @@ log = structlog.get_logger()
 
 
 class Directory(Protocol):
-    """A data directory, opened: ``data_directory.DataDirectory``."""
+    """The interface of an open data directory (``data_directory.DataDirectory``)."""
 
     @property
     def disk(self) -> Disk: ...
@@ -95,12 +95,12 @@ class Links(Protocol):
 
 @dataclass(frozen=True, kw_only=True)
 class Surroundings(Runtime):
-    """What a server takes from the world besides its disk and its links.
+    """The effects that a server needs besides disk and network: clocks, threads, callbacks.
 
     ``fail`` ends the process, and does not return where there is a process to end. The server loop
     tells ``tell_readers`` which members may answer reads on their own, as the leader sees it, and
     ``tell_unheard`` which do not answer the leader. ``removed`` is told that this server has
-    applied its own removal, and ``dismiss`` tells another server of its.
+    applied its own removal, and ``dismiss`` tells another server that it was removed.
     """
 
     fail: Callable[[BaseException], None]
@@ -120,9 +120,9 @@ class Surroundings(Runtime):
 
 
 class Inbox:
-    """Events for the server loop; bounded for what peers send, who will send it again.
+    """The server loop's queue of events. Messages of peers are dropped when it is full.
 
-    ``posted`` is called after each, by the thread that has posted it.
+    ``posted`` is called after each event, by the thread that has posted it.
     """
 
     def __init__(self) -> None:
@@ -495,7 +495,7 @@ class Assembly:
         self._tell_connected()
 
     def _tell_connected(self) -> None:
-        """Tell the leader to which others this server can send, and what it has yet to apply."""
+        """Report to the leader which peers this server reaches, and its unapplied entries."""
         leader = self.core.leader
         if leader not in (0, self.settings.server_id):
             unapplied = self.core.commit_index - self.core.applied_index

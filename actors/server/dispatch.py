@@ -68,7 +68,7 @@ class Dispatcher:
         self._writes: list[RequestContext] = []
 
     def submit(self, gateway: int, batch: Sequence[Request]) -> None:
-        """Take the requests of one message, in their order."""
+        """Dispatch the requests of one message from a gateway, in their order."""
         executor, database = self._executor, self._machine.replica.database
         now = executor.runtime.clock()
         replies = []
@@ -137,7 +137,7 @@ class Dispatcher:
         return prepared.kind in ("write", "schema") and prepared.mode is not Mode.EXPLAIN
 
     def _resume(self, context: RequestContext, identity: int) -> OpenTransaction:
-        """The open transaction that a request goes on with. Raises ``GraphError`` if it cannot."""
+        """Look up the open transaction that a request continues, or raise ``GraphError``."""
         transaction = context.transaction
         if transaction is None or transaction.view is None:
             raise self._transactions.why_gone(context.gateway, identity)
@@ -172,7 +172,7 @@ class Dispatcher:
         self._executor.pull(context, cursor)
 
     def _read_part(self, context: RequestContext) -> None:
-        """Read in the view of another transaction, which may belong to another gateway."""
+        """Run a request's query in another transaction's view, possibly another gateway's."""
         request = context.request_as(requests.ReadPart)
         self._transactions.open(context)
         if self._prepare_writes(context):

@@ -79,13 +79,13 @@ __all__ = ["FromPeer", "Log", "Machine", "Network", "RaftServer"]
 
 # The least interval between two notices to a removed server that goes on sending.
 DISMISSAL_MS = 1_000
-# Of a term, so much travels with a follower's question.
+# The bits of a term that a follower's request for the read index carries.
 TERM_MASK = 2**32 - 1
 
 
 @dataclass(slots=True)
 class FromPeer:
-    """A message between servers as it arrived."""
+    """The event that a message from another server has arrived, still encoded."""
 
     data: bytes
 
@@ -109,7 +109,10 @@ Event = FromPeer | Persisted | Applied | Proposal | ReadRequest | _OtherEvent
 
 
 class Log(Protocol):
-    """The disk. Completions come back as events: ``Persisted``, ``SnapshotChunkRead``."""
+    """The server loop's interface to the log on disk.
+
+    Completions come back as the events ``Persisted`` and ``SnapshotChunkRead``.
+    """
 
     def write(
         self,
@@ -135,7 +138,10 @@ class Log(Protocol):
 
 
 class Machine(Protocol):
-    """The state machine. Completions come back as ``Applied``, ``SnapshotSaved``, ..."""
+    """The server loop's interface to the state machine.
+
+    Completions come back as events such as ``Applied`` and ``SnapshotSaved``.
+    """
 
     def apply(self, entries: Sequence[Entry]) -> None: ...
 
@@ -152,18 +158,20 @@ class Machine(Protocol):
 
 
 class Network(Protocol):
-    """Messages to other servers; lossy."""
+    """The server loop's interface for sending to other servers. Messages may be lost."""
 
     def send(self, peer: int, data: bytes) -> None: ...
 
 
 class RaftServer:
-    """The Raft core, and what carries out its decisions. ``advance`` is called by one thread.
+    """The Raft core, with the code that carries out its decisions.
+
+    ``advance`` is called by one thread.
 
     Args:
         administrator: executes statements about the cluster; without one there are none.
         dismiss: tells a server that it is no member any more.
-        become: told by a leader to be a witness, or not, before this server is added.
+        become: called when a leader asks this server, before adding it, to be a witness or not.
     """
 
     def __init__(
@@ -237,7 +245,7 @@ class RaftServer:
         return server_id <= membership.last_used_id and membership.get(server_id) is None
 
     def _note_committed(self) -> None:
-        """Keep the newest membership that is committed, as far as is known."""
+        """Remember the newest membership that is known to be committed."""
         self._committed = self.core.log.configuration_at(self.core.commit_index).membership
 
     # ----------------------------------------------------------------- events
@@ -429,7 +437,9 @@ class RaftServer:
             self._log.receive_chunk(chunk)
 
     def _release(self, sequence: int) -> None:
-        """Send what waited for the Readys up to ``sequence`` to be durable."""
+        """Send the messages that waited for the ``Ready`` batches up to
+        ``sequence`` to be durable.
+        """
         messages: list[PeerMessage] = []
         while self._held and self._held[0][0] <= sequence:
             messages += self._held.popleft()[1]

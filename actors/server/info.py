@@ -1,4 +1,4 @@
-"""What a server answers for itself: SHOW RAFT INFO, SHOW STORAGE INFO, RESTART SERVER."""
+"""The replies about a server itself: SHOW RAFT INFO, SHOW STORAGE INFO, RESTART SERVER."""
 
 from __future__ import annotations
 

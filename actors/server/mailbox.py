@@ -25,11 +25,9 @@ log = structlog.get_logger()
 
 
 class ServerMailbox:
-    """Takes the messages of servers and gateways. For any thread.
+    """Receives the messages of servers and gateways. Any thread may call it.
 
-    Args:
-        fail: ends the process.
-        clock: seconds that only grow.
+    ``fail`` ends the process, and ``clock`` returns monotonic seconds.
     """
 
     def __init__(

@@ -32,7 +32,7 @@ class PreferredLeader:
     """Decides to which server the leadership is handed. Belongs to the server loop.
 
     Args:
-        order: server ids, the most preferred first; empty: the operator does not mind.
+        order: server ids, the most preferred first; empty: there is no preference.
         silent_ms: after so long without an answer a server is down.
         busy: whether clients of this server have transactions open that write.
     """
@@ -84,7 +84,7 @@ def _able(
     silent_ms: int,
     now_ms: int,
 ) -> set[int]:
-    """Followers that could lead at once."""
+    """The ids of the followers that are healthy and current enough to lead at once."""
     status = core.status()
     return {
         seen.peer

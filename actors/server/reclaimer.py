@@ -46,7 +46,10 @@ def servers_on_host(membership: Membership, address: str) -> int:
 
 
 class Reclaimer:
-    """One thread calls ``sweep``; any thread may call ``free``."""
+    """Gives a server's unused memory back: by compaction, snapshots and trimming the heap.
+
+    One thread calls ``sweep``; any thread may call ``free``.
+    """
 
     def __init__(self, thread: MachineThread, clock: Callable[[], float]) -> None:
         self._thread = thread
@@ -60,11 +63,11 @@ class Reclaimer:
         self._freed = False  # all that FREE MEMORY can free has been let go of
 
     def free(self, done: Callable[[], None]) -> None:
-        """Return all that can be returned, and then call ``done``. Callers share the work."""
+        """Free all memory that can be freed, then call ``done``. Callers share the work."""
         self._asking.append(done)
 
     def sweep(self) -> None:
-        """Measure the memory, and have what is due reclaimed. It may take a moment."""
+        """Measure the server's memory, and start the compaction or snapshot that is due."""
         if self._freeing and not (self._compacting or self._thread.saving):
             self._finish_freeing()
         self._pool.sweep(self._machine.replica.applied_index)

@@ -40,12 +40,12 @@ class ServerActor:
 
     @ray.method(concurrency_group="control")
     def start(self) -> dict[str, Any]:
-        """Open the data directory and begin to take part; see ``ServerProcess.start``."""
+        """Open the data directory and join the cluster; see ``ServerProcess.start``."""
         return self._process.start()
 
     @ray.method(concurrency_group="control")
     def stop(self, hand_over: bool = False) -> None:
-        """End cleanly. With ``hand_over`` a leader first hands its leadership to another server."""
+        """Stop the server cleanly. With ``hand_over``, a leader first transfers its leadership."""
         self._process.stop(hand_over)
 
     @ray.method(concurrency_group="peer", num_returns=0)

@@ -15,18 +15,16 @@ from collections.abc import Callable
 
 __all__ = ["ServerLoop"]
 
-# Turns of a thread that has other things to do, such as to receive the next message.
+# The most turns that a thread runs after posting an event, since it has other work.
 TURNS_MAX = 4
 
 
 class ServerLoop:
     """Lets one thread at a time run the server loop.
 
-    Args:
-        advance: takes all events that wait, of which there is at least one.
-        is_empty: whether no event waits.
-        fail: told of an exception; ends the process.
-        ended: when it is set there are no more turns, but for one that is under way.
+    ``advance`` processes all waiting events, and is called only if ``is_empty`` says that there are
+    some. ``fail`` receives an exception and ends the process. Once the event ``ended`` is set, no
+    further turn begins.
     """
 
     def __init__(

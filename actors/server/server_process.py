@@ -90,7 +90,7 @@ class ServerProcess:
     # ----------------------------------------------------------------- life
 
     def start(self) -> dict[str, Any]:
-        """Open the data directory and begin to take part.
+        """Open the data directory, start the server's threads, and join the cluster.
 
         Returns what ``describe`` does, or ``{"refused": why, "removed": ...}`` if the directory
         cannot be used, or the server was removed from its cluster; nothing was changed then.
@@ -198,7 +198,7 @@ class ServerProcess:
         log.warning("nobody has taken the leadership over in time")
 
     def _end(self, kind: str, reason: str) -> None:
-        """Stop for good: this server must not take part any more."""
+        """Stop the server permanently, because it must not take part in the cluster any more."""
         if self._verdict is not None:
             return
         log.error("this server must not take part any more", kind=kind, reason=reason)
@@ -344,7 +344,7 @@ class ServerProcess:
                 os._exit(0)
 
     def _fail(self, error: BaseException) -> None:
-        """End the process after a thread or the disk has failed. The next starts from the disk."""
+        """End the process after a thread or the disk has failed. A restart recovers from disk."""
         if isinstance(error, Outdated):
             self._end(OUTDATED, str(error))
             return
@@ -380,7 +380,7 @@ class ServerProcess:
 
 
 def _engine_with_tasks(runner: TaskRunner) -> NewEngine:
-    """Makes engines whose graph algorithms run by ``runner``."""
+    """Make a factory of engines whose graph algorithms are run by ``runner``."""
     algorithms = algorithm_procedures(runner)
     return lambda own, functions, load: Engine({**algorithms, **own}, functions, load)
 

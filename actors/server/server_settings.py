@@ -25,10 +25,12 @@ class ServerSettings:
     replication_timeout_ms: int
     log_size_snapshot_threshold: int  # -1: no compaction
     address: str = ""  # host:rpc_port, by which others know this server
-    digest_entries: int = limits.DIGEST_ENTRIES  # between two comparisons of graphs
+    # Log entries between two comparisons of the servers' graphs.
+    digest_entries: int = limits.DIGEST_ENTRIES
     digest_seconds: float = limits.DIGEST_SECONDS
     queries: QuerySettings = DEFAULT_QUERIES
-    newest_format: int = formats.NEWEST  # up to which it reads and writes (``formats.py``)
+    # The newest format that it reads and writes (``formats.py``).
+    newest_format: int = formats.NEWEST
     channel_port: int = 0  # where it listens for other hosts; 0: they have no servers
     preferred_leaders: tuple[int, ...] = ()  # the most preferred first
     read_lease_ms: int = limits.READ_LEASE_MS  # see ``raft/lease.py``; 0: a round for all reads

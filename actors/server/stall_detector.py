@@ -31,7 +31,7 @@ class StallDetector:
         self._stalled_after_ms = inf
 
     def begin_turn(self, events: list[Any], now_ms: int) -> None:
-        """If the loop was stalled, add that to the events of a turn."""
+        """Add a ``Stalled`` event to a turn's events if the turn comes late."""
         if now_ms > self._stalled_after_ms:
             # One interval counts, so that a server which stalls again and again still times out.
             events.insert(0, Stalled(max(now_ms - self._turn_ms - self._interval_ms, 0)))

@@ -68,12 +68,11 @@ def start_thread(name: str, task: Task) -> None:
 
 
 class LogThread:
-    """``event_loop.Log`` on a disk: appends, and one sync for all appends that are waiting.
+    """The log's thread: appends entries, and syncs once for all appends that are waiting.
 
-    How far the log is committed is written with the next append, or by itself after a pause.
-
-    Args:
-        may_note: whether every version that may open this log reads how far it is committed.
+    It implements ``event_loop.Log``. The commit index is written with the next append, or by itself
+    after a pause. ``may_note`` says whether every release that may open this log can read that
+    index.
     """
 
     def __init__(
@@ -202,7 +201,7 @@ class LogThread:
 
 
 class MachineThread:
-    """``event_loop.Machine`` in a thread, with the snapshots that it takes and installs.
+    """The state machine's thread, which also takes and installs snapshots.
 
     A snapshot is written by a thread of its own from a root, which costs nothing to take. What is
     computed for it takes turns with everything else in the interpreter, so that thread pauses after
@@ -292,7 +291,7 @@ class MachineThread:
         self._maybe_save()
 
     def save_now(self, at_least: int) -> None:
-        """Take a snapshot of this moment, unless there is one of ``at_least`` or later."""
+        """Take a snapshot now, unless there is one of log index ``at_least`` or later."""
 
         def task() -> None:
             self._wanted = max(self._wanted, at_least)
@@ -301,9 +300,9 @@ class MachineThread:
         self.worker.submit(task)
 
     def save_before_end(self, seconds: float) -> None:
-        """Take a snapshot if the next start would else have much to apply; wait for it so long.
+        """Take a last snapshot if a restart would have much to apply; wait up to ``seconds``.
 
-        Called by another thread; the server works on meanwhile.
+        Another thread calls this, and the server works on meanwhile.
         """
 
         def task() -> None:
@@ -391,7 +390,7 @@ class MachineThread:
     def save_neighbours(self) -> None:
         """Save the HNSW indexes that have grown, in a thread of their own.
 
-        They spare the next start time, so a server lives on if they cannot be saved.
+        The files only make the next start faster, so a failure to save them is not fatal.
         """
         files = self._neighbours
         if files is None or self._clock() < self._neighbours_at:

@@ -16,11 +16,9 @@ __all__ = ["Timer"]
 
 
 class Timer:
-    """A deadline, and the thread that waits for it.
+    """Calls ``tick`` from a thread of its own when a deadline has come.
 
-    Args:
-        tick: puts the message into the actor's mailbox.
-        clock: seconds that only grow.
+    ``clock`` returns monotonic seconds.
     """
 
     def __init__(self, tick: Callable[[], None], clock: Callable[[], float] = server_clock):

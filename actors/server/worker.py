@@ -22,7 +22,7 @@ __all__ = ["PUT_OFF_SECONDS", "NewWorker", "Task", "Tasks", "Worker"]
 
 Task = Callable[[], None]
 
-# Whatever comes in meanwhile, what is to be done after a batch is not put off for longer.
+# The most tasks between two calls of ``after_batch``, however many more arrive.
 BATCH_TASKS_MAX = 256
 PUT_OFF_SECONDS = 0.01
 STOP_SECONDS_MAX = 10.0
@@ -41,7 +41,7 @@ class Tasks(Protocol):
 
 
 class NewWorker(Protocol):
-    """Makes a ``Worker``, or what takes its place; arguments as for ``Worker``."""
+    """A factory of ``Worker`` objects or the simulator's substitute, with the same arguments."""
 
     def __call__(
         self,
@@ -52,12 +52,12 @@ class NewWorker(Protocol):
 
 
 class Worker:
-    """Runs tasks in order, and ``after_batch`` when none is left for the moment.
+    """Runs tasks in order, and calls ``after_batch`` whenever the queue is empty.
 
-    Never two threads at once do that. ``after_batch`` may return after how many seconds it wants to
-    be called again, tasks or not. ``stop`` ends it without another ``after_batch``: what was not
-    synced was not promised. Any exception ends it, and the process through ``on_failure``: a server
-    with a dead part must not look alive.
+    Only one thread at a time runs tasks. ``after_batch`` may return a number of seconds after which
+    it is called again even without tasks. ``stop`` ends the worker without another ``after_batch``,
+    which is safe because nothing unsynced was acknowledged. An exception ends the worker, and the
+    process through ``on_failure``: a server with a dead part must not look alive.
     """
 
     def __init__(
@@ -74,8 +74,8 @@ class Worker:
         self._running.acquire()
         self._ended = False
         self._due = inf  # when ``after_batch`` wants to be called
-        self._put_off = False  # a task was, since the thread looked last
-        self._looks = False  # the thread will, within PUT_OFF_SECONDS
+        self._put_off = False  # a task was deferred since the thread last checked
+        self._looks = False  # the thread will check the queue within PUT_OFF_SECONDS
         self._sleeps_until = inf
         self._calls: queue.SimpleQueue[None] = queue.SimpleQueue()
         self._is_called = False

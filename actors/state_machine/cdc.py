@@ -129,7 +129,7 @@ class ChangeStream:
             )
 
     def _follow(self, since: str, records: list[Any]) -> WriteSets:
-        """Apply the followed database's transactions that come right after ``since``."""
+        """Apply the followed database's transactions that come right after the change ``since``."""
         head, ids, found = self._database.head, self._database.ids, []
         if not head.changes.following or identifier(head, head.changes.next - 1) != since:
             raise GraphError(

@@ -36,10 +36,10 @@ class EntriesFound:
 
 @dataclass(frozen=True, slots=True)
 class EntriesAsked:
-    """An event for the server loop: the committed entries behind the index ``after``.
+    """An event that asks the server loop for the committed entries after index ``after``.
 
-    ``bytes_max``: as many as fit, but at least one. ``answer`` is called in the loop, so it must
-    not wait or compute.
+    The answer has as many as fit into ``bytes_max``, but at least one. ``answer`` is called in the
+    loop, so it must not wait or compute.
     """
 
     after: int
@@ -83,7 +83,7 @@ class Commands:
         self._fragments: list[bytes] = []
 
     def of(self, entries: Iterable[Entry]) -> Iterator[Command]:
-        """The commands that end in these entries."""
+        """Yield the commands whose last entry is among ``entries``."""
         for entry in entries:
             if entry.kind == EntryKind.FRAGMENT:
                 self._fragments.append(entry.data)

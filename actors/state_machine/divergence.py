@@ -62,9 +62,9 @@ class DigestWatch:
     Args:
         server_id: this server.
         run: runs a function in a reader thread.
-        clock: seconds that only grow.
-        entries: log entries between two comparisons, at least.
-        seconds: time between two, at least.
+        clock: returns monotonic seconds.
+        entries: the fewest log entries between two comparisons.
+        seconds: the least time between two comparisons.
     """
 
     def __init__(
@@ -105,7 +105,7 @@ class DigestWatch:
     # ----------------------------------------------------------------- what the log says
 
     def asked(self, index: int, root: Root) -> None:
-        """Take the digest of ``root``, which is the graph as of ``index``."""
+        """Start computing the digest of ``root``, the graph as of log index ``index``."""
         self._asked_at, self._asked_when = index, self._clock()
         with self._lock:
             self._root = (index, root)

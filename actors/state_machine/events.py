@@ -20,7 +20,7 @@ NOBODYS_TOKEN = FIRST_TOKEN
 
 @dataclass(slots=True)
 class Proposal:
-    """A batch of writes executed on the head in ``term``.
+    """The event that proposes a batch of writes, executed on the head in ``term``, to Raft.
 
     Batches of one ``generation`` build on one another: when one is refused, so are all later ones,
     and the machine, which is told of the first one alone, begins a new generation.
@@ -35,6 +35,6 @@ class Proposal:
 
 @dataclass(slots=True)
 class ReadRequest:
-    """Linearizable reads that wait for one index; ``token`` is the machine's."""
+    """The event that asks Raft for a read index. The answer carries the same ``token``."""
 
     token: int

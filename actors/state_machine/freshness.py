@@ -61,7 +61,7 @@ class Freshness:
         self.confirmed = 0  # number of the newest question whose confirmed answer is applied
 
     def ask(self, wanted: float, number: int = 0) -> bool:
-        """Ask the leader, if ``since`` is below ``wanted`` or ``confirmed`` below ``number``.
+        """Ask the leader for a read index if ``since`` < ``wanted`` or ``confirmed`` < ``number``.
 
         Returns False if there is no leader to ask.
         """
@@ -83,7 +83,7 @@ class Freshness:
         return True
 
     def ask_anew(self) -> None:
-        """Allow a new question at once, because the old leader may never answer."""
+        """Allow a new request for the read index at once, since the old leader may not answer."""
         self._quiet_until = -inf
 
     def on_answer(self, note: FreshnessTold, applied_index: int) -> None:

@@ -53,7 +53,7 @@ class Host(Protocol):
     def cluster_changed(self, cluster_id: str, log_format: int) -> None: ...
 
     def diverged(self, divergence: Divergence) -> None:
-        """Note that this server's graph is wrong. ``Diverged`` is raised afterwards."""
+        """Record that this server's graph has diverged. The caller then raises ``Diverged``."""
 
     def send_image(self, peer: int, wanted: ImageWanted) -> None:
         """Send a piece of a snapshot to a witness, or to a server in quarantine."""

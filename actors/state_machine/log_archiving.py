@@ -57,7 +57,7 @@ class LogArchiving:
         self.lost = 0  # what followed this index was dropped before it was archived
 
     def submit(self, context: RequestContext) -> None:
-        """Answer with (cluster, begin, entries); see ``restore_statements.py``."""
+        """Answer BACKUP LOG with the cluster's id, the log's start and committed entries."""
         replica, executor = self._replica, self._executor
         if not replica.leads_in(context.request.term):
             executor.reply(context, context.reply(Status.NOT_LEADER, replica.soft_state.term))

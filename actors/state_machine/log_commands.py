@@ -136,7 +136,10 @@ class TransactionId(NamedTuple):
 
 @dataclass(frozen=True, slots=True)
 class Named:
-    """The outcome of the transaction with the idempotency key ``name`` (1 to 255 bytes)."""
+    """A record in the log of whether the transaction with an idempotency key committed.
+
+    ``name`` is the key, of 1 to 255 bytes.
+    """
 
     name: bytes
     done: bool

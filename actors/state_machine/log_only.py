@@ -60,7 +60,7 @@ class LogOnlyMachine(StateMachine):
 
 
 class SnapshotFetch:
-    """Fetches the file of a snapshot that stands for the log up to ``at_least`` or further.
+    """Fetches a snapshot file from the leader that covers the log up to ``at_least`` or further.
 
     The leader takes one if it has none (``threads.LogThread.send_image``). ``name`` is set when all
     of the file is in ``directory``, and has been checked as every snapshot is.

@@ -20,7 +20,7 @@ __all__ = ["outcome_reply"]
 
 
 def outcome_reply(executor: Executor, replica: Replica, context: RequestContext) -> Reply:
-    """Say whether the write was committed. Only the state machine's thread may call it."""
+    """Reply to a gateway whether its write was committed. Call in the state machine's thread."""
     request = context.request_as(Outcome)
     index = replica.outcomes.find(context.gateway, request.write)
     if index is None or index is False:

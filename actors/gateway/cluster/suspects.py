@@ -52,7 +52,7 @@ class Suspects(dict[int, tuple[Hashable, float]]):
             del self[next(iter(self))]
 
     def note_answer(self, request: Request, now: float) -> None:
-        """Clear the statement of a request that was answered. There must be some suspect."""
+        """Clear an answered request's statement of suspicion. The table must not be empty."""
         oldest, (_, noted_at) = next(iter(self.items()))
         if now - noted_at >= REMEMBERED_SECONDS:
             del self[oldest]

@@ -20,7 +20,7 @@ IN_DOUBT = -1
 
 
 def stop_retries(router: Router, names: Collection[str], user: str | None) -> dict[str, int]:
-    """Send the named requests to no further server, and return which server has each.
+    """Stop retrying the requests of the named transactions, and return each one's server.
 
     Only requests of ``user`` are found, unless that is None.
     """

@@ -26,7 +26,10 @@ class Server:
 
 
 class ClusterView:
-    """The view of the gateway in front of server ``home``. ``clock`` gives monotonic seconds."""
+    """A gateway's knowledge of the cluster: the live servers and gateways, and the leader.
+
+    ``home`` is the id of the gateway's own server. ``clock`` returns monotonic seconds.
+    """
 
     def __init__(self, home: int, clock: Callable[[], float], key: int = 0) -> None:
         self.home = home
@@ -45,7 +48,7 @@ class ClusterView:
         self.readers: frozenset[int] | None = None
         self.unheard: frozenset[int] = frozenset()  # members that do not answer the leader
         self._readers_term = self._unheard_term = 0
-        self._term_leader = 0  # who leads in ``term``, or did
+        self._term_leader = 0  # the server that leads in ``term``, or led
         self._lost_leader: Introduction | None = None  # out of reach when it was last heard of
         self.lost_at: dict[int, float] = {}  # when each lost server was last heard of
         self._home_leads = False  # according to the home server's own announcement
@@ -91,7 +94,7 @@ class ClusterView:
         return newcomer.server_id != self.home and "" not in (ours, theirs) and ours != theirs
 
     def lose(self, gone: Introduction) -> None:
-        """Take note that a process has ended, or is out of reach."""
+        """Record that a server or gateway has ended, or is out of reach."""
         if gone.kind == "gateway":
             if self.gateway_processes.get((gone.server_id, gone.process)) is gone:
                 del self.gateway_processes[gone.server_id, gone.process]
@@ -105,7 +108,7 @@ class ClusterView:
             self.leader, self._lost_leader = 0, gone
 
     def on_announcement(self, server_id: int, term: int, leader: int, role: int) -> None:
-        """Take note of who leads according to a server in ``role``. A later term wins.
+        """Record the leader that a server in ``role`` has announced. A later term wins.
 
         A term without a leader counts for nothing. A candidate that loses power before it has
         synced its term leaves no trace of it, and the next leader's term may be an earlier one.
@@ -127,12 +130,12 @@ class ClusterView:
             self._deposed_at = None
 
     def on_readers(self, term: int, readers: tuple[int, ...]) -> None:
-        """Take note of the members that may answer reads, according to the leader of ``term``."""
+        """Record the members that may answer reads, according to the leader of ``term``."""
         if term >= self._readers_term:
             self._readers_term, self.readers = term, frozenset(readers)
 
     def on_unheard(self, term: int, members: tuple[int, ...]) -> None:
-        """Take note of the members that do not answer the leader of ``term``."""
+        """Record the members that do not answer the leader of ``term``."""
         if term >= self._unheard_term:
             self._unheard_term, self.unheard = term, frozenset(members)
 
@@ -140,7 +143,7 @@ class ClusterView:
 
     @property
     def serving_leader(self) -> int:
-        """The leader if it lives and has a graph, else 0."""
+        """The id of the leader if it is alive and has a graph, otherwise 0."""
         server = self.servers.get(self.leader)
         return self.leader if server is not None and not server.introduction.witness else 0
 
@@ -159,7 +162,7 @@ class ClusterView:
         return {server: one for (server, _), one in self.gateway_processes.items()}
 
     def introductions(self) -> list[Introduction]:
-        """The living servers, as they were introduced."""
+        """The introductions of the servers that are alive."""
         return [server.introduction for server in self.servers.values()]
 
     def is_witness(self, server_id: int) -> bool:
@@ -173,12 +176,12 @@ class ClusterView:
         return listed and not self.is_witness(server_id)
 
     def has_format(self, server_id: int, needed: int) -> bool:
-        """Whether a server lives, and reads that format (``formats.py``)."""
+        """Whether a server is alive and reads message format ``needed`` (``formats.py``)."""
         known = self.servers.get(server_id)
         return known is not None and known.introduction.format >= needed
 
     def silent(self) -> dict[int, int | None]:
-        """The members that are out of reach, each with the seconds since when, if known."""
+        """The unreachable members, each with the seconds since it was last heard, if known."""
         now = self.clock()
         known = self.readers if self.readers is not None else frozenset(self.lost_at)
         return {

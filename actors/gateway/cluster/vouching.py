@@ -34,7 +34,7 @@ LOGGED_MS_MIN = 500
 
 
 class PulseSource(Protocol):
-    """``rpc.pulse.PulseReader``, or the simulator's."""
+    """Reads a server's pulse: a ``rpc.pulse.PulseReader``, or the simulator's substitute."""
 
     def read(self) -> Beat: ...
 
@@ -44,9 +44,9 @@ class PulseSource(Protocol):
 async def vouch_for(
     server: Introduction, pulse: PulseSource, router: Router, clock: Callable[[], float]
 ) -> None:
-    """Vouch for one life of the gateway's own server whenever it is stalled, until it is lost.
+    """Vouch for one incarnation of the gateway's server whenever it stalls, until it is lost.
 
-    ``clock`` is the server's.
+    ``clock`` is the same clock that the server reads.
     """
     view, vouched_ms = router.view, 0
     while (known := view.servers.get(server.server_id)) and known.introduction is server:

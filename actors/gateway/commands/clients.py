@@ -30,7 +30,7 @@ async def call_actor(process: Introduction, method: str, *arguments: Any) -> Any
 
 
 async def client_addresses(caller: Caller, gateway: Introduction) -> dict[int, str] | None:
-    """The clients of one gateway by the numbers of their connections; None if it is silent."""
+    """Fetch a gateway's client addresses by connection number; None if it does not answer."""
     if gateway.key == caller.view.key:
         return addresses_of(caller.router.clients)
     addresses: dict[int, str] | None = await call_actor(gateway, "clients")
@@ -38,7 +38,7 @@ async def client_addresses(caller: Caller, gateway: Introduction) -> dict[int, s
 
 
 async def all_clients(caller: Caller) -> dict[tuple[int, int], BoltClient]:
-    """All clients, by the key of their gateway and the number of their connection."""
+    """Fetch all gateways' clients, by the gateway's key and the connection's number."""
     found: dict[tuple[int, int], BoltClient] = {}
 
     async def metadata_at(gateway: Introduction) -> dict[int, bytes]:

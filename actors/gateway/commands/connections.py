@@ -29,7 +29,7 @@ _NOT_FOUND: Final = "No connection found with this id"
 
 
 async def _visible(context: Context) -> dict[str, _Connection]:
-    """The connections that the user may see, by their ids."""
+    """The client connections that the command's user may see, by their ids."""
     caller = context.caller
     only_of = await own_name_unless_administrator(context)
     others = [

@@ -59,7 +59,7 @@ class Context:
         )
 
     async def apply(self, change: HeldChange) -> None:
-        """Make a change now or, in an explicit transaction, when that commits."""
+        """Change users or settings now or, in an explicit transaction, when that commits."""
         if self.step.held is None:
             await change()
         else:

@@ -31,7 +31,7 @@ _PACKER = Packer()
 
 
 async def default_language(caller: Caller) -> int | None:
-    """The version of Cypher of statements that name none; None if no server says it in time."""
+    """Fetch the default version of Cypher; None if no server answers in time."""
     view = caller.view
     try:
         version: int = await caller.ask(view.serving_leader or view.home, requests.ShowLanguage())
@@ -130,7 +130,7 @@ async def change_log(caller: Caller, change: dict[str, Any]) -> int:
 async def _forward(
     context: Context, action: c.BackupLog | c.RestoreDatabase | c.RestorePart
 ) -> Table:
-    """Pass a command on to the leader, with its parameters as they came."""
+    """Forward a command of backup or restore to the leader, with its parameters unchanged."""
     kind = requests.BackupLog if isinstance(action, c.BackupLog) else requests.Restore
     sent = context.step.statement
     statement = requests.Statement(context.step.command.name, sent.parameters, sent.dialect)

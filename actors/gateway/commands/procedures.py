@@ -90,7 +90,7 @@ async def call_procedures(context: Context, action: ProcedureCalls) -> Table:
 def _run(
     context: Context, action: ProcedureCalls, loop: asyncio.AbstractEventLoop, **given: Any
 ) -> Result:
-    """Run the statement in this thread, and its calls in ``loop``."""
+    """Run a statement with gateway procedures in this thread, and the procedures in ``loop``."""
     from rayft.graph.cypher.procedures.procedures import Procedure
     from rayft.graph.engine import Engine, Transaction
     from rayft.graph.storage.store import Root

@@ -1,4 +1,4 @@
-"""Commands about servers: membership, leadership, and what each server says of itself."""
+"""Commands about servers: membership, leadership, and each server's own status."""
 
 from __future__ import annotations
 
@@ -23,7 +23,7 @@ __all__ = ["FUNCTIONS", "administer", "ask_all"]
 
 
 async def ask_all(caller: Caller, request: type[requests.Request], **fields: Any) -> dict[int, Any]:
-    """The answer of each server, or None if it is silent for a second or too old to answer.
+    """Send a request to all servers, and return each answer; None if silent or too old.
 
     Raises ``GraphError`` if the client may not ask.
     """
@@ -90,7 +90,7 @@ async def _storage_info(context: Context, action: c.ShowStorageInfo) -> Table:
 
 
 async def _free_memory(context: Context, action: c.FreeMemory) -> Table:
-    """A server that is down, or of a version that does not know the request, is left out."""
+    """Execute FREE MEMORY on all servers but those that are down or too old to know it."""
     caller = context.caller
 
     async def free(server: int) -> None:

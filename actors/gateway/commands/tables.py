@@ -27,7 +27,7 @@ ENGINE_SECONDS_MAX = 30.0
 
 
 async def run_engine(run: Callable[..., Result]) -> Table:
-    """The rows of ``run(now=, random=, limits=)``, which is called in a thread.
+    """Call ``run(now=, random=, limits=)`` in a thread, and return its result as a table.
 
     A gateway imports the engine only when a command needs it, and never in its event loop.
     """

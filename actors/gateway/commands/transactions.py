@@ -116,7 +116,7 @@ async def _join(context: Context, steps: Sequence[c.TransactionStep], *, dry_run
 
 
 def _ids(context: Context, step: c.TransactionStep, row: dict[str, Any]) -> list[str | None]:
-    """The ids that a step names for one row of the steps before it. Null names no transaction."""
+    """The transaction ids that a clause names for one row of the clauses before it."""
     ids: list[Any] = []
     for given in step.ids:
         if isinstance(given, Variable):
@@ -210,7 +210,7 @@ async def _terminate(context: Context, ids: Sequence[str | None]) -> list[list[A
 
 
 async def _stop_retries(context: Context, names: list[str]) -> dict[str, int | None]:
-    """Tell the gateways of transactions first, and return where each has its statement.
+    """Have gateways stop retrying transactions, and return the server that runs each.
 
     None stands for a gateway that is silent. A transaction that waits for nothing is left out.
     """

@@ -49,7 +49,7 @@ async def own_user(context: Context) -> Mapping[str, Any]:
 
 
 async def own_name_unless_administrator(context: Context) -> str | None:
-    """The user whose work the client may see and end; None if it may do so with everybody's."""
+    """The client's user name, to which it is restricted; None for an administrator."""
     login = context.caller.client.login
     if login.number == CLUSTER:
         return None

@@ -99,7 +99,7 @@ async def _check_old(caller: Caller, old: str, new: str) -> None:
 
 
 async def _send(caller: Caller, change: Change) -> int:
-    """Have the leader make a change, and return its log index."""
+    """Have the leader change users, and return the log index of the change."""
     own = isinstance(change, changes.OwnPassword)
     kind = requests.ChangeOwnPassword if own else requests.ChangeUsers
     reply = await caller.write(kind(change=_PACKER.pack(change_record(change))))

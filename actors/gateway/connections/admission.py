@@ -142,7 +142,7 @@ class Admission:
 
 
 def neighbourhood(host: str) -> str:
-    """What counts as one address: an IPv4 address, or the network of an IPv6 one."""
+    """The key under which connections are counted: an IPv4 address, or an IPv6 network."""
     try:
         address = ipaddress.ip_address(host.partition("%")[0])
     except ValueError:  # a socket without a peer address

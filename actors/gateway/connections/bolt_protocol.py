@@ -48,7 +48,7 @@ class BoltProtocol(asyncio.Protocol):
     """One client's connection, which servers know by ``number``.
 
     ``closed`` is called when the transport is gone. ``visitor`` is the connection's place among
-    those that the gateway has admitted, if they are limited.
+    those that the gateway has admitted (``admission.py``), if they are limited.
     """
 
     def __init__(
@@ -65,8 +65,9 @@ class BoltProtocol(asyncio.Protocol):
         self._closed = closed
         self._transport: asyncio.Transport | None = None
         self._trail: Trail | None = None
-        self._step: Step | None = None  # under way
-        self._task: asyncio.Future[Any] | None = None  # that performs it, if the router does not
+        self._step: Step | None = None  # the step that is being performed
+        # The task that performs the step, if the router does not.
+        self._task: asyncio.Future[Any] | None = None
         self._reading = True
         self._kept_alive = 0.0
         self._closing_since = 0.0
@@ -225,5 +226,5 @@ class BoltProtocol(asyncio.Protocol):
 
 
 def _address(name: Any) -> str:
-    """host:port of one end of a socket; empty for a Unix socket."""
+    """Format the address of one end of a socket as host:port; empty for a Unix socket."""
     return join_host_port(*name[:2]) if isinstance(name, tuple) else ""

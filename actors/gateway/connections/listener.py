@@ -57,8 +57,8 @@ class Listener:
     async def open(self, host: str, port: int, *, shared: bool = False, first: bool = True) -> int:
         """Listen, and return the port, which the system chooses if it is 0. Raises ``OSError``.
 
-        ``shared``: other processes of the same user may listen there, too. ``first``: none does
-        yet, or it is somebody else's, whose clients must not come here.
+        With ``shared``, other processes of the same user may listen on the port too. ``first``:
+        this is the first of them, so a port that is in use belongs to another program.
         """
         loop = asyncio.get_running_loop()
         found = await loop.getaddrinfo(host, port, type=socket.SOCK_STREAM, flags=socket.AI_PASSIVE)
@@ -231,7 +231,7 @@ class _FirstByte(asyncio.Protocol):
 
 
 def is_http(data: bytes) -> bool:
-    """Whether these are the first bytes of a request of HTTP: its method comes first."""
+    """Whether a connection's first bytes begin an HTTP request, with a method in capitals."""
     return data[:1].isalpha() and data[:1].isupper()
 
 

@@ -175,7 +175,7 @@ def _verdict(path: str, why_not: str) -> tuple[int, str]:
 
 
 def _why_not(view: ClusterView, *, writes: bool) -> str:
-    """Why queries that came now would fail; empty if they would not."""
+    """Why this gateway cannot take queries, or ``writes``, right now; empty if it can."""
     if view.leaving:
         return error_texts.LEAVING
     if writes and not view.serving_leader:

@@ -57,7 +57,10 @@ class ServerProbe:
         return ""
 
     async def why_writes_are_refused(self) -> str:
-        """Asks the leader, once for all who ask at the same time. One that is busy takes writes."""
+        """Check that the leader has room for writes. Concurrent callers share one check.
+
+        A leader that is too busy to answer passes.
+        """
         if self._asking is None or self._asking.done():
             self._asking = asyncio.create_task(self._ask_leader())
         return await asyncio.shield(self._asking)

@@ -34,9 +34,9 @@ _POLICY = "; ".join(
 
 
 def web_file(path: str, accept: str) -> tuple[str, dict[str, str]] | None:
-    """The text and the headers of what a browser asks for; None if it is something else.
+    """The text and headers of the web page's file at ``path``; None if there is none.
 
-    ``accept``: the header, by which browsers that open an address can be told from programs.
+    ``accept`` is the request's header, which tells browsers from other programs.
     """
     if path in ("/", _PREFIX, _PREFIX[:-1]):
         name = "index.html" if "text/html" in accept or path != "/" else ""

@@ -42,7 +42,7 @@ _log.setLevel(logging.ERROR)  # it would tell of every connection
 
 
 def may_connect(origin: str | None, allowed: Sequence[str]) -> bool:
-    """Whether a page of that origin may use the database. None: it is no page, but a program."""
+    """Whether a web page of ``origin`` may connect. None stands for a program, which may."""
     return (
         origin is None
         or "*" in allowed
@@ -55,10 +55,10 @@ class WebSocket(asyncio.Transport, asyncio.Protocol):
     """Carries a Bolt session in WebSocket frames, or answers a plain HTTP request.
 
     Args:
-        session: makes what speaks Bolt, once the handshake is done.
+        session: makes the Bolt protocol, once the handshake is done.
         trusted: whether the session's client has logged in.
         lost: called when the socket is gone.
-        pages: what is answered to requests that ask for no WebSocket.
+        pages: answers the requests that ask for no WebSocket.
         origins: sites whose pages may connect; see ``may_connect``.
         encrypted: whether this is within TLS.
     """
@@ -189,7 +189,7 @@ class WebSocket(asyncio.Transport, asyncio.Protocol):
 
     @property
     def _ended(self) -> bool:
-        """Whether nothing may be sent any more: after a closing frame, or without a socket."""
+        """Whether the WebSocket can send no more: after a close frame, or without a socket."""
         closing = self._frames.close_sent is not None or self._frames.close_rcvd is not None
         return closing or self._transport.is_closing()
 

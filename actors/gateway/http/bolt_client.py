@@ -36,7 +36,7 @@ _PULL_ALL = encode_request(RequestTag.PULL, _pack({"n": -1}))
 
 
 class BoltFailure(Exception):
-    """A request failed, or the session has ended."""
+    """A Bolt request of the Query API failed, or its session has ended."""
 
     def __init__(self, code: str, message: str) -> None:
         super().__init__(message)
@@ -45,7 +45,10 @@ class BoltFailure(Exception):
 
 
 class BoltClient(asyncio.Transport):
-    """The transport of a session for one client of HTTP, whose connection has the ``ends``."""
+    """The in-process transport of a Bolt session for one HTTP client.
+
+    ``ends`` has the addresses of both ends of the client's connection.
+    """
 
     def __init__(self, session: asyncio.Protocol, ends: Mapping[str, Any]) -> None:
         super().__init__()
@@ -82,7 +85,7 @@ class BoltClient(asyncio.Transport):
         await self._ask(RequestTag.ROLLBACK)
 
     async def reset(self) -> None:
-        """Go on after a query has failed, without the transaction that it was in."""
+        """Send RESET after a failed query, which also ends the transaction that it was in."""
         await self._next()  # its PULL was ignored
         await self._ask(RequestTag.RESET)
 
@@ -147,7 +150,7 @@ class BoltClient(asyncio.Transport):
         self._news.set()
 
     def close(self) -> None:
-        """End the session, and whatever runs or is open there."""
+        """End the Bolt session with its running query and open transaction."""
         if not self._closing:
             self._closing = True
             self._news.set()

@@ -201,7 +201,7 @@ class Exchange(asyncio.Protocol):
         await self.write(text)
 
     async def _close(self) -> None:
-        """End the answer. What is left of the request is read, or the answer might be lost."""
+        """Finish the response, and drain the request so that closing does not lose the response."""
         if self._http.our_state is h11.SEND_BODY:
             self._write(h11.EndOfMessage())
         try:

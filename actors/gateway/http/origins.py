@@ -32,7 +32,7 @@ class Origins:
         self._allowed = allowed
 
     def refusal(self, origin: str, host: str) -> str:
-        """Why a page of that ``Origin`` may not ask at that ``Host``; empty if it may."""
+        """Why a web page of ``origin`` may not send requests to ``host``; empty if it may."""
         if not origin:
             return ""  # a program
         if origin.partition("://")[2].lower() != host.lower():

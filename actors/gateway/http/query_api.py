@@ -93,8 +93,8 @@ class QueryApi:
     ) -> bool:
         """Run one request in an explicit transaction, which stays open unless ``end`` is given.
 
-        A failure ends it, too. Without an id, a transaction is begun on ``client``. Returns whether
-        ``client`` is still needed.
+        A failure also ends the transaction. Without an id, a transaction is begun on ``client``.
+        Returns whether ``client`` is still needed.
         """
         authorization = answer.exchange.header("Authorization")
         if transaction_id is None:
@@ -188,7 +188,7 @@ class _Answer:
         return summary_of(client.summary, counters=self.query.counters)
 
     async def _result_in_batches(self, client: BoltClient) -> dict[str, Any]:
-        """Run a first statement that commits its own transactions, and begin the client's anew."""
+        """Run a first statement with CALL IN TRANSACTIONS, then begin the transaction anew."""
         self.begins = False
         await client.reset()
         summary = await self._result(client, self.query.transaction)

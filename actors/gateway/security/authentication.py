@@ -88,7 +88,7 @@ class LoginRefused(RequestFailed):
 
 @dataclass(frozen=True, slots=True)
 class _Identity:
-    """A server's answer about a user name, as ``user_registry.identity`` makes it."""
+    """A server's answer to the look-up of a user name (``user_registry.identity``)."""
 
     password: str | None
     login: int
@@ -245,8 +245,8 @@ class Authenticator:
     async def make_administrator(self) -> str:
         """Give a cluster without an administrator the one that the operator has named, if any.
 
-        Every gateway tries it at each of its starts, and the leader takes the first alone. Returns
-        when it is settled, with what the operator should know of it: a sentence, or nothing.
+        Every gateway tries this at each start, and the leader accepts only the first attempt.
+        Returns, once that is decided, a sentence for the operator or an empty string.
         """
         if not self._settings.enabled:
             return ""
@@ -312,7 +312,7 @@ class _Record:
 
 
 class LoginFailures:
-    """Counts wrong passwords, and makes their senders wait. ``clock`` is monotonic."""
+    """Counts wrong passwords, and delays further logins. ``clock`` is monotonic."""
 
     def __init__(self, clock: Callable[[], float]) -> None:
         self._clock = clock

@@ -53,7 +53,7 @@ class Door(Enum):
     """The kind of socket through which a client has connected."""
 
     BOLT = auto()  # with a user and a password, where they are asked for; or with the secret
-    LOCAL = auto()  # he is the user who runs the database, unless he names another
+    LOCAL = auto()  # the client is the user who runs the database, unless it names another
     RAY = auto()  # with the secret, or not at all
 
 
@@ -120,7 +120,7 @@ class HandleListener:
         return int(listening.getsockname()[1])
 
     def close(self) -> None:
-        """Accept no more connections."""
+        """Close the listening sockets for Python handles."""
         listening, self._listening = self._listening, []
         for one in listening:
             asyncio.get_running_loop().remove_reader(one)
@@ -181,7 +181,7 @@ def new_secret() -> str:
 
 
 def _is_ours(accepted: socket.socket) -> bool:
-    """Whether this user, or root, is at the other end; the directory lets in nobody else."""
+    """Whether the peer of a Unix socket is this process's user, or root."""
     if not hasattr(socket, "SO_PEERCRED"):
         return True
     layout = struct.Struct("3i")

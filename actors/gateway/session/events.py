@@ -18,17 +18,17 @@ HeldChange = Callable[[], Awaitable[int]]
 
 
 class Drain(Step):
-    """Wait until the client has read enough of what it was sent."""
+    """The step that waits until the client has read enough of what it was sent."""
 
 
 class LogOn(Step):
-    """Check a token of HELLO or LOGON. The result is a ``Login``."""
+    """The step that checks the token of HELLO or LOGON. Its result is a ``Login``."""
 
     token: dict[str, Any]
 
 
 class Execute(Step):
-    """Execute a command: a statement that is not, or not only, a query of the graph.
+    """The step that executes a command: a statement that is not only a graph query.
 
     The result is a ``Reply`` with the whole answer, or the ``Statement`` that a server is to run.
     """
@@ -41,7 +41,7 @@ class Execute(Step):
 
 
 class Apply(Step):
-    """Make a change that a transaction has held back. The result is its log index."""
+    """The step that makes a transaction's deferred change. Its result is the log index."""
 
     change: HeldChange
 

@@ -41,7 +41,7 @@ class LeaderGone(RequestFailed):
 
 
 def leader_switched(*, read: bool = False) -> RequestFailed:
-    """The error for a transaction whose server is lost. With ``read``, it need not have led."""
+    """The error for a transaction whose server is lost. ``read`` is for one in read mode."""
     return (RequestFailed if read else LeaderGone)(
         codes.LEADER_SWITCH,
         "The server that had this transaction was lost or no longer leads. Nothing of the "
@@ -55,7 +55,7 @@ def rows_lost() -> RequestFailed:
 
 
 def failure_of(error: Exception, *, routed: bool = False, own_timeout: bool = False) -> Failure:
-    """The answer to a request that ended with ``error``.
+    """Make the FAILURE message for a request that ended with ``error``.
 
     ``routed`` says that the driver routes, and ``own_timeout`` that the client has set the time
     limit.

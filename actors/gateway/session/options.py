@@ -143,7 +143,7 @@ def bookmark_index(bookmark: Any) -> int:
 
 
 def checked_database(name: Any, impersonated: str | None = None) -> str:
-    """The database that a request names, as it is written there. Raises ``RequestFailed``."""
+    """Validate a request's database name, and return it as written. Raises ``RequestFailed``."""
     database = str(name or DATABASES[0])
     if database not in DATABASES and database.lower() not in (*DATABASES, SYSTEM):
         raise RequestFailed(

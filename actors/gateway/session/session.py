@@ -70,7 +70,7 @@ AGENT_CHARS_MAX = 256
 
 
 class Session:
-    """The session of ``client``, whose requests ``delivery`` takes to the servers."""
+    """One client's Bolt session, without I/O. ``delivery`` takes its requests to the servers."""
 
     def __init__(self, client: Client, delivery: Delivery) -> None:
         self.client = client
@@ -81,8 +81,8 @@ class Session:
         self._delivery = delivery
         self._clock = delivery.view.clock
         self._ready = Ready()
-        self._request: Any = None  # that is being answered
-        self._waiting = False  # for the result of a step
+        self._request: Any = None  # the request that is being answered
+        self._waiting = False  # the session waits for the result of a step
         self._serving: Generator[Step | None, Any, None] | None = self._serve()
         self._greeting: dict[str, Any] = {}  # the extra fields of HELLO
         self._dialect = 0
@@ -110,7 +110,7 @@ class Session:
         return Ready() if self._waiting else self.resume(None)
 
     def resume(self, result: Any) -> Ready:
-        """Go on with the result of the last step, or with its error."""
+        """Resume the session with the result of its last step, or with that step's error."""
         ready, serving = self._ready, self._serving
         if serving is not None:
             try:
@@ -123,7 +123,7 @@ class Session:
         return ready
 
     def close(self) -> Ready:
-        """End whatever runs or is open, because the connection is gone."""
+        """End the running request and the open transaction, because the connection is gone."""
         if self._serving is not None:
             self._serving.close()
             if self.busy:
@@ -395,7 +395,7 @@ class Session:
         yield from self._stream(request.qid, request.n, reply)
 
     def _discard(self, request: bolt.Discard) -> Steps[None]:
-        """Drop the rest of a result, or so many of its rows."""
+        """Answer DISCARD: drop ``n`` rows of a result, or all that are left."""
         rows = request.n
         reply = yield from self._fetch(request.qid, rows if rows >= 0 else None)
         while reply.status is Status.PARTIAL:
@@ -441,7 +441,7 @@ class Session:
 
 @lru_cache(maxsize=16)
 def _begun(with_database: bool, snapshot: str) -> bytes:
-    """The answer to BEGIN. Strings are written alike in all dialects."""
+    """Encode the SUCCESS for BEGIN, which is the same in all dialects."""
     metadata = {"db": options.DATABASES[0]} if with_database else {}
     if snapshot:
         metadata[options.SNAPSHOT] = snapshot
@@ -450,7 +450,7 @@ def _begun(with_database: bool, snapshot: str) -> bytes:
 
 @lru_cache(maxsize=16)
 def _committed(index: int) -> bytes:
-    """The answer to COMMIT, which all transactions of one log entry or one state share."""
+    """Encode the SUCCESS for COMMIT, with the bookmark of log index ``index``."""
     metadata = {"bookmark": bookmark_of(index), "db": options.DATABASES[0]}
     return encode_message(bolt.Success(metadata), DIALECTS[0])
 

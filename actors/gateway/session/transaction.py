@@ -51,10 +51,10 @@ class Result(Struct):
 
 
 class Transaction:
-    """The transaction that ``begin`` describes. Its methods are generators of steps.
+    """A client's transaction at its gateway. Its methods are generators of steps.
 
-    They raise ``RequestFailed``, and what ``Delivery`` raises. ``notify`` sends a request that has
-    no reply to a server.
+    They raise ``RequestFailed``, and what ``Delivery`` raises. ``begin`` describes the transaction,
+    and ``notify`` sends a server a request that has no reply.
     """
 
     __slots__ = (
@@ -79,12 +79,12 @@ class Transaction:
     ) -> None:
         delivery.check_open()
         self.begin = begin
-        self.server = 0  # until a server has begun the transaction
+        self.server = 0  # the id of the server that has begun the transaction; 0 until then
         self.used = False  # a statement has run on that server
         self._delivery = delivery
         self._client = client
         self._notify = notify
-        self._term = 0  # in which that server must lead; 0 in read mode
+        self._term = 0  # the term in which that server must lead; 0 in read mode
         self._deadline = delivery.view.clock() + delivery.queries.seconds(begin.timeout_ms)
         self._index = 0  # the log index of the state that the transaction reads
         self._unwritten = False  # the server has said that there is nothing to commit
@@ -131,7 +131,7 @@ class Transaction:
         return Result(self._checked(answer.reply), request.id)
 
     def read_part(self, server: int, request: ReadPart) -> Steps[Result]:
-        """Read a part of a result in the state of another transaction, which ``server`` has."""
+        """Read a part of a query's rows in another transaction's snapshot, which ``server`` has."""
         self.server, request.timeout_ms = server, self.begin.timeout_ms
         try:
             reply = yield from self._delivery.ask(self._client, request, server)
@@ -140,7 +140,7 @@ class Transaction:
         return Result(self._checked(reply), request.id)
 
     def fetch(self, result: Result, rows: int | None) -> Steps[Reply]:
-        """Fetch so many more rows of a result (-1: all), or with None discard the rest."""
+        """Fetch up to ``rows`` more rows of a result: all for -1. None discards the rest."""
         cursor = result.cursor
         try:
             result.reply = yield from self._ask(
@@ -155,7 +155,8 @@ class Transaction:
     def commit(self) -> Steps[int]:
         """Commit an explicit transaction, and return the log index for its bookmark.
 
-        One that has only read is committed here, unless its server may have ended it.
+        A transaction that has only read is committed in the gateway, unless its server may have
+        ended it.
         """
         if not self.server:
             yield from self.open()
