@@ -6,11 +6,11 @@ answered. After the loss of a leader the gateway asks the next one: an id that i
 leader has committed an entry of its own term was not committed and never will be (Raft
 dissertation, 6.3).
 
-*By names that clients give.* A client may name its transaction and ask what became of it at any
-later time, over any connection. Here an absent name does not yet say "never", because the
-transaction may still be on its way; so the question settles it: the leader puts a tombstone through
-the log, and a transaction of that name that comes after it is refused. A name that was committed is
-not executed a second time.
+*By idempotency keys.* A client may give its transaction a key, called its name here, and ask what
+became of it at any later time, over any connection. Here an absent name does not yet say "never",
+because the transaction may still be on its way; so the question settles it: the leader puts a
+tombstone through the log, and a transaction of that name that comes after it is refused. A name
+that was committed is not executed a second time.
 
 Bounded in both directions, by rules that depend on the log alone, so all servers forget alike.
 What was forgotten is never called "not committed": of it nothing is known any more.
@@ -42,7 +42,7 @@ GATEWAYS_MAX = 1024
 IDS_PER_GATEWAY_MAX = 65_536
 # Of all gateways together; beyond it those of the one heard of least recently are forgotten.
 IDS_MAX = 1_048_576
-# A client's name for its transaction: room for a UUID, an order number, a host and a time.
+# The longest idempotency key: room for a UUID, an order number, a host and a time.
 NAME_BYTES_MAX = 128
 # Names remembered, and their bytes together; what was settled first is forgotten first. With 100
 # named transactions a second that is 20 minutes.
@@ -94,7 +94,7 @@ class NameTable:
         return self._names.get(name)
 
     def may_be_forgotten(self, since: int) -> bool:
-        """Whether a name that was first used after log index ``since`` may have been forgotten."""
+        """Whether an idempotency key first used after log index ``since`` may be forgotten."""
         return self.forgotten_to > since
 
     def encode(self) -> bytes:
@@ -181,7 +181,7 @@ class OutcomeTable:
         return None if found is None else found & _INDEX_MASK
 
     def batches(self, gateway_id: int, transaction_id: int) -> int:
-        """How many transactions were committed under this id: several only IN TRANSACTIONS."""
+        """How many transactions were committed under an id: several for CALL IN TRANSACTIONS."""
         gateway = self._gateways.get(gateway_id)
         found = None if gateway is None else gateway.committed.get(transaction_id)
         return 0 if found is None else (found >> _INDEX_BITS) + 1

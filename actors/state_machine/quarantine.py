@@ -47,7 +47,7 @@ _RESCUE = "rescue"
 
 @dataclass(frozen=True, slots=True)
 class Case:
-    """One time that this server's state was found to be wrong."""
+    """The record of one divergence of this server's state, and of its repair in quarantine."""
 
     time: str  # of day, when it was found
     found: str  # what is wrong, for people
@@ -76,7 +76,7 @@ def open_case(disk: Disk, divergence: Divergence, time: str) -> None:
 
 
 def resume(disk: Disk, snapshots: SnapshotStore) -> Case | None:
-    """At start-up, return the open case and set its files aside; None if there is no such case.
+    """At start-up, return the open case of quarantine, if any, and set its files aside.
 
     Raises:
         DirectoryRefused: this has happened too often, or the files cannot be used.
@@ -157,7 +157,7 @@ class QuarantinedMachine(LogOnlyMachine):
     """
 
     def quarantine(self, case: Case, disk: Disk) -> None:
-        """Start fetching the snapshot that a case needs onto the server's disk."""
+        """Start fetching the snapshot that repairs a diverged state onto the server's disk."""
         self._case = case
         # Further than the verdict if the log behind it is gone: the two must meet.
         self._at_least = max(case.since, case.base_index)
@@ -177,7 +177,7 @@ class QuarantinedMachine(LogOnlyMachine):
         self._maybe_close()
 
     def restored(self) -> None:
-        """Close the case if the snapshot that Raft has installed is new enough."""
+        """End the quarantine if the snapshot that Raft has installed is new enough."""
         if self.replica.applied_index >= self._at_least:
             self._close("")
 
@@ -190,7 +190,7 @@ class QuarantinedMachine(LogOnlyMachine):
         self._fetch.sweep(self._leader, now)
 
     def _maybe_close(self) -> None:
-        """Close the case once the snapshot is fetched and the log has reached its index."""
+        """End the quarantine once the snapshot is fetched and the log has reached its index."""
         name = self._fetch.name
         if name and mark_of(name)[0] <= self.replica.applied_index:
             self._close(name)

@@ -62,7 +62,7 @@ class Reading:
         self._unapplied: list[tuple[int, RequestContext]] = []  # each with the index that it needs
 
     def submit(self, contexts: Sequence[RequestContext]) -> None:
-        """Take requests that need a view."""
+        """Accept read requests, and serve each once the graph is new enough for it."""
         local: list[RequestContext] = []
         on_leader: list[RequestContext] = []
         for context in contexts:
@@ -118,7 +118,7 @@ class Reading:
         return bool(self._unapplied or self._too_old)
 
     def is_current(self) -> bool:
-        """Whether what was in the log at the start is applied again, or was undone by a new leader.
+        """Whether the log that this server had at its start is applied again, or overwritten.
 
         Before that this server would show an older state than it has shown before its restart.
         """
@@ -138,7 +138,7 @@ class Reading:
         )
 
     def on_leader_index(self, note: FreshnessTold) -> None:
-        """Take the leader's answer to a question."""
+        """Record the leader's read index, and serve the reads that waited for it."""
         self.freshness.on_answer(note, self._replica.applied_index)
         if note.unconfirmed:  # a leader of an older version has asked no majority
             self._refuse_stale([pair for pair in self._too_old if _is_linearizable(pair[1])])
@@ -149,7 +149,7 @@ class Reading:
         self.serve()
 
     def _check_freshness(self) -> None:
-        """Let the requests go on that the graph is new enough for; ask the leader for the rest."""
+        """Continue the reads for which the graph is new enough; ask the leader for the rest."""
         freshness, leads = self.freshness, self._replica.leading_term
         if leads:
             freshness.leads()

@@ -173,7 +173,7 @@ class Recovery:
         return plan.cluster_id
 
     def _build(self, plan: _Plan) -> None:
-        """Write the new files, and the plan last of all."""
+        """Write the recovered snapshot and log to a new folder, and the plan file last of all."""
         disk, me = self._disk, self._identity.server_id
         recovered, restored = self._read()
         replica = self._state(restored)

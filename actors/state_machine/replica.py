@@ -61,7 +61,7 @@ __all__ = ["Replica", "Speculation"]
 
 @dataclass(slots=True)
 class Speculation:
-    """A command that was executed on the head, and proposed."""
+    """A command that the leader has executed on the head and proposed, until it commits."""
 
     view: Root
     version: int
@@ -171,7 +171,7 @@ class Replica:
     def _take_note(self, command: Command, index: int, *, ours: bool = False) -> None:
         """Apply a command that is not a transaction.
 
-        With ``ours``, its graph is in the view already.
+        ``ours`` says that this leader proposed it, so that its graph is in the view already.
         """
         if isinstance(command, RestorePart):
             self.restore_parts.add(command)
@@ -261,7 +261,7 @@ class Replica:
         ids: Sequence[TransactionId] = (),
         keys: Mapping[bytes, bool] | None = None,
     ) -> int:
-        """Make what was executed on the head since the last call a version, and return that."""
+        """Record the head's writes since the last call as a pending version; return its number."""
         assert self.leading_term
         database = self.database
         database.version += 1
@@ -296,7 +296,10 @@ class Replica:
         database.ids.skip_to(root.next_node_id, root.next_relationship_id)
 
     def key_outcome(self, key: bytes) -> bool | None:
-        """Whether an idempotency key is committed or ruled out, counting proposals."""
+        """Whether an idempotency key is committed (True), ruled out (False) or unused (None).
+
+        Proposals that are not committed yet count too.
+        """
         if (found := self.outcomes.names.find(key)) is not None:
             return found[1]
         return next((s.keys[key] for s in self.pending if key in s.keys), None)

@@ -20,7 +20,7 @@ class RestoreParts:
         self.parts: list[memoryview] = []
 
     def add(self, part: RestorePart) -> None:
-        """Keep a part; the first one of another restore drops what was here."""
+        """Store a part of a backup. The first part of a new restore drops the earlier parts."""
         if part.offset == 0:
             self.clear()
             self.name = part.restore

@@ -104,7 +104,7 @@ class StateMachine:
     # ----------------------------------------------------------------- the log
 
     def may_put_off(self, entries: Sequence[Entry]) -> bool:
-        """Whether nobody waits until these entries are applied. Any thread may ask.
+        """Whether applying these entries may be deferred, since no request waits for them.
 
         Several entries in a row take a follower less time each, and leave the processor to the
         leader while its clients wait. A read that comes meanwhile is queued behind them.
@@ -149,7 +149,7 @@ class StateMachine:
         return speculation
 
     def restored(self) -> None:
-        """Take note that a snapshot has replaced the replica's state."""
+        """Update the executor and serve waiting reads, after a snapshot has replaced the state."""
         self.watch.reset()
         self._update_executor()
         self._note_cluster()
@@ -185,7 +185,7 @@ class StateMachine:
             self.reading.leader_changed()
 
     def proposal_refused(self, token: int, reason: RefusalReason) -> None:
-        """Take note that a proposal was not appended, and never will be."""
+        """Undo a proposal that Raft has refused to append, and those that build on it."""
         if self.replica.is_pending(token):  # otherwise what is pending was built without it
             self._restorer.lose()
             self.writer.refused(token, reason)

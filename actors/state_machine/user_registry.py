@@ -54,7 +54,7 @@ def identity(users: Users, name: str, *, current: bool) -> dict[str, Any]:
 def shown_users(
     users: Users, request: requests.ShowUsers | requests.ShowMyself
 ) -> list[dict[str, Any]]:
-    """All users, or the one who asks. Administrators may ask for the hashes of passwords, too."""
+    """The records of all users, or of the request's own; with password hashes if asked for."""
     found: list[User] = users.all()
     if isinstance(request, requests.ShowMyself):
         myself = users.logged_in(request.login)

@@ -109,7 +109,7 @@ class WitnessMachine(LogOnlyMachine):
     # ----------------------------------------------------------------- snapshots
 
     def fetch(self, at_least: int, fetched: Callable[[SnapshotMeta | None], None]) -> None:
-        """Copy a snapshot of the leader's that stands for the log up to ``at_least`` or further.
+        """Copy a snapshot from the leader that covers the log up to ``at_least`` or further.
 
         ``fetched`` is called with its metadata once it is installed, or with None if Raft has
         installed another one.

@@ -43,9 +43,10 @@ MEMORY_NOTE = "its memory is nearly full"
 
 
 def obstacles(notes: str) -> list[str]:
-    """The notes of a server because of which no other one should be stopped.
+    """Those of a server's notes in SHOW SERVERS that forbid stopping another server.
 
-    Lack of memory is none: all servers have it at once, and a higher limit takes a restart of each.
+    Lack of memory is not among them: all servers have it at once, and a higher limit takes a
+    restart of each.
     """
     return [n for n in notes.split("; ") if n and n != OPEN_NOTE and not n.startswith(MEMORY_NOTE)]
 
@@ -59,7 +60,7 @@ def parse_server_action(text: str) -> ServerAction:
 
 
 def checked(action: ServerAction) -> ServerAction:
-    """The action with its address in canonical form.
+    """Validate a command about servers, and return it with its address in canonical form.
 
     Raises:
         CypherSyntaxError: an id or the address is not valid.

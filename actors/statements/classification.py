@@ -55,7 +55,7 @@ _SCHEMA_PROCEDURE: Final = re.compile(r"(apoc\.)?schema\.assert|db\.index\.\w+\.
 
 
 class TransactionUse(Enum):
-    """Which transactions a statement needs."""
+    """Whether a statement can share a transaction, needs its own, or commits several."""
 
     SHARED = auto()  # it can be one of several statements that change data
     OWN = auto()  # it is a command, or changes the schema
@@ -88,7 +88,7 @@ class QueryWithTables(Action):
 
 
 def classify(text: str) -> Command | None:
-    """The command that ``text`` is, or None if it is a query that a server runs as it stands."""
+    """Parse ``text`` if it is a command; return None for a query that a server runs as it is."""
     if text in _queries:
         return None
     command = _classify(text)

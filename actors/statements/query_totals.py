@@ -32,7 +32,7 @@ COLUMNS: Final = (
 
 
 class Totals(Struct, gc=False):
-    """The totals of one text. They travel by field name, so a new field needs a default."""
+    """The totals of one query text. They are sent by field name, so new fields need defaults."""
 
     query: str
     calls: int = 0
@@ -48,7 +48,7 @@ class Totals(Struct, gc=False):
 
 
 def query_id(query: str) -> str:
-    """Return the name of a masked text, which is the same on all servers and after restarts."""
+    """The id of a masked query text, which is the same on all servers and after restarts."""
     return hashlib.sha256(query.encode(errors="replace")).hexdigest()[:16]
 
 

@@ -30,7 +30,7 @@ class Executor(Enum):
 
 
 class Whoever(Enum):
-    """The callers that may do something regardless of roles."""
+    """The kinds of callers to which a request is open regardless of roles."""
 
     GATEWAY = auto()  # it asks for itself, and nobody need be logged on
     USER = auto()  # whoever is logged on, even with a password that must be changed first

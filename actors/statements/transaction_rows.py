@@ -32,7 +32,7 @@ def transaction_name(gateway: int, identity: int) -> str:
 
 
 def is_of_gateway(name: str, gateway: int) -> bool:
-    """Whether the id of a transaction may be one of that gateway."""
+    """Whether a transaction id may have been given out by the gateway with key ``gateway``."""
     return name.startswith(transaction_name(gateway, 0)[:-1])
 
 

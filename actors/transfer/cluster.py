@@ -25,13 +25,13 @@ class ImportStopped(Exception):
 
 
 class Database(Protocol):
-    """What an import of rows needs of a ``Cluster``."""
+    """The interface through which an import runs statements; ``Cluster`` implements it."""
 
     def run(self, text: str, parameters: dict[str, Any], name: str = "") -> list[list[Any]]: ...
 
 
 class Cluster:
-    """Sends statements again until their outcome is known."""
+    """Runs an import's statements on a cluster, retrying each until its outcome is known."""
 
     def __init__(self, driver: neo4j.Driver, database: str | None = None) -> None:
         self.driver = driver
@@ -42,7 +42,7 @@ class Cluster:
 
         Args:
             name: an idempotency key, with which a write is done once, however often it is sent.
-                Without rows, it may have been done before.
+                A write that was done before returns no rows.
 
         Raises:
             Neo4jError: the statement was refused.
@@ -56,7 +56,7 @@ class Cluster:
         return self._repeated(work)
 
     def records(self, text: str) -> list[dict[str, Any]]:
-        """All rows of a statement that only reads, by their columns' names. Raises as ``run``."""
+        """Run a read query, and return its rows as dictionaries. Raises what ``run`` raises."""
         return self._repeated(lambda session: session.run(text).data())
 
     def run_once(self, text: str) -> None:

@@ -34,7 +34,7 @@ def vector_type(value: Any) -> str:
 
 
 def own_value(value: Any) -> Any:
-    """Return a property as the engine has it.
+    """Convert a property value from the driver's types to the engine's.
 
     The engine has vectors of its own. The driver knows the instant of a date-time, but its zones
     lack summer time after 2037 and the seconds of early offsets, so the local time is found anew.

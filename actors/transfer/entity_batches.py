@@ -36,7 +36,7 @@ _ROWS: Final = 10_000
 class Matching(Enum):
     """What becomes of a row whose node or relationship the graph has already."""
 
-    NEVER = auto()  # nobody looks: each row is new
+    NEVER = auto()  # no look-up is made: each row is new
     UPDATE = auto()  # it gets the row's values
     KEEP = auto()  # it stays as it is, and rows may repeat: they only make sure that it exists
     REMOVE = auto()  # rows of an empty foreign key: they only replace what their node has
@@ -66,7 +66,7 @@ class Keys:
 
 @dataclass(frozen=True, slots=True)
 class Batch:
-    """Rows of one file that are all nodes, or all relationships."""
+    """Rows of one imported file, stored by columns: all nodes, or all relationships."""
 
     file: str
     lines: IntArray
@@ -136,7 +136,7 @@ class Batch:
 
 
 class Source(Protocol):
-    """Files that can be read as often as it takes, each time with the same rows."""
+    """The input of an import, which yields the same batches of rows each time it is read."""
 
     def nodes(self) -> Iterator[Batch]: ...
 
@@ -153,7 +153,7 @@ def id_text(cell: Any) -> str:
 
 
 def batches_of(rows: Iterable[NodeRow | RelationshipRow | Skipped]) -> Iterator[Batch]:
-    """Gather single rows into batches. They are all nodes, or all relationships, of a file."""
+    """Gather rows into batches. The rows must be all nodes, or all relationships, of one file."""
     remaining = iter(rows)
     while some := list(islice(remaining, _ROWS)):
         skipped = [row for row in some if isinstance(row, Skipped)]

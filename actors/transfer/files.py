@@ -63,7 +63,10 @@ class Files:
     def add(
         self, group: Sequence[Path], options: Options, kind: str = "", names: Sequence[str] = ()
     ) -> None:
-        """Open files that belong together. ``kind`` and ``names`` are what a flag says of them."""
+        """Open a group of files as one input.
+
+        ``kind`` and ``names`` are given by its flag, if any.
+        """
         self.paths += group
         form = _format(group[-1], is_named=bool(kind))
         if form == "CSV":

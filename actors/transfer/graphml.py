@@ -157,7 +157,7 @@ class _Parser:
         parser.EntityDeclHandler = self._entity
 
     def feed(self, data: bytes) -> list[_Element]:
-        """Parse the next piece, and return the elements that end in it. Empty means the end."""
+        """Parse the next bytes, and return the elements that end in them. Empty bytes end it."""
         self.found = []
         try:
             self._parser.Parse(data, not data)
@@ -248,7 +248,7 @@ class GraphMLSource:
             yield RelationshipRow(start, end, str(kind), properties, origin)
 
     def _elements(self, kind: str) -> Iterator[tuple[Origin, _Element, Any]]:
-        """Elements of a kind, with their properties or why these cannot be read."""
+        """Yield the file's nodes or edges, each with its properties or the error in them."""
         parser = _Parser(str(self._path))
         with open_bytes(self._path) as file:
             while True:

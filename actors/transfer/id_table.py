@@ -59,9 +59,8 @@ class IdTable:
         return np.asarray(np.memmap(path, np.int64, "w+", shape=(size, 3)))
 
     def add(self, keys: Keys, first: int) -> BoolArray:
-        """Enter the ids of some nodes, of which the new ones are numbered from ``first`` on.
-
-        Returns whether each is new.
+        """Enter the file ids of nodes, number the new ones from ``first``, and return which are
+        new.
         """
         names = _names(keys)
         self._make_room(len(names))
@@ -86,7 +85,7 @@ class IdTable:
         return self._ids(numbers)
 
     def add_graph_ids(self, ids: IntArray) -> None:
-        """Note the ids in the graph of the next nodes; ``NOWHERE`` for those that were refused."""
+        """Record the graph's ids for the next nodes; ``NOWHERE`` for those that were refused."""
         steps = np.diff(ids, prepend=NOWHERE - 2)
         starts = np.flatnonzero((steps != 1) | (ids == 0))
         runs = np.column_stack((starts + self.known, ids[starts]))
@@ -105,7 +104,7 @@ class IdTable:
         return found
 
     def _enter(self, names: npt.NDArray[np.int64]) -> tuple[IntArray, BoolArray]:
-        """Take a free row for each new key: the rows, and which keys are new."""
+        """Insert keys into the hash table, and return each one's row and whether it is new."""
         rows, mask = self._rows, len(self._rows) - 1
         places = _places(names, len(self._rows))
         fresh = np.zeros(len(names), np.bool_)

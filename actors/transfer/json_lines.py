@@ -80,7 +80,7 @@ def _is_native(value: Any, kind: str) -> bool:
 
 
 def is_graph_record(record: Mapping[str, Any]) -> bool:
-    """Whether an object is a node or relationship of such a file, and not a row of a table."""
+    """Whether a JSON object is a node or relationship as APOC exports them, not a table row."""
     if record.get("type") == "relationship":
         return isinstance(record.get("start"), dict)
     return record.get("type") == "node" and record.keys() <= _NODE_MEMBERS

@@ -37,7 +37,7 @@ def open_bytes(path: Path) -> IO[bytes]:
 
 
 class TextFile:
-    """A file whose encoding is known, with the number of its lines.
+    """A text file whose encoding has been found and checked, with its number of lines.
 
     Raises:
         FileProblem: it cannot be read, or not in that encoding.

@@ -70,7 +70,7 @@ def _scalar_type(value: Any) -> str:
 
 
 def text_of(value: Any) -> str:
-    """The text of one value that is no list."""
+    """Format a property value that is not a list as text for a file."""
     if isinstance(value, str):
         return value
     if isinstance(value, bool):
@@ -286,7 +286,7 @@ def _number(text: str, whole: bool, reading: Reading) -> float:
 
 
 def _any(pair: Any, reading: Reading) -> Any:
-    """A member of a list of several types: its type and its text, or those of its members."""
+    """Parse a member of a mixed list (``any[]``), which is given as its type and its text."""
     name, text = json.loads(pair) if isinstance(pair, str) else pair
     if isinstance(text, list):
         return parse_list(text, name, reading)
@@ -294,7 +294,7 @@ def _any(pair: Any, reading: Reading) -> Any:
 
 
 def split_list(text: str, delimiter: str, escaped: bool) -> list[str]:
-    """The members of a list in one cell. ``escaped``: ``\\`` stands before delimiters in them."""
+    """Split a cell into a list's members. With ``escaped``, a backslash protects a delimiter."""
     if not text:
         return []
     if not escaped:

@@ -69,7 +69,7 @@ class Counts:
         return self.by_name["node", ""] + self.by_name["relationship", ""]
 
     def differences(self, other: Counts) -> list[tuple[str, int, int]]:
-        """Return what is counted differently, with this count and the other one."""
+        """The counts that differ from ``other``, each as (description, own count, other count)."""
         own, others = self.by_name, other.by_name
         return [
             (_shown(key[0], filter(None, key[1:])), own[key], others[key])
@@ -79,7 +79,7 @@ class Counts:
 
 
 def count_graph(run: Callable[[str], Iterable[Any]], after_id: int | None = None) -> Counts:
-    """Have a database count its graph, or the nodes after an id and what starts from them."""
+    """Count a database's nodes and relationships: all, or those of nodes after ``after_id``."""
     counts = Counts()
     newer = "" if after_id is None else f" id(x) > {after_id:d}"
     for entity, query in (
@@ -92,11 +92,11 @@ def count_graph(run: Callable[[str], Iterable[Any]], after_id: int | None = None
 
 
 class SourceGraph:
-    """A ``Source`` once ``read`` has returned. As a context manager it removes its files.
+    """Another database's graph, copied to temporary files by ``read``, as an import's ``Source``.
 
     Attributes:
-        counts: as the database gave them.
-        digest: the same for the same rows in the same order.
+        counts: the numbers of nodes and relationships that the database reported.
+        digest: a hash of all rows in their order.
     """
 
     def __init__(self, driver: neo4j.Driver, database: str | None) -> None:

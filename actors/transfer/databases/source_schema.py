@@ -51,7 +51,7 @@ class Schema:
 
 
 def read_schema(query: Query) -> Schema:
-    """Ask a database in Neo4j's words and, if it does not understand them, in Memgraph's."""
+    """Read a database's schema with Neo4j's commands or, if they fail, with Memgraph's."""
     try:
         return _neo4j_schema(query)
     except Neo4jError as first:
@@ -171,5 +171,5 @@ def _memgraph_vector_index(row: Row) -> str:
 
 
 def _quoted(names: str | Sequence[str] | None) -> list[str]:
-    """Memgraph shows one property as a string or as a list, depending on version and kind."""
+    """Quote the property names that Memgraph shows, which may be one string or a list."""
     return [quoted_name(name) for name in ([names] if isinstance(names, str) else names or ())]

@@ -21,7 +21,7 @@ _KEY_NAMES: Final = (("sku",), ("isbn",), ("iata",), ("username",), ("login",), 
 
 @dataclass(eq=False)
 class Draft:
-    """The undecided mapping of one table. ``kind`` is empty until nodes or edges is chosen."""
+    """The mapping of one table while it is being proposed. ``kind`` is empty until decided."""
 
     named: NamedTable
     profile: Profile
@@ -71,7 +71,7 @@ class Draft:
         return self.profile.columns[name].type == "double" and all(map(str.isdigit, samples))
 
     def own_ids(self, others: list[Draft]) -> list[str]:
-        """The columns whose names say that they identify this table's rows, the clearest first."""
+        """The columns whose names suggest that they identify this table's rows, the best first."""
         ranked = []
         for place, name in enumerate(self.id_columns):
             own = names.likeness(name, self.subject)

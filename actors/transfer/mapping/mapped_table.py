@@ -123,7 +123,7 @@ class MappedTable:
         return rows.keys(mapping.key, space, label, properties, "the row has no id")
 
     def _rows(self, filled: Sequence[str] = ()) -> Iterator[_Rows]:
-        """All rows that have values in the columns ``filled``."""
+        """Yield the table's rows in blocks, only those with values in the columns ``filled``."""
         for block in self.table.blocks():
             if self.mapping.skip_footer and ends_in_footer(block):
                 block = take_records(block, [True] * (len(block.lines) - 1) + [False])
@@ -137,7 +137,7 @@ class MappedTable:
 
 
 def ends_in_footer(block: Block) -> bool:
-    """Whether the last row has totals, or only a remark below a column of numbers."""
+    """Whether a block's last row is a footer: totals, or a remark below a column of numbers."""
     if len(block.lines) < 2:
         return False
     cells = [str(column[-1]).strip() for column in block.columns if column[-1] is not None]
@@ -164,7 +164,7 @@ class _Rows:
         self.others: _Rows | None = None  # the rows of the same block that were not asked for
 
     def refuse(self, row: int, reason: str) -> None:
-        """Leave a row out. The first reason counts."""
+        """Leave a row out of the import. Only the first reason given for it is kept."""
         self._wrong.setdefault(row, reason)
 
     def cells(self, name: str) -> Sequence[Any]:
@@ -195,7 +195,10 @@ class _Rows:
     def keys(
         self, names: Sequence[str], space: str, label: str, key: tuple[str, ...], missing: str
     ) -> Keys:
-        """The ids in some columns. ``missing`` is the reason to leave out a row without one."""
+        """Read the rows' ids from columns.
+
+        Rows without one are refused with the reason ``missing``.
+        """
         texts = [self._id_texts(name) for name in names]
         found = texts[0] if len(texts) == 1 else list(map(_together, zip(*texts, strict=True)))
         if joined(found) is None:

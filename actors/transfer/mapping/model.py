@@ -55,7 +55,7 @@ class TableMapping:
 
     @property
     def ends(self) -> tuple[Reference, ...]:
-        """Start and end of relationships; nothing for nodes."""
+        """The references to the start and end node; empty if the table holds nodes."""
         return (self.start, self.end) if self.start and self.end else ()
 
     @property
@@ -65,7 +65,7 @@ class TableMapping:
         return names if all(names) else ()
 
     def column(self, name: str) -> Column:
-        """How the column with this header is read."""
+        """The ``Column`` that says how the column with the header ``name`` is imported."""
         if name in self.columns:
             return self.columns[name]
         ends = [column for end in self.ends for column in end.columns]

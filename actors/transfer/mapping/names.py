@@ -75,7 +75,7 @@ def _spelled(name: str) -> Words:
 
 @cache
 def words(name: str) -> Words:
-    """The words of a name, in lower case and in the singular."""
+    """Split a table's or column's name into words, in lower case and in the singular."""
     import inflection  # only proposals need it
 
     found = _spelled(name)
@@ -85,7 +85,7 @@ def words(name: str) -> Words:
 
 
 def subjects(names: Sequence[str]) -> list[Words]:
-    """What tables are about: their names without schemas, dates, and what all of them share."""
+    """The subject of each table: its name's words without schema, dates and shared words."""
     found = []
     for name in names:
         parts = words(name.rpartition(".")[2]) or words(name) or ("row",)
@@ -107,7 +107,7 @@ def _shared_word(subjects: Sequence[Words], place: int) -> str:
 
 
 def stem(column: str) -> Words:
-    """The words of a column without those that only say that it is an id."""
+    """The words of a column's name, without those that only say that it is an id."""
     parts = [word for word in words(column) if not word.isdigit()]
     if len(parts) > 1 and len(parts[0]) == 1:  # c_custkey
         del parts[0]
@@ -122,7 +122,7 @@ def stem(column: str) -> Words:
 
 
 def is_id_like(column: str) -> bool:
-    """Whether the name says that the column holds ids."""
+    """Whether a column's name suggests that it holds ids."""
     parts = [word for word in words(column) if not word.isdigit()]
     if not parts:
         return False
@@ -142,14 +142,14 @@ def dates_an_event(column: str, has_dates: bool) -> bool:
 
 
 def is_amount(column: str) -> bool:
-    """Whether the name says that the column counts or ranks: ``orders``, ``sort_order``."""
+    """Whether a column's name suggests a count or rank, such as ``orders`` or ``sort_order``."""
     parts = words(column)
     is_plural = parts[-1:] != _spelled(column)[-1:]
     return not is_pointer(column) and (is_plural or bool(_AMOUNTS & set(parts)))
 
 
 def is_pointer(column: str) -> bool:
-    """Whether the name says that the column points at something. A code or a number may not."""
+    """Whether a column's name clearly suggests a reference, which "code" or "number" do not."""
     parts = words(column)
     has_word = bool({*parts[:1], *parts[-1:]} & {"id", "key", "fk", "ref", "uuid", "guid"})
     is_fused = is_id_like(column) and parts[-1].endswith(("id", "key"))
@@ -157,7 +157,7 @@ def is_pointer(column: str) -> bool:
 
 
 def likeness(column: str, subject: Words) -> int:
-    """How clearly a column names a subject: 3 by its name, 2 after other words, 1 in short."""
+    """Score how a column's name matches a table's subject: 3 exactly, 2 at its end, 1 in short."""
     parts = stem(column)
     if parts[-1:] == ("via",):
         parts = parts[:-1]
@@ -181,25 +181,25 @@ def _is_person(subject: Words) -> bool:
 
 
 def is_role(column: str) -> bool:
-    """Whether the column names what one person is to something: a manager, an author."""
+    """Whether a column's name is a person's role, such as manager or author."""
     return bool(_ROLES & set(stem(column))) or stem(column)[-1:] == ("by",)
 
 
 def fills_role(column: str, subject: Words) -> bool:
-    """Whether a table has people who can have this role: a sales rep is no customer."""
+    """Whether a table's subject can have the role that a column names: a rep is no customer."""
     is_served = subject[-1] in ("customer", "client", "student")
     return _is_person(subject) and not (is_served and _STAFF_ROLES & set(stem(column)))
 
 
 def points_upward(column: str, subject: Words) -> bool:
-    """Whether the column names a row above this one in its own table: a parent or a manager."""
+    """Whether a column's name suggests a parent row of its own table, such as a manager."""
     parts = set(stem(column))
     is_above = bool(parts & (_UPWARD | _RELATIVES)) and _is_person(subject)
     return is_above or bool(parts & {"parent", "reply"})
 
 
 def edge_columns(header: Sequence[str]) -> tuple[str, str] | None:
-    """Two columns that are named as those of an edge list are."""
+    """The two columns whose names suggest the ends of an edge list, or None."""
     parts = {name: set(stem(name)) - {"node", "vertex"} for name in header}
     for first, second in _ENDS:
         for start in (name for name in header if first in parts[name]):
@@ -214,13 +214,13 @@ def label_of(subject: Words) -> str:
 
 
 def type_of_table(name: str, subject: Words) -> str:
-    """The type for a table's rows: its own spelling of the words of its subject."""
+    """The relationship type for a table's rows: its subject's words as its name spells them."""
     pairs = zip(_spelled(name), words(name), strict=True)
     return "_".join([spelled for spelled, word in pairs if word in subject] or subject).upper()
 
 
 def reference_type(column: str, subject: Words) -> str:
-    """The type for a foreign key: ``HAS_CUSTOMER``, ``HAS_MANAGER``, ``REPORTS_TO``."""
+    """The relationship type for a foreign key, such as ``HAS_CUSTOMER`` or ``REPORTS_TO``."""
     parts = stem(column)
     if len(parts) > 1 and parts[-1] in _PREPOSITIONS:
         return "_".join(word for word in _spelled(column) if word not in _ID_WORDS).upper()

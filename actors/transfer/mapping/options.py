@@ -69,7 +69,7 @@ class Options:
         return Reading(self.array_delimiter, self.dates, self.decimal, nulls=frozenset(self.null))
 
     def kind_of(self, table: Table) -> str:
-        """What ``--kind`` says of a table, if anything."""
+        """The kind that ``--kind`` gives a table; empty if the flag does not name it."""
         pairs = (text.rpartition("=") for text in reversed(self.kind))
         return next((kind for name, _, kind in pairs if name.lower() == table.name.lower()), "")
 

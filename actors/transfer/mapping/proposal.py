@@ -99,7 +99,7 @@ def _check_flags(tables: Sequence[Table], options: Options) -> None:
 
 
 def _kinds(table: Table, ends: Sequence[str]) -> dict[str, list[tuple[str, str]]]:
-    """What a table's rows can be, each with the flags that say so."""
+    """The choices of what a table's rows are, each with the flags that select it."""
     choices = {"nodes": [("kind", f"{table.name}={NODES}")]}
     if ends:
         flags = [("from", f"{table.name}.{ends[0]}"), ("to", f"{table.name}.{ends[1]}")]
@@ -118,7 +118,7 @@ def _relationship_key(draft: Draft, ends: tuple[str, ...]) -> tuple[str, ...]:
 def _subjects(tables: Sequence[Table]) -> list[names.Words]:
     """The subject of each table.
 
-    ``orders_2023`` and ``orders_2024`` share one if their columns do.
+    Tables such as ``orders_2023`` and ``orders_2024`` share one if they have the same columns.
     """
     pairs = list(zip(tables, names.subjects([table.name for table in tables]), strict=True))
     found = []
@@ -261,7 +261,7 @@ class _Proposer:
                     draft.space = ""
 
     def _complete_key(self, draft: Draft) -> None:
-        """The key of a table without an id: the column that others refer to, or a combination."""
+        """Choose a key for a table without an id: a referenced column, or a combination."""
         profile, label = draft.profile, "".join(draft.labels[:1])
         used = [r for d in self._drafts for r in (*d.ends, *d.references.values())]
         wanted = {r.key for r in used if r.label == label}
@@ -475,7 +475,9 @@ class _Proposer:
                     draft.type_column = name
 
     def _end(self, draft: Draft, columns: tuple[str, ...], flag: str) -> Reference | None:
-        """The nodes at one end of a table's relationships; ``None`` if that is a question."""
+        """The reference to one end of a table's relationships; ``None`` if the
+        user must be asked.
+        """
         profile, create = draft.profile, self._options.create_nodes
         column = profile.columns[columns[0]]
         space = next(filter(None, (profile.columns[name].space for name in columns)), "")
@@ -534,7 +536,7 @@ class _Proposer:
             self._ask_for_kind(draft)
 
     def _ask_for_kind(self, draft: Draft) -> None:
-        """Ask about a table that is tied to no other and may be an edge list or a cover."""
+        """Ask the user whether an unconnected table is an edge list or holds nodes."""
         profile, table = draft.profile, draft.profile.table
         ends: Sequence[str] = ()
         pair = names.edge_columns(draft.id_columns) or tuple(draft.plain_columns[:2])

@@ -28,7 +28,10 @@ _GENERIC: Final = frozenset({(), ("name",), ("title",), ("type",), ("email",), (
 
 @dataclass(frozen=True, slots=True)
 class Target:
-    """Nodes with a property that identifies them: of tables in this import, or of the graph."""
+    """Nodes that a column may refer to, by a property that identifies them.
+
+    They come from tables of this import, or from the graph.
+    """
 
     label: str
     property: str
@@ -43,7 +46,7 @@ class Target:
         return Reference((column,), label, key, self.space, kind)
 
     def has_long_values(self) -> bool:
-        """Whether the ids do not count from 1, so that amounts are hardly among them by chance."""
+        """Whether the target's ids are long, so that amounts hardly equal them by chance."""
         samples = [text for profile, name in self.columns for text in profile.samples[name]]
         return bool(samples) and all(len(text) > 3 for text in samples)
 
@@ -52,14 +55,14 @@ class Target:
 
 
 class GraphKeys:
-    """The keys of the nodes that the graph has. Nothing is asked before it is needed."""
+    """Finds the key properties of the graph's nodes, querying the database only on demand."""
 
     def __init__(self, database: Database | None) -> None:
         self._database = database
 
     @cached_property
     def properties(self) -> dict[str, list[str]]:
-        """The properties of one node of each label."""
+        """The property names of one sample node for each label of the graph."""
         if self._database is None:
             return {}
         found = {}
@@ -74,7 +77,7 @@ class GraphKeys:
         return found
 
     def targets(self, ids: Sequence[str]) -> list[Target]:
-        """Keys with a constraint; else the properties named in ``ids``, or named like an id."""
+        """The graph's keys: those with a constraint, else those in ``ids`` or named like an id."""
         constrained = unique_keys(self._database) if self._database and self.properties else []
         found = []
         for label, properties in self.properties.items():
@@ -100,7 +103,7 @@ class GraphKeys:
 
 @dataclass(frozen=True, slots=True)
 class Verdict:
-    """The target of a column; or, if that is open, the candidates."""
+    """The target that a column refers to, or the candidates if that is undecided."""
 
     target: Target | None = None
     candidates: tuple[Target, ...] = ()
@@ -122,7 +125,7 @@ class Evidence:
         return self.profile.values(self.column)
 
     def share(self, target: Target) -> float:
-        """The share of the column's different values that the target has."""
+        """The fraction of the column's distinct values that occur among the target's ids."""
         if target not in self._shares:
             found = np.zeros(len(self.values), np.bool_)
             for profile, column in target.columns:
@@ -134,7 +137,7 @@ class Evidence:
         return self._shares[target]
 
     def naming(self, target: Target) -> int:
-        """How clearly the column's name means the target, from 0 to 3."""
+        """Score how clearly the column's name refers to the target, from 0 to 3."""
         own, other = names.words(self.name), names.words(target.property)
         found = names.likeness(self.name, target.subject)
         if target.is_key and names.stem(target.property) not in _GENERIC:
@@ -163,7 +166,7 @@ class Evidence:
 
 
 def judge_foreign_key(evidence: Evidence, targets: Sequence[Target]) -> Verdict:
-    """Whether a column of a table refers to nodes, and to which."""
+    """Decide whether a column is a foreign key, and to which of ``targets`` it refers."""
     name, column = evidence.name, (evidence.profile, evidence.column)
     targets = [t for t in targets if column not in t.columns and not t.is_row_number]
     upward, role = names.points_upward(name, evidence.subject), names.is_role(name)
@@ -189,7 +192,7 @@ def judge_foreign_key(evidence: Evidence, targets: Sequence[Target]) -> Verdict:
 
 
 def _judge_by_values(evidence: Evidence, targets: Sequence[Target]) -> Verdict:
-    """The verdict on a column whose name means no table."""
+    """Decide by its values alone what a column refers to, since its name matches no table."""
     name = evidence.name
     upward, pointer = names.points_upward(name, evidence.subject), names.is_pointer(name)
     role = upward or names.is_role(name)

@@ -130,7 +130,7 @@ def _without_empty(block: Block) -> Block:
 
 
 def take_records(block: Block, kept: Sequence[bool]) -> Block:
-    """The records for which ``kept`` is true."""
+    """Return a block with only the records for which ``kept`` is true."""
     columns = [
         [cell for cell, stays in zip(column, kept, strict=True) if stays]
         for column in block.columns
@@ -152,7 +152,7 @@ class _Counted(Iterator[str]):
 
 
 def _one_by_one(following: _Counted, text: str, delimiter: str, width: int, first: int) -> Block:
-    """The records that begin in ``text``; the last one may end behind it."""
+    """Parse the CSV records that begin in ``text`` one by one; the last may end after it."""
     size = sum(1 for _ in StringIO(text, newline=""))
     lines: list[int] = []
     rows: list[Cells] = []

@@ -36,7 +36,7 @@ class BadRecord(ValueError):
 def records(
     lines: Iterable[str], delimiter: str, first: int = 1
 ) -> Iterator[tuple[int, Cells | str]]:
-    """Line number and cells of each record that has any, or why it cannot be read.
+    """Yield each non-empty CSV record's line number, with its cells or an error text.
 
     Args:
         first: the number of the first line.
@@ -124,7 +124,7 @@ class Layout:
 
 
 def find_layout(lines: Iterable[str], delimiter: str = "") -> Layout:
-    """Delimiter and header, from the first lines.
+    """Guess a CSV file's delimiter and header from its first lines.
 
     What stands above the header, such as a title, has fewer cells than the records below.
     """

@@ -77,7 +77,7 @@ class CsvTable(Table):
                 raise FileProblem(f"{file.path}:{error.line}: {error}") from None
 
     def _blocks(self, file: TextFile, dialect: Dialect) -> Iterator[Block]:
-        """All records below the header."""
+        """Yield the records of one file below its header, in blocks."""
         header_line = self._layout.header_line if file is self._files[0] else 0
         header = self.raw_header
         for block in dialect.blocks(file, self._layout.delimiter, len(header)):

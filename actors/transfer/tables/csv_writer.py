@@ -146,7 +146,7 @@ class CsvWriter:
         return tables[-1]
 
     def _file(self, path: Path) -> IO[str]:
-        """The file, opened again if there are too many to keep all open."""
+        """Return the open file for ``path``, closing another one if too many are open."""
         file = self._open.pop(path, None)
         if file is None:
             if len(self._open) >= OPEN_FILES_MAX:

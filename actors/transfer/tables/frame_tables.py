@@ -17,7 +17,7 @@ __all__ = ["FrameTable"]
 
 
 class FrameTable(Table):
-    """The rows of a frame; only those that ``kept`` marks, if it is given."""
+    """A data frame as a table: all its rows, or those that ``kept`` marks."""
 
     def __init__(self, name: str, frame: Frame, kept: BoolArray | None = None) -> None:
         super().__init__(name, name, (), frame.row_count)

@@ -65,7 +65,7 @@ class _JsonTable(Table):
 
 
 def json_tables(file: TextFile) -> list[Table]:
-    """The tables of a file. Raises ``FileProblem`` if it has none."""
+    """Read the tables of a JSON or JSON Lines file. Raises ``FileProblem`` if it has none."""
     path, name = file.path, table_name(file.path)
     filled = (row for _, row in _lines(file))
     if isinstance(next(filled, None), dict) and next(filled, None) is not None:
@@ -95,7 +95,7 @@ def json_tables(file: TextFile) -> list[Table]:
 
 
 def first_object(file: TextFile) -> dict[str, Any]:
-    """The object on the first line, or an empty one."""
+    """The JSON object on a file's first line, or an empty one if there is none."""
     row = next((row for _, row in _lines(file)), None)
     return row if isinstance(row, dict) else {}
 

@@ -18,7 +18,7 @@ PLAIN_TYPES: Final = frozenset({bool, int, float, str, type(None)})
 
 
 def native_value(cell: Any) -> Any:
-    """The value of a cell. Raises ``ValueError`` if no property can hold it."""
+    """Convert a typed cell to a property value. Raises ``ValueError`` if it cannot be one."""
     if type(cell) is not list:
         value = _converted(cell)
     elif PLAIN_TYPES.issuperset(map(type, cell)):

@@ -138,7 +138,7 @@ def _column(name: str, kind: str) -> str:
 
 
 def _cell(value: Any, kind: str) -> Any:
-    """What Parquet holds of a value: itself, text, or a list of texts."""
+    """Convert a value for a Parquet column: it stays, or becomes text or a list of texts."""
     if kind.removesuffix("[]") in _NATIVE or isinstance(value, bytes):
         return value
     if is_vector(value):

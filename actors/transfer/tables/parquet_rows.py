@@ -73,7 +73,7 @@ def _spool(
 
 
 def _cast(array: Any, kind: Any) -> Any:
-    """The array with a wider type. Only the newest Arrow can add fields to a struct by itself."""
+    """Cast an Arrow array to a wider type. Only the newest Arrow can add a struct's fields."""
     arrow, _ = import_arrow()
     if array.type == kind:
         return array
@@ -91,7 +91,7 @@ def _cast(array: Any, kind: Any) -> Any:
 
 
 def _plain(value: Any) -> Any:
-    """The value as JSON has it, except for the types that Parquet has and JSON lacks."""
+    """Convert a value to JSON's types, but keep those that Parquet has and JSON lacks."""
     if value is None or isinstance(value, (bool, int, float, str, bytes, Date, DateTime, Time)):
         return value
     if isinstance(value, list):

@@ -40,7 +40,7 @@ def unguarded(text: str) -> str:
 def csv_lines(
     columns: Sequence[str], rows: Iterable[Sequence[Any]], *, raw: bool = False
 ) -> Iterator[str]:
-    """CSV for people. Text that would be a formula has an apostrophe before it, unless ``raw``."""
+    """Yield rows as CSV lines. Unless ``raw``, text like a formula gets a leading apostrophe."""
     guard = str if raw else guarded
     buffer = io.StringIO()
     # The writer quotes a cell with a line break only if its line terminator has that character.

@@ -28,7 +28,7 @@ class ForeignKey:
 
 
 class Table:
-    """Named columns that can be read as often as it takes, each time with the same rows."""
+    """A table of a file: named columns, whose rows are the same each time they are read."""
 
     is_text = False  # whether all cells are text, so that their types have to be found out
     is_typed_in = False  # whether people typed the cells, so that text may stand for a number
@@ -62,7 +62,7 @@ class Table:
 
 
 def blocks_of(rows: Iterable[tuple[int, Sequence[Any] | str]], width: int) -> Iterator[Block]:
-    """Blocks of numbered rows. Text in place of a row says why it cannot be read."""
+    """Gather numbered rows into blocks. A string in place of a row is its error."""
     remaining = iter(rows)
     while some := list(islice(remaining, BLOCK_ROWS)):
         broken = [(line, row) for line, row in some if isinstance(row, str)]
@@ -77,7 +77,7 @@ def table_name(path: Path) -> str:
 
 
 def _distinct(header: Sequence[str | None]) -> list[str]:
-    """A name for each column. Those that repeat, such as ``:IGNORE``, get a number."""
+    """Make a header's names unique, by numbering those that repeat, such as ``:IGNORE``."""
     seen: Counter[str] = Counter()
     names = []
     for number, cell in enumerate(header, 1):

@@ -185,7 +185,7 @@ class TypeGuess:
         return set() if "" in ways or not self._seen else ways
 
     def result(self, column: Column, settled: set[str]) -> Guessed:
-        """The column's type. ``settled``: conventions that other columns leave no doubt about."""
+        """Decide the column's type. ``settled`` has the conventions that other columns prove."""
         ways, reading = self.conventions, column.reading
         flag = "decimal" if ways & _DECIMALS else "dates"
         way = getattr(reading, flag) if ways else ""
@@ -220,7 +220,9 @@ class TypeGuess:
         return "string" if self._table.is_text or (self._seen and not self._natives) else NATIVE
 
     def _type(self, of_texts: str) -> str:
-        """The type that text and other cells have together; empty if they stay as they are."""
+        """The type that fits both the text cells and the typed ones; empty to
+        keep each as it is.
+        """
         natives = self._natives
         if self._seen and not of_texts:
             return ""

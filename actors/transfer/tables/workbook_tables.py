@@ -48,7 +48,7 @@ class _Sheet(Table):
 
 
 def workbook_tables(path: Path) -> list[Table]:
-    """The sheets that have cells. Raises ``FileProblem`` if the file cannot be read."""
+    """Read a workbook's non-empty sheets. Raises ``FileProblem`` if it cannot be read."""
     import python_calamine
 
     try:

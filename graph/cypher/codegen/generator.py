@@ -32,7 +32,7 @@ _SHORT_LOOP = 32
 
 @dataclass(frozen=True, slots=True)
 class Value:
-    """The name of a local variable or constant, and what is known of what it holds.
+    """A value in generated code: the name of its variable or constant, and its kind.
 
     A NODE or RELATIONSHIP is a bare id, a BOOL is True or False, and an OBJECT is any value, with
     references for entities. Each may be None if ``nullable``.
@@ -48,7 +48,7 @@ Row = dict[str, Value]
 
 @dataclass(frozen=True, slots=True)
 class Enclosing:
-    """What a part of a plan must know of the parts around it.
+    """The context in which a plan node's code is generated: outer row and stop conditions.
 
     ``argument`` is the outer row. ``stops`` are conditions under which nobody wants further rows:
     Python cannot leave several loops at once, so each loop tests them at the end of its body.
@@ -70,7 +70,7 @@ Producer = Callable[["Generator", Any, Enclosing], AbstractContextManager[Row]]
 
 
 class Generator(Source):
-    """Writes the function for one plan."""
+    """Generates the Python function for one plan."""
 
     def __init__(
         self, producer_of: Callable[[Plan], Producer], procedures: Procedures, functions: Functions
@@ -100,7 +100,10 @@ class Generator(Source):
     def loop(
         self, targets: str, items: str, stops: tuple[str, ...] = (), sized: str | None = None
     ) -> Iterator[None]:
-        """Write a loop that charges a step per turn. ``sized`` is as long as ``items``."""
+        """Write a loop that charges a step per turn.
+
+        ``sized`` is code for something equally long.
+        """
         if sized is not None and not stops:
             self.line(f"if len({sized}) > {_SHORT_LOOP}: run.expect({sized})")
         with self.plain_loop(targets, items, stops):
@@ -116,7 +119,7 @@ class Generator(Source):
                 self.line(f"if {' or '.join(stops)}: break")
 
     def charge(self, steps: int | str) -> None:
-        """Write code that counts steps."""
+        """Write code that charges ``steps`` to the run's budget of work."""
         left = self._steps
         self.line(f"if ({left} := {left} - ({steps})) < 0: {left} = run.refill({left})")
 
@@ -147,12 +150,12 @@ class Generator(Source):
         return self.hoisted(f"graph.{method}({', '.join(map(self.constant, arguments))})")
 
     def unless_null(self, code: str, *values: Value) -> str:
-        """The code of a value that is null if one of ``values`` is."""
+        """Wrap ``code`` in an expression that is None if one of ``values`` is null."""
         nulls = [f"{value.code} is None" for value in values if value.nullable]
         return f"(None if {' or '.join(nulls)} else {code})" if nulls else code
 
     def boxed(self, value: Value) -> str:
-        """The code of a value as an OBJECT."""
+        """The code of a value with a bare id wrapped in a node or relationship reference."""
         if value.kind not in ENTITIES:
             return value.code
         return self.unless_null(f"{REFERENCES[value.kind]}({value.code})", value)
@@ -192,7 +195,7 @@ class Buffer:
         self._generator.line(f"{self.name}.append({tuple_of(self._held)})")
 
     def place_of(self, name: str) -> int | None:
-        """Where a column stands in each tuple; None if it belongs to the outer row."""
+        """The position of a column in the buffer's tuples; None if it is the outer row's."""
         code = self._row[name].code
         return self._held.index(code) if code in self._held else None
 

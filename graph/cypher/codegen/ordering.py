@@ -78,7 +78,7 @@ def _ordered(g: Generator, plan: p.Sort | p.Top, enclosing: Enclosing) -> Iterat
 def _projected(
     g: Generator, projections: list[p.Extend | p.Project | p.Prune], row: Row
 ) -> tuple[Row, dict[str, _Deferred]]:
-    """The columns after the projections: those that are computed, and those that are deferred."""
+    """Apply projections to a row, and return its computed and its deferred columns."""
     row = dict(row)
     deferred: dict[str, _Deferred] = {}
     for step in projections:
@@ -123,7 +123,7 @@ def _member_of_deferred(item: Expression, deferred: dict[str, _Deferred]) -> _De
 
 
 def _compute(g: Generator, names: Iterable[str], row: Row, deferred: dict[str, _Deferred]) -> None:
-    """Move those of ``names`` that are deferred into the row."""
+    """Write the code for the deferred columns among ``names``, and move them into the row."""
     for name in names:
         if name in deferred:
             item = deferred.pop(name)
@@ -141,7 +141,7 @@ def _cannot_fail(expression: Expression, row: Row) -> bool:
 
 
 def _is_past(rows: list[tuple[Any, ...]], presorted: tuple[int, ...], wanted: int) -> bool:
-    """Whether the last row sorts after the first ``wanted`` ones by its presorted places alone."""
+    """Whether the last row sorts after the first ``wanted`` rows by the presorted columns."""
     if not wanted or len(rows) <= wanted:
         return not wanted
     return any(
@@ -150,7 +150,7 @@ def _is_past(rows: list[tuple[Any, ...]], presorted: tuple[int, ...], wanted: in
 
 
 def _sort(rows: list[tuple[Any, ...]], keys: tuple[tuple[int, bool], ...], work: Work) -> None:
-    """Sort in place by ``keys``: (place, descending), the least important first."""
+    """Sort rows in place by ``keys``, each (position, descending), the least significant first."""
     if len(rows) < 2:
         return
     for place, descending in keys:

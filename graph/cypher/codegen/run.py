@@ -40,7 +40,10 @@ _SCALARS = frozenset((type(None), bool, int, float, str, bytes))
 
 
 class FallbackError(Exception):
-    """The run is given up: it is too large, or has met a value that the operators will refuse."""
+    """Generated code gives up its run, which is too large or has met an invalid value.
+
+    The vectorized operators then run the statement from its beginning.
+    """
 
 
 def fall_back() -> Any:
@@ -65,7 +68,7 @@ class _CountingBudget(Budget):
 
 
 class Run:
-    """The state of one run, besides the local variables of the function."""
+    """The state of one run of a generated function, apart from its local variables."""
 
     __slots__ = (
         "_begun",
@@ -83,10 +86,9 @@ class Run:
     def __init__(
         self, graph: Any, limits: QueryLimits, steps_max: int, new_context: Callable[[], Context]
     ) -> None:
-        """
-        Args:
-            graph: a root, or an ``Overlay``.
-            new_context: called at most once, when a function or an operator needs a context.
+        """Start a run on ``graph``, which is a root or an ``Overlay``.
+
+        ``new_context`` is called at most once, when a function or an operator needs a context.
         """
         self.graph = graph
         self._limits = limits
@@ -113,7 +115,7 @@ class Run:
         return self._granted
 
     def take_time(self, steps: int) -> None:
-        """Count steps, and look at the clock."""
+        """Count steps, check the deadline, and fall back if the run has taken too long."""
         self.spend(steps)
         self._time_budget.check()
         clock = self._limits.clock
@@ -124,18 +126,18 @@ class Run:
                 raise FallbackError
 
     def spend(self, steps: int) -> None:
-        """Count work that was done outside the function's loops."""
+        """Count steps taken outside the function's loops, and fall back if there are too many."""
         self.steps += steps
         if self.steps > self._steps_max:
             raise FallbackError
 
     def expect(self, items: Sized) -> None:
-        """Give up now if a loop over all ``items`` would make the run too large."""
+        """Raise ``FallbackError`` now if a loop over all ``items`` would make the run too large."""
         if self.steps + len(items) > self._steps_max:
             raise FallbackError
 
     def hold(self, value: Any) -> None:
-        """Count a long string or list that an expression has made."""
+        """Charge the memory of a long string or list that an expression has made."""
         self.budget.charge(large_bytes(value))
         self.budget.check()
 
@@ -157,7 +159,7 @@ class Run:
         return cast(Budget, self.context.budget)
 
     def property_of(self, value: Any, key: str) -> Any:
-        """``value.key``; a context is made only for values that are not nodes."""
+        """Evaluate ``value.key``. A context is made only for values that are not nodes."""
         if type(value) is NodeRef:
             return self.graph.node_reader(key)(value.id)
         return None if value is None else property_of(value, key, self.context)

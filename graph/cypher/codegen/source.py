@@ -62,7 +62,7 @@ class Source:
         return f"v{self._names}"
 
     def constant(self, value: Any) -> str:
-        """The name under which the function finds a value."""
+        """Make a value available to the generated function, and return its name there."""
         key = value if type(value) is str else id(value)
         name = self._constants.get(key)
         if name is None:
