@@ -19,7 +19,11 @@ from rayft.graph.cypher.codegen.generator import ENTITIES, Generator, Row, Value
 from rayft.graph.cypher.codegen.run import FallbackError, Run
 from rayft.graph.cypher.codegen.source import tuple_of
 from rayft.graph.cypher.expressions import collections
-from rayft.graph.cypher.expressions.comparison import SCALAR_COMPARISONS, STRING_TESTS
+from rayft.graph.cypher.expressions.comparison import (
+    COMPARED_AS_IN_PYTHON,
+    SCALAR_COMPARISONS,
+    STRING_TESTS,
+)
 from rayft.graph.cypher.expressions.element_ids import numbers_asked
 from rayft.graph.cypher.expressions.expressions import (
     compile_expression,
@@ -40,6 +44,7 @@ from rayft.graph.values.vector import Kind
 __all__ = ["condition", "evaluate", "evaluate_boxed", "is_volatile"]
 
 _NULL = Value("None")
+_PYTHON_OPERATORS = {"=": "==", "<>": "!="}
 _GROWING = frozenset((str, list))
 # A single call on a longer string or list takes longer than a small statement may.
 _PARAMETER_LENGTH_MAX = 65_536
@@ -402,6 +407,10 @@ def _compared(g: Generator, operator: str, left: Value, right: Value) -> Value:
         same = f"{left.code} {'==' if operator == '=' else '!='} {right.code}"
         return Value(g.assign(g.unless_null(same, left, right)), Kind.BOOL)
     code = g.call(SCALAR_COMPARISONS[operator], g.boxed(left), g.boxed(right))
+    if left.kind is right.kind is Kind.OBJECT:
+        a, b = left.code, right.code
+        alike = f"type({a}) is type({b}) in {g.constant(COMPARED_AS_IN_PYTHON)}"
+        code = f"{a} {_PYTHON_OPERATORS.get(operator, operator)} {b} if {alike} else {code}"
     return Value(g.assign(code), Kind.BOOL)
 
 

@@ -20,7 +20,7 @@ from rayft.graph.cypher.codegen.source import tuple_of
 from rayft.graph.cypher.operators.expand import DIRECTIONS
 from rayft.graph.cypher.operators.rows import path_through
 from rayft.graph.cypher.runtime.references import PathRef, RelationshipRef
-from rayft.graph.cypher.syntax import PathMode
+from rayft.graph.cypher.syntax import Expression, Literal, PathMode
 from rayft.graph.cypher.syntax.trees import variables_in
 from rayft.graph.storage.single.reads import OPPOSITE
 from rayft.graph.values.vector import Kind
@@ -326,8 +326,14 @@ def _shortest(
     g: Generator, plan: p.ShortestPath, enclosing: Enclosing
 ) -> AbstractContextManager[Row]:
     plain = plan.test is None and plan.weight is None and not plan.distinct_from
-    one = not plan.every and plan.count is None and all(plan.bound)
-    return (_one_shortest if plain and one else embedded)(g, plan, enclosing)
+    one = not plan.every and all(plan.bound)
+    return (_one_shortest if plain and one and _may_be_one(plan.count) else embedded)(
+        g, plan, enclosing
+    )
+
+
+def _may_be_one(count: Expression | None) -> bool:
+    return not isinstance(count, Literal) or count.value == 1
 
 
 @contextmanager
@@ -344,6 +350,10 @@ def _one_shortest(g: Generator, plan: p.ShortestPath, enclosing: Enclosing) -> I
                 g.call(shortest_path, "run", expanders, ends[0].code, ends[1].code, maximum)
             )
             long_enough = f"len({path}.relationships) >= {g.constant(plan.minimum)}"
+            if plan.count is not None:  # a selector then looks for further paths, and ways round
+                count = evaluate_boxed(g, plan.count, {})
+                g.fall_back_if(f"type({count}) is not int or {count} != 1")
+                g.fall_back_if(f"{path} is not None and not {long_enough}")
             with g.where(f"{path} is not None", long_enough):
                 found = _bound(row, (plan.path, Value(path, nullable=False)))
                 if plan.relationship is not None:

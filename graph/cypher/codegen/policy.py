@@ -28,11 +28,13 @@ from rayft.graph.storage.single.overlay import NeedsRootError
 
 __all__ = ["ADAPTIVE", "ALWAYS", "NEVER", "Generated", "Policy"]
 
-# The fixed cost of the operators in steps: of a statement, of an operator that reads, and of one
-# that writes or searches for paths. The limit keeps the run of a long plan within milliseconds.
+# The fixed cost of the operators in steps: of a statement, of an operator that reads, of one that
+# creates, and of one that searches for paths or changes entities all over the graph. The limit
+# keeps the run of a long plan within milliseconds.
 _STATEMENT_STEPS = 64
 _READ_OPERATOR_STEPS = 64
-_COSTLY_OPERATOR_STEPS = 256
+_CREATE_OPERATOR_STEPS = 256
+_COSTLY_OPERATOR_STEPS = 512
 _BREAK_EVEN_MAX = 2_048
 # Estimates of paths are often far too high, and a run that is tried in vain costs little.
 _ESTIMATE_SLACK = 16
@@ -141,6 +143,8 @@ class Generated:
 
 
 def _fixed_steps(plan: p.Plan) -> int:
+    if isinstance(plan, p.Create):
+        return _CREATE_OPERATOR_STEPS
     if isinstance(plan, (*_WRITES, *_SEARCHES)):
         return _COSTLY_OPERATOR_STEPS
     return 0 if isinstance(plan, _FREE) else _READ_OPERATOR_STEPS

@@ -12,7 +12,7 @@ from rayft.graph.cypher.codegen.generator import ENTITIES, Enclosing, Generator,
 from rayft.graph.cypher.codegen.run import FallbackError
 from rayft.graph.cypher.codegen.source import tuple_of
 from rayft.graph.cypher.operators.rows import unwound
-from rayft.graph.cypher.runtime.semantics import group_key
+from rayft.graph.cypher.runtime.semantics import OWN_GROUP_KEYS, group_key
 from rayft.graph.cypher.syntax import Expression, FunctionCall
 from rayft.graph.values.vector import Kind
 
@@ -83,7 +83,8 @@ def grouping_key(g: Generator, values: list[Value]) -> str:
     keys = [
         value.code
         if value.kind in (*ENTITIES, Kind.BOOL)
-        else g.call(group_key, value.code, g.hoisted("run.work"))
+        else f"{value.code} if type({value.code}) in {g.constant(OWN_GROUP_KEYS)}"
+        f" else {g.call(group_key, value.code, 'run.work')}"
         for value in values
     ]
     return g.assign(keys[0] if len(keys) == 1 else tuple_of(keys))

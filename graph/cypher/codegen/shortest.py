@@ -1,19 +1,24 @@
 """One shortest path between two nodes that lie close together, without NumPy.
 
 The search is that of ``operators/paths/between.py``: from both ends, a level at a time, and the
-side with the smaller frontier takes the next step.
+side with the smaller frontier takes the next step. No code runs for each neighbour: the way to a
+node is looked for only once the two sides have met.
 """
 
 from __future__ import annotations
 
+from collections.abc import Collection
+from itertools import filterfalse
+
 from rayft.graph.cypher.codegen.run import Run
 from rayft.graph.cypher.runtime.references import PathRef
+from rayft.graph.storage.adjacency import Incident
 from rayft.graph.storage.single.reads import Expander
 
 __all__ = ["shortest_path"]
 
-# Of each node that was reached, the node that it was reached from; None for the origin.
-Parents = dict[int, int | None]
+# The nodes of one frontier that were expanded, each with its relationships and neighbours.
+Level = list[tuple[int, Incident]]
 
 
 def shortest_path(
@@ -25,44 +30,42 @@ def shortest_path(
     """
     if source == target:
         return PathRef((source,), ()) if run.graph.has_node(source) else None
-    parents: tuple[Parents, Parents] = ({source: None}, {target: None})
-    frontiers = [[source], [target]]
-    hops = 0
-    while all(frontiers) and (maximum is None or hops < maximum):
+    seen = ({source}, {target})
+    frontiers: list[Collection[int]] = [(source,), (target,)]
+    levels: tuple[list[Level], list[Level]] = ([], [])
+    while all(frontiers) and (maximum is None or len(levels[0]) + len(levels[1]) < maximum):
         side = int(len(frontiers[1]) < len(frontiers[0]))
-        expand, near, far = expanders[side], parents[side], parents[1 - side].keys()
-        fresh: list[int] = []
+        expand, near, far = expanders[side], seen[side], seen[1 - side]
+        level: Level = []
+        levels[side].append(level)
+        reached: list[int] = []
         for node in frontiers[side]:
-            neighbours = expand(node)[1]
-            run.spend(3 + (len(neighbours) >> 2))
-            meets = not far.isdisjoint(neighbours)
-            for neighbour in neighbours:
-                if neighbour not in near:
-                    near[neighbour] = node
-                    fresh.append(neighbour)
-            if meets:
-                middle = next(neighbour for neighbour in neighbours if neighbour in far)
-                return _through(middle, parents, expanders)
-        frontiers[side] = fresh
-        hops += 1
+            incident = expand(node)
+            level.append((node, incident))
+            run.spend(2 + (len(incident[1]) >> 3))
+            if not far.isdisjoint(incident[1]):
+                return _through(next(filter(far.__contains__, incident[1])), levels)
+            reached += incident[1]
+        frontiers[side] = dict.fromkeys(filterfalse(near.__contains__, reached))
+        near.update(frontiers[side])
     return None
 
 
-def _through(
-    middle: int, parents: tuple[Parents, Parents], expanders: tuple[Expander, Expander]
-) -> PathRef:
-    before, first = _back(middle, parents[0], expanders[0])
-    after, last = _back(middle, parents[1], expanders[1])
+def _through(middle: int, levels: tuple[list[Level], list[Level]]) -> PathRef:
+    before, first = _back(middle, levels[0])
+    after, last = _back(middle, levels[1])
     return PathRef((*before[::-1], middle, *after), (*first[::-1], *last))
 
 
-def _back(node: int, parents: Parents, expand: Expander) -> tuple[list[int], list[int]]:
-    """The nodes and relationships after ``node`` on the way back to the origin of one side."""
+def _back(node: int, levels: list[Level]) -> tuple[list[int], list[int]]:
+    """The nodes and relationships after ``node`` on the way back to the origin of one side.
+
+    Where the sides first meet, the node lies in the last frontier of both.
+    """
     nodes: list[int] = []
     relationships: list[int] = []
-    while (parent := parents[node]) is not None:
-        incident, neighbours = expand(parent)
+    for level in reversed(levels):
+        parent, (incident, neighbours) = next(entry for entry in level if node in entry[1][1])
         relationships.append(incident[list(neighbours).index(node)])
-        nodes.append(parent)
-        node = parent
+        nodes.append(node := parent)
     return nodes, relationships

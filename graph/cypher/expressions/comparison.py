@@ -29,6 +29,7 @@ from rayft.graph.cypher.runtime.semantics import UNORDERED, compare, equals
 from rayft.graph.values.vector import BoolArray, Chunk, Kind, Vector
 
 __all__ = [
+    "COMPARED_AS_IN_PYTHON",
     "SCALAR_COMPARISONS",
     "STRING_TESTS",
     "CompareNode",
@@ -91,6 +92,8 @@ SCALAR_COMPARISONS: dict[str, Callable[[Any, Any], bool | None]] = {
     ">": _greater,
     ">=": _greater_or_equal,
 }
+# For two values of one of these types, each comparison gives what Python's operator gives.
+COMPARED_AS_IN_PYTHON = frozenset((int, float, str))
 _IDENTITIES = (Kind.NODE, Kind.RELATIONSHIP)
 
 

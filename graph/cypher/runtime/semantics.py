@@ -31,6 +31,7 @@ from rayft.graph.values import UUID, NumberVector
 
 __all__ = [
     "NAN_KEY",
+    "OWN_GROUP_KEYS",
     "UNORDERED",
     "as_list",
     "compare",
@@ -355,10 +356,14 @@ def instant(rank: int, value: Any) -> int:
 # ----------------------------------------------------------------------------- equivalence
 
 
+# A value of one of these types is its own ``group_key``.
+OWN_GROUP_KEYS = frozenset((str, int, type(None)))
+
+
 def group_key(value: Any, work: Work | None = None) -> Any:
     """A hashable key equal for equivalent values and no others: for DISTINCT and grouping."""
     cls = type(value)
-    if cls is str or cls is int or value is None:
+    if cls in OWN_GROUP_KEYS:
         return value
     if cls is float:
         return value if value == value else NAN_KEY
