@@ -24,6 +24,8 @@ import sys
 import threading
 from array import array
 from collections.abc import Iterator
+from itertools import compress, repeat
+from operator import is_
 from struct import Struct
 from typing import Any
 
@@ -147,13 +149,14 @@ class Heap:
             with self._lock:
                 if self._entered != entered:  # somebody else may have added them meanwhile
                     found = self.codes.get_many(texts)
-                missing = [text for text, code in zip(texts, found, strict=True) if code is None]
-                new = self._enter(list(dict.fromkeys(missing)))
-            pairs = zip(texts, found, strict=True)
-            found = [new[text] if code is None else code for text, code in pairs]
+                missing = list(dict.fromkeys(compress(texts, map(is_, found, repeat(None)))))
+                codes = self._enter(missing)
+            if len(missing) == len(texts):
+                return np.arange(codes.start, codes.stop, dtype=np.int64)
+            found = list(map(dict(zip(missing, codes, strict=True)).get, texts, found))
         return np.array(found, dtype=np.int64)
 
-    def _enter(self, texts: list[str | None]) -> dict[str | None, int]:
+    def _enter(self, texts: list[str | None]) -> range:
         """Add strings that the heap does not have, and return their numbers."""
         first = self.count
         self.count += len(texts)
@@ -163,7 +166,7 @@ class Heap:
         self.values[first : self.count] = texts
         self.codes.add_many(texts, codes)
         self._entered += 1
-        return dict(zip(texts, codes, strict=True))
+        return codes
 
     def add(self, value: Any) -> int:
         """Append an object that is not a string."""

@@ -218,6 +218,16 @@ class Reads(RootState):
             return Vector.nulls(Kind.OBJECT, len(ids))
         return self.relationship_columns[number].vector(ids)
 
+    def keys_held(self, ids: IntArray, *, of_nodes: bool) -> Iterator[tuple[str, IntArray]]:
+        """Each key that some of ``ids`` have, with the rows of those."""
+        chunks = set((ids >> CHUNK_BITS).tolist())
+        columns = self.node_columns if of_nodes else self.relationship_columns
+        for key, column in zip(self.key_names.names, columns, strict=True):
+            if not column.chunks.keys().isdisjoint(chunks):
+                rows = np.flatnonzero(column.gather(ids)[0])
+                if len(rows):
+                    yield key, rows
+
     def node_properties(self, node_id: int) -> dict[str, Any]:
         """All properties of one node, in the order of the catalog."""
         return _properties(self.key_names.names, self.node_columns, node_id)

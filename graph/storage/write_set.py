@@ -23,7 +23,12 @@ import numpy as np
 import numpy.typing as npt
 
 from rayft.graph.errors import CypherArgumentError, GraphError, LimitError
-from rayft.graph.limits import NAME_BYTES_MAX, OPERATION_ROWS_MAX, WRITE_SET_OPERATIONS_MAX
+from rayft.graph.limits import (
+    NAME_BYTES_MAX,
+    OPERATION_ROWS_MAX,
+    VALUE_BYTES_MAX,
+    WRITE_SET_OPERATIONS_MAX,
+)
 from rayft.graph.storage.distinct import distinct, without
 from rayft.graph.storage.keys import property_value
 from rayft.graph.storage.schema import LOOKUP, SEARCHED, ConstraintSpec, IndexSpec
@@ -546,6 +551,10 @@ def _checked(properties: dict[str, Vector], rows: int) -> dict[str, Vector]:
             raise GraphError(f"property {key!r} has {len(vector)} values for {rows} rows")
         if kind is Kind.OBJECT or kind is Kind.STRING:
             given = vector.data.tolist()
+            if kind is Kind.STRING:
+                longest = max(map(len, filter(None, given)), default=0)
+                if longest <= VALUE_BYTES_MAX // 4:  # a character has at most four bytes
+                    continue
             kept = _kept(given)
             if any(map(is_not, kept, given)):
                 found = {**found, key: Vector.objects(kept)}
@@ -556,7 +565,7 @@ def _checked(properties: dict[str, Vector], rows: int) -> dict[str, Vector]:
 
 def _kept(values: list[Any]) -> list[Any]:
     """Convert values to the stored form. A list that rows share is converted once."""
-    if not any(type(value) is list for value in values):
+    if list not in set(map(type, values)):
         return list(map(property_value, values))
     known = {key: property_value(value) for key, value in {id(v): v for v in values}.items()}
     return [known[id(value)] for value in values]

@@ -142,7 +142,7 @@ class Vector:
         Only plain ``bool``, ``int``, ``float``, ``str`` and ``None`` are tightened; an int and a
         float in one column stay OBJECT, since 1 and 1.0 are equal but not the same value.
         """
-        kinds = {type(v) for v in values}
+        kinds = set(map(type, values))
         nulls = type(None) in kinds
         kinds.discard(type(None))
         if len(kinds) == 1:

@@ -49,6 +49,7 @@ _KNOWN_FIELDS: dict[type, str] = {
     ),
     p.BuildPath: "variable nodes relationships acyclic",
     p.Cartesian: "right",
+    p.CountStore: "name what label types",
     p.Create: "nodes relationships",
     p.Degree: "source name types direction every",
     p.Delete: "expressions detach",

@@ -11,6 +11,7 @@ from rayft.graph.cypher.codegen.expressions import evaluate_boxed
 from rayft.graph.cypher.codegen.generator import Enclosing, Generator, Row, Value
 from rayft.graph.cypher.codegen.run import Run
 from rayft.graph.cypher.codegen.source import tuple_of
+from rayft.graph.cypher.operators.rows import stored_count
 from rayft.graph.cypher.operators.scans import denoted_id
 from rayft.graph.cypher.runtime.semantics import as_list
 from rayft.graph.storage.schema import NODE
@@ -120,7 +121,15 @@ def _access_union(g: Generator, plan: p.AccessUnion, enclosing: Enclosing) -> It
             yield found
 
 
+@contextmanager
+def _count_store(g: Generator, plan: p.CountStore, enclosing: Enclosing) -> Iterator[Row]:
+    with g.rows(plan.input, enclosing) as row:
+        count = g.call(stored_count, "graph", *map(g.constant, (plan.what, plan.label, plan.types)))
+        yield {**row, plan.name: Value(g.assign(count), nullable=False)}
+
+
 PRODUCERS = {
+    p.CountStore: _count_store,
     p.AccessUnion: _access_union,
     p.AllNodesScan: _node_scan,
     p.NodeLabelScan: _node_scan,

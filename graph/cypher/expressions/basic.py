@@ -6,6 +6,8 @@ chunk. Anything else (maps, temporal values, points, references in mixed columns
 
 from __future__ import annotations
 
+import itertools
+from contextlib import suppress
 from typing import Any
 
 import numpy as np
@@ -200,25 +202,13 @@ def property_vector(subject: Vector, key: str, context: Context) -> Vector:
             check_alive(subject, found.null_mask(), context)
         return found
     values = boxed(subject)
-    try:
-        # A column of maps, as UNWIND of a list of maps makes: one tight loop.
-        return tighten(
-            [value.get(key) if value.__class__ is dict else _raise() for value in values]
-        )
-    except _NotMapError:
-        pass
+    # A column of maps, as UNWIND of a list of maps makes, is read without a loop in Python.
+    with suppress(TypeError):
+        return tighten(list(map(dict.get, values, itertools.repeat(key))))
     entities = tighten(values) if kind is Kind.OBJECT else subject
     if entities.kind is Kind.NODE or entities.kind is Kind.RELATIONSHIP:
         return property_vector(entities, key, context)
     return tighten([property_of(value, key, context) for value in values])
-
-
-class _NotMapError(Exception):
-    """Leaves the loop over maps at the first value that is none."""
-
-
-def _raise() -> Any:
-    raise _NotMapError
 
 
 def has_nulls(vector: Vector) -> bool:

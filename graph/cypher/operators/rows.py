@@ -33,6 +33,7 @@ __all__ = [
     "RecallOperator",
     "UnwindOperator",
     "path_through",
+    "stored_count",
     "unwound",
 ]
 
@@ -345,13 +346,15 @@ class CountStoreOperator(Operator):
     def run(self, execution: Execution) -> Iterator[Chunk]:
         root = execution.context.root
         for chunk in self.input.stream(execution):
-            count = self._count(root)
+            count = stored_count(root, self.what, self.label, self.types)
             yield chunk.with_columns({self.name: Vector.constant(count, chunk.length)})
 
-    def _count(self, root: Any) -> int:
-        if self.what == "node":
-            return int(root.node_count if self.label is None else root.label_count(self.label))
-        if self.what == "property":
-            return int(root.value_count(self.label))
-        count = root.end_count if self.what == "end" else root.type_count
-        return sum([count(name) for name in dict.fromkeys(self.types or root.types())])
+
+def stored_count(root: Any, what: str, label: str | None, types: tuple[str, ...]) -> int:
+    """The count that a ``CountStore`` node of a plan asks for."""
+    if what == "node":
+        return int(root.node_count if label is None else root.label_count(label))
+    if what == "property":
+        return int(root.value_count(label))
+    count = root.end_count if what == "end" else root.type_count
+    return sum([count(name) for name in dict.fromkeys(types or root.types())])

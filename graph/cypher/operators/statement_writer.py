@@ -7,8 +7,10 @@ statement's own, which is what gets replicated.
 
 from __future__ import annotations
 
-from collections.abc import Iterator, Mapping
+from collections.abc import Iterator, Mapping, Sequence
 from dataclasses import dataclass
+from itertools import chain
+from operator import itemgetter
 from typing import Any, cast
 
 import numpy as np
@@ -37,10 +39,10 @@ from rayft.graph.storage.write_set import (
 from rayft.graph.values.vector import Chunk, IntArray, Kind, Vector
 
 __all__ = [
-    "MapColumns",
     "PropertySource",
     "SharedWrites",
     "StatementWriter",
+    "columns_by_key",
     "consume",
     "fresh_ids",
     "map_of",
@@ -171,7 +173,7 @@ class PropertySource:
         if self.whole is None:
             return {key: stored(value.evaluate(chunk, context)) for key, value in self.items}
         maps = maps_of(self.whole.evaluate(chunk, context), context.root)
-        keys = dict.fromkeys(key for m in maps for key in m)
+        keys = dict.fromkeys(chain.from_iterable(maps))
         return {key: stored(Vector.from_values([m.get(key) for m in maps])) for key in keys}
 
 
@@ -183,7 +185,7 @@ def stored(vector: Vector) -> Vector:
     if vector.kind is not Kind.OBJECT:
         return vector
     values = vector.data.tolist()
-    if not any(type(value) is list for value in values):
+    if list not in set(map(type, values)):
         return vector
     if sum([len(value) for value in values if type(value) is list]) > WRITE_SET_BYTES_MAX:
         raise write_set_too_large()
@@ -196,8 +198,11 @@ def maps_of(vector: Vector, root: Any) -> list[Mapping[str, Any]]:
     """Properties for each row, none of which may be null: a parameter that somebody forgot to fill
     must not remove what a node has.
     """
+    values = boxed(vector)
+    if set(map(type, values)) == {dict}:
+        return values
     maps: list[Mapping[str, Any]] = []
-    for value in boxed(vector):
+    for value in values:
         properties = map_of(value, root)
         if properties is None:
             raise CypherTypeError(
@@ -221,22 +226,21 @@ def map_of(value: Any, root: Any) -> Mapping[str, Any] | None:
     )
 
 
-class MapColumns:
-    """Values of several rows gathered by key: (rows, values) for each key."""
-
-    def __init__(self) -> None:
-        self._columns: dict[str, tuple[list[int], list[Any]]] = {}
-
-    def add(self, row: int, key: str, value: Any) -> None:
-        column = self._columns.get(key)
-        if column is None:
-            column = self._columns[key] = ([], [])
-        column[0].append(row)
-        column[1].append(value)
-
-    def __iter__(self) -> Iterator[tuple[str, IntArray, Vector]]:
-        for key, (rows, values) in self._columns.items():
-            yield key, np.array(rows, dtype=np.int64), Vector.from_values(values)
+def columns_by_key(maps: Sequence[Mapping[str, Any]]) -> Iterator[tuple[str, IntArray, Vector]]:
+    """Each key of the maps, with the rows that have it and their values."""
+    keys = dict.fromkeys(chain.from_iterable(maps))
+    if sum(map(len, maps)) == len(keys) * len(maps):  # each map has all keys
+        for key in keys:
+            yield key, np.arange(len(maps)), Vector.from_values(list(map(itemgetter(key), maps)))
+        return
+    columns: dict[str, tuple[list[int], list[Any]]] = {key: ([], []) for key in keys}
+    for row, properties in enumerate(maps):
+        for key, value in properties.items():
+            rows, values = columns[key]
+            rows.append(row)
+            values.append(value)
+    for key, (rows, values) in columns.items():
+        yield key, np.array(rows, dtype=np.int64), Vector.from_values(values)
 
 
 def kind_name(kind: Kind) -> str:

@@ -9,8 +9,9 @@ counts every row.
 
 from __future__ import annotations
 
-from collections.abc import Iterator, Mapping
+from collections.abc import Iterable, Iterator, Mapping
 from dataclasses import dataclass
+from itertools import chain, compress
 from typing import Any
 
 import numpy as np
@@ -18,8 +19,8 @@ import numpy as np
 from rayft.graph.cypher.expressions.labels import rows_by_names
 from rayft.graph.cypher.operators.base import Execution, Operator, concat_chunks, slices
 from rayft.graph.cypher.operators.statement_writer import (
-    MapColumns,
     SharedWrites,
+    columns_by_key,
     consume,
     kind_name,
     map_of,
@@ -143,7 +144,11 @@ def _entity_reads(chunk: Chunk, names: frozenset[str]) -> frozenset[str] | None:
 
 def _any_refers(vector: Vector) -> bool:
     """Whether an entity stands in a value of the column; rows often share a long list."""
-    return any(map(_refers, {id(value): value for value in vector.data.tolist()}.values()))
+    given = vector.data.tolist()
+    values: Iterable[Any] = dict(zip(map(id, given), given, strict=True)).values()
+    if set(map(type, values)) == {dict}:
+        values = list(chain.from_iterable(map(dict.values, values)))
+    return not _PLAIN.issuperset(map(type, values)) and any(map(_refers, values))
 
 
 def _refers(value: Any) -> bool:
@@ -262,14 +267,12 @@ def _add(
         return
     maps = maps_of(vector, execution.context.root)
     if step.action == "replace":
-        _replace(pending, kind, ids, maps, execution)
-    else:
-        columns = MapColumns()
-        for row, values in enumerate(maps):
-            for key, value in values.items():
-                columns.add(row, key, value)
-        for key, rows, column in columns:
-            _set(pending, kind, ids[rows], key, column)
+        # Of several replacements of one entity only the last one stays.
+        last = _last_of_each(ids)
+        ids, maps = ids[last], list(compress(maps, last.tolist()))
+        _remove_others(pending, kind, ids, maps, execution)
+    for key, rows, column in columns_by_key(maps):
+        _set(pending, kind, ids[rows], key, column)
 
 
 def _named_rows(
@@ -301,32 +304,22 @@ def _note(shared: SharedWrites, pending: WriteSet, vector: Vector, chunk: Chunk)
     shared.note(pending, chunk.columns[REQUEST].data)
 
 
-def _replace(
+def _remove_others(
     pending: WriteSet,
     kind: Kind,
     ids: IntArray,
     maps: list[Mapping[str, Any]],
     execution: Execution,
 ) -> None:
-    """``SET n = map``: keys that the map does not have are removed."""
-    root = execution.context.root
-    read = root.node_properties if kind is Kind.NODE else root.relationship_properties
-    columns = MapColumns()
-    last: BoolArray = _last_of_each(ids)
-    for row, (id, values) in enumerate(zip(ids.tolist(), maps, strict=True)):
-        if not last[row]:
-            continue
-        for key in read(id):
-            if key not in values:
-                columns.add(row, key, None)
-        for key, value in values.items():
-            columns.add(row, key, value)
-    for key, rows, column in columns:
-        _set(pending, kind, ids[rows], key, column)
+    """For ``SET n = map``: remove the keys that an entity has and its map has not."""
+    for key, rows in execution.context.root.keys_held(ids, of_nodes=kind is Kind.NODE):
+        removed = [row for row in rows.tolist() if key not in maps[row]]
+        if removed:
+            _set(pending, kind, ids[removed], key, Vector.nulls(Kind.OBJECT, len(removed)))
 
 
 def _last_of_each(ids: IntArray) -> BoolArray:
-    """True at the last place of every id: of several replacements only that one stays."""
+    """True at the last place of every id."""
     last = np.zeros(len(ids), dtype=np.bool_)
     _, first_from_end = np.unique(ids[::-1], return_index=True)
     last[len(ids) - 1 - first_from_end] = True

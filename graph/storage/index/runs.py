@@ -307,10 +307,14 @@ class Run:
         """The ids that have each of ``keys``, as (row, id) pairs; ``ends`` are ``key + END``."""
         entries, last = self.entries, self.size - 1
         rows = np.flatnonzero((keys <= self.last) & (ends > self.first))
-        positions = _places(entries, keys[rows])
+        asked = keys[rows]
+        positions = _places(entries, asked)
         # A key that was cut to this run's width may be placed before an entry that is less.
         found = entries[positions]
-        hits = (found < ends[rows]) & (found >= keys[rows])
+        hits = np.flatnonzero(found < ends[rows])
+        if not len(hits):
+            return hits, hits
+        hits = hits[found[hits] >= asked[hits]]
         rows, positions = rows[hits], positions[hits]
         several = np.flatnonzero(entries[np.minimum(positions + 1, last)] < ends[rows])
         if len(several):
@@ -374,10 +378,13 @@ def _places(entries: ByteArray, probes: ByteArray) -> IntArray:
 
 
 def with_end(keys: ByteArray) -> ByteArray:
-    """Append ``END`` to each key, in a copy of the array, which must be wide enough."""
+    """Append ``END`` to each key, in a copy of the array, which has room for an id after each."""
     ends = keys.copy()
     cells = ends.view(np.uint8).reshape(len(keys), -1)
-    cells[np.arange(len(keys)), np.char.str_len(keys)] = END[0]
+    if cells[:, -ID_BYTES - 1].all():
+        cells[:, -ID_BYTES] = END[0]
+    else:
+        cells[np.arange(len(keys)), np.char.str_len(keys)] = END[0]
     return ends
 
 
@@ -391,12 +398,27 @@ def rough_order(items: ByteArray) -> IntArray:
     return np.arange(len(items)) if (numbers[1:] >= numbers[:-1]).all() else np.argsort(numbers)
 
 
-def sorted_runs(entries: Sequence[bytes], owners: IntArray) -> Iterator[Run]:
-    """A run for each width class among some entries, which may be in any order."""
-    for _, rows, array in by_width_class(entries):
-        order = rough_order(array)
-        order = order[np.argsort(array[order], kind="stable")]  # which is fast on sorted stretches
-        yield Run(array[order], owners[rows[order]])
+def sorted_runs(keys: Sequence[bytes], owners: IntArray) -> Iterator[Run]:
+    """A run for each width class among the entries of some keys, which may be in any order."""
+    for _, rows, array in by_width_class(keys, ID_BYTES):
+        ids = owners[rows]
+        _append(array, (2 * ids + 1).astype(">u8").view(np.uint8).reshape(-1, ID_BYTES))
+        if not (array[1:] > array[:-1]).all():
+            order = rough_order(array)
+            order = order[np.argsort(array[order], kind="stable")]  # fast on sorted stretches
+            array, ids = array[order], ids[order]
+        yield Run(array, ids)
+
+
+def _append(keys: ByteArray, suffixes: npt.NDArray[np.uint8]) -> None:
+    """Append a row of bytes to each key, in place. The array has room for them."""
+    cells = keys.view(np.uint8).reshape(len(keys), -1)
+    length = suffixes.shape[1]
+    if cells[:, -length - 1].all():  # all keys are equally long, as those of numbers are
+        cells[:, -length:] = suffixes
+    else:
+        places = np.char.str_len(keys)[:, None] + np.arange(length)
+        np.put_along_axis(cells, places, suffixes, axis=1)
 
 
 def merged_ids(parts: list[tuple[ByteArray, IntArray]]) -> IntArray:

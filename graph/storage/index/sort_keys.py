@@ -14,6 +14,7 @@ from __future__ import annotations
 
 import struct
 from collections.abc import Sequence
+from contextlib import suppress
 from typing import Any
 
 import numpy as np
@@ -164,12 +165,14 @@ def _number_keys(vector: Vector) -> list[bytes | None]:
     """The ``equality_key`` of each row of a vector of integers or floats."""
     data = vector.data
     nearest = data + 0.0  # which also makes -0.0 positive
-    negative = nearest < 0
     bits = nearest.view(np.uint64)
     fields = np.empty(len(data), dtype=_NUMBER)
+    fields["tag"], fields["float"], fields["rest"] = _POSITIVE, bits, _NO_REST
+    if vector.valid is None and nearest.min() >= 0 and nearest.max() < _EXACT_MAX:  # and no NaN
+        return fields.view(f"S{_NUMBER.itemsize}").tolist()  # type: ignore[no-any-return]
+    negative = nearest < 0
     fields["tag"] = _POSITIVE - negative
     fields["float"] = np.where(negative, ~bits, bits)
-    fields["rest"] = _NO_REST
     if vector.kind is Kind.INT and np.abs(nearest).max() >= _EXACT_MAX:
         # In halves, because the nearest float may be 2 ** 63.
         half = (nearest / 2).astype(np.int64)
@@ -201,6 +204,9 @@ def equality_keys(columns: Sequence[Vector]) -> list[bytes | None]:
 
 
 def _equality_column(vector: Vector) -> list[bytes | None]:
+    if vector.kind is Kind.OBJECT and len(vector) >= _VECTOR_ROWS_MIN:
+        with suppress(OverflowError):
+            vector = Vector.from_values(vector.data.tolist())
     kind = vector.kind
     if kind is Kind.NODE or kind is Kind.RELATIONSHIP:
         return [None] * len(vector)

@@ -15,7 +15,7 @@ from __future__ import annotations
 import heapq
 from bisect import bisect_left, insort
 from collections.abc import Iterable, Iterator, Sequence
-from itertools import islice
+from itertools import compress, islice
 from operator import itemgetter
 from typing import Any
 
@@ -47,6 +47,8 @@ _SIZE_RATIO = 8
 _FEW_ENTRIES = 32
 # Entries from which the number of distinct keys is estimated.
 _SAMPLE_ENTRIES = 64
+
+_key_of = itemgetter(slice(-ID_BYTES))
 
 Part = tuple[Run, Liveness | None]
 _NO_IDS: IntArray = np.empty(0, dtype=np.int64)
@@ -82,11 +84,11 @@ class SortedEntries:
         return SortedEntries(parts, recent, self.size + 1, self.changes + 1)
 
     def with_many(self, keys: Sequence[bytes], owners: IntArray) -> SortedEntries:
-        parts, recent, entries = self.parts, self.recent, entries_of(keys, owners)
-        if len(entries) > _RECENT_MAX:
-            parts = _with_runs(parts, sorted_runs(entries, owners))
+        parts, recent = self.parts, self.recent
+        if len(keys) > _RECENT_MAX:
+            parts = _with_runs(parts, sorted_runs(keys, owners))
         else:
-            recent = sorted(recent + entries)
+            recent = sorted(recent + entries_of(keys, owners))
             if len(recent) > _RECENT_MAX:
                 parts, recent = _with_runs(parts, _runs_of(recent)), []
         return SortedEntries(parts, recent, self.size + len(keys), self.changes + len(keys))
@@ -154,9 +156,10 @@ class SortedEntries:
             return np.array(rows, dtype=np.int64), np.array(ids, dtype=np.int64)
         # No entry begins with END.
         probes: Any = keys if all(keys) else [key or END for key in keys]
-        parts = [*self.parts, *[(run, None) for run in _runs_of(self.recent)]]
-        pairs = [(_NO_IDS, _NO_IDS)]
-        for width_class, places, unsorted in by_width_class(probes, ID_BYTES):
+        pairs = [self._lookup_recent(probes)]
+        lowest = min(probes)
+        parts = [part for part in self.parts if lowest < part[0].last]
+        for width_class, places, unsorted in by_width_class(probes, ID_BYTES) if parts else ():
             # Probes that ascend find most of their way through a run in the processor's cache.
             order = rough_order(unsorted)
             asked, array = places[order], unsorted[order]
@@ -172,6 +175,18 @@ class SortedEntries:
         all_rows, all_ids = (np.concatenate(side) for side in zip(*pairs, strict=True))
         order = np.argsort(all_rows, kind="stable") if unique else np.lexsort((all_ids, all_rows))
         return all_rows[order], all_ids[order]
+
+    def _lookup_recent(self, keys: Sequence[bytes]) -> tuple[IntArray, IntArray]:
+        held = set(map(_key_of, self.recent))
+        if not held or held.isdisjoint(keys):
+            return _NO_IDS, _NO_IDS
+        pairs = [
+            (row, id_of(entry))
+            for row in compress(range(len(keys)), map(held.__contains__, keys))
+            for entry in self._recent_between(keys[row], keys[row] + END)
+        ]
+        rows, ids = np.array(pairs, dtype=np.int64).T
+        return rows, ids
 
     # ranges
 
@@ -317,10 +332,12 @@ def _live_count(part: Part) -> int:
 
 
 def _runs_of(entries: list[bytes]) -> Iterable[Run]:
+    """A run for each width class among entries that ascend."""
     if not entries:
         return ()
     ids = np.frombuffer(b"".join([entry[-ID_BYTES:] for entry in entries]), dtype=">i8")
-    return sorted_runs(entries, ids.astype(np.int64) >> 1)
+    owners = ids.astype(np.int64) >> 1
+    return [Run(array, owners[rows]) for _, rows, array in by_width_class(entries)]
 
 
 def _with_runs(parts: Iterable[Part], runs: Iterable[Run]) -> tuple[Part, ...]:
