@@ -18,6 +18,7 @@ share what analysis finds. What is not lifted, and why:
   numbers there, or plans differ by them;
 * SKIP and LIMIT but for a plain integer, DELETE, REMOVE and CALL: analysis refuses some literals
   there before the query runs;
+* 0 and 1 where ``COUNT { }`` or the size of a list is compared with them: plans differ by them;
 * true, false and null: there are few of them and plans differ by them.
 
 A text with ``s"..."`` in it is left alone. One that would not parse is returned as it is, or in a
@@ -65,6 +66,7 @@ _LIFTS_AFTER: Final = {
 # Of these, the words that are names unless a parenthesis follows.
 _NAMES: Final = frozenset({"FOREACH", "INSERT"})
 _PARENTHESIS: Final = re.compile(r"\s*\(")
+_COUNT_COMPARED: Final = re.compile(r"(\}|\]\s*\))\s*(>=?|=|<>)\s*$")
 # After one of these in WITH, what is in its WHERE may have to equal an item.
 _NARROWS: Final = frozenset(name.upper() for name in AGGREGATES) | {"DISTINCT"}
 _TYPES: Final[dict[type, str]] = {float: "f", int: "i", str: "s"}
@@ -141,7 +143,7 @@ def normalise(text: str) -> tuple[str, dict[str, Any]]:
             written = match[group]
             if before == "S" and group == "string" and text[match.start(group) - 1] in "sS":
                 return text, {}  # s"...": its braces hold expressions
-            if lifts:
+            if lifts and not (written in ("0", "1") and _follows_count(text, match.start(group))):
                 value = _string(written) if group == "string" else _number(written, before)
             else:
                 value = _integer(written) if before in _COUNTS else None
@@ -189,6 +191,10 @@ def _begins_part(before: str, word: str, text: str, end: int) -> bool:
     if word not in _LIFTS_AFTER or before in _NAME_FOLLOWS:
         return False
     return word not in _NAMES or _PARENTHESIS.match(text, end) is not None
+
+
+def _follows_count(text: str, start: int) -> bool:
+    return _COUNT_COMPARED.search(text, max(start - 16, 0), start) is not None
 
 
 def _string(written: str) -> str | None:

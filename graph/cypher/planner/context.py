@@ -44,6 +44,7 @@ from rayft.graph.cypher.syntax import (
     RemoveLabels,
     SetLabels,
     SetProperties,
+    Unary,
     Variable,
 )
 from rayft.graph.cypher.syntax.trees import PATTERNS, bound_variables, conjuncts
@@ -57,6 +58,7 @@ __all__ = [
     "Scope",
     "Statistics",
     "all_of",
+    "as_existence",
     "conjuncts",
     "free_variables",
     "has_pattern",
@@ -171,7 +173,9 @@ class PlannerContext:
         state = [plan]
 
         def visit(node: Any) -> Any:
-            node = _counted(node)
+            node = as_existence(_counted(node))
+            if isinstance(node, Unary):
+                return replace(node, operand=rewrite(node.operand, visit))
             if isinstance(node, PATTERNS):
                 state[0], column = self._computed(state[0], node, scope)
                 return column
@@ -270,6 +274,19 @@ def _counted(node: Any) -> Any:
         if isinstance(listed, PatternComprehension) and isinstance(listed.projection, plain):
             return PatternCount((listed.pattern,), listed.predicate)
     return node
+
+
+def as_existence(node: Any) -> Any:
+    """``COUNT { pattern } > 0`` and its like as EXISTS, which ends at the first match."""
+    if not isinstance(node, Binary) or not isinstance(node.right, Literal):
+        return node
+    count, bound = _counted(node.left), node.right.value
+    if not isinstance(count, PatternCount) or type(bound) is not int:
+        return node
+    exists = PatternPredicate(count.patterns, count.where, "subquery")
+    if (node.operator, bound) in ((">", 0), (">=", 1), ("<>", 0)):
+        return exists
+    return Unary("NOT", exists) if (node.operator, bound) == ("=", 0) else node
 
 
 def _takes_all(node: Any) -> bool:

@@ -20,6 +20,7 @@ from itertools import takewhile
 
 from rayft.graph.cypher.plan import (
     HIDDEN,
+    AccessUnion,
     Apply,
     Argument,
     IndexArea,
@@ -72,7 +73,8 @@ class AccessPath:
         """Whether what it finds may differ between rows with the variables ``bound``."""
         leaf = self.on(Argument())
         named = not bound.isdisjoint(free_variables(leaf))
-        return named or isinstance(leaf, Apply) or is_random(leaf)
+        parts = leaf.parts if isinstance(leaf, AccessUnion) else (leaf,)
+        return named or any(isinstance(part, Apply) for part in parts) or is_random(leaf)
 
 
 @dataclass(frozen=True)

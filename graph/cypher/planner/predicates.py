@@ -1,18 +1,29 @@
 """Predicates in the form in which an index can answer them.
 
 These hold in three-valued logic: ``(a AND b) OR (a AND c)`` implies ``a``; ``n.id = 1 OR n.id = 2``
-is ``n.id IN [1, 2]``; and ``any(x IN $ids WHERE n.id = x)`` is ``n.id IN $ids``.
+is ``n.id IN [1, 2]``; ``any(x IN $ids WHERE n.id = x)`` is ``n.id IN $ids``; ``$x IN [n.a, n.b]``
+is ``n.a = $x OR n.b = $x``; and ``n.id = coalesce($id, n.id)`` implies
+``$id IS NULL OR n.id = $id``.
 """
 
 from __future__ import annotations
 
-from rayft.graph.cypher.planner.context import PATTERNS, conjuncts, free_variables, is_random
+from functools import partial, reduce
+
+from rayft.graph.cypher.planner.context import (
+    PATTERNS,
+    as_existence,
+    conjuncts,
+    free_variables,
+    is_random,
+)
 from rayft.graph.cypher.syntax import (
     Binary,
     Expression,
     FunctionCall,
     HasLabels,
     IsNull,
+    ListComprehension,
     ListLiteral,
     Literal,
     Parameter,
@@ -29,6 +40,8 @@ _COMPARISONS = frozenset(
     ("=", "<>", "<", "<=", ">", ">=", "IN", "STARTS_WITH", "ENDS_WITH", "CONTAINS")
 )
 _CONNECTIVES = frozenset(("AND", "OR", "XOR"))
+# A longer list of properties is not made a tree of ORs, which would be as deep.
+_PROPERTIES_MAX = 8
 
 
 def cannot_fail(test: Expression) -> bool:
@@ -67,14 +80,20 @@ def _property(expression: Expression) -> bool:
 
 def factors(predicate: Expression | None) -> list[Expression]:
     """The operands of a tree of ANDs, ORs with common factors taken apart."""
-    return [factor for test in conjuncts(predicate) for factor in _factored(test)]
+    return [factor for test in conjuncts(predicate) for factor in _factored(as_existence(test))]
 
 
 def _factored(predicate: Expression) -> list[Expression]:
     """Conjuncts that together say what one predicate says: common factors, then what is left."""
     if isinstance(predicate, Quantifier) and predicate.quantifier == "any":
         return [_membership(predicate)]
-    if not isinstance(predicate, Binary) or predicate.operator != "OR":
+    if not isinstance(predicate, Binary):
+        return [predicate]
+    if predicate.operator == "IN":
+        return [_any_property(predicate)]
+    if predicate.operator == "=":
+        return [*_optional_filter(predicate), predicate]
+    if predicate.operator != "OR":
         return [predicate]
     parts = [conjuncts(part) for part in disjuncts(predicate)]
     common = [test for test in parts[0] if all(test in part for part in parts[1:])]
@@ -89,11 +108,38 @@ def _factored(predicate: Expression) -> list[Expression]:
 def _membership(each: Quantifier) -> Expression:
     """``property IN list`` for ``any(x IN list WHERE property = x)``; else the predicate itself."""
     test, member = each.predicate, Variable(each.variable)
-    if isinstance(test, Binary) and test.operator == "=" and member in (test.left, test.right):
-        subject = test.right if test.left == member else test.left
-        if _property(subject) and each.variable not in free_variables(subject):
+    if not isinstance(test, Binary) or test.operator != "=":
+        return each
+    for subject, value in ((test.left, test.right), (test.right, test.left)):
+        if not _property(subject) or each.variable in free_variables(subject):
+            continue
+        if value == member:
             return Binary("IN", subject, each.source)
+        if isinstance(value, Property) and value.subject == member:
+            return Binary("IN", subject, ListComprehension(each.variable, each.source, None, value))
     return each
+
+
+def _any_property(test: Binary) -> Expression:
+    """An OR of equalities for ``$x IN [n.a, n.b]``; else the predicate itself."""
+    items = test.right.items if isinstance(test.right, ListLiteral) else ()
+    if not 1 < len(items) <= _PROPERTIES_MAX or not all(map(_property, items)):
+        return test
+    if not isinstance(test.left, (Literal, Parameter)):
+        return test
+    equalities: list[Expression] = [Binary("=", item, test.left) for item in items]
+    return reduce(partial(Binary, "OR"), equalities)
+
+
+def _optional_filter(test: Binary) -> list[Expression]:
+    """What ``n.key = coalesce($x, n.key)`` implies, in the form that an index answers."""
+    call = test.right
+    if not isinstance(call, FunctionCall) or call.name != "coalesce" or not _property(test.left):
+        return []
+    given = call.arguments[0]
+    if call.arguments[1:] != (test.left,) or not isinstance(given, Parameter):
+        return []
+    return [Binary("OR", IsNull(given, negated=False), Binary("=", test.left, given))]
 
 
 def disjuncts(predicate: Expression) -> list[Expression]:

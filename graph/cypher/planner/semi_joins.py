@@ -3,15 +3,29 @@
 ``MATCH (p:Post) WHERE EXISTS { (p)<-[:WROTE]-(:User {id: $id}) }`` is how GraphQL libraries filter
 by a relationship. Tested for each post, it costs as much as all posts. The pattern alone, with
 ``p`` not bound, begins at the user and finds the few posts that can pass. The predicate stays.
+
+An OR, as in a test whether a user owns something or may see it, is the union of the ways through
+its branches.
 """
 
 from __future__ import annotations
 
 from dataclasses import replace
+from operator import itemgetter
 
 from rayft.graph.cypher.plan import Apply, Argument, Distinct, Filter, Plan, children
-from rayft.graph.cypher.planner.context import PlannerContext, Scope, all_of, conjuncts, is_random
+from rayft.graph.cypher.planner.access import best_access
+from rayft.graph.cypher.planner.context import (
+    PlannerContext,
+    Scope,
+    all_of,
+    conjuncts,
+    has_pattern,
+    is_random,
+)
+from rayft.graph.cypher.planner.disjunctions import union_of
 from rayft.graph.cypher.planner.indexes import AccessPath
+from rayft.graph.cypher.planner.predicates import disjuncts, factors
 from rayft.graph.cypher.syntax import (
     Expression,
     HasLabels,
@@ -25,6 +39,9 @@ from rayft.graph.values.vector import Kind
 
 __all__ = ["through_pattern"]
 
+# Each branch of an OR is planned twice.
+_BRANCHES_MAX = 8
+
 
 def through_pattern(
     context: PlannerContext, variable: str, labels: set[str], predicate: Expression, scope: Scope
@@ -33,6 +50,28 @@ def through_pattern(
 
     ``scope``: the other variables of the predicate, which are bound.
     """
+    branches = disjuncts(predicate)
+    if len(branches) > _BRANCHES_MAX:
+        return None
+    if len(branches) == 1:
+        return _through_one(context, variable, labels, predicate, scope)
+    ways: list[tuple[AccessPath, float]] = []
+    for branch in branches if has_pattern(predicate) and not is_random(predicate) else ():
+        tests = factors(branch)
+        own = best_access(variable, labels, tests, set(scope), context.statistics)
+        found = [_through_one(context, variable, labels, test, scope) for test in tests]
+        known = [way for way in (*found, (own, own.rows) if own.seek else None) if way is not None]
+        if not known:
+            return None
+        ways.append(min(known, key=itemgetter(1)))
+    if not ways:
+        return None
+    return replace(union_of([way for way, _ in ways]), consumed=()), sum(map(itemgetter(1), ways))
+
+
+def _through_one(
+    context: PlannerContext, variable: str, labels: set[str], predicate: Expression, scope: Scope
+) -> tuple[AccessPath, float] | None:
     required = _required(predicate)
     if required is None or context.in_semi_join or is_random(predicate):
         return None

@@ -167,6 +167,7 @@ class _Rule:
             isinstance(plan, (p.Filter, p.Project, p.Extend, p.RollUp, p.SemiApply, p.CountStore))
             or (isinstance(plan, p.IndexSeek) and plan.unique)
             or (isinstance(plan, p.IdSeek) and not plan.many)
+            or (isinstance(plan, p.Optional) and replace(self, one_row=True)._single(plan.inner))
         ):
             plan = plan.input
         return isinstance(plan, p.Argument) and self.one_row
@@ -195,6 +196,9 @@ def _traced(plan: Any, order: Order, statistics: Statistics | None) -> _Trace | 
             loose = 0 if highest_loose is None else len(steps) - highest_loose
             trace = _Trace(steps, loose, plan, order)
             return trace if _is_sound(trace) else None
+        if isinstance(plan, p.Cartesian) and (after := _scan_after(plan, variable)) is not None:
+            plan = after
+            continue
         turned = None
         if statistics is not None and variable is not None:
             turned = beginning_at(plan, variable, _filters(steps), statistics)
@@ -209,6 +213,20 @@ def _traced(plan: Any, order: Order, statistics: Statistics | None) -> _Trace | 
         steps.append(plan)
         plan = plan.input
     return None
+
+
+def _scan_after(plan: p.Cartesian, variable: str | None) -> p.Plan | None:
+    """The same rows with the right side above the left one, if it is a scan for ``variable``."""
+    filters: list[p.Plan] = []
+    scan: Any = plan.right
+    while isinstance(scan, p.Filter):
+        filters.insert(0, scan)
+        scan = scan.input
+    if not isinstance(scan, (p.NodeLabelScan, p.IndexSeek, p.IndexRange)):
+        return None
+    if scan.variable != variable or not isinstance(scan.input, p.Argument) or is_random(plan.right):
+        return None
+    return stacked(filters, replace(scan, input=plan.input))
 
 
 def _loses_order(plan: p.Plan, variable: str | None) -> bool:

@@ -12,7 +12,7 @@ from typing import Any
 
 from rayft.graph.cypher import plan as p
 from rayft.graph.cypher.planner.context import is_random
-from rayft.graph.cypher.syntax import Expression, Property, Variable
+from rayft.graph.cypher.syntax import Expression, MapLiteral, MapProjection, Property, Variable
 
 __all__ = ["limit_early", "stacked", "subject_of", "top", "value_below"]
 
@@ -91,6 +91,20 @@ def value_below(plan: p.Plan, value: Expression | None) -> Expression | None:
         return value
     items = dict(plan.keys if isinstance(plan, p.Aggregation) else plan.items)
     source = items.get(name, Variable(name) if isinstance(plan, p.Extend) else None)
-    if isinstance(value, Property):
-        return replace(value, subject=source) if isinstance(source, Variable) else None
-    return source
+    return _member(source, value.key) if isinstance(value, Property) else source
+
+
+def _member(whole: Expression | None, key: str) -> Expression | None:
+    """``whole.key`` without making a map, as for ``RETURN n {.at} AS n ORDER BY n.at``."""
+    if isinstance(whole, Variable):
+        return Property(whole, key)
+    if not isinstance(whole, (MapLiteral, MapProjection)) or key == "*":
+        return None
+    given = [item for name, item in whole.items if name == key or (name, item) == ("*", None)]
+    if not isinstance(whole, MapProjection):
+        return given[0] if len(given) == 1 else None
+    if given and not any(given):
+        return _member(whole.subject, key)
+    # The projection of null is null, whatever its items are.
+    own = len(given) == 1 and isinstance(given[0], Property) and given[0].subject == whole.subject
+    return given[0] if own else None

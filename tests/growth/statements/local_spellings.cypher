@@ -35,3 +35,18 @@ UNWIND $rows AS row MERGE (c:Country {id: 1}) MERGE (u:User {id: row.id}) MERGE 
 UNWIND $rows AS row MATCH (s:Shop {id: 0}), (p:Product {id: row.id}) MERGE (s)-[r:SELLS {offer: row.id}]->(p) SET r += row
 MATCH (s:Shop {id: 0}) MERGE (s)-[:SELLS]->(p:Product {id: 21})-[:IN_CATEGORY]->(c:Category {id: 2})
 MATCH (c:Country {id: 1}) MERGE (c)<-[:LIVES_IN]-(u:User {tenant: 1, handle: 'h21'})
+// Existence by counting, either of two patterns, optional filters, and order by a member of a map
+MATCH (p:Post) RETURN p {.id, .created} AS post ORDER BY post.created DESC LIMIT 10
+OPTIONAL MATCH (u:User {id: $id}) MATCH (p:Post) RETURN p.id, u.name ORDER BY p.created DESC LIMIT 10
+MATCH (u:User) WHERE any(row IN $rows WHERE row.id = u.id) RETURN u.id
+MATCH (u:User) WHERE $email IN [u.email, u.name] RETURN u.id
+MATCH (u:User) WHERE u.id = coalesce($id, u.id) RETURN u.id
+MATCH (p:Post) WHERE size([(p)<-[:POSTED]-(u:User) WHERE u.id = $id | 1]) > 0 RETURN p.id
+MATCH (p:Post) WHERE single(u IN [(p)<-[:POSTED]-(u:User) WHERE u.id = $id | 1] WHERE true) RETURN p.id
+MATCH (p:Post) WHERE COUNT { (p)<-[:POSTED]-(:User {id: $id}) } > 0 RETURN p.id
+MATCH (p:Post) WHERE (p)<-[:POSTED]-(:User {id: $id}) OR (p)<-[:LIKES]-(:User {id: $id}) RETURN p.id
+MATCH (u:User {id: $id}) MATCH (p:Post) WHERE (u)-[:POSTED]->(p) OR (u)-[:LIKES]->(p) RETURN p.id
+MATCH (u:User {id: $id}) MATCH (a:User)-[:POSTED]->(p) WHERE a = u OR (u)-[:FOLLOWS]->(a) RETURN p.id
+MATCH (p:Post) RETURN {id: p.id, at: p.created} AS post ORDER BY post.at DESC LIMIT 10
+MATCH (p:Post) RETURN p {.*} AS p ORDER BY p.created LIMIT 10
+MATCH (p:Post) WHERE p.id = $id OR EXISTS { (p)<-[:POSTED]-(:User {id: $other}) } RETURN p.id

@@ -5,6 +5,7 @@ Work is the number of rows that all operators give, as PROFILE counts them.
 
 from __future__ import annotations
 
+import re
 from typing import Any
 
 import pytest
@@ -67,6 +68,10 @@ ORDERED = [
     "MATCH (p:Post) WHERE p.title STARTS WITH 't2' RETURN p.id ORDER BY p.title LIMIT 5",
     "MATCH (p:Post) WITH p AS q ORDER BY q.at LIMIT 5 RETURN collect(q.id)",
     "MATCH (p:Post) RETURN DISTINCT p.day ORDER BY p.day LIMIT 3",
+    "MATCH (p:Post) RETURN p {.*} AS p ORDER BY p.at LIMIT 5",
+    "MATCH (p:Post) RETURN p {.id, at: p.id} AS m ORDER BY m.at DESC LIMIT 5",
+    "MATCH (p:Post) RETURN {id: p.id, time: p.at} AS m ORDER BY m.time LIMIT 5",
+    "OPTIONAL MATCH (u:User {id: -1}) MATCH (p:Post) RETURN u, p.id ORDER BY p.at LIMIT 5",
     # Paging by key.
     f"MATCH (p:Post) {_AFTER}",
     f"MATCH (p:Post) WHERE p.kind > $one OR (p.kind = $one AND p.at > 5000) {_AFTER}",
@@ -130,6 +135,34 @@ def test_limit_and_exists_stop_early(indexed: Graph, text: str) -> None:
     rows, most = _profiled(indexed, text)
     assert rows
     assert most < (1_500 if " IN " in text else 500)
+
+
+@pytest.mark.parametrize(
+    "test",
+    [
+        "(p)<-[:WROTE]-(u) OR (p)<-[:WROTE]-(:User {id: 8})",
+        "p.id = 8 OR (p.kind = 1 AND (p)<-[:WROTE]-(u)) OR p.at IN [1, 2]",
+        "(p)<-[:WROTE]-(u) OR (p)<-[:WROTE]-(nobody)",
+        "(p)<-[:WROTE]-(u) OR (p.id > 5990 AND NOT (p)<-[:LIKES]-())",
+        "COUNT { (p)<-[:WROTE]-(u) } > 0",
+        "size([(p)<-[:WROTE]-(x) WHERE x.id = 7 | 1]) >= 1",
+        "COUNT { (p)<-[:WROTE]-(u) } <> 0 AND COUNT { (p)<-[:LIKES]-() } = 0",
+        "COUNT { (p)<-[:WROTE]-(nobody) } = 0 AND p.id < 9",
+        "COUNT { (p)<--() } > 1 AND p.id < 9",
+        "any(row IN [{id: 3}, {id: null}, {}] WHERE p.id = row.id)",
+        "$one IN [p.id, p.at]",
+        "p.id = coalesce($one, p.id)",
+        "p.at = coalesce($none, p.at) AND p.id < 9",
+    ],
+)
+def test_a_rewritten_predicate_finds_what_a_scan_finds(indexed: Graph, test: str) -> None:
+    start = "OPTIONAL MATCH (nobody:User {id: -1}) MATCH (u:User {id: 7}) MATCH (p:Post)"
+    opaque = re.sub(r"(\}|\]\)) (>|>=|<>|=) ", r"\1 + 0 \2 ", test)
+    found, expected = (
+        indexed.run(f"{start} WHERE {where} RETURN p.id ORDER BY p.id + 0", one=1, none=None)
+        for where in (test, f"CASE WHEN {opaque} THEN true END")
+    )
+    assert found == expected != []
 
 
 def test_only_rows_of_the_result_are_projected(plain: Graph) -> None:
