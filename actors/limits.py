@@ -81,6 +81,20 @@ WAITING_WRITES_MAX = 20_000
 WAITING_WRITES_BYTES_MAX = 256 * 2**20
 # Requests executed in one batch: bounds the time between two looks at the queue.
 WRITE_BATCH_MAX = 512
+# Processor time after which a write is taken off the head, and runs beside the others
+# (``execution/long_writes.py``). So much is lost, once for each plan.
+TRIAL_SECONDS = 0.015
+# The same for a run that many writes share, and by the clock for a write that mostly waits.
+SHARED_TRIAL_SECONDS = 0.1
+TRIAL_ELAPSED_SECONDS_MAX = 0.25
+# A COMMIT that changes more entities runs beside other writes, and so does CREATE INDEX or CREATE
+# CONSTRAINT in a graph that has more. Fewer take about as long as a trial.
+LONG_WRITE_ROWS_MIN = 20_000
+# Long writes that run at one time, each on a fork of the graph. Further ones queue.
+LONG_WRITES_MAX = 16
+# Of other writes so much is kept for a long one to catch up with. Beyond it, the long one is
+# applied to the head in the end, while other writes wait.
+MISSED_BYTES_MAX = 64 * 2**20
 # Appends on their way to one follower: later entries gather and travel together.
 APPENDS_IN_FLIGHT_MAX = 4
 # The leader's log beyond its commit index.

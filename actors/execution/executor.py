@@ -31,7 +31,7 @@ from rayft.actors.execution.recording import Recording
 from rayft.actors.execution.results import Cursor
 from rayft.actors.execution.rights import Guard, rights_for
 from rayft.actors.execution.runtime import Runtime, Task
-from rayft.actors.execution.scheduler import Replies, Scheduler
+from rayft.actors.execution.scheduler import Replies, Scheduler, Trial
 from rayft.actors.rpc.dialects import DIALECTS
 from rayft.actors.rpc.replies import Reply, Status
 from rayft.actors.rpc.requests import Begin, Commit, Discard, Pull, ReadPart, Rollback
@@ -284,8 +284,13 @@ class Executor:
             return False
         return True
 
-    def run_on_head(self, contexts: Sequence[RequestContext]) -> BatchOutcome:
-        """Run autocommit writes of one database on its head, as if one after the other."""
+    def run_on_head(
+        self, contexts: Sequence[RequestContext]
+    ) -> tuple[BatchOutcome, set[OpenTransaction]]:
+        """Run autocommit writes of one database on its head, as if one after the other.
+
+        Also returns the transactions whose statements were stopped because they take long.
+        """
         database = contexts[0].database
         transactions: list[Any] = [context.transaction for context in contexts]
         for transaction in transactions:
@@ -295,10 +300,16 @@ class Executor:
             for transaction in transactions:
                 self.guard.authorize(transaction.request.login, right, procedure)
 
+        trial = Trial(self.runtime, transactions)
+
+        def limits_of(position: int) -> QueryLimits:
+            trial.begin(transactions[position])
+            return self.limits_of(transactions[position], trial.stops_one)
+
         # Statements that share a run share these limits. If the run fails, each runs by itself.
         shared = replace(
             self.limits_of(min(transactions, key=lambda transaction: transaction.deadline)),
-            cancelled=lambda: any(transaction.aborted for transaction in transactions),
+            cancelled=trial.stops_shared,
             authorize=authorize,
         )
         statements: list[Any] = [(context.prepared, context.parameters) for context in contexts]
@@ -309,20 +320,22 @@ class Executor:
             database.ids,
             statements,
             limits=shared,
-            limits_of=lambda position: self.limits_of(transactions[position]),
+            limits_of=limits_of,
             **self.surroundings(),
         )
         share = (self.runtime.clock() - started) / len(contexts)
         for context in contexts:
             context.run_seconds += share
-        return outcome
+        return outcome, trial.overran
 
-    def limits_of(self, transaction: OpenTransaction) -> QueryLimits:
+    def limits_of(
+        self, transaction: OpenTransaction, cancelled: Callable[[], bool] | None = None
+    ) -> QueryLimits:
         """The limits of time and memory for the statements of a transaction."""
         return QueryLimits(
             clock=self.runtime.clock,
             deadline_s=transaction.deadline,
-            cancelled=transaction.should_stop,
+            cancelled=cancelled or transaction.should_stop,
             memory_bytes_max=self.settings.bytes_max,
             authorize=partial(self._authorize, transaction, transaction.request.login),
             memory=self.memory,

@@ -29,6 +29,7 @@ class Runtime:
     run_reads: Callable[[Task], None]  # runs a task in a reader thread
     reader_load: Callable[[], Load] = Load
     clock: Callable[[], float] = server_clock  # seconds that only grow
+    thread_time: Callable[[], float] = time.thread_time  # processor seconds of the calling thread
     now: Callable[[], Moment] = time.time_ns  # the time of day, for queries
     time_of_day: Callable[[], float] = time.time  # the same in seconds since 1970, for the log
     rng: random.Random = field(default_factory=random.Random)  # for queries

@@ -5,19 +5,24 @@ itself (``server/worker.py``). Its tasks do a bounded amount of work, and their 
 together.
 
 The *long lane* is the reader threads, in which tasks take turns (``reader_pool.py``).
+
+Autocommit writes begin in neither, but on the head, where other writes wait for them. A ``Trial``
+stops those that take long there, and they move to the long lane (``long_writes.py``).
 """
 
 from __future__ import annotations
 
+import threading
 from collections.abc import Callable
 from functools import partial
 
-from rayft.actors.execution.context import RequestContext
+from rayft.actors import limits
+from rayft.actors.execution.context import OpenTransaction, RequestContext
 from rayft.actors.execution.reader_pool import seconds_waited
 from rayft.actors.execution.runtime import Runtime, Task
 from rayft.actors.rpc.replies import Reply
 
-__all__ = ["Replies", "Scheduler"]
+__all__ = ["Replies", "Scheduler", "Trial"]
 
 Replies = list[tuple[RequestContext, Reply]]
 # Returns the reply, or None if it has passed the request on. It does not raise.
@@ -75,3 +80,54 @@ class Scheduler:
         context.run_seconds = max(context.run_seconds - seconds_waited(), 0.0)
         if reply is not None:
             self._reply_all([(context, reply)])
+
+
+class Trial:
+    """Stops the statements of a batch that take too long on the head. ``overran`` has them.
+
+    Processor time decides, so that a small statement does not count as long on a busy server.
+    """
+
+    __slots__ = ("_all", "_alone", "_cpu", "_runtime", "_since", "_thread", "overran")
+
+    def __init__(self, runtime: Runtime, transactions: list[OpenTransaction]) -> None:
+        self._runtime = runtime
+        self._thread = threading.get_ident()
+        self._all = transactions
+        self._alone: OpenTransaction | None = None
+        self._since = self._cpu = 0.0
+        self.overran: set[OpenTransaction] = set()
+
+    def begin(self, transaction: OpenTransaction) -> None:
+        """Begin the trial of a statement that runs by itself."""
+        self._alone, self._since = transaction, 0.0
+
+    def stops_one(self) -> bool:
+        """Whether the statement that has begun last must stop."""
+        transaction = self._alone
+        assert transaction is not None
+        if transaction.aborted is None and self._is_over(limits.TRIAL_SECONDS):
+            self.overran.add(transaction)
+            return True
+        return transaction.aborted is not None
+
+    def stops_shared(self) -> bool:
+        """Whether a run that statements share must stop. Each of them is then tried by itself."""
+        if self._alone is not None:
+            self._alone, self._since = None, 0.0
+        aborted = any(transaction.aborted for transaction in self._all)
+        return aborted or self._is_over(limits.SHARED_TRIAL_SECONDS)
+
+    def _is_over(self, cpu_seconds: float) -> bool:
+        now = self._runtime.clock()
+        if not self._since:
+            self._since, self._cpu = now, 0.0
+        elapsed = now - self._since
+        if elapsed > limits.TRIAL_ELAPSED_SECONDS_MAX:
+            return True
+        # The watchdog's thread asks for a user's function, and has another processor time.
+        if elapsed < cpu_seconds / 4 or threading.get_ident() != self._thread:
+            return False
+        cpu = self._runtime.thread_time()
+        self._cpu = self._cpu or cpu
+        return cpu - self._cpu > cpu_seconds

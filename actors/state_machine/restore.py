@@ -212,6 +212,7 @@ class Restorer:
             return
         command = RestoreEnded(upload.name, upload.size, transaction_id(context))
         self._replica.exchange(found)
+        self._writer.long_writes.restart()
         self._writer.propose(log_commands.encode_restore(command), [done(context)])
         log.info("restore proposed", name=upload.name, size=upload.size)
 

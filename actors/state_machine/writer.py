@@ -5,6 +5,9 @@ executed in their order and proposed as one log entry. So batches grow with the 
 sync and one message serve many transactions. A transaction that fails is answered with its batch,
 too, because what made it fail may not be committed yet.
 
+A write that takes long leaves the queue, and comes back when it has run beside the others
+(``execution/long_writes.py``).
+
 Of the transactions with one idempotency key at most one is ever executed. A key is looked up in
 what is committed, in what is proposed, and in the batch itself. So it is decided here, once, in the
 order of the log, and followers only record it.
@@ -25,6 +28,7 @@ from rayft.actors import formats, limits
 from rayft.actors.execution.context import OpenTransaction, RequestContext, Stage
 from rayft.actors.execution.executor import Executor
 from rayft.actors.execution.failures import failure, no_room, transaction_gone
+from rayft.actors.execution.long_writes import Attempt, LongWrite, LongWrites
 from rayft.actors.execution.results import reply_without_rows
 from rayft.actors.execution.scheduler import Replies
 from rayft.actors.raft.ready import RefusalReason, Role
@@ -59,6 +63,9 @@ log = structlog.get_logger()
 NEVER = "Neo.ClientError.Transaction.TransactionMarkedAsFailed"
 # The format (``formats.py``) that VECTOR and UUID values came with.
 _NEW_VALUES_SINCE = 2
+# An index or constraint whose branch cannot become the head is built anew so often. A write that
+# breaks the constraint is the usual reason. After that it is built on the head.
+SCHEMA_ATTEMPTS_MAX = 3
 
 # A request, and what makes its reply from the index at which its entry is committed.
 Answer = tuple[RequestContext, Callable[[int], Reply]]
@@ -117,11 +124,19 @@ class Writer:
         self._mutex = threading.Lock()
         self.waiting: deque[RequestContext] = deque()
         self.waiting_bytes = 0
+        self.long_writes = LongWrites(replica.database, executor, host.submit)
+        self._released = 0  # so many at the front of ``waiting`` were held by a long write
         self.room = RoomWatch(replica, host, executor.memory, self._clock)
         self._generation = 0  # see ``Proposal``
         self._committed_at = -inf
 
     # ----------------------------------------------------------------- the queue
+
+    @property
+    def waiting_count(self) -> int:
+        """How many writes are in the queue, or wait for a long write. Any thread may ask."""
+        queued = [write for write in self.long_writes.writes if write.attempt is None]
+        return len(self.waiting) + len(self.long_writes.held) + len(queued)
 
     def submit(self, contexts: Iterable[RequestContext], *, admitted: bool = False) -> None:
         """Queue writes, from any thread. Those beyond the limits are refused, unless ``admitted``.
@@ -147,19 +162,41 @@ class Writer:
         """Execute the writes that wait, as far as there is room for batches."""
         if self._replica.soft_state.role is not Role.LEADER:
             self._refuse(self._take(lambda _: True), Status.NOT_LEADER)
-        # A batch costs the same messages and syncs however small it is. So the next one gathers
-        # while one is under way, unless it is large already.
-        while self.waiting and self.has_room():
+        long_writes = self.long_writes
+        while True:
+            finished = long_writes.ready() if long_writes.writes else None
+            if not ((finished or self.waiting) and self.has_room()):
+                break
+            # A batch costs the same messages and syncs however small it is. So the next one gathers
+            # while one is under way, unless it is large already.
             if self._replica.pending and len(self.waiting) < limits.OVERLAPPING_BATCH_MIN:
-                return
+                break
+            if finished is not None:
+                long_writes.writes.remove(finished)
+                self._release()
             with self._mutex:
                 count = min(len(self.waiting), limits.WRITE_BATCH_MAX)
                 contexts = [self.waiting.popleft() for _ in range(count)]
                 self.waiting_bytes -= sum([context.request.size for context in contexts])
-            self._execute(contexts)
+            self._released = max(self._released - count, 0)
+            self._execute(contexts, finished)
+        # What one long write has held goes before the next one, or it might never have its turn.
+        if long_writes.writes and not (self._released and self.waiting):
+            long_writes.start_queued()
+
+    def _release(self) -> None:
+        """Put the writes that were held at the front of the queue, since a long write has ended."""
+        held, self.long_writes.held = self.long_writes.held, []
+        with self._mutex:
+            self.waiting.extendleft(reversed(held))
+            self.waiting_bytes += sum([context.request.size for context in held])
+        self._released += len(held)
 
     def sweep(self, now: float) -> None:
-        """Refuse the writes that wait for a majority which does not answer."""
+        """Refuse the writes that wait for a majority which does not answer, or for too long."""
+        if overdue := self.long_writes.take_overdue(now):
+            self._executor.reply_all([(c, failure(c.request, error)) for c, error in overdue])
+            self._release()
         if self.is_late():
             self._refuse(self._take(lambda _: True), Status.OVERLOADED)
         elif not self._replica.leading_term:  # a new leader cannot commit its first entry
@@ -181,13 +218,14 @@ class Writer:
 
     # ----------------------------------------------------------------- executing
 
-    def _execute(self, contexts: list[RequestContext]) -> None:
+    def _execute(self, contexts: list[RequestContext], finished: LongWrite | None = None) -> None:
         batch = _Batch()
-        for context in contexts:
+        for context in contexts if finished is None else [finished.context, *contexts]:
             try:
-                self._add(context, batch)
+                self._add(context, batch, finished)
             except GraphError as error:
                 batch.at_once.append((context, failure(context.request, error)))
+            finished = None
         self._run_statements(batch)
         if batch.answers:
             keys = [Named(key, committed) for key, committed in batch.keys.items()]
@@ -196,8 +234,11 @@ class Writer:
             self.propose(payload, batch.answers, batch)
         self._executor.reply_all(batch.at_once)
 
-    def _add(self, context: RequestContext, batch: _Batch) -> None:
-        """Add a request to a batch. Raises ``GraphError`` if it is refused untried."""
+    def _add(self, context: RequestContext, batch: _Batch, finished: LongWrite | None) -> None:
+        """Add a request to a batch. Raises ``GraphError`` if it is refused untried.
+
+        ``finished`` is given if the request has run as a long write.
+        """
         request, transaction = context.request, context.transaction
         if request.term != self._replica.leading_term:
             term = self._replica.soft_state.term
@@ -222,16 +263,76 @@ class Writer:
         self._changes.check_writable()
         if key and self._is_repeated(context, key, batch):
             return
-        if transaction.autocommit:
-            batch.statements.append(context)
+        long_writes = self.long_writes
+        if not transaction.autocommit:
+            if finished is None and long_writes.is_long_commit(transaction):
+                long_writes.add(context)
+            else:
+                self._commit(context, transaction, batch, finished)
+        elif finished is not None:
+            self._finish_statement(finished, batch)
+        elif long_writes.expects_long(context):
+            long_writes.add(context)
         else:
-            self._commit(context, transaction, batch)
+            batch.statements.append(context)
 
-    def _commit(self, context: RequestContext, transaction: OpenTransaction, batch: _Batch) -> None:
+    def _finish_statement(self, write: LongWrite, batch: _Batch) -> None:
+        """Give the head what an autocommit statement has written beside it."""
+        attempt = _attempt_of(write)
+        try:
+            if not self._take_over(write, batch):
+                return
+        except Exception as error:
+            self._rebuild_head(batch)
+            batch.fail(write.context, error)
+            return
+        assert attempt.result is not None, "it has no error"
+        answer = partial(self._executor.answer_write, write.context, attempt.result)
+        batch.succeed((write.context, answer))
+
+    def _take_over(self, write: LongWrite, batch: _Batch) -> bool:
+        """Apply a long write to the head, or raise its error. False if it is to run again."""
+        attempt, head = _attempt_of(write), self._database.head
+        write_set, encoded = attempt.write_set, attempt.encoded
+        if attempt.error is not None:
+            raise attempt.error
+        if write_set.empty:
+            return True
+        root = attempt.in_place_of(head)
+        if root is None and write_set.has_schema and write.attempts < SCHEMA_ATTEMPTS_MAX:
+            self.long_writes.add(write.context, write.attempts)
+            return False
+        if self._changes.captures:
+            self._changes.capture(head, write_set, write.transaction)
+            encoded = b""
+        encoded = self._admit(write_set, encoded)
+        if root is None:
+            head.apply(write_set)
+        else:
+            self._database.head = root
+        self.long_writes.restart(write_set)
+        self._enter(batch, write_set, encoded, attempt.keys)
+        return True
+
+    def _commit(
+        self,
+        context: RequestContext,
+        transaction: OpenTransaction,
+        batch: _Batch,
+        finished: LongWrite | None,
+    ) -> None:
         """Apply the write set of an explicit transaction to the head, unless it conflicts."""
         head = self._database.head
         try:
+            if finished is not None:
+                self._check_conflicts(transaction, _attempt_of(finished).keys)
+                if self._take_over(finished, batch):
+                    batch.succeed(done(context))
+                return
             write_set, keys = self._final_write_set(transaction, batch)
+            if self.long_writes.writes and self.long_writes.are_disturbed_by(write_set):
+                self.long_writes.hold(context)
+                return
             if not write_set.empty:
                 if self._changes.captures:
                     self._changes.capture(head, write_set, transaction)
@@ -273,49 +374,64 @@ class Writer:
                 write_set = recording.run_again(database.head.fork())
             return write_set, conflict_keys(write_set)
         keys = conflict_keys(write_set)
-        if database.conflicts.conflict(view.version, keys):
+        self._check_conflicts(transaction, keys)
+        return write_set, keys
+
+    def _check_conflicts(self, transaction: OpenTransaction, keys: ConflictKeys) -> None:
+        assert transaction.view is not None, "it has begun"
+        if self._database.conflicts.conflict(transaction.view.version, keys):
             raise ConflictError(
                 "Another transaction changed the same nodes or relationships since this one "
                 "began. Nothing of it was done; run it again."
             )
-        return write_set, keys
 
     def _run_statements(self, batch: _Batch) -> None:
         """Run the autocommit writes that have gathered. Captured changes need them one by one."""
         contexts, batch.statements = batch.statements, []
-        if len(contexts) > 1 and not self._changes.captures and self._run(contexts, batch) is None:
+        if len(contexts) > 1 and not self._changes.captures and self._run(contexts, batch):
             return
         for context in contexts:
-            if (error := self._run([context], batch)) is not None:
-                batch.fail(context, error)
+            self._run([context], batch)
 
-    def _run(self, contexts: list[RequestContext], batch: _Batch) -> Exception | None:
-        """Run statements on the head. If the log cannot take them, undo all and return why."""
-        before = self._database.head.fork() if self._changes.captures else None
+    def _run(self, contexts: list[RequestContext], batch: _Batch) -> bool:
+        """Run statements on the head. False if all are undone, and must run one by one.
+
+        That is so if the log cannot take them, or if one of them must wait for a long write.
+        """
+        long_writes, captures = self.long_writes, self._changes.captures
+        before = self._database.head.fork() if captures or long_writes.writes else None
         try:
-            outcome = self._executor.run_on_head(contexts)
+            outcome, overran = self._executor.run_on_head(contexts)
             write_sets = [write_set for _, write_set in outcome.writes]
-            if before is not None and write_sets and contexts[0].transaction is not None:
+            if before is not None and any(map(long_writes.are_disturbed_by, write_sets)):
+                self._database.head = before
+                if len(contexts) == 1:
+                    long_writes.hold(contexts[0])
+                return False
+            if captures and before and write_sets and contexts[0].transaction is not None:
                 self._changes.capture(before, write_sets[0], contexts[0].transaction)
             encoded = [self._admit(write_set) for write_set in write_sets]
             _check_size(sum(map(len, encoded)))
         except Exception as error:
             self._rebuild_head(batch)
-            return error
+            if len(contexts) == 1:
+                batch.fail(contexts[0], error)
+            return False
         self._database.head = outcome.root
         for write_set, data in zip(write_sets, encoded, strict=True):
             self._enter(batch, write_set, data, conflict_keys(write_set))
         for context, result in zip(contexts, outcome.results, strict=True):
-            if isinstance(result, GraphError):
-                batch.fail(context, result)
+            if not isinstance(result, GraphError):
+                batch.succeed((context, partial(self._executor.answer_write, context, result)))
+            elif context.transaction in overran:
+                long_writes.add(context)
             else:
-                answer = partial(self._executor.answer_write, context, result)
-                batch.succeed((context, answer))
-        return None
+                batch.fail(context, result)
+        return True
 
-    def _admit(self, write_set: WriteSet) -> bytes:
+    def _admit(self, write_set: WriteSet, encoded: bytes = b"") -> bytes:
         """A write set's bytes for the log. Raises ``GraphError`` if the servers cannot take it."""
-        encoded = _encode(write_set, self._replica.format)
+        encoded = _encode(write_set, self._replica.format, encoded)
         self.room.admit(write_set, len(encoded))
         return encoded
 
@@ -329,6 +445,7 @@ class Writer:
             batch.fail(context, error)
             return
         batch.write_sets += write_sets
+        self.long_writes.restart()
         for write_set, _ in write_sets:
             self._database.conflicts.record(self._database.version + 1, conflict_keys(write_set))
         batch.succeed(done(context))
@@ -338,6 +455,8 @@ class Writer:
         self._changes.enter(write_set, data)
         self._database.conflicts.record(self._database.version + 1, keys)
         batch.write_sets.append((write_set, data))
+        if self.long_writes.writes:
+            self.long_writes.note(write_set, len(data))
 
     def _rebuild_head(self, batch: _Batch) -> None:
         """Undo all that is not in the batch. A savepoint would make each write copy its chunks."""
@@ -427,6 +546,7 @@ class Writer:
         self._generation += 1
         status = Status.OVERLOADED if reason is RefusalReason.OVERLOADED else Status.NOT_LEADER
         self._refuse(_contexts(self._replica.take_back(version)), status)
+        self.long_writes.restart()
 
     def stop_leading(self) -> None:
         """Drop what is proposed, unanswered: only the next leader can tell what became of it."""
@@ -438,20 +558,26 @@ class Writer:
         for context in _contexts(dropped):
             if context.transaction is not None:
                 transactions.close(context.transaction)
+        self._refuse(self.long_writes.take_all(), Status.NOT_LEADER)
         self._refuse(self._take(lambda _: True), Status.NOT_LEADER)
+
+
+def _attempt_of(write: LongWrite) -> Attempt:
+    assert write.attempt is not None, "it has finished"
+    return write.attempt
 
 
 def _contexts(speculations: Iterable[Speculation]) -> list[RequestContext]:
     return [context for speculation in speculations for context, _ in speculation.answers]
 
 
-def _encode(write_set: WriteSet, format: int) -> bytes:
+def _encode(write_set: WriteSet, format: int, encoded: bytes = b"") -> bytes:
     """Encode a write set. Raises ``GraphError`` if it is too large, or too new for ``format``."""
     if format < _NEW_VALUES_SINCE and write_set.holds((NumberVector, UUID)):
         formats.require(_NEW_VALUES_SINCE, format, "VECTOR and UUID values")
     if format < formats.SEARCHED_INDEXES and write_set.creates_searched:
         formats.require(formats.SEARCHED_INDEXES, format, "Vector and full-text indexes")
-    encoded = encode(write_set)
+    encoded = encoded or encode(write_set)
     _check_size(len(encoded))
     return encoded
 

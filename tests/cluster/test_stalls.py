@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import os
 import signal
+import sys
 from collections.abc import Iterator
 from concurrent.futures import ThreadPoolExecutor
 
@@ -12,30 +13,31 @@ import pytest
 from neo4j.exceptions import DatabaseError
 from running import SERVERS, Cluster, eventually, new_place, raft_info, values
 
-import rayft
-
 pytestmark = [pytest.mark.cluster, pytest.mark.slow]
+
+REGISTER = """
+import ctypes, os, rayft
+
+def hold(seconds):
+    ctypes.PyDLL(None).sleep(seconds)  # unlike CDLL, this keeps the interpreter's lock
+    return seconds
+
+def crash():
+    os._exit(1)
+
+with rayft.connect() as database:
+    database.register(hold)
+    database.register(crash)
+"""
 
 
 @pytest.fixture(scope="module")
 def cluster() -> Iterator[Cluster]:
-    def hold(seconds: int) -> int:
-        import ctypes
-
-        ctypes.PyDLL(None).sleep(seconds)  # unlike CDLL, this keeps the interpreter's lock
-        return seconds
-
-    def crash() -> None:
-        import os
-
-        os._exit(1)
-
     with new_place() as place:
         cluster = Cluster(place, "--allow_user_functions")
         cluster.start()
-        with rayft.connect(f"bolt://{cluster.address(1)}") as database:
-            database.register(hold)
-            database.register(crash)
+        registering = place.run_program([sys.executable, "-c", REGISTER])
+        assert registering.wait() == 0, registering.output
         yield cluster
 
 

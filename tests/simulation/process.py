@@ -221,6 +221,7 @@ class Process:
         self.assembly = Assembly(
             self._settings(), directory, self.links, self.inbox, self._surroundings(), self._inform
         )
+        self._draw_long_writes()
         if not host.exact_reads:
             self.assembly.server._asked = self._asked_of_old  # type: ignore[method-assign]
         self.mailbox = ServerMailbox(self.assembly, self.links, self.fail, host.clock.seconds)
@@ -230,6 +231,19 @@ class Process:
         self._deadline_ms = self.assembly.core.deadline_ms
         self._arm()
         self.after(SWEEP_US, self._sweep)
+
+    def _draw_long_writes(self) -> None:
+        """No time passes within a statement, so chance says which writes are long."""
+
+        def is_long(_: object) -> bool:
+            drawn = self.random.random() < self.world.swarm.long_writes
+            self.world.trace.count["long writes"] += drawn
+            return drawn
+
+        if self.world.swarm.long_writes:
+            long_writes = self.assembly.machine.writer.long_writes
+            long_writes.expects_long = is_long  # type: ignore[method-assign,assignment]
+            long_writes.is_long_commit = lambda one: not one.recording and is_long(one)  # type: ignore[method-assign,assignment]
 
     def _asked_of_old(self, peer: int, note: FreshnessAsked) -> None:
         """An older leader answers at once, and asks no majority; it returns the whole question."""
@@ -259,8 +273,10 @@ class Process:
 
     def _surroundings(self) -> Surroundings:
         swarm, random = self.world.swarm, self.random
+        read_us = swarm.think_us if swarm.long_writes else swarm.task_us  # others write meanwhile
         return Surroundings(
-            run_reads=lambda task: self.after(random.randint(0, swarm.task_us), task),
+            run_reads=lambda task: self.after(random.randint(0, read_us), task),
+            thread_time=lambda: 0.0,
             fail=self.fail,
             clock=self.host.clock.seconds,
             now=self._time_of_day,

@@ -95,6 +95,8 @@ class Swarm:
     serializable: bool = False
     # Gateways vouch for their servers, some pauses are stalls, and ``stalls.py`` has a phase.
     stalls: bool = False
+    # How likely a write runs beside the others, as a long one does.
+    long_writes: float = 0.0
 
     @classmethod
     def draw(cls, random: Random) -> Swarm:
@@ -152,6 +154,7 @@ class Swarm:
             swarm,
             serializable=not swarm.upgrades and swarm.duration_us % 2 == 0,
             stalls=not swarm.upgrades and swarm.duration_us % 3 == 0,
+            long_writes=0.4 if swarm.duration_us % 5 < 2 else 0.0,
         )
 
     @classmethod

@@ -1,0 +1,300 @@
+"""Writes that take long, and so run beside the others instead of in front of them.
+
+Writes are executed one after the other on the head. One that outlasts its trial there
+(``scheduler.py``) is undone, and becomes a *long write*. So do a change of the schema of a large
+graph, and the COMMIT of a large transaction. A long write runs in a reader thread, on a fork of the
+head:
+
+    queued      until no older long write that resembles it is left
+    running     other writes go on, unless they would disturb its read set (``graph/read_set.py``);
+                those are *held* until it has ended
+    finished    its fork catches up with the other writes, and becomes the head
+                (``graph/storage/writes/branch.py``)
+
+Nothing that it has read has changed by then, so it is serializable at its place in the log.
+
+Among long writes the older one wins. One that has finished waits for older ones that it would
+disturb, and younger ones that it disturbs begin again. So the oldest always comes to its end, and
+nobody waits in a circle.
+"""
+
+from __future__ import annotations
+
+from collections import deque
+from collections.abc import Callable, Iterator
+from dataclasses import dataclass, field
+from functools import partial
+
+from rayft.actors import limits
+from rayft.actors.execution.context import OpenTransaction, RequestContext, Stage
+from rayft.actors.execution.database import Database
+from rayft.actors.execution.executor import Executor
+from rayft.actors.execution.failures import timed_out
+from rayft.actors.execution.runtime import Task
+from rayft.graph.engine import Result, run_batch
+from rayft.graph.errors import GraphError
+from rayft.graph.read_set import ReadSet, read_set_of
+from rayft.graph.storage.store import Root
+from rayft.graph.storage.write_set import WriteSet
+from rayft.graph.storage.write_set_codec import encode
+from rayft.graph.storage.writes.branch import Branch
+from rayft.graph.storage.writes.conflict_keys import ConflictKeys, conflict_keys
+
+__all__ = ["Attempt", "LongWrite", "LongWrites"]
+
+# Statements of which it is remembered that they were long.
+REMEMBERED_MAX = 64
+# How often a reader thread applies what the head has taken meanwhile. The writer does the rest.
+CATCH_UP_ROUNDS = 8
+
+
+@dataclass(slots=True, eq=False)
+class Attempt:
+    """One run of a long write. Its reader thread fills it in, and then hands it to the writer."""
+
+    start: Root
+    # What the head has taken since ``start``, and the branch lacks; None if that was too much.
+    missed: deque[WriteSet] | None = field(default_factory=deque)
+    missed_bytes: int = 0
+    finished: bool = False
+    error: Exception | None = None
+    result: Result | None = None  # of an autocommit statement
+    write_set: WriteSet = field(default_factory=WriteSet)
+    encoded: bytes = b""
+    keys: ConflictKeys = field(default_factory=set)
+    branch: Branch | None = None
+    disturbs: dict[Attempt, bool] = field(default_factory=dict)  # those of older long writes
+
+    def catch_up(self) -> None:
+        """Apply the missed writes to the branch, unless the write set itself is less work."""
+        missed = self.missed
+        if missed is None or (
+            self.missed_bytes > len(self.encoded) and not self.write_set.has_schema
+        ):
+            self.branch = None
+        elif self.branch is not None:
+            self.branch.catch_up([missed.popleft() for _ in range(len(missed))])
+
+    def in_place_of(self, head: Root) -> Root | None:
+        """``head`` with the write set applied, or None if the caller must apply it."""
+        self.catch_up()
+        return None if self.branch is None else self.branch.in_place_of(head)
+
+
+@dataclass(slots=True, eq=False)
+class LongWrite:
+    """A request that runs beside other writes, through all its attempts."""
+
+    context: RequestContext
+    transaction: OpenTransaction
+    read_set: ReadSet
+    attempt: Attempt | None = None  # None while it is queued
+    attempts: int = 0
+
+    def is_disturbed_by(self, write_set: WriteSet) -> bool:
+        attempt = self.attempt
+        if attempt is None or (attempt.finished and attempt.error is not None):
+            return False
+        return self.read_set.is_disturbed_by(write_set, attempt.start)
+
+
+class LongWrites:
+    """The long writes of a leader, and the writes that they hold up.
+
+    It belongs to the state machine's thread, in which ``submit`` runs a task.
+    """
+
+    def __init__(
+        self, database: Database, executor: Executor, submit: Callable[[Task], None]
+    ) -> None:
+        self._database = database
+        self._executor = executor
+        self._submit = submit
+        self.writes: list[LongWrite] = []  # the oldest first
+        self.held: list[RequestContext] = []
+        self._was_long: dict[object, int] = {}  # by plan: the size of its request
+
+    # ----------------------------------------------------------------- which writes are long
+
+    def expects_long(self, context: RequestContext) -> bool:
+        """Whether an autocommit statement need not be tried on the head."""
+        prepared = context.prepared
+        assert prepared is not None, "the dispatcher has prepared it"
+        if prepared.kind == "schema":
+            return prepared.schema_command.action == "create" and self._is_large_graph()
+        size = self._was_long.get(prepared.plan_key) if self._was_long else None
+        return size is not None and 2 * context.request.size >= size
+
+    def is_long_commit(self, transaction: OpenTransaction) -> bool:
+        """Whether to apply the writes of an explicit transaction would hold up others."""
+        work = transaction.work
+        if work is None or transaction.recording is not None:
+            return False
+        steps = work.write_set.steps
+        rows = len(steps)
+        if work.write_set.entity_changes is None:
+            if work.write_set.has_schema:
+                return self._is_large_graph()
+            rows += sum([len(getattr(step, "ids", ())) for step in steps])
+        return rows > limits.LONG_WRITE_ROWS_MIN
+
+    def _is_large_graph(self) -> bool:
+        head = self._database.head
+        return head.node_count + head.relationship_count > limits.LONG_WRITE_ROWS_MIN
+
+    def add(self, context: RequestContext, attempts: int = 0) -> None:
+        """Take a statement, or a COMMIT, of which nothing is on the head."""
+        transaction, prepared = context.transaction, context.prepared
+        assert transaction is not None, "all writes of clients belong to one"
+        transaction.stage = Stage.WAITING
+        # What a transaction has read does not matter at its COMMIT, which looks for conflicts.
+        read_set = ReadSet() if prepared is None else read_set_of(prepared)
+        self.writes.append(LongWrite(context, transaction, read_set, None, attempts))
+
+    def _remember(self, context: RequestContext, seconds: float) -> None:
+        """Spare the next statement with this plan its trial, or give it one again."""
+        if context.prepared is not None:
+            self._was_long.pop(context.prepared.plan_key, None)
+            if seconds > limits.TRIAL_SECONDS:
+                self._was_long[context.prepared.plan_key] = context.request.size
+            if len(self._was_long) > REMEMBERED_MAX:
+                del self._was_long[next(iter(self._was_long))]
+
+    # ----------------------------------------------------------------- other writes
+
+    def are_disturbed_by(self, write_set: WriteSet) -> bool:
+        """Whether a write must be held."""
+        return any(write.is_disturbed_by(write_set) for write in self.writes)
+
+    def hold(self, context: RequestContext) -> None:
+        """Keep a write, of which nothing is on the head, until a long one has ended."""
+        if context.transaction is not None:
+            context.transaction.stage = Stage.WAITING
+        self.held.append(context)
+
+    def note(self, write_set: WriteSet, size: int) -> None:
+        """Take note of a write set that the head has taken, for the branches to catch up with."""
+        for write in self.writes:
+            attempt = write.attempt
+            if attempt is None:
+                continue
+            attempt.missed_bytes += size
+            if attempt.missed_bytes > limits.MISSED_BYTES_MAX:
+                attempt.missed = None
+            elif attempt.missed is not None:
+                attempt.missed.append(write_set)
+
+    def restart(self, disturbing: WriteSet | None = None) -> None:
+        """Let the long writes begin again that a write set disturbs, or all of them."""
+        for write in self.writes:
+            if disturbing is None or write.is_disturbed_by(disturbing):
+                write.attempt = None
+
+    # ----------------------------------------------------------------- running
+
+    def start_queued(self) -> None:
+        """Begin the long writes whose turn it is, on the head as it is now."""
+        for place, write in enumerate(self.writes[: limits.LONG_WRITES_MAX]):
+            older = self.writes[:place]
+            if write.attempt is None and not any(
+                o.read_set.resembles(write.read_set) for o in older
+            ):
+                attempt = write.attempt = Attempt(self._database.head.fork())
+                write.attempts += 1
+                write.transaction.stage = Stage.RUNNING
+                self._executor.scheduler.long(partial(self._run, write, attempt), write.context)
+
+    def _run(self, write: LongWrite, attempt: Attempt, context: RequestContext) -> None:
+        """In a reader thread."""
+        runtime = self._executor.runtime
+        started, cpu = runtime.clock(), runtime.thread_time()
+        try:
+            root = self._execute(write, attempt)
+            if not attempt.write_set.empty:
+                attempt.encoded = encode(attempt.write_set)
+                attempt.branch = Branch(root)
+            for _ in range(CATCH_UP_ROUNDS):
+                attempt.catch_up()
+        except Exception as error:
+            attempt.error = error
+        context.run_seconds += runtime.clock() - started
+        self._submit(partial(self._finished, context, attempt, runtime.thread_time() - cpu))
+
+    def _execute(self, write: LongWrite, attempt: Attempt) -> Root:
+        context, transaction, executor = write.context, write.transaction, self._executor
+        root, work = attempt.start.fork(), transaction.work
+        if context.prepared is None:
+            transaction.check_not_aborted()
+            assert work is not None, "a transaction is aborted before it is closed"
+            attempt.write_set, attempt.keys = work.write_set, conflict_keys(work.write_set)
+            root.apply(work.write_set)
+            return root
+        query_limits = executor.limits_of(
+            transaction, lambda: transaction.should_stop() or write.attempt is not attempt
+        )
+        outcome = run_batch(
+            self._database.engine,
+            root,
+            self._database.ids,
+            [(context.prepared, context.parameters)],
+            limits=query_limits,
+            **executor.surroundings(),
+        )
+        (result,) = outcome.results
+        if isinstance(result, GraphError):
+            raise result
+        attempt.result = result
+        if outcome.writes:
+            ((_, attempt.write_set),) = outcome.writes
+            attempt.keys = conflict_keys(attempt.write_set)
+        return outcome.root
+
+    def _finished(self, context: RequestContext, attempt: Attempt, seconds: float) -> None:
+        attempt.finished = True
+        if attempt.error is None:
+            self._remember(context, seconds)
+
+    # ----------------------------------------------------------------- ending
+
+    def ready(self) -> LongWrite | None:
+        """The oldest long write that has finished, and need not wait for an older one."""
+        for place, write in enumerate(self.writes):
+            attempt = write.attempt
+            if attempt is None or not attempt.finished:
+                continue
+            if attempt.error is not None or not any(self._waits(attempt, self.writes[:place])):
+                return write
+        return None
+
+    @staticmethod
+    def _waits(attempt: Attempt, older: list[LongWrite]) -> Iterator[bool]:
+        """For each older write, whether a finished one disturbs it. That is found out once."""
+        for write in older:
+            if write.attempt is not None:
+                if write.attempt not in attempt.disturbs:
+                    attempt.disturbs[write.attempt] = write.is_disturbed_by(attempt.write_set)
+                yield attempt.disturbs[write.attempt]
+
+    def take_overdue(self, now: float) -> list[tuple[RequestContext, GraphError]]:
+        """Give up the long and held writes that are aborted, or whose time is up."""
+        overdue = []
+        for context in [*self.held, *(write.context for write in self.writes)]:
+            transaction = context.transaction
+            assert transaction is not None, "all writes of clients belong to one"
+            if transaction.aborted is not None or transaction.deadline < now:
+                overdue.append((context, (transaction.aborted or timed_out)()))
+        self._drop({context for context, _ in overdue})
+        return overdue
+
+    def take_all(self) -> list[RequestContext]:
+        """Give up all long and held writes. Nothing of them is done."""
+        contexts = [*self.held, *(write.context for write in self.writes)]
+        self._drop(set(contexts))
+        return contexts
+
+    def _drop(self, contexts: set[RequestContext]) -> None:
+        for write in self.writes:
+            if write.context in contexts:
+                write.attempt = None  # which stops its thread
+        self.held = [context for context in self.held if context not in contexts]
+        self.writes = [write for write in self.writes if write.context not in contexts]

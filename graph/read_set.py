@@ -1,0 +1,264 @@
+"""The read set of a statement: the part of the graph on which its outcome can depend.
+
+It is found from the text alone, and so also covers entities that are not there yet (phantoms). If
+no write *disturbs* it while the statement runs, the statement would have done the same at its end
+as at its beginning. What the statement writes counts as read, so writes that do not disturb it
+change other cells than it does.
+
+A statement comes by entities through its patterns:
+
+* A pattern with a relationship sees the relationships of its types, and the nodes that have one.
+* Another pattern sees the nodes with its label, or all nodes if it has none.
+
+Of those it reads the labels, and the properties that it names. The answer may be too large, never
+too small: a procedure, a user's function and any syntax that is not listed here read everything.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Iterator
+from dataclasses import dataclass, field, fields, is_dataclass
+from typing import Any
+
+import numpy as np
+
+from rayft.graph.cypher import syntax as s
+from rayft.graph.cypher.prepared import Prepared
+from rayft.graph.cypher.procedures.load_csv import LOAD_CSV
+from rayft.graph.cypher.rules.effects import read_by_function
+from rayft.graph.cypher.syntax.label_logic import alternatives
+from rayft.graph.in_transactions import PieceShape
+from rayft.graph.storage import write_set as w
+from rayft.graph.storage.store import Root
+from rayft.graph.values.vector import IntArray
+
+__all__ = ["ReadSet", "read_set_of"]
+
+# In a set of names, this stands for all names.
+_ANY = None
+Names = set[str | None]
+
+# Syntax that reads no more than its parts do. Labels of the nodes that are seen count as read.
+_TRANSPARENT = frozenset(
+    {
+        s.AnyLabel,
+        s.Arithmetic,
+        s.Binary,
+        s.CallSubquery,
+        s.Case,
+        s.CaseSubject,
+        s.CollectSubquery,
+        s.Comparison,
+        s.CountStar,
+        s.CountSubquery,
+        s.DynamicLabels,
+        s.ExistsSubquery,
+        s.Finish,
+        s.Foreach,
+        s.HasLabels,
+        s.InTransactions,
+        s.IndexHint,
+        s.IsNormalized,
+        s.IsNull,
+        s.IsTyped,
+        s.LabelJunction,
+        s.LabelName,
+        s.Lambda,
+        s.ListComprehension,
+        s.ListLiteral,
+        s.Literal,
+        s.MapLiteral,
+        s.Match,
+        s.MatchesLabels,
+        s.Merge,
+        s.NotLabel,
+        s.Parameter,
+        s.PathSearch,
+        s.PathSelector,
+        s.PatternComprehension,
+        s.PatternCount,
+        s.PatternPredicate,
+        s.Projection,
+        s.ProjectionItem,
+        s.QuantifiedPath,
+        s.Quantifier,
+        s.Query,
+        s.Reduce,
+        s.Remove,
+        s.RemoveLabels,
+        s.Return,
+        s.Set,
+        s.SetLabels,
+        s.SingleQuery,
+        s.Slice,
+        s.SortItem,
+        s.TypeName,
+        s.Unary,
+        s.Unwind,
+        s.ValueType,
+        s.Variable,
+        s.With,
+    }
+)
+_NAMED_KEY = (s.Property, s.SetProperty, s.RemoveProperty)
+_ANY_KEY = (s.Index, s.SetProperties, s.SetDynamicProperty, s.RemoveDynamicProperty)
+
+
+@dataclass(slots=True)
+class ReadSet:
+    """The empty one is that of a change of the schema, which only another such change disturbs."""
+
+    everything: bool = False
+    labels: Names = field(default_factory=set)  # it sees all nodes with one of these
+    types: Names = field(default_factory=set)  # and all these relationships, with their ends
+    keys: Names = field(default_factory=set)  # the properties that it reads or writes
+    given: bool = False  # it begins with rows, which may hold any entity that exists
+    deletes: bool = False  # so it depends on all relationships of the nodes that it sees
+    mentioned: Names = field(default_factory=set)  # the labels and types in all its patterns
+
+    def resembles(self, other: ReadSet) -> bool:
+        """A guess whether one of two statements will disturb the other."""
+        if any(one.everything or _ANY in one.labels for one in (self, other)):
+            return bool(self.mentioned and other.mentioned)
+        return bool((self.mentioned & other.mentioned) - {_ANY})
+
+    def is_disturbed_by(self, write_set: w.WriteSet, start: Root) -> bool:
+        """Whether a write may change the outcome of the statement, which began on ``start``.
+
+        No write since ``start`` may have disturbed it.
+        """
+        if self.everything or write_set.has_schema:
+            return not write_set.empty
+        if not (self.labels or self.types or self.given):
+            return False
+        return any(self._is_disturbed_by(step, start) for step in write_set.operations)
+
+    def _is_disturbed_by(self, step: w.Operation, start: Root) -> bool:
+        match step:
+            case w.CreateNodes():
+                return _ANY in self.labels or not self.labels.isdisjoint(step.labels)
+            case w.SetNodeProperty():
+                return _has(self.keys, step.key) and self._sees_nodes(step.ids, start)
+            case w.AddLabel():
+                return step.label in self.labels or self._sees_nodes(step.ids, start)
+            case w.RemoveLabel() | w.DeleteNodes():
+                return self._sees_nodes(step.ids, start)
+            case w.CreateRelationships():
+                ends = step.sources, step.targets
+                return _has(self.types, step.type) or self._detaches(ends, start)
+            case w.SetRelationshipProperty():
+                return _has(self.keys, step.key) and self._sees_relationships(step.ids, start)
+            case w.DeleteRelationships():
+                return self._sees_relationships(step.ids, start)
+        return True
+
+    def _sees_nodes(self, ids: IntArray, start: Root) -> bool:
+        ids = ids[start.nodes_alive(ids)]
+        if not len(ids) or self.given or _ANY in self.labels:
+            return bool(len(ids))
+        if any(start.has_label(ids, label).any() for label in filter(None, self.labels)):
+            return True
+        types = None if _ANY in self.types else tuple(filter(None, self.types))
+        return types != () and bool(start.degree(ids, "both", types).any())
+
+    def _sees_relationships(self, ids: IntArray, start: Root) -> bool:
+        ids = ids[start.relationships_alive(ids)]
+        if not len(ids) or self.given:
+            return bool(len(ids))
+        numbers = np.flatnonzero(np.bincount(start.relationship_types(ids))).tolist()
+        if any(_has(self.types, start.type_name(number)) for number in numbers):
+            return True
+        return self._detaches(start.relationship_ends(ids), start)
+
+    def _detaches(self, ends: tuple[IntArray, IntArray], start: Root) -> bool:
+        return self.deletes and any(self._sees_nodes(ids, start) for ids in ends)
+
+
+def _has(names: Names, name: str) -> bool:
+    return name in names or _ANY in names
+
+
+def read_set_of(prepared: Prepared) -> ReadSet:
+    """The read set of a statement that writes, or of one batch of such a statement."""
+    shape, statement = prepared.shape, prepared.shape.statement
+    if not isinstance(statement, s.Query):
+        return ReadSet()
+    found = ReadSet(given=isinstance(shape, PieceShape), mentioned={_ANY})
+    if found.given or not all(_returns_no_entity(part) for part in statement.parts):
+        found.keys.add(_ANY)
+    trees = (statement, shape.piece.clauses) if isinstance(shape, PieceShape) else (statement,)
+    created: set[int] = set()  # the patterns of CREATE, which look for nothing
+    for node in _walk(trees):
+        if isinstance(node, s.Create):
+            created.update(map(id, node.patterns))
+        elif isinstance(node, s.PathPattern):
+            if id(node) not in created:
+                _note_path(node, found)
+        elif type(node) not in _TRANSPARENT:
+            _note(node, found)
+    return found
+
+
+def _walk(trees: tuple[Any, ...]) -> Iterator[Any]:
+    """All nodes of syntax trees, parents first."""
+    stack: list[Any] = [trees]
+    while stack:
+        node = stack.pop()
+        if isinstance(node, tuple | list | frozenset):
+            stack.extend(node)
+        elif is_dataclass(node):
+            yield node
+            stack.extend(getattr(node, one.name) for one in fields(node))
+
+
+def _returns_no_entity(query: s.SingleQuery) -> bool:
+    """An entity in a result has all its properties."""
+    last = query.clauses[-1]
+    if not isinstance(last, s.Return):
+        return True
+    return not last.projection.star and all(
+        isinstance(value := item.expression, s.CountStar | s.Literal | s.Parameter)
+        or (isinstance(value, s.FunctionCall) and value.name in ("count", "sum"))
+        for item in last.projection.items
+    )
+
+
+def _note_path(path: s.PathPattern, found: ReadSet) -> None:
+    for step in path.singles:
+        found.types.update(step.types or (_ANY,))
+    if not path.shortest and any(step.hops is None or step.hops[0] != 0 for step in path.singles):
+        return
+    # It may match a node without relationships, which then has the labels of all its nodes.
+    for node in path.nodes:
+        choices = alternatives(node.test) if node.test else (node.labels,)
+        if choices and all(choices):
+            found.labels.update(labels[0] for labels in choices)
+            return
+    found.labels.add(_ANY)
+
+
+def _note(node: Any, found: ReadSet) -> None:
+    if isinstance(node, s.NodePattern | s.RelationshipPattern):
+        found.mentioned.update(node.labels if isinstance(node, s.NodePattern) else node.types)
+        if isinstance(node.properties, s.MapLiteral):
+            found.keys.update(key for key, _ in node.properties.items)
+        elif node.properties is not None:
+            found.keys.add(_ANY)
+        if isinstance(node, s.RelationshipPattern) and node.search is not None:
+            found.keys.add(_ANY)
+    elif isinstance(node, _NAMED_KEY):
+        found.keys.add(node.key)
+    elif isinstance(node, _ANY_KEY):
+        found.keys.add(_ANY)
+    elif isinstance(node, s.MapProjection):
+        found.keys.update(_ANY if key == "*" else key for key, _ in node.items)
+    elif isinstance(node, s.Delete):
+        found.deletes = True
+        found.keys.add(_ANY)
+    elif isinstance(node, s.FunctionCall):
+        for kind, name in read_by_function(node):
+            found.everything |= kind == "node"
+            if kind in ("key", "type"):
+                (found.keys if kind == "key" else found.types).add(name)
+    elif not (isinstance(node, s.CallProcedure) and node.name == LOAD_CSV):
+        found.everything = True

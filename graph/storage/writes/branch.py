@@ -1,0 +1,56 @@
+"""A branch: a fork on which one large write is made while other writes go on on the head.
+
+In the log the large write comes behind those others, and followers apply it in that order. To
+apply it to the head once more would hold up writes for as long as it takes. So the others, which
+are small, are applied to the branch, and the branch becomes the head.
+
+The two orders give the same graph if the writes change different cells, which the caller must see
+to. Constraints are judged by the outcome of a write set, so they hold in both orders or in neither.
+But names are numbered in the order in which they are first used, which is checked here.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Iterable
+
+from rayft.graph.errors import GraphError
+from rayft.graph.storage.catalog import Names
+from rayft.graph.storage.store import Root
+from rayft.graph.storage.write_set import WriteSet
+
+__all__ = ["Branch"]
+
+
+class Branch:
+    """``root`` is a fork of the head that has taken the large write. For one thread at a time."""
+
+    def __init__(self, root: Root) -> None:
+        self._root: Root | None = root
+        self._names = _names(root)
+
+    def catch_up(self, write_sets: Iterable[WriteSet]) -> None:
+        """Apply what the head has taken since the fork, or since the last call."""
+        try:
+            for write_set in write_sets:
+                if self._root is not None:
+                    self._root.apply(write_set)
+        except GraphError:
+            self._root = None
+
+    def in_place_of(self, head: Root) -> Root | None:
+        """A root that equals ``head`` with the large write applied; None if there is none.
+
+        The branch must have caught up with ``head``, and is not to be used afterwards.
+        """
+        root = self._root
+        if root is None:
+            return None
+        for found, before, own in zip(_names(root), _names(head), self._names, strict=True):
+            if found is not before and found.names != before.with_names(own.names).names:
+                return None
+        root.database, root.changes = head.database, head.changes
+        return root
+
+
+def _names(root: Root) -> tuple[Names, Names, Names]:
+    return root.label_names, root.type_names, root.key_names
