@@ -225,8 +225,8 @@ class RoomWatch:
             entries = len(replica.pending) + 1 + encoded_bytes // FRAGMENT_BYTES
             self._admitted.append((replica.applied_index + entries, size_bytes, self._clock()))
 
-    def check_growth(self, size_bytes: int) -> None:
-        """Raise ``GraphError`` if some voter has no room in memory for so much more data."""
+    def check_growth(self, size_bytes: int, part: float = LARGE_WRITES_PART) -> None:
+        """Raise ``GraphError`` if so much more data would pass a part of some voter's limit."""
         small = size_bytes <= SMALL_GROWTH_BYTES
         if not size_bytes or (small and not self._pool.refusing):
             return
@@ -235,7 +235,7 @@ class RoomWatch:
             if (memory := room.memory) is None:
                 continue
             coming = sum(size for index, size, _ in self._admitted if index > memory.index)
-            fits = memory.data_bytes + coming + size_bytes <= LARGE_WRITES_PART * memory.limit_bytes
+            fits = memory.data_bytes + coming + size_bytes <= part * memory.limit_bytes
             if room.is_memory_full(now) if small else not fits:
                 room.refused_at = now
                 raise no_room(_memory_text(server, memory, size_bytes))

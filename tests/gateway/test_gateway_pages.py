@@ -76,6 +76,7 @@ def test_metrics(gateway: GatewayProcess) -> None:
         "rayft_bolt_clients": 1,
         'rayft_server_up{server="1"}': 1,
         'rayft_server_ailing{server="1"}': 1,
+        'rayft_writes_refused{server="1"}': 0,
         'rayft_leader{server="1"}': 1,
         'rayft_term{server="1"}': 7,
         'rayft_nodes{server="1"}': 40,

@@ -11,6 +11,8 @@ import pytest
 from neo4j.exceptions import Neo4jError, TransactionError, TransientError
 from running import SERVERS, Cluster, connect, eventually, values
 
+from rayft.actors.process_memory import machine_bytes
+
 pytestmark = pytest.mark.cluster
 
 FOR_EVER = "UNWIND range(1, 1000000000000) AS x WITH x WHERE x < 0 RETURN count(x)"
@@ -408,11 +410,15 @@ def test_storage_info_of_all_servers(cluster: Cluster) -> None:
         records, _, keys = driver.execute_query("SHOW STORAGE INFO")
     assert keys == ["server id", "item", "value"]
     items = {"vertex_count", "edge_count", "average_degree", "memory_usage", "disk_usage"}
+    items |= {"memory_limit", "data_memory", "query_memory", "transactions_stopped_for_memory"}
+    items |= {"long_queries", "waiting_queries", "waiting_writes"}
     assert {(r["server id"], r["item"]) for r in records} == {
         (s, i) for s in SERVERS for i in items
     }
-    assert len(records) == 15
+    assert len(records) == len(SERVERS) * len(items)
     assert all(r["value"] > 0 for r in records if r["item"] in ("memory_usage", "disk_usage"))
+    limits = [r["value"] for r in records if r["item"] == "memory_limit"]
+    assert 0 < sum(limits) < machine_bytes(), "the servers of one machine share it"
 
 
 def test_the_routing_table_names_the_leader_as_its_only_writer(cluster: Cluster) -> None:

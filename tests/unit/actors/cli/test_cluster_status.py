@@ -93,6 +93,28 @@ def test_the_summary_is_in_words(servers: list[dict[str, Any]], summary: str) ->
     assert status_of(servers, [], 7).summary == summary
 
 
+@pytest.mark.parametrize(
+    ("refused", "note", "told"),
+    [
+        ("all", "its disk is nearly full", "Writes are refused: disks are nearly full."),
+        ("adding", "its memory is nearly full", "Writes that add data are refused: memory is"),
+        ("large", "", "Large writes that add data are refused"),
+        (None, "its disk is nearly full", "Something needs attention."),
+    ],
+)
+def test_the_summary_never_hides_trouble(refused: str | None, note: str, told: str) -> None:
+    storage = [[1, "refused_writes", refused]] if refused else []
+    status = status_of([row(1, "leader"), row(2), row(3, note=note)], storage)
+    assert status.summary.startswith(f"Server 1 leads. {told}")
+    assert "up to date" not in status.summary and not status.as_json()["well"]
+
+
+def test_limit_and_waiting_statements_are_shown() -> None:
+    storage = [[1, "memory_limit", 2**30], [1, "waiting_queries", 3], [1, "waiting_writes", 4]]
+    first, second = status_of([row(1, "leader"), row(2)], storage).servers
+    assert (first.memory_limit_mib, first.waiting, second.waiting) == (1024, 7, None)
+
+
 def test_without_a_majority_it_says_who_answers(capsys: pytest.CaptureFixture[str]) -> None:
     with BoltCluster(3) as cluster:
         leader = cluster.leader()

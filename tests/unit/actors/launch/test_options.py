@@ -376,6 +376,8 @@ def test_what_queries_may_do(here: Path, capsys: pytest.CaptureFixture[str]) -> 
     queries = plan("--query-execution-timeout-sec=5", "--query_memory_limit", "64").queries
     assert queries == QuerySettings(seconds_max=5, bytes_max=64 << 20)
     assert [queries.seconds(milliseconds) for milliseconds in (0, 900, 9_000)] == [5, 0.9, 5]
+    assert queries.server_bytes_max == plan("--memory_limit=0").queries.server_bytes_max == 0
+    assert plan("--memory_limit=300").queries.server_bytes_max == 300 * 2**20
     for flag in ("--query_execution_timeout_sec", "--query_memory_limit"):
         for wrong in ("0", "-1", "x", "1_0", "9" * 30):
             assert flag in refusal(capsys, here, f"{flag}={wrong}")

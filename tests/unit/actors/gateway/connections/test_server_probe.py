@@ -10,7 +10,7 @@ import pytest
 
 from rayft.actors.errors import NoLeader
 from rayft.actors.gateway.connections import server_probe
-from rayft.actors.statements.administration import OPEN_NOTE
+from rayft.actors.statements.administration import MEMORY_NOTE, OPEN_NOTE
 
 WELL = {"id": 2, "role": "follower", "health": "up", "match_index": 10, "note": ""}
 
@@ -41,7 +41,10 @@ def verdicts(monkeypatch: pytest.MonkeyPatch, *tables: Any, callers: int = 1) ->
     return asyncio.run(ask())
 
 
-@pytest.mark.parametrize("row", [{}, {"role": "witness"}, {"role": "learner"}, {"note": OPEN_NOTE}])
+@pytest.mark.parametrize(
+    "row",
+    [{}, {"role": "witness"}, {"role": "learner"}, {"note": OPEN_NOTE}, {"note": MEMORY_NOTE}],
+)
 def test_a_member_with_the_whole_log(monkeypatch: pytest.MonkeyPatch, row: Any) -> None:
     assert verdicts(monkeypatch, (10, row)) == [""]
 
@@ -69,3 +72,18 @@ def test_under_load_it_is_enough_to_reach_where_the_leader_was(
 
 def test_callers_share_one_question_to_the_leader(monkeypatch: pytest.MonkeyPatch) -> None:
     assert verdicts(monkeypatch, (10, {}), callers=3) == [""] * 3
+
+
+@pytest.mark.parametrize(
+    ("refused", "reason"), [("all", "disks"), ("adding", "memory"), ("large", ""), (None, "")]
+)
+def test_writable_asks_the_leader_for_its_room(
+    monkeypatch: pytest.MonkeyPatch, refused: str | None, reason: str
+) -> None:
+    async def ask(server: int, _: Any) -> list[Any]:
+        return [[server, "refused_writes", refused]] if refused and server == 3 else []
+
+    monkeypatch.setattr(server_probe, "Caller", lambda _: SimpleNamespace(ask=ask))
+    probe = server_probe.ServerProbe(SimpleNamespace(view=SimpleNamespace(serving_leader=3)))
+    verdict = asyncio.run(probe.why_writes_are_refused())
+    assert reason in verdict and bool(verdict) == bool(reason)
