@@ -91,7 +91,7 @@ class Executor:
         database.engine = engine
 
     def set_users(self, users: Users, index: int) -> None:
-        """Take the users as of a log index, and abort the transactions of logins that are over."""
+        """Set the users as of a log index, and abort the transactions of invalidated logins."""
         changed = users is not self.guard.users
         self.guard.set_users(users, index)
         for transaction in self.transactions.all() if changed else ():
@@ -181,7 +181,7 @@ class Executor:
             context.run_seconds += self.runtime.clock() - started
 
     def _start(self, transaction: OpenTransaction) -> Transaction:
-        """Give a transaction that has shown its client nothing a fresh state to work on."""
+        """Start or restart a transaction on its view. Its client must have seen no result yet."""
         database, view, runtime = transaction.database, transaction.view, self.runtime
         assert view is not None, "the transaction has begun"
         query_limits = self.limits_of(transaction)
@@ -215,7 +215,7 @@ class Executor:
     def reader(
         self, database: Database, root: Root, query_limits: QueryLimits, *, explicit: bool = False
     ) -> Transaction:
-        """A transaction of the engine that only reads."""
+        """Make a read-only transaction of the engine on ``root``."""
         runtime = self.runtime
         return Transaction(
             database.engine,
@@ -254,7 +254,7 @@ class Executor:
     def _lock(
         self, context: RequestContext, transaction: OpenTransaction, write_set: WriteSet
     ) -> bool:
-        """Lock what the last statement has written. False if the statement is to run again."""
+        """Lock what the last statement has written. Returns False if it must run again."""
         database, view = context.database, transaction.view
         assert view is not None
         if transaction.locked_steps:
@@ -265,7 +265,7 @@ class Executor:
             written = write_set
         transaction.locked_steps = len(write_set.steps)
         found = conflict_keys(written)
-        # A statement that writes very much takes no locks: who loses against it runs again.
+        # A very large write takes no locks. A transaction that conflicts with it runs again.
         keys = set(filter(is_exclusive, found)) if isinstance(found, set) else set()
         acquired: set[int] | None = set()
         if transaction.statements:
@@ -350,20 +350,20 @@ class Executor:
             transaction.rights.add(right)
 
     def surroundings(self) -> dict[str, Any]:
-        """What a statement sees of the world: the time of day, and random numbers."""
+        """The time of day and the source of random numbers for a statement, as keywords."""
         return {"now": self.runtime.now(), "random": self.runtime.rng}
 
     # ----------------------------------------------------------------- results
 
     def answer(self, cursor: Cursor, bytes_max: int = limits.FIRST_REPLY_BYTES_MAX) -> Reply:
-        """The first reply about a result. The cursor is kept if rows are left."""
+        """Make the first reply of a result, and keep the cursor if rows are left."""
         reply = cursor.first_reply(bytes_max, self.runtime.clock)
         if not cursor.finished:
             self.transactions.add_cursor(cursor)
         return reply
 
     def answer_write(self, context: RequestContext, result: Result, index: int) -> Reply:
-        """The first reply about an autocommit write that is committed at a log index."""
+        """Make the first reply of an autocommit write that is committed at log index ``index``."""
         if context.on_reply is not None:
             context.result = result
             return context.reply(Status.DONE, index)
@@ -375,7 +375,7 @@ class Executor:
         return reply
 
     def pull(self, context: RequestContext, cursor: Cursor) -> None:
-        """Answer Pull or Discard."""
+        """Schedule the reply to a Pull or Discard request on an open cursor."""
         at_hand = cursor.result.held is not None or type(context.request) is Discard
         lane = self.scheduler.short if at_hand else self.scheduler.long
         lane(partial(self._pull, cursor), context)

@@ -18,7 +18,7 @@ Task = Callable[[], None]
 
 
 class Load(NamedTuple):
-    """The tasks of the reader threads."""
+    """How many tasks of the reader threads wait, and how many have run for long."""
 
     waiting: int = 0  # for a thread, or for their next turn
     long_running: int = 0  # that have outlasted their first turn

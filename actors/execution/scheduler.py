@@ -56,7 +56,7 @@ class Scheduler:
 
     @property
     def long_running(self) -> int:
-        """How many statements have outlasted their first turn."""
+        """How many statements have run for longer than their first turn in a reader thread."""
         return self._load().long_running
 
     def short(self, step: Step, context: RequestContext) -> None:
@@ -66,7 +66,7 @@ class Scheduler:
         self._run_long(partial(self._long, step, context))
 
     def flush(self) -> float:
-        """Send the short lane's replies. Returns 0, as a worker's ``after_batch`` does."""
+        """Send the replies of the short lane. Returns 0, to serve as a worker's ``after_batch``."""
         replies, self._replies = self._replies, []
         self._reply_all(replies)
         return 0.0

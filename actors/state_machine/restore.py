@@ -70,7 +70,7 @@ _COPIES = 2
 
 @dataclass(slots=True)
 class _Upload:
-    """A restore under way."""
+    """The leader's record of a backup that a client is uploading for a restore."""
 
     name: str
     size: int
@@ -102,7 +102,7 @@ class Restorer:
             self._drop(self._replica.restore_parts.name)
 
     def lose(self) -> None:
-        """Forget the upload, since the leadership or a proposal was lost."""
+        """Forget the uploaded backup, because the leadership or a proposal was lost."""
         self._upload = None
 
     def execute(self, context: RequestContext) -> None:

@@ -72,7 +72,7 @@ Answer = tuple[RequestContext, Callable[[int], Reply]]
 
 
 def done(context: RequestContext, status: Status = Status.DONE) -> Answer:
-    """The answer that has nothing but a status and the log index."""
+    """Make the answer to a write that has only a status and the log index, and no rows."""
     return context, partial(context.reply, status)
 
 
@@ -83,7 +83,7 @@ def transaction_id(context: RequestContext) -> TransactionId:
 
 @dataclass(slots=True)
 class _Batch:
-    """The contents of one log entry, while they are executed."""
+    """The transactions of one log entry, while the leader executes them."""
 
     answers: list[Answer] = field(default_factory=list)
     at_once: Replies = field(default_factory=list)  # that do not depend on the entry
@@ -159,7 +159,7 @@ class Writer:
         self._host.submit(lambda: None)
 
     def turn(self) -> None:
-        """Execute the writes that wait, as far as there is room for batches."""
+        """Execute and propose the waiting writes, as far as more batches may be in flight."""
         if self._replica.soft_state.role is not Role.LEADER:
             self._refuse(self._take(lambda _: True), Status.NOT_LEADER)
         long_writes = self.long_writes
@@ -451,7 +451,7 @@ class Writer:
         batch.succeed(done(context))
 
     def _enter(self, batch: _Batch, write_set: WriteSet, data: bytes, keys: ConflictKeys) -> None:
-        """Add a write set that the head has to the batch, change log and conflict log."""
+        """Add a write set, already applied to the head, to the batch, change log and conflicts."""
         self._changes.enter(write_set, data)
         self._database.conflicts.record(self._database.version + 1, keys)
         batch.write_sets.append((write_set, data))
@@ -459,7 +459,10 @@ class Writer:
             self.long_writes.note(write_set, len(data))
 
     def _rebuild_head(self, batch: _Batch) -> None:
-        """Undo all that is not in the batch. A savepoint would make each write copy its chunks."""
+        """Rebuild the head from the batch's write sets, undoing everything else.
+
+        A savepoint is not used, because it would make each write copy its chunks.
+        """
         self._replica.reset_head()
         for write_set, encoded in batch.write_sets:
             self._database.apply(write_set, encoded)
@@ -549,7 +552,7 @@ class Writer:
         self.long_writes.restart()
 
     def stop_leading(self) -> None:
-        """Drop what is proposed, unanswered: only the next leader can tell what became of it."""
+        """Drop the pending proposals unanswered: only the next leader can tell their outcome."""
         self._generation += 1
         transactions = self._executor.transactions
         dropped = self._replica.follow()

@@ -1,4 +1,4 @@
-"""Adjacency: who is next to whom, for one relationship type and one direction.
+"""Adjacency lists: each node's relationships and neighbours, for one type and direction.
 
 Nodes are cut into groups of 4,096. A group is a few *runs* and a *tail*. A run is an immutable
 CSR piece: for each node of the group a stretch of ``neighbours`` and ``relationships``, ascending
@@ -73,7 +73,7 @@ def spans(starts: IntArray, counts: IntArray) -> IntArray:
 
 
 class _Run:
-    """CSR over the 4,096 nodes of a group; ``offsets`` index into the whole arrays."""
+    """Adjacency in CSR form for the 4,096 nodes of a group. ``offsets`` index the whole arrays."""
 
     __slots__ = ("neighbours", "offsets", "relationships", "views")
 
@@ -101,7 +101,7 @@ class _Run:
 
     @staticmethod
     def of(local: IntArray, relationships: IntArray, neighbours: IntArray) -> _Run:
-        """A run of entries that are ordered by node and relationship."""
+        """Build a run from entries that are ordered by node and relationship."""
         offsets = np.zeros(CHUNK_IDS + 1, dtype=np.int64)
         np.cumsum(np.bincount(local, minlength=CHUNK_IDS), out=offsets[1:])
         return _Run(offsets, neighbours, relationships)
@@ -132,10 +132,10 @@ def _merged(parts: list[Edges]) -> Edges:
 
 
 class _Group:
-    """The entries of 4,096 nodes. ``dead`` counts entries whose relationship is deleted.
+    """The adjacency entries of 4,096 nodes. ``dead`` counts entries whose relationship is deleted.
 
     ``scattered`` counts reads of nodes whose entries were in several places. While entries are
-    dead, ``bereft`` has a bit for each node that may have one.
+    dead, ``bereft`` has a bit for each node that may have a dead entry.
 
     The tail has ``tail_count`` entries in two parts. ``older`` is a table with rows of local nodes,
     relationships and neighbours; the first read of a single node makes ``by_node`` of it. Copies of
@@ -177,7 +177,7 @@ class _Group:
 
     @property
     def tail(self) -> IntArray:
-        """Both parts of the tail as one table."""
+        """The group's newest entries, ``older`` and ``latest``, as one table."""
         table = self._tail
         if table is None:
             rows = [(node, *pair) for node, pairs in self.latest.items() for pair in pairs]
@@ -218,7 +218,7 @@ class _Group:
     def _seal(
         self, local: IntArray, relationships: IntArray, neighbours: IntArray, alive: Alive
     ) -> None:
-        """Make a run of the tail and of further entries, then restore the geometric sizes."""
+        """Turn the tail and the given entries into a new run, and merge runs of similar size."""
         tail = self._tail_entries()
         added = (local, relationships, neighbours)
         parts = [_ordered(_concatenated([tail, added]))]
@@ -264,7 +264,9 @@ class _Group:
         return twin
 
     def bury(self, count: int, nodes: int, alive: Alive) -> None:
-        """Note deleted entries of the nodes whose bits are set; compact if many are dead."""
+        """Count deleted entries of the nodes in the bit mask ``nodes``; compact
+        if many are dead.
+        """
         self.bereft = self.bereft | nodes if self.dead else nodes
         self.dead += count
         if 2 * self.dead > self.size + _DEAD_SPARE or self.dead == self.size:
@@ -402,7 +404,7 @@ class _Flat:
 
 
 class Adjacency:
-    """The entries of one relationship type in one direction, copied on write by group."""
+    """The adjacency lists of one relationship type in one direction, copied on write by group."""
 
     __slots__ = ("_debt", "_flat", "epoch", "groups")
 
@@ -463,7 +465,7 @@ class Adjacency:
     # reads
 
     def flat(self) -> tuple[IntArray, IntArray, IntArray] | None:
-        """The flat form if it is up to date: bounds, relationships, neighbours.
+        """The CSR arrays of all nodes (bounds, relationships, neighbours); None if outdated.
 
         The entries of a node stand from ``bounds[node + 1]`` up to ``bounds[node + 2]``; a node
         beyond the end has none if bounds are taken with ``mode="clip"``.
@@ -649,7 +651,7 @@ class Adjacency:
         self._flat = _Flat(bounds, relationships, neighbours)
 
     def stale_part(self) -> float:
-        """How much of the flat form is of no use any more, from 0 to 1."""
+        """The fraction of the flat arrays that later writes have made obsolete, from 0 to 1."""
         flat = self._flat
         if flat is None or not flat.dirty_any:
             return 0.0
@@ -657,7 +659,7 @@ class Adjacency:
         return 1 - sum(map(len, viewed)) / max(len(flat.neighbours), 1)
 
     def leave_flat(self) -> None:
-        """Give each group entries of its own, so that the flat form can be freed."""
+        """Copy each group's entries out of the flat arrays, so that those can be freed."""
         flat, self._flat, self._debt = self._flat, None, 0
         for number, group in list(self.groups.items()):
             if flat is not None and (views := _views(group, flat)):
@@ -674,7 +676,7 @@ class Adjacency:
 
 
 def _views(group: _Group, flat: _Flat) -> list[_Run]:
-    """The runs of a group that lie in the flat form."""
+    """The runs of a group that are views of the flat arrays."""
     return [run for run in group.runs if run.neighbours is flat.neighbours]
 
 

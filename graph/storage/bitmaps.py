@@ -107,9 +107,10 @@ class Bitmap(Chunked):
 def scan_chunks(
     table: Chunked, start: int, limit: int, member: int | None = None
 ) -> tuple[IntArray, int | None]:
-    """Ids from ``start`` on whose first cell is true (or equals ``member``), ascending.
+    """Scan a table for the ids whose first field is non-zero, or equals ``member`` if given.
 
-    Returns at most ``limit`` ids and the id at which the next scan starts, None at the end.
+    Returns at most ``limit`` ids from ``start`` on, ascending, and the id at which the next scan
+    starts, or None at the end.
     """
     order = table.order()
     found: list[IntArray | range] = []

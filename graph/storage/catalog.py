@@ -28,7 +28,7 @@ class Names:
         return len(self.names)
 
     def with_names(self, new: Iterable[str]) -> Names:
-        """These names followed by those of ``new`` that are not here yet.
+        """Return a copy with those of ``new`` appended that it does not have yet.
 
         Raises ``LimitError`` when the catalog would be larger than ``CATALOG_NAMES_MAX``.
         """

@@ -102,7 +102,7 @@ ObjectArray = npt.NDArray[Any]
 
 
 class Heap:
-    """Values by number, append-only; number 0 is null."""
+    """A column's strings and objects by number. It only grows, and number 0 is null."""
 
     __slots__ = ("_entered", "_lock", "codes", "count", "packs", "retired", "size_bytes", "values")
 
@@ -118,7 +118,7 @@ class Heap:
         self.retired = False  # it has forgotten ``codes``, so equal strings may have two numbers
 
     def retire(self) -> None:
-        """Free the dictionary, which is most of a heap of short strings, for the next heap's."""
+        """Free the dictionary of strings, to make room for the heap that replaces this one."""
         codes: Layers[str | None, int] = Layers()
         codes.add(None, 0)
         with self._lock:
@@ -127,7 +127,7 @@ class Heap:
             self._entered += 1
 
     def string(self, text: str) -> int:
-        """The number of a string, added if it is new."""
+        """Return the heap number of a string, adding the string if it is new."""
         code = self.codes.get(text)
         if code is None:
             with self._lock:
@@ -186,7 +186,7 @@ class Heap:
         return number
 
     def extend(self, values: ObjectArray, are_strings: BoolArray) -> None:
-        """Fill a heap that nobody else has yet with different strings, and objects."""
+        """Fill a new, unshared heap with values, whose strings must be distinct."""
         first = self.count
         self.count += len(values)
         self._make_room()
@@ -225,7 +225,7 @@ def _packed(numbers: list[float]) -> array[float]:
 
 
 def _unpacked(values: ObjectArray) -> ObjectArray:
-    """Values of a heap with lists in place of arrays."""
+    """Replace the packed arrays among a heap's values by lists of floats, in place."""
     for row, value in enumerate(values.tolist()):
         if type(value) is array:
             values[row] = value.tolist()
@@ -377,15 +377,15 @@ class Column(Chunked):
         return _unpacked(values) if tag == OBJECT and self.heap.packs else values
 
     def stored(self, ids: IntArray) -> list[Any]:
-        """The lists and other objects of ``ids``; None for all else. Lists of floats are arrays."""
+        """The heap objects of ``ids``, with lists of floats still packed; None for other values."""
         tags, cells = self.gather(ids)
         found: list[Any] = self.heap.values.take(np.where(tags == OBJECT, cells, 0)).tolist()
         return found
 
     def holders(self, value: int | str) -> Iterator[IntArray] | None:
-        """The ids whose value equals ``value``, ascending, by chunk; many chunks give none.
+        """Yield the ids whose value equals ``value``, ascending, in an array per chunk.
 
-        ``None`` if cells cannot tell: a float may equal an integer.
+        Returns ``None`` if comparing cells cannot tell, since a float may equal an integer.
         """
         cell = self.heap.codes.get(value) if type(value) is str else value
         if self.heap.retired:
@@ -462,7 +462,7 @@ class Column(Chunked):
         return old != NULL
 
     def tag(self, owner: int) -> int:
-        """The tag of one id; NULL if it has no value."""
+        """The type tag of one id's value; NULL if it has no value."""
         chunk = self.chunks.get(owner >> CHUNK_BITS)
         if chunk is None:
             return NULL
@@ -521,13 +521,13 @@ class Column(Chunked):
         return removed
 
     def _sweep(self) -> None:
-        """Bound the garbage of a root that nobody compacts."""
+        """Rebuild the heap if most of it is garbage, even though nobody compacts this root."""
         live = self.counts[STRING] + self.counts[OBJECT]
         if self.heap.count > 2 * live + _GARBAGE_SPARE:
             self._rebuild_heap(self._used(), retire=False)
 
     def may_have_garbage(self, part: float) -> bool:
-        """Whether more than this part of the heap may have become garbage since it was searched."""
+        """Whether more than the fraction ``part`` of the heap may be garbage by now."""
         heap = self.heap
         cells = self.counts[STRING] + self.counts[OBJECT] + self._lost
         lost_bytes = self._searched_bytes * self._lost // max(cells, 1)
@@ -537,7 +537,7 @@ class Column(Chunked):
         return heap.retired or suspect > max(part * heap.size_bytes, _GARBAGE_BYTES_MIN)
 
     def compact(self, part: float) -> None:
-        """Move to a new heap if more than this part of the present one is garbage."""
+        """Move the values to a new heap if more than the fraction ``part`` of it is garbage."""
         heap, size = self.heap, self.heap.size_bytes
         used = self._used()
         unused = np.flatnonzero(used == NULL)[1:]
@@ -558,7 +558,7 @@ class Column(Chunked):
         return used
 
     def _rebuild_heap(self, used: TagArray, *, retire: bool) -> None:
-        """``retire``: the roots that keep the old heap are about to end."""
+        """Build a new heap of the ``used`` values. ``retire``: roots with the old one end soon."""
         old, heap = self.heap, Heap()
         numbers = np.zeros(len(used), dtype=np.int64)
         kept = np.flatnonzero(used)

@@ -25,9 +25,9 @@ STALE_PART = 0.5
 def compact(
     root: RootState, *, thorough: bool = False, goes_on: Callable[[], bool] = lambda: True
 ) -> bool:
-    """Compact the pieces that waste much, or with ``thorough`` anything. Returns whether any did.
+    """Compact a root's wasteful columns and arrays, or all with ``thorough``; say if any were.
 
-    Only the thread that may change ``root`` may call it. It ends early when ``goes_on`` says so.
+    Only the thread that may change ``root`` may call it. It ends early when ``goes_on`` is false.
     """
     changed = False
     for step in _steps(root, 0.0 if thorough else GARBAGE_PART, 0.0 if thorough else STALE_PART):
@@ -56,7 +56,7 @@ def _steps(root: RootState, garbage_part: float, stale_part: float) -> Iterator[
 def _other_pieces(
     root: RootState,
 ) -> Iterator[tuple[Chunked | Adjacency, Callable[[], Chunked | Adjacency]]]:
-    """Each piece that is no column, and what makes it the root's own."""
+    """Yield a root's bitmaps, tables and adjacencies, each with its copy-on-write function."""
     yield root.alive, root.own_alive
     yield root.table, root.own_table
     for number, members in enumerate(root.labels_members):

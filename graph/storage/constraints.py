@@ -50,7 +50,7 @@ _SCAN_ROWS = 16_384
 def check_unique(root: IndexReads, write_set: WriteSet, changed: set[str]) -> None:
     """Raise ``ConstraintError`` if two entities would have one key.
 
-    ``changed``: ``node`` and ``relationship``, if the write set does more than create some.
+    ``changed`` has "node" or "relationship" if the write set does more than create such entities.
     """
     for index in root.schema.unique:
         if index.info.entity in changed:
@@ -111,7 +111,7 @@ def _claimed_twice(root: IndexReads, index: Index, write_set: WriteSet) -> Const
 
 
 def _check_outcome(root: IndexReads, index: Index, write_set: WriteSet) -> None:
-    """The general case: compare the final states of all that the write set affects."""
+    """Check uniqueness by the final states of all entities that the write set affects."""
     found = outcome(root, write_set, index.info)
     if found is None:
         return

@@ -49,7 +49,7 @@ class _Hash(Protocol):
 
 
 def digest(root: Reads) -> bytes:
-    """16 bytes (BLAKE2b, RFC 7693) that tell whether two roots hold the same.
+    """Hash a root's contents to 16 bytes (BLAKE2b), which are equal for equal graphs.
 
     Reads everything and relies on nothing that was kept.
     """

@@ -21,7 +21,7 @@ Integers = TypeVar("Integers", bound=np.signedinteger[Any])
 
 
 def distinct(ids: npt.NDArray[Integers]) -> npt.NDArray[Integers]:
-    """The ids, ascending, each once. May be ``ids`` itself if it is that already."""
+    """Return the ids sorted and without repeats; ``ids`` itself if it is so already."""
     if len(ids) < 2 or bool((ids[1:] > ids[:-1]).all()):
         return ids
     ordered = np.sort(ids)
@@ -41,7 +41,7 @@ def among(ids: IntArray, others: IntArray) -> BoolArray:
 
 
 def last_places(ids: IntArray, wanted: IntArray) -> IntArray:
-    """For each of ``wanted`` its last place in ``ids``, both in any order; -1 if it has none.
+    """The last position in ``ids`` of each of ``wanted``, or -1. Both may be in any order.
 
     Of equal ones among ``wanted``, one gets the place.
     """

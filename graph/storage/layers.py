@@ -88,7 +88,7 @@ class Layers(Generic[K, V]):
         newest[key] = value
 
     def isdisjoint(self, keys: Collection[K]) -> bool:
-        """Whether none of ``keys`` is here."""
+        """Whether none of ``keys`` is in the dictionary."""
         rest = iter(keys)
         for _ in range(0, len(keys), SLICE_KEYS):
             part = list(islice(rest, SLICE_KEYS))

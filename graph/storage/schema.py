@@ -78,7 +78,7 @@ Options = tuple[tuple[str, str | int | bool], ...]
 
 @dataclass(frozen=True, slots=True)
 class IndexSpec:
-    """An index to create; ``label`` is the type of relationships if ``entity`` says so."""
+    """An index to create. ``label`` is a relationship type if ``entity`` says so."""
 
     label: str
     properties: tuple[str, ...] = ()
@@ -100,7 +100,7 @@ class IndexSpec:
 
 @dataclass(frozen=True, slots=True)
 class ConstraintSpec:
-    """A constraint to create; ``type``: of a type constraint, the types that are allowed."""
+    """A constraint to create. For a type constraint, ``type`` lists the allowed types."""
 
     label: str
     properties: tuple[str, ...]
@@ -238,12 +238,14 @@ class Schema:
         return self._by_form.get((kind if properties else LABEL, entity, (label,), properties))
 
     def same_as(self, spec: IndexSpec) -> Index | None:
-        """The index that does what a new one would do."""
+        """The existing index that is equivalent to ``spec``, or None."""
         kind = spec.kind if spec.properties else LABEL
         return self._by_form.get((kind, spec.entity, spec.labels, spec.properties))
 
     def serving(self, name: str) -> Index | None:
-        """The index that answers for the one of this name: itself, or that of a constraint."""
+        """The index that serves lookups for ``name``: that one, or a
+        constraint's that covers it.
+        """
         index = self.indexes.get(name)
         return None if index is None else self._by_form[_form(index.info)]
 

@@ -96,7 +96,7 @@ class _Tag(IntEnum):
 
 
 def write_snapshot(root: Root) -> Iterator[bytes]:
-    """The image of ``root``, section by section. Nobody may change ``root`` meanwhile."""
+    """Yield the snapshot image of ``root`` in sections. ``root`` must not change meanwhile."""
     version = _version(root)
     yield _HEADER.pack(_MAGIC, version, 0)
     count = 0
@@ -279,7 +279,7 @@ def _read_section(source: _Source, number: int) -> tuple[_Tag, bytes]:
 
 
 def _read_frame(source: _Source, number: int) -> tuple[_Tag, bool, bytes]:
-    """The next frame: tag, whether its section goes on, contents."""
+    """Read a frame, and return its tag, whether its section continues, and its contents."""
     place = f"section {number}"
     head = source.take(_SECTION.size, place)
     tag, flags, raw_length, stored_length = _SECTION.unpack(head)
@@ -333,7 +333,7 @@ class _Source:
 
 
 class _Loader:
-    """Fills a root section by section."""
+    """Builds a root from a snapshot image, section by section."""
 
     def __init__(self, version: int) -> None:
         self.version = version

@@ -75,11 +75,11 @@ class Root(SingleReads):
         return Root()
 
     def apply(self, write_set: WriteSet, *, partial: bool = False) -> Counters:
-        """Change this root, or raise and change nothing.
+        """Apply a write set to this root, or raise and change nothing.
 
-        ``partial``: the write set is a step of a transaction that goes on. What constraints require
-        of an entity by itself may then still be missing, and a deleted node may still have
-        relationships; ``check`` looks for both at the end.
+        ``partial`` says that the write set is a step of a transaction that goes on. What
+        constraints require of an entity by itself may then still be missing, and a deleted node may
+        still have relationships; ``check`` looks for both at the end.
 
         Raises ``ConflictError`` if an entity that the write set needs is gone,
         ``ConstraintError`` if a key is taken or a node to delete still has relationships,

@@ -219,7 +219,7 @@ def _write_zone_name(out: bytearray, tag: int, name: str) -> None:
 
 
 def read_value(data: bytes | memoryview, position: int, depth: int = 0) -> tuple[Any, int]:
-    """The value that starts at ``position`` and where it ends.
+    """Decode the value that starts at ``position``, and return it with its end position.
 
     Raises ``CorruptionError``, ``struct.error``, ``ValueError`` or ``IndexError`` for damage;
     callers turn all of them into a ``CorruptionError`` that names the place.

@@ -206,7 +206,7 @@ _SCHEMA_TYPES = frozenset(SCHEMA_OPERATIONS)
 
 
 class Footprint(NamedTuple):
-    """The entities that existed before a write set and that it touches; each array ascends."""
+    """The ids of the existing entities that a write set touches, in ascending arrays."""
 
     nodes: IntArray  # changed or deleted
     relationships: IntArray  # changed or deleted
@@ -306,7 +306,7 @@ class WriteSet:
         properties: Mapping[str, Any],
         merged: bool = False,
     ) -> None:
-        """Add a new relationship. ``merged`` says that MERGE has looked for it in vain."""
+        """Add a new relationship. ``merged`` says that MERGE created it."""
         _check_name(type)
         change = NewRelationship(id, type, source, target, checked_values(properties))
         self._add(change)
@@ -525,7 +525,7 @@ _AS_CHANGE: dict[type, Callable[[Any], EntityChange]] = {
 
 
 def checked_values(properties: Mapping[str, Any]) -> dict[str, Any]:
-    """The values as they are stored. Lists are copied, since whoever gave them may change them."""
+    """Validate properties, and return them in stored form. Lists are copied."""
     checked = {}
     for key, value in properties.items():
         if not 0 < len(key) <= _SHORT_NAME:

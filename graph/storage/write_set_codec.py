@@ -349,7 +349,7 @@ def _write_strings(out: bytearray, texts: list[str | None]) -> None:
 
 
 def joined_utf8(texts: Sequence[str]) -> tuple[bytes, list[int]]:
-    """Many strings end to end, and how many bytes each one takes."""
+    """Encode strings as one run of UTF-8, and return it with each string's byte length."""
     whole = "".join(texts)
     data = whole.encode("utf-8", "surrogatepass")
     if len(data) == len(whole):
@@ -441,7 +441,7 @@ def _read_properties(data: bytes, position: int) -> tuple[dict[str, Any], int]:
 
 
 def _read_property(data: bytes, position: int) -> tuple[str, Any, int]:
-    """A key, and the value in its column of one row."""
+    """Read a property key and its one-row column; return key, value and next position."""
     key, start = _read_name(data, position)
     if data.startswith(_INTEGER_HEAD, start):
         return key, _I64.unpack_from(data, start + 3)[0], start + 11
@@ -458,7 +458,7 @@ def _read_property(data: bytes, position: int) -> tuple[str, Any, int]:
 
 
 def _read_other(reader: Reader, write_set: WriteSet) -> int:
-    """Read an operation, or what is for the change log, into a write set."""
+    """Read a columnar operation, or an annex for the change log, into ``write_set``."""
     tag = reader.u8()
     if tag == _CAPTURE:
         write_set.capture = reader.raw(reader.u32())

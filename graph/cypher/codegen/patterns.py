@@ -40,7 +40,7 @@ def _relationship(code: str) -> Value:
 
 
 def _way(plan: Any) -> tuple[str, tuple[str, ...] | None]:
-    """The direction and the types of a step, as the storage takes them."""
+    """The direction and relationship types of an expansion, as the storage takes them."""
     return DIRECTIONS[plan.direction], plan.types or None
 
 
@@ -64,7 +64,7 @@ def _step(
 
 
 def _unused(g: Generator, relationship: str, names: Sequence[str], row: Row) -> list[str]:
-    """Conditions that a relationship is in none of the columns ``names``."""
+    """The code of conditions that a relationship is in none of the columns ``names``."""
     return [
         f"{relationship} != {row[name].code}"
         if row[name].kind is Kind.RELATIONSHIP
@@ -241,7 +241,7 @@ def _allowed_steps(
 def _may_go_on(
     g: Generator, plan: p.VariableExpand, hops: str, stops: tuple[str, ...]
 ) -> list[str]:
-    """The conditions under which paths of ``hops`` relationships are extended."""
+    """The code of the conditions under which a path of ``hops`` relationships is extended."""
     conditions = [f"not ({stop})" for stop in stops]
     if plan.maximum is not None:
         conditions.append(f"{hops} < {g.constant(plan.maximum)}")

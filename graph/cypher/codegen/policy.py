@@ -151,7 +151,7 @@ def _fixed_steps(plan: p.Plan) -> int:
 
 
 def _most_rows(plan: p.Plan) -> float:
-    """The largest estimate of rows, among the nodes that are sure to run to their end."""
+    """The largest row estimate among the plan nodes that are sure to run to their end."""
     most = 0.0
     stack = [(plan, False)]
     while stack:

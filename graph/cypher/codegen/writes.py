@@ -47,7 +47,7 @@ def _create(g: Generator, plan: p.Create, enclosing: Enclosing) -> Iterator[Row]
 
 
 def _new_properties(g: Generator, plan: p.Create | p.Merge, row: Row) -> dict[str, str]:
-    """The name of the map of properties for each variable that is created."""
+    """Write the code for each new entity's map of properties; return their names by variable."""
     found: dict[str, str] = {}
     entities: tuple[p.CreateNode | p.CreateRelationship, ...] = (*plan.nodes, *plan.relationships)
     for new in entities:
@@ -213,7 +213,7 @@ def _owner(g: Generator, subject: Value) -> tuple[str, str]:
 
 
 def _replacing(graph: Any, of_node: bool, owner: int, values: Mapping[str, Any]) -> dict[str, Any]:
-    """The values of ``SET n = map``, with null for each property that the map does not have."""
+    """The changes for ``SET n = map``: the map, with null for each property that it lacks."""
     present = graph.node_properties(owner) if of_node else graph.relationship_properties(owner)
     return {**{key: None for key in present if key not in values}, **values}
 

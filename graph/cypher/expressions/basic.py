@@ -157,7 +157,7 @@ class VariableNode(Compiled):
 
 
 class PropertyNode(Compiled):
-    """``subject.key``."""
+    """Evaluates the property access ``subject.key``."""
 
     __slots__ = ("key", "subject")
 
@@ -334,7 +334,7 @@ def type_names(ids: IntArray, context: Context) -> list[str | None]:
 
 
 class IsNullNode(Compiled):
-    """``IS NULL``, ``IS NOT NULL``."""
+    """Evaluates ``IS NULL`` or ``IS NOT NULL``."""
 
     __slots__ = ("negated", "operand_node")
 

@@ -58,7 +58,7 @@ def _unequal(a: Any, b: Any) -> bool | None:
 
 
 def _strictly(a: Any, order: int | None, wanted: int) -> bool | None:
-    """Equal points, and equal durations, are neither less nor greater nor known not to be."""
+    """Evaluate ``<`` or ``>`` from an order. Equal points and equal durations give null."""
     if order is None or (order == 0 and isinstance(a, (Point, Duration))):
         return None
     return order == wanted
@@ -98,7 +98,7 @@ _IDENTITIES = (Kind.NODE, Kind.RELATIONSHIP)
 
 
 class CompareNode(BinaryNode):
-    """``left operator right``."""
+    """Evaluates a comparison, ``left operator right``."""
 
     __slots__ = ("operator", "python", "scalar")
 

@@ -259,7 +259,7 @@ def compare(a: Any, b: Any, work: Work | None = None) -> int | None:
 
 
 def _compare_maps(a: dict[str, Any], b: dict[str, Any], work: Work) -> int | None:
-    """By the number of keys, then by the keys, then by their values."""
+    """Compare two maps by the number of keys, then by the keys, then by their values."""
     left, right = (len(a), sorted(a)), (len(b), sorted(b))
     if left != right:
         return -1 if left < right else 1

@@ -41,8 +41,8 @@ KeyRule = tuple[str, str, tuple[str, ...]]
 class Before:
     """A decoded ``capture`` of a write set: the state before its transaction.
 
-    ``metadata``: of the transaction, as whoever captured it gave it; ``keys``: the key constraints
-    that there were; ``graph``: creates what the transaction touches, as it was.
+    ``metadata`` is the transaction's, ``keys`` are the key constraints of that time, and ``graph``
+    creates the touched entities as they were.
     """
 
     metadata: list[Any]
@@ -51,9 +51,9 @@ class Before:
 
 
 def captured(root: Root, write_set: WriteSet, metadata: list[Any]) -> bytes:
-    """The ``capture`` of a write set that ``root`` has not taken yet.
+    """Encode the before-images for a write set that is about to be applied to ``root``.
 
-    ``metadata``: a list of property values; one of them may be a list.
+    ``metadata`` is a list of property values, of which one may be a list.
     """
     rules = [
         (info.entity, info.label, info.properties)

@@ -47,7 +47,7 @@ _Entity = Node | Relationship
 
 
 class LoggedTransaction:
-    """A transaction as the change log has it. Raises ``CorruptionError``."""
+    """A transaction of the change log, which yields an event for each changed entity."""
 
     def __init__(self, data: bytes, database: str) -> None:
         """Decode a transaction. ``database`` is the UUID for the element ids in its events."""
@@ -63,7 +63,7 @@ class LoggedTransaction:
     def events(self, *, whole: bool) -> Iterator[Event]:
         """Yield the transaction's events in an order in which they could be replayed.
 
-        ``whole``: states have all properties and labels, and not only those that differ.
+        With ``whole``, the states have all properties and labels, and not only those that differ.
         """
         if self._write_set.has_schema:
             return
@@ -146,7 +146,7 @@ class LoggedTransaction:
         }
 
     def _keys_of(self, node: Node) -> dict[str, Any]:
-        """Values of key constraints by label."""
+        """A node's values of the properties in key constraints, by label."""
         found: dict[str, Any] = {}
         for entity, label, names in self._before.keys:
             if entity == NODE and label in node.labels:

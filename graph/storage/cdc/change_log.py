@@ -85,8 +85,8 @@ class Segment:
 class LogSettings:
     """New settings for the change log, as an entry of the Raft log carries them.
 
-    ``following``: the address of the database that this one is to follow; ``branch``: a random
-    number below 2**32, the name of the branch that begins where one does.
+    ``following`` is the address of the database that this one is to follow. ``branch`` is a random
+    number below 2**32, which names a new branch if one begins.
     """
 
     mode: str
@@ -127,7 +127,7 @@ class ChangeLog:
         return sum([s.size for s in self.segments]) + sum(map(len, self.newest))
 
     def appended(self, transaction: bytes) -> ChangeLog:
-        """The log with one more transaction."""
+        """Return a copy of the log with one more transaction."""
         newest = (*self.newest, transaction)
         following = self.next + 1
         if len(newest) < _SEGMENT_COUNT and sum(map(len, newest)) < _SEGMENT_BYTES:
@@ -141,13 +141,13 @@ class ChangeLog:
         return replace(self, next=following, segments=segments[dropped:], newest=())
 
     def applied(self, write_set: WriteSet, encoded: bytes) -> ChangeLog:
-        """The log after the graph has taken a write set, whose bytes are ``encoded``."""
+        """Return the log as it is after a write set, whose bytes are ``encoded``, was applied."""
         if write_set.log_settings:
             return self.set(LogSettings.decode(write_set.log_settings))
         return self.appended(encoded) if write_set.capture else self
 
     def set(self, settings: LogSettings) -> ChangeLog:
-        """The log with other settings. One that is switched off forgets its transactions."""
+        """Return the log with new settings. Switching it off drops its transactions."""
         changed = replace(self, mode=settings.mode, following=settings.following)
         if OFF in (self.mode, settings.mode) and self.mode != settings.mode:
             changed = changed.interrupted()
@@ -168,7 +168,7 @@ class ChangeLog:
         return replace(self, branches=(*self.branches, (self.next, name))[-_BRANCHES_MAX:])
 
     def restored(self, copy: ChangeLog) -> ChangeLog:
-        """The log after the graph was replaced by that of a backup, whose log was ``copy``.
+        """Return the log after a restore from a backup whose change log was ``copy``.
 
         A database that follows another one has its graph and its log from there.
         """
@@ -196,7 +196,9 @@ class ChangeLog:
         return self.branches[-1][1] if self.branches else 0
 
     def has(self, number: int, branch: int) -> bool:
-        """Whether that position was given out by this log or one that it is a copy of."""
+        """Whether the position (``number``, ``branch``) was given out by this
+        log or its ancestor.
+        """
         names = [name for _, name in self.branches]
         if branch not in names:
             return False
@@ -211,7 +213,7 @@ _SEGMENT = struct.Struct("<QIQ")
 
 
 def log_parts(log: ChangeLog) -> Iterator[bytes]:
-    """The log as a few byte strings, of a segment each."""
+    """Encode a change log for a snapshot, as one byte string for each segment."""
     branches = [number for branch in log.branches for number in branch]
     yield encode_value([log.mode, log.following, log.next, branches])
     for segment in log.segments:

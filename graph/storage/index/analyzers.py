@@ -126,7 +126,7 @@ def _addresses(text: str) -> list[str]:
 
 
 def _pairs(text: str) -> list[str]:
-    """Words, and of Chinese, Japanese and Korean each two neighbouring characters."""
+    """Split a text into words, and Chinese, Japanese and Korean into overlapping bigrams."""
     text = case_folding.lower_narrow(text)
     found: list[str] = []
     end = 0
@@ -138,7 +138,7 @@ def _pairs(text: str) -> list[str]:
 
 
 def _folded(text: str) -> list[str]:
-    """Words whose Latin letters are those of ASCII."""
+    """Split a text into words, with their Latin letters folded to ASCII."""
     return [case_folding.ascii_letters(word) for word in _words(text)]
 
 

@@ -38,39 +38,39 @@ _OTHER_LATIN: Final = {"ß": "ss", "þ": "th", "ð": "d", "ŋ": "n", "ĸ": "q", 
 
 
 def lower(text: str) -> str:
-    """Lower case, character by character."""
+    """Lower a text's case character by character, as Lucene does."""
     if text.isascii():
         return text.lower()
     return text.replace("İ", "i").replace("Σ", "\u03c3").lower()
 
 
 def lower_turkish(text: str) -> str:
-    """Lower case in which ``I`` has no dot, unless a combining one follows."""
+    """Lower a Turkish text's case: ``I`` becomes dotless, unless a combining dot follows."""
     return lower(text.replace("I\u0307", "i").replace("I", _DOTLESS_I))
 
 
 def lower_greek(text: str) -> str:
-    """Lower case without accents and without the final form of sigma."""
+    """Lower a Greek text's case, and remove accents and the final form of sigma."""
     return lower(text).translate(_GREEK)
 
 
 def lower_irish(word: str) -> str:
-    """Lower case in which a hyphen sets off the prefix that a capital did: ``nAthair``."""
+    """Lower an Irish word's case, with a hyphen after a prefix such as that of ``nAthair``."""
     return lower(_IRISH_PREFIX.sub(r"\1-", word))
 
 
 def lower_german(text: str) -> str:
-    """Lower case without umlauts, also where they are written as ``ae``, ``oe`` and ``ue``."""
+    """Lower a German text's case, and fold umlauts, also as ``ae``, ``oe`` and ``ue``."""
     return _WRITTEN_UMLAUT.sub("", lower(text)).translate(_GERMAN)
 
 
 def lower_narrow(text: str) -> str:
-    """Lower case, with full-width ASCII and half-width Katakana in their usual widths."""
+    """Lower a text's case, and normalise full-width ASCII and half-width Katakana."""
     return lower(_OTHER_WIDTH.sub(lambda run: unicodedata.normalize("NFKC", run[0]), text))
 
 
 def ascii_letters(word: str) -> str:
-    """A word in lower case with ASCII for its Latin letters. Other scripts keep their marks."""
+    """Fold the Latin letters of a lower-case word to ASCII. Other scripts keep their marks."""
     if word.isascii():
         return word
     return "".join(map(_ascii_letter, unicodedata.normalize("NFC", word)))

@@ -147,7 +147,7 @@ class Index:
         self.size += 1
 
     def needs_sweep(self, live_max: int) -> bool:
-        """Whether garbage outweighs the entries that the asking root can have at most."""
+        """Whether the index has over twice the ``live_max`` entries that a root can need."""
         self.sweep_size = 2 * live_max + GARBAGE_SPARE
         return self.size > self.sweep_size
 
@@ -185,7 +185,7 @@ class Index:
             check: called now and then; raises when the caller's time is up.
 
         Raises:
-            GraphError: it could not be filled, or enough others wait already.
+            GraphError: the index could not be filled, or too many threads wait already.
         """
         if not self.filled.is_set():
             if not _waiting.acquire(blocking=False):

@@ -53,7 +53,7 @@ def find_texts(
     analyzer: str | None = None,
     wanted: int | None = None,
 ) -> Iterator[Documents]:
-    """The members that answer a query and their scores, the best first, some at a time.
+    """Run a full-text query, and yield matching entities and scores in batches, best first.
 
     Args:
         check: called between pieces of work; raises when time is up.
@@ -103,7 +103,7 @@ def _present(
 
 
 def _best_first(ids: IntArray, scores: Scores, size: int) -> Iterator[IntArray]:
-    """All rows by falling score, then by id, in pieces: the first has ``size`` if there are more.
+    """Yield row numbers by falling score, then id, in batches of which the first has ``size``.
 
     Callers seldom want another, so the others are put in order only then.
     """
@@ -168,7 +168,7 @@ class _Search:
         return _only(found, np.concatenate(kept)) if kept else found
 
     def best(self, query: q.Query, wanted: int) -> tuple[Documents | None, bool]:
-        """The best documents of a query for any of some terms, and whether these are all.
+        """Find the ``wanted`` best hits of a disjunction of terms, and say if they are all hits.
 
         None if the query is another, or so cheap that ``run`` does as well.
 

@@ -128,7 +128,7 @@ _WILDCARDS = {"*": ".*", "?": "."}
 
 
 def parse_query(text: str, normalize: Normalize) -> Query:
-    """The tree of a query. Raises ``CypherArgumentError`` that says where it cannot be read.
+    """Parse a Lucene query. Raises ``CypherArgumentError`` with the place of a syntax error.
 
     ``normalize`` folds the case of terms that the analyzer does not cut into words.
     """

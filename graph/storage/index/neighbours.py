@@ -77,9 +77,9 @@ Floats = npt.NDArray[np.float32]
 
 
 class Found(NamedTuple):
-    """Candidates for the nearest: distinct entities, ascending.
+    """The candidates of a nearest-neighbour search: distinct entity ids, ascending.
 
-    ``reach``: each entity that is not among them has a score of at most this; None: there are none.
+    No other entity scores more than ``reach``, which is None if there is no other entity.
     """
 
     ids: IntArray
@@ -97,7 +97,7 @@ class SavedNeighbours(NamedTuple):
 
 
 class _Nodes:
-    """Which vectors each node of the graph stands for. Vectors are named by their places.
+    """Maps each node of an HNSW graph to the positions of the equal vectors it stands for.
 
     One thread adds; searches read meanwhile, and find every node that the graph has.
     """
@@ -110,7 +110,7 @@ class _Nodes:
         self._digests: IntArray = digests[self._by_digest]  # ascending
 
     def add(self, digests: IntArray, first_place: int) -> IntArray:
-        """Take in the vectors from a place on, and return the nodes that they begin.
+        """Register the vectors from ``first_place`` on, and return the HNSW nodes that they begin.
 
         After an error in the graph the same vectors come again, and get the same nodes.
         """
@@ -134,7 +134,7 @@ class _Nodes:
         return found
 
     def vectors(self, nodes: IntArray, likeness: Floats) -> tuple[IntArray, Floats]:
-        """The places of all vectors of some nodes, each with the likeness of its node."""
+        """The positions of all vectors of some HNSW nodes, each with its node's similarity."""
         places = self.places[nodes]
         if not self._copies:
             return places, likeness
@@ -173,7 +173,7 @@ class Space:
     # writes
 
     def add(self, matrix: Floats, owners: IntArray) -> int:
-        """Add vectors, and say how many of them were new.
+        """Add the vectors of ``owners``, and return how many of them were new.
 
         A transaction's writes come once while it runs, and again when it is committed.
         """
@@ -297,12 +297,12 @@ class Space:
 
     @property
     def worth_saving(self) -> bool:
-        """Whether the graph has grown so much that building the rest anew would take long."""
+        """Whether the HNSW graph has grown enough since it was saved to be saved again."""
         grown = self._entered - self._saved
         return grown > self._saved * (_SAVED_PART if self.settled.is_set() else 1)
 
     def save(self, path: str) -> SavedNeighbours:
-        """Write the graph to a file, and say what is in it. Searches go on meanwhile."""
+        """Write the HNSW graph to a file, and return its description. Searches go on meanwhile."""
         with self._changing:
             self._graph.save(path)
             self._saved = self._entered
@@ -378,7 +378,7 @@ class Space:
 
 
 def _enter_blocks(reference: weakref.ref[Space], settled: threading.Event) -> None:
-    """Move full blocks into the HNSW graph, in a thread that ends with the index.
+    """Move full blocks into the HNSW graph, in a thread that ends when the index is freed.
 
     When there is nothing left, ``enter_block`` has said so under the lock, and from then on another
     thread may be at work: two at once would take a block out that neither has entered.

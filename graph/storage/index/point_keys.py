@@ -51,7 +51,9 @@ class Points:
             self._runs[system] = runs
 
     def within(self, system: Point, box: Box) -> list[Key]:
-        """Points of the system of ``system`` that lie in a box."""
+        """The keys of the points that lie in ``box`` and have the coordinate
+        system of ``system``.
+        """
         low, high = box
         found: list[Key] = []
         for keys, places in self._runs.get((type(system).__name__, len(system)), ()):

@@ -47,7 +47,7 @@ class _Incomplete(bytes):
 
 
 def complete(key: Key | None) -> bool:
-    """Whether a key of a range index can equal another, so that uniqueness concerns it."""
+    """Whether a range index's key has no null or NaN, so that uniqueness applies to it."""
     return type(key) is bytes
 
 
@@ -97,7 +97,7 @@ class RangeIndex(Index):
 
 @dataclass(frozen=True, slots=True)
 class RangeShape:
-    """A range of an index without its values, which follow one another in this order of fields.
+    """The form of a range in an index. Its values are passed apart, in the fields' order.
 
     Attributes:
         equal: so many values are those of the first properties.
@@ -121,7 +121,7 @@ class RangeShape:
     missing: int = 0
 
     def bounds(self, values: Sequence[Any]) -> tuple[bytes, bytes]:
-        """The first key of the range and the key that it ends before, for any Cypher values.
+        """Compute the range's inclusive lower and exclusive upper key from its Cypher values.
 
         For a bound that is a list, the range holds all lists.
         """

@@ -101,7 +101,7 @@ class IndexReads(Reads):
         return self.range_entries(index).lookup(keys, index.constraint is not None)
 
     def index_lookup_one(self, index: IndexInfo, values: Sequence[Any]) -> list[int]:
-        """Members whose properties equal any Cypher values, ascending. It does not use NumPy."""
+        """The ascending ids of an index's members whose properties equal ``values``."""
         entries = self.ranges.get(index.name)
         if entries is None:
             owner = self.serving_index(index)
@@ -112,7 +112,9 @@ class IndexReads(Reads):
         return [] if key is None else entries.ids_with(key, index.constraint is not None)
 
     def lookup_key(self, index: Index, key: Any) -> list[int]:
-        """Members that have a key of ``index`` (or None) in this root, ascending."""
+        """The ascending ids of the members that have ``key`` in ``index``; none
+        for a key of None.
+        """
         if key is None:
             return []
         if index.ordered:
@@ -198,9 +200,9 @@ class IndexReads(Reads):
         return ids[np.array([key in wanted for key in self.entry_keys(index, ids)], dtype=np.bool_)]
 
     def index_area(self, index: IndexInfo, system: Point, box: Box) -> IntArray:
-        """At least all members whose property is a point in a box. Ids ascending.
+        """A superset of a point index's members that lie in ``box``, ascending.
 
-        ``system``: any point of the coordinate system that is meant.
+        ``system`` is any point of the coordinate system that is meant.
         """
         owner = self.serving_index(index)
         order = owner.order()
@@ -254,7 +256,7 @@ class IndexReads(Reads):
         return scan(rule.label, start, limit)
 
     def values_of(self, rule: IndexInfo | ConstraintInfo, ids: IntArray) -> list[Vector]:
-        """The values of the rule's properties, whatever the labels of ``ids``."""
+        """Read the properties of an index or constraint for ``ids``, whatever their labels."""
         read = self.node_property if rule.entity == NODE else self.relationship_property
         if isinstance(rule, IndexInfo) and rule.whole:
             held = [
@@ -270,11 +272,11 @@ class IndexReads(Reads):
         return [read(ids, name) for name in rule.properties]
 
     def columns_of(self, rule: IndexInfo | ConstraintInfo) -> list[Column]:
-        """The columns of properties that the rule concerns, by number of the key."""
+        """The node or relationship columns, as an index or constraint needs, by key number."""
         return self.node_columns if rule.entity == NODE else self.relationship_columns
 
     def entry_key(self, index: Index, owner: int) -> Key | None:
-        """The key that the properties of ``owner`` give, whatever its labels."""
+        """The key in ``index`` that an entity's properties give, whatever its labels."""
         if index.info.whole:
             return self.entry_keys(index, np.array([owner], dtype=np.int64))[0]
         return index.key(self.indexed_values(index.info, owner))
@@ -310,7 +312,7 @@ class IndexReads(Reads):
         return min(sum(map(count, info.labels)), values)
 
     def serving_index(self, info: IndexInfo) -> Index:
-        """The entries behind a description. Raises ``SchemaError`` if the index has gone."""
+        """The index that answers for ``info``. Raises ``SchemaError`` if it has been dropped."""
         index = self.schema.serving(info.name)
         if index is None:
             raise SchemaError(

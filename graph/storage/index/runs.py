@@ -83,7 +83,7 @@ def width_class(length: int) -> int:
 def by_width_class(
     items: Sequence[bytes], more: int = 0
 ) -> Iterator[tuple[int, IntArray, ByteArray]]:
-    """Each width class among ``items``, with the rows that are of it and an array of their items.
+    """Group ``items`` by width class, and yield each class with its row numbers and items.
 
     ``more``: the bytes that each item lacks to be an entry. The arrays have room for them.
     """
@@ -190,7 +190,7 @@ class Liveness:
 
 
 class Run:
-    """Entries of one width class in ascending order, at least one. Immutable.
+    """A sorted, immutable, non-empty array of index entries of one width class.
 
     Methods that take a ``Liveness`` leave out what it marks as dead; None stands for all live.
     """
@@ -244,7 +244,7 @@ class Run:
         return start + bisect_left(unpack(self._bytes, start * self.width), bound)
 
     def position_of(self, entry: bytes) -> int | None:
-        """Where an entry stands, live or dead."""
+        """The position of an entry in the run, whether live or dead; None if it is absent."""
         width, start = self.width, bisect_left(self._fences, entry) << _BLOCK_BITS
         block = self._bytes[start * width : (start + _BLOCK_ENTRIES) * width].tobytes()
         offset = _find_aligned(block, entry, width)
@@ -389,7 +389,7 @@ def with_end(keys: ByteArray) -> ByteArray:
 
 
 def rough_order(items: ByteArray) -> IntArray:
-    """An order by the first eight bytes in which ``items`` differ, which sort fast as integers."""
+    """Sort ``items`` roughly, by the first eight bytes in which they differ; return the order."""
     cells = items.view(np.uint8).reshape(len(items), -1)
     first = int((cells != cells[0]).any(axis=0).argmax())
     heads = np.zeros((len(items), 8), dtype=np.uint8)

@@ -35,7 +35,7 @@ _ROUNDING = 1e-5
 def nearest(
     root: IndexReads, info: IndexInfo, vector: Floats, count: int, keep: Keep | None = None
 ) -> tuple[IntArray, Floats]:
-    """The ``count`` members nearest to a vector, the nearest first, and their scores.
+    """Find the ``count`` members of a vector index nearest to ``vector``, with their scores.
 
     Args:
         vector: normalised by the index (``VectorIndex.normalised``).

@@ -68,7 +68,7 @@ _VECTOR_ROWS_MIN = 32
 
 
 def sort_key(value: Any) -> bytes:
-    """The key of null or of a value that a property can have."""
+    """Encode null or a property value as bytes that sort as ORDER BY sorts the values."""
     kind = type(value)
     if kind is int and 0 <= value <= _EXACT_MAX:
         return _pack_float(_POSITIVE, value, _NO_REST)
@@ -126,7 +126,7 @@ def _integer(value: int, size: int) -> bytes:
 
 
 def string_prefix(text: str) -> bytes:
-    """What the keys of all strings that start with ``text`` begin with."""
+    """The bytes with which the sort keys of all strings that start with ``text`` begin."""
     return _STRING + text.encode("utf-8", "surrogatepass").translate(_SHIFTED)
 
 
@@ -144,7 +144,7 @@ def _is_storable(value: Any) -> bool:
 
 
 def equality_key(values: Sequence[Any]) -> bytes | None:
-    """The key of what equals these Cypher values; None if nothing stored can (null, NaN, a map)."""
+    """The sort key for an equality lookup; None if no stored value can equal ``values``."""
     key = b""
     for value in values:
         kind = type(value)

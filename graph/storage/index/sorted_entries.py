@@ -55,7 +55,7 @@ _NO_IDS: IntArray = np.empty(0, dtype=np.int64)
 
 
 class SortedEntries:
-    """Keys with ids, in the order of keys and then ids.
+    """The immutable entries of a range index: keys with ids, sorted by key and then id.
 
     A range is given by two byte strings: it begins at ``low`` and ends before ``high``.
 
@@ -307,7 +307,7 @@ class _Cursor:
         return self.start < self.stop
 
     def bound(self, count: int) -> bytes | None:
-        """The bound that parts the next ``count`` entries from the rest; None: there is no rest."""
+        """The bound after the cursor's next ``count`` entries; None if no more follow them."""
         if self.stop - self.start <= count:
             return None
         position = self.stop - count if self.descending else self.start + count
@@ -315,7 +315,7 @@ class _Cursor:
         return entry
 
     def advance(self, bound: bytes | None) -> tuple[ByteArray, IntArray]:
-        """The entries up to a bound, ascending, and their ids."""
+        """Consume the entries up to ``bound``, and return them ascending with their ids."""
         start, stop = self.start, self.stop
         if bound is None:
             self.start = stop
@@ -341,7 +341,7 @@ def _runs_of(entries: list[bytes]) -> Iterable[Run]:
 
 
 def _with_runs(parts: Iterable[Part], runs: Iterable[Run]) -> tuple[Part, ...]:
-    """The parts with further runs, each merged with those that are not much larger."""
+    """Add runs to an index's parts, merging each with the runs that are not much larger."""
     kept = list(parts)
     for new in runs:
         run = new
@@ -357,7 +357,7 @@ def _with_runs(parts: Iterable[Part], runs: Iterable[Run]) -> tuple[Part, ...]:
 
 
 def _compacted(parts: Sequence[Part]) -> tuple[Part, ...]:
-    """The parts, with those that are more than half dead written anew."""
+    """Rewrite those of an index's runs in which more than half of the entries are dead."""
     sparse = [part for part in parts if 2 * _live_count(part) < part[0].size]
     runs = [Run(*run.between(0, run.size, live)) for run, live in sparse if live and live.count]
     return _with_runs([part for part in parts if part not in sparse], runs)

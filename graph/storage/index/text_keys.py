@@ -74,7 +74,7 @@ class Texts:
 
 
 def _parts(keys: Sequence[str]) -> Iterator[list[str]]:
-    """The keys in lists of about ``_RUN_CHARS`` characters."""
+    """Split the keys into lists of about ``_RUN_CHARS`` characters."""
     part: list[str] = []
     size = 0
     for key in keys:

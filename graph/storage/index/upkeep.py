@@ -52,7 +52,7 @@ FILL_ROWS_MAX = 8_192
 
 
 def build_index(root: IndexReads, info: IndexInfo, saved: Saved | None = None) -> Index:
-    """A new index with the entries of ``root``; a thread goes on to fill it if that takes long.
+    """Build an index over ``root``. If filling it takes long, a thread goes on with that.
 
     A range index has no entries of its own: ``range_entries`` makes them.
 
@@ -121,7 +121,7 @@ _KINDS: dict[str, type[Index]] = {VECTOR: VectorIndex, FULLTEXT: FulltextIndex}
 
 
 def members_of(root: IndexReads, info: IndexInfo) -> Iterator[IntArray]:
-    """All members of an index, each once."""
+    """Yield the ids of all entities with an index's labels or types, each once, in batches."""
     for place, label in enumerate(info.labels):
         one = replace(info, label=label, more_labels=())
         before = None

@@ -45,7 +45,7 @@ class VectorIndex(Index):
     # keys
 
     def key(self, values: Sequence[Any]) -> Key | None:
-        """The vector in the form that is compared; None if it is not indexed."""
+        """The normalised vector as bytes; None if the value is no vector that the index takes."""
         numbers = numbers_of(values[0])
         if numbers is None or (self.dimensions and len(numbers) != self.dimensions):
             return None
@@ -56,7 +56,7 @@ class VectorIndex(Index):
         return [self.key((value,)) for value in columns[0].to_list()]
 
     def stored_keys(self, values: Sequence[Any]) -> list[Key | None]:
-        """The keys of values as columns keep them: lists of floats are arrays."""
+        """The index keys of values as columns store them, with lists of floats as arrays."""
         found: list[Key | None] = [None] * len(values)
         packed: dict[int, list[int]] = {}
         for row, value in enumerate(values):
@@ -140,7 +140,7 @@ class VectorIndex(Index):
         return Found(np.empty(0, np.int64), None) if space is None else space.nearest(vector, count)
 
     def scores(self, vector: Floats, others: Floats) -> Floats:
-        """The similarity of normalised vectors to one of them, from 0 to 1, as in Neo4j."""
+        """The similarity of each of ``others`` to ``vector``, from 0 to 1, as in Neo4j."""
         if self.cosine:
             found = (1 + np.clip(others @ vector, -1, 1)) / 2
         else:
@@ -158,14 +158,14 @@ class VectorIndex(Index):
         return sum([space.left for space in list(self.spaces.values())])
 
     def settle(self, seconds: float) -> None:
-        """Wait until no full block is left to enter in the graph, or the time is over."""
+        """Wait until the index is filled and its HNSW graphs have caught up, or time is up."""
         self.filled.wait(seconds)
         for space in list(self.spaces.values()):
             space.settled.wait(seconds)
 
 
 def _matrix(vectors: Sequence[Any]) -> npt.NDArray[Any]:
-    """Vectors of one length, each an array of Python or NumPy, as rows."""
+    """Stack vectors of one length, each an array of Python or NumPy, into a matrix."""
     length = len(vectors[0])
     if all(type(each) is array and each.typecode == "f" for each in vectors):
         return np.frombuffer(b"".join(vectors), np.float32).reshape(-1, length)

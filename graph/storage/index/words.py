@@ -90,7 +90,7 @@ class Field:
                 found.append(posting)
 
     def count(self, term: str) -> int:
-        """In how many documents a term stands."""
+        """The number of documents that contain a term."""
         found = self.postings.get(term, ())
         return 1 if isinstance(found, int) else len(found)
 
@@ -102,12 +102,12 @@ class Field:
         return np.array([found] if isinstance(found, int) else (), dtype=np.int64)
 
     def posting(self, term: str) -> tuple[IntArray, IntArray]:
-        """The documents of a term, and how often it stands in each."""
+        """The documents that contain a term, and the term's frequency in each."""
         packed = self._packed(term)
         return packed >> _FREQUENCY_BITS, packed & _FREQUENCY_MAX
 
     def frequencies(self, term: str, documents: IntArray) -> IntArray:
-        """How often a term, which some document has, stands in each of ``documents``."""
+        """The frequency of an indexed term in each of ``documents``."""
         packed = self._packed(term)
         places = np.searchsorted(packed, documents << _FREQUENCY_BITS)
         near = packed[np.minimum(places, len(packed) - 1)]
@@ -118,7 +118,7 @@ class Field:
         return float(np.log(1 + (self.documents - documents + 0.5) / (documents + 0.5)))
 
     def weighed(self, documents: IntArray, frequencies: npt.NDArray[Any], worth: float) -> Scores:
-        """BM25 without the factor that is the same for all."""
+        """The BM25 scores of ``documents``, without the factor that is the same for all."""
         average = self.total / max(self.documents, 1)
         lengths = self.lengths[documents] / max(average, 1e-9)
         found: Scores = worth * frequencies / (frequencies + _K1 * (1 - _B + _B * lengths))
@@ -193,7 +193,7 @@ class FulltextIndex(Index):
         return 120 * (self.size + terms) + 8 * postings
 
     def terms(self, text: Text) -> list[str]:
-        """The terms of what a property holds, in their order."""
+        """Analyze a property's text, or list of texts, into its terms in order."""
         if isinstance(text, str):
             return self.analyze(text)
         parts = text or ()

@@ -55,7 +55,7 @@ __all__ = ["apply"]
 def apply(root: IndexReads, write_set: WriteSet, partial: bool) -> Counters:
     """Change ``root`` as the write set says, or raise and change nothing.
 
-    ``partial``: more of the transaction follows, which may complete what is created here.
+    ``partial`` says that more of the transaction follows, which may complete what is created here.
     Raises ``ConflictError``, ``ConstraintError``, ``SchemaError`` or ``GraphError``.
     """
     counters = Counters()

@@ -43,7 +43,7 @@ _DELETIONS = frozenset([DeleteNodes, DeleteRelationships, NodeDeleted, Relations
 
 
 def validate(root: IndexReads, write_set: WriteSet, partial: bool) -> None:
-    """Raise ``ConflictError``, ``ConstraintError`` or ``GraphError`` if ``root`` must refuse it.
+    """Raise ``ConflictError``, ``ConstraintError`` or ``GraphError`` if a write set is invalid.
 
     ``partial``: as for ``Root.apply``.
     """
@@ -56,7 +56,7 @@ def validate(root: IndexReads, write_set: WriteSet, partial: bool) -> None:
 
 
 def _concerned(guarded: Guarded, write_set: WriteSet) -> bool:
-    """Whether an operation touches what a constraint is on."""
+    """Whether a write set touches a label, type or key that some constraint is on."""
     for op in write_set.operations:
         if isinstance(op, CreateNodes):
             found = not guarded.labels.isdisjoint(op.labels)
