@@ -121,6 +121,8 @@ READ_STALENESS_SECONDS_MAX = 30.0
 # gateway asks others.
 FRESHNESS_SECONDS_MAX = 1.0
 STALE_SECONDS_MAX = 5.0
+# A follower that has been applying entries for so long refuses reads, and another server is asked.
+APPLY_WAIT_SECONDS_MAX = 0.25
 # How long followers elect nobody else after a round of reads, unless the operator says otherwise:
 # a leader that has died is replaced so much later at most, and of the reads that come one after the
 # other one in dozens needs a round.

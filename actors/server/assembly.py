@@ -488,6 +488,7 @@ class Assembly:
         self.executor.memory.share_machine(
             servers_on_host(self.core.membership, self.settings.address)
         )
+        self.machine.reading.shed()
         self.reclaimer.sweep()
         self.machine_thread.worker.submit(partial(self.machine.sweep, self._around.clock()))
         self.machine_thread.worker.submit(self.machine_thread.save_neighbours)

@@ -17,8 +17,8 @@ has it at hand. It does not wait for a write that the state machine's thread is 
 from __future__ import annotations
 
 import threading
+from collections import deque
 from collections.abc import Sequence
-from functools import partial
 from itertools import count
 from math import inf
 
@@ -41,8 +41,8 @@ __all__ = ["Reading"]
 class Reading:
     """The requests that wait for a view. Each gets its ``on_view`` called, or is refused.
 
-    Any thread may call ``submit``, ``confirmed`` and ``refused``. The rest belongs to the state
-    machine's thread.
+    Any thread may call ``submit``, ``confirmed``, ``refused`` and ``shed``. The rest belongs to the
+    state machine's thread.
     """
 
     def __init__(self, replica: Replica, executor: Executor, host: Host) -> None:
@@ -60,6 +60,8 @@ class Reading:
         self._too_old: list[tuple[int, RequestContext]] = []
         self._mutex = threading.Lock()
         self._unapplied: list[tuple[int, RequestContext]] = []  # each with the index that it needs
+        self._arrived: deque[RequestContext] = deque()  # for the state machine's thread
+        self._applying_since: float | None = None
 
     def submit(self, contexts: Sequence[RequestContext]) -> None:
         """Accept read requests, and serve each once the graph is new enough for it."""
@@ -68,7 +70,10 @@ class Reading:
         for context in contexts:
             (local if self._is_local(context) else on_leader).append(context)
         if local:
-            self._host.submit(partial(self._submit_local, local))
+            self._arrived.extend(local)
+            self._host.submit(self._submit_local)
+            if self._applying_since is not None:
+                self.shed()
         if on_leader:
             self._confirm(on_leader)
 
@@ -101,7 +106,29 @@ class Reading:
 
     # ----------------------------------------------------------------- on any server
 
-    def _submit_local(self, contexts: Sequence[RequestContext]) -> None:
+    def begin_applying(self) -> None:
+        """Note that the state machine's thread applies entries, until ``end_applying``."""
+        self._applying_since = self._clock()
+
+    def end_applying(self) -> None:
+        with self._mutex:
+            self._applying_since = None
+
+    def shed(self) -> None:
+        """Refuse the reads that wait behind a large entry, so that another server answers them."""
+        with self._mutex:  # so the state machine's thread goes on applying, and touches no list
+            since = self._applying_since
+            if since is None or self._clock() - since < limits.APPLY_WAIT_SECONDS_MAX:
+                return
+            waiting = [self._arrived.popleft() for _ in range(len(self._arrived))]
+            waiting += [context for _, context in (*self._too_old, *self._unapplied)]
+            self._too_old, self._unapplied = [], []
+        self._refuse(waiting)
+
+    def _submit_local(self) -> None:
+        contexts = [self._arrived.popleft() for _ in range(len(self._arrived))]
+        if not contexts:
+            return
         if not (self.is_current() or self._is_alone()):
             self._refuse(contexts)
             return

@@ -116,6 +116,9 @@ class StateMachine:
     def apply(self, entries: Sequence[Entry]) -> None:
         """Apply committed entries, and answer the requests in them."""
         replies: Replies = []
+        # A leader has applied its entries beforehand, and a server alone has no other to ask.
+        if sheds := self.replica.soft_state.leader not in (0, self.host.server_id):
+            self.reading.begin_applying()
         for entry in entries:
             self.executor.memory.applying(len(entry.data))
             speculation = self._apply_one(entry)
@@ -123,6 +126,8 @@ class StateMachine:
                 replies += self.writer.committed(speculation, entry.index)
             elif entry.kind is EntryKind.NOOP and entry.term == self.replica.soft_state.term:
                 self._maybe_lead(entry.term)
+        if sheds:
+            self.reading.end_applying()
         self._update_executor()
         self.host.post_applied(entries[-1].index)
         # The view comes first: a reply releases locks, whose next holders must see this commit.

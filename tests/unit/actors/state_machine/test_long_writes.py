@@ -11,10 +11,11 @@ from machines import GATEWAY, Machines
 from rayft.actors import limits
 from rayft.actors.execution.failures import terminated
 from rayft.actors.rpc.replies import Reply, Status
-from rayft.actors.rpc.requests import Commit, Request
+from rayft.actors.rpc.requests import ANY_STALENESS, Commit, Request
 from rayft.bolt import status as codes
 from rayft.graph.storage.digest import digest
 from tests.checkers.integrity import check_integrity
+from tests.make_request import Autocommit
 
 GRAPH = """
 CREATE (a:P {id: 1, x: 1}), (b:P {id: 2, x: 2}), (:P:Q {id: 3, x: 3}), (c:C {id: 1, n: 0}),
@@ -268,3 +269,30 @@ def test_a_large_commit_runs_beside_others_and_still_finds_its_conflicts(
     assert (bench.status(bench.write(SMALL[small])), bench.status(commit)) == (Status.DONE, None)
     bench.finish()
     assert bench.status(commit) is outcome
+
+
+def test_a_follower_that_applies_a_large_entry_sends_reads_elsewhere(monkeypatch: Any) -> None:
+    machines = Machines(2)
+    machines.lead(1)
+    follower = machines.servers[2]
+    reads = [
+        machines.request(Autocommit, "RETURN 1", read_only=True, staleness_ms_max=ANY_STALENESS)
+        for _ in range(3)
+    ]
+    tasks: list[Any] = []
+    apply = follower.database.apply
+
+    def apply_slowly(*arguments: Any) -> None:
+        monkeypatch.setattr(follower, "submit", tasks.append)  # its thread is busy
+        follower.send(reads[0])
+        assert not follower.replies
+        machines.now += 2 * limits.APPLY_WAIT_SECONDS_MAX
+        follower.send(reads[1])
+        apply(*arguments)
+
+    monkeypatch.setattr(follower.database, "apply", apply_slowly)
+    machines.done(machines.write("CREATE ()"))
+    follower.send(reads[2])
+    for task in tasks:
+        task()
+    assert [reply.status for reply in follower.replies] == [Status.NOT_LEADER] * 2 + [Status.DONE]
