@@ -100,7 +100,8 @@ def layout_faults(page: Any) -> list[str]:
             const faults = main.scrollWidth > main.clientWidth ? ['the page is too wide'] : [];
             const walker = document.createTreeWalker(main, NodeFilter.SHOW_TEXT);
             for (let node; (node = walker.nextNode()); ) {
-                for (const word of node.data.matchAll(/(?<!\w)-?\d[\d,.]*\d|[A-Za-z_]{2,}/g)) {
+                const start = node.data.slice(0, 500);  // measuring all of an embedding is slow
+                for (const word of start.matchAll(/(?<!\w)-?\d[\d,.]*\d|[A-Za-z_]{2,}/g)) {
                     const range = new Range();
                     range.setStart(node, word.index);
                     range.setEnd(node, word.index + word[0].length);

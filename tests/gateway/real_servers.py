@@ -12,6 +12,7 @@ from pathlib import Path
 from types import SimpleNamespace
 from typing import Any
 
+from rayft.actors import formats
 from rayft.actors.gateway.gateway import Gateway
 from rayft.actors.rpc.codec import decode_requests, encode_replies
 from rayft.actors.rpc.introduction import Introduction
@@ -35,7 +36,14 @@ class RealServers(LittleCluster):
     def introductions(self) -> list[Introduction]:
         """What the gateway is told of them."""
         return [
-            Introduction("server", server.id, 1, self._handle(server), exact_reads=True)
+            Introduction(
+                "server",
+                server.id,
+                1,
+                self._handle(server),
+                exact_reads=True,
+                format=formats.NEWEST,
+            )
             for server in self.servers.values()
         ]
 

@@ -17,7 +17,13 @@ from pathlib import Path
 from typing import Any
 
 from tests.gateway.airports import load_airports
-from tests.gateway.browser import layout_faults, opened_page, run_query, wait_for_rest
+from tests.gateway.browser import (
+    layout_faults,
+    memory_shortage,
+    opened_page,
+    run_query,
+    wait_for_rest,
+)
 from tests.gateway.running import ROOT, GatewayProcess
 
 WINDOWS = [(1440, 900), (820, 1180), (390, 844)]
@@ -27,7 +33,7 @@ VALUES = """MATCH (a:Airport)
 RETURN a.code, a.postcode, a.passengers, a.latitude, a.description, a.embedding, a"""
 FOR_MANUAL = """MATCH path = (:Continent)-->(:Country)-[:CONTAINS]->(hub:Airport)
 WHERE hub.passengers > 20000000
-CALL (hub) { MATCH route = (hub)-[:ROUTE]->() RETURN route LIMIT 5 }
+CALL (hub) { MATCH route = (hub)-[r:ROUTE]->() RETURN route ORDER BY r.miles LIMIT 5 }
 RETURN path, route"""
 
 
@@ -112,6 +118,13 @@ def cluster(page: Any) -> None:
     page.locator(".server").first.wait_for()
 
 
+def refused_writes(page: Any) -> None:
+    with memory_shortage(page):
+        click(page, "Cluster", "link")
+        page.locator(".server meter").first.wait_for()
+        page.evaluate("window.fetch = () => new Promise(() => {})")  # the view stays as it is
+
+
 def statistics(page: Any) -> None:
     run_query(page, f"{FOR_MANUAL}; MATCH (a:Airport) WHERE a.postcode = '83055' RETURN a.code")
     click(page, "Statistics", "link")
@@ -138,6 +151,7 @@ SCENES: list[Callable[[Any], None]] = [
     sidebar,
     graph,
     cluster,
+    refused_writes,
     statistics,
     schema,
 ]
@@ -163,14 +177,12 @@ def take(page: Any, url: str, names: list[str], directory: Path) -> list[str]:
             play(page, url, scene, width, height)
             faults += (f"{name}: {fault}" for fault in layout_faults(page))
             # The picture is to show what lies below the window, too.
-            page.evaluate(
-                """() => { if (document.querySelector('.full-screen')) return;
-                    document.body.style.height = 'auto'; document.body.style.minHeight = '100%' }"""
-            )
+            whole = page.locator("main").evaluate("main => main.scrollHeight > main.clientHeight")
+            if whole := whole and not page.locator(".full-screen").count():
+                page.evaluate("document.body.style.height = 'auto'")
             for theme in ("light", "dark"):
                 page.emulate_media(color_scheme=theme)
                 wait_for_rest(page)
-                whole = not page.locator(".full-screen").count()
                 page.screenshot(path=directory / f"{name}-{theme}.png", full_page=whole)
     return faults
 

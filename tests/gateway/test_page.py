@@ -123,9 +123,11 @@ def test_commands(page: Any) -> None:
     assert newest(page).locator(".rows td").all_inner_texts() == ["1", "2028"]
     run_query(page, ":param clear\n:use memgraph\n:help\n:schema\n:use sales")
     text = newest(page).inner_text()
-    for part in ("no parameters", "Queries now go to memgraph", "Ctrl-Enter", "Constraints"):
+    for part in ("no parameters", 'now go to "memgraph"', "Ctrl-Enter", "Constraints"):
         assert part in text
     assert 'There is no database "sales". Rayft has one database' in text
+    run_query(page, ":clear\nRETURN 1")
+    assert page.locator(".frame").count() == 1
     run_query(page, ":clear")
     assert page.locator(".frame").count() == 0
 
@@ -203,7 +205,7 @@ def test_a_style_holds_in_all_views_and_a_saved_query_comes_back(page: Any) -> N
 
 
 def test_a_plan(page: Any) -> None:
-    run_query(page, "PROFILE MATCH (p:Person) RETURN p.name")
+    run_query(page, "PROFILE MATCH (p:Person) UNWIND range(1, 100) AS x RETURN p.name")
     assert "NodeByLabelScan" in page.locator(".plan").inner_text()
 
 
@@ -224,6 +226,15 @@ def test_the_other_views(page: Any) -> None:
     page.get_by_role("link", name="Schema").click()
     page.locator(".schema table").get_by_role("button", name="Person").click()
     page.get_by_role("img", name="Graph of 12 nodes").wait_for()
+
+
+def test_the_totals_of_a_statement(page: Any) -> None:
+    run_query(page, "UNWIND [1, 2] AS counted RETURN counted; " * 3)
+    page.get_by_role("link", name="Statistics").click()
+    page.get_by_label("Find a statement").fill("AS counted")
+    row = page.locator(".statistics tbody tr")
+    assert row.locator("[data-heading=Calls]").inner_text() == "3"
+    assert row.locator("[data-heading=Rows]").inner_text() == "6"
 
 
 def test_a_cluster_that_is_short_of_memory(page: Any) -> None:

@@ -146,7 +146,7 @@ const nameOf = ({ id, bolt_address: address }) => (id ? `Server ${id}` : (addres
 
 /** How much memory a server uses, with a bar if it has a limit. */
 function memory(used, limit) {
-  if (!used || !limit) return used && bytes(used);
+  if (!used || !limit) return used ? bytes(used) : null;
   const bar = { value: used, max: limit, low: 0.7 * limit, high: 0.85 * limit, optimum: 0 };
   return [
     `${bytes(used)} of ${bytes(limit)}`,

@@ -14,7 +14,7 @@ const HELP = [
   [":param clear", "Forgets all parameters."],
   [":schema", "Shows the indexes and constraints."],
   [":use name", "Sends the following queries to this database."],
-  [":clear", "Removes all results."],
+  [":clear", "Removes the earlier results."],
   [":help", "Shows this list."],
 ];
 const KEYS = [
@@ -27,8 +27,8 @@ const KEYS = [
   ["Escape", "Leaves the full screen."],
 ];
 const DATABASES =
-  "Rayft has one database with a graph. Its name is neo4j, and memgraph is a second name for it. " +
-  "The database system answers only SHOW commands and statements about users and servers.";
+  'Rayft has one database with a graph: "neo4j", also called "memgraph". ' +
+  'The database "system" answers only SHOW commands and statements about users and servers.';
 const ASSIGNMENT = /^(?:`(?<quotedName>[^`]+)`|(?<name>[\p{L}\w]+))\s*(?:=>|:|\s)(?<value>[^]+)$/u;
 
 /**
@@ -107,9 +107,9 @@ async function use(text, state, signal) {
   } catch (error) {
     if (!/DatabaseNotFound|Request\.Invalid/.test(error.code)) throw error;
     throw new Error(
-      `There is no database "${database}". ${DATABASES} Queries still go to ${state.database}.`,
+      `There is no database "${database}". ${DATABASES} Queries still go to "${state.database}".`,
     );
   }
   state.database = database;
-  return `Queries now go to ${database}. ${DATABASES}`;
+  return `Queries now go to "${database}". ${DATABASES}`;
 }

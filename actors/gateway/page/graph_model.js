@@ -12,7 +12,9 @@ export class GraphModel {
   links = new Map();
   otherLinks = new Map(); // relationships among the drawn nodes that no query returned
   hidden = new Set(); // the nodes that the user has hidden
-  limit = 300; // how many nodes are drawn, besides those that the user asked for
+  // How many nodes are drawn, besides those that the user asked for. A small window has room for
+  // fewer captions.
+  limit = innerWidth * innerHeight < 600_000 ? 100 : 300;
 
   drawnNodes = [];
   drawnLinks = [];

@@ -1,6 +1,7 @@
 // The plan of EXPLAIN and PROFILE as a tree: the last step on top, what feeds it below.
 
 import { h } from "./dom.js";
+import { counted } from "./values.js";
 
 export function planTree(plan) {
   const slowest = Math.max(...times(plan), 1);
@@ -12,7 +13,7 @@ const times = (node) => [node.time ?? 0, ...node.children.flatMap(times)];
 function step(node, slowest) {
   const { Details: details, EstimatedRows: estimated } = node.arguments;
   const facts = [
-    node.records !== undefined && `${node.records.toLocaleString()} rows`,
+    node.records !== undefined && counted(node.records, "row"),
     estimated !== undefined && `${Math.round(estimated).toLocaleString()} estimated`,
     node.time !== undefined && `${(node.time / 1e6).toFixed(2)} ms`,
   ].filter(Boolean);

@@ -14,13 +14,18 @@ import { counted, shorten } from "./values.js";
 
 // Older frames are removed, because each holds its rows in memory.
 const FRAMES_MAX = 20;
+const PROFILED_ROWS_MAX = 100_000;
 
 export class QueryView {
   #running = new AbortController(); // ends the statements of the latest run
   // Gives up the unread rows of the latest result. They hold memory in the server, and one of the
   // six connections that a browser opens to it.
   #closeResult = () => {};
-  #state = { parameters: {}, database: DEFAULT_DATABASE, clear: () => fill(this.results) };
+  #state = {
+    parameters: {},
+    database: DEFAULT_DATABASE,
+    clear: () => fill(this.results, this.results.firstChild),
+  };
 
   constructor() {
     this.editor = new Editor(() => this.run());
@@ -132,6 +137,7 @@ export class QueryView {
       }
     }
     if (this.#running !== running) return;
+    if (/^:clear$/i.test(all.at(-1).text)) fill(this.results);
     this.#setBusy(false);
     this.#refresh().catch(() => {}); // the frame already shows what is wrong with the server
   }
@@ -146,7 +152,15 @@ export class QueryView {
     const signal = AbortSignal.any([runSignal, closing.signal]);
     const begun = performance.now();
     const result = await run(text, parameters, { counters: true, database, signal });
-    const element = await resultView(result, performance.now() - begun, signal);
+    const milliseconds = performance.now() - begun;
+    // A profile comes after the last row.
+    const isProfile = /^\s*(CYPHER\s+\w+\s+)?PROFILE\b/i.test(text);
+    if (isProfile) await result.read(PROFILED_ROWS_MAX + 1);
+    const element = await resultView(result, milliseconds, signal);
+    if (isProfile && !result.complete) {
+      const note = `There is no plan, because the query returns more than ${counted(PROFILED_ROWS_MAX, "row")}. End it with RETURN count(*), or use EXPLAIN.`;
+      element.prepend(h("div", { class: "notes" }, h("p", {}, note)));
+    }
     // The statements after one that failed must not run, even if it failed after its first rows.
     if (result.error) throw result.error;
     this.#closeResult = () => closing.abort();
