@@ -14,6 +14,7 @@ from __future__ import annotations
 import ctypes
 import gc
 import os
+import re
 import sys
 import sysconfig
 import tracemalloc
@@ -38,6 +39,7 @@ class ProcessMemory:
 
     machine_bytes = 1 << 50  # for all processes of the host, or of the container
     empty_bytes = 0  # what the process took before it had data
+    shared_bytes = 0  # the part of it that falls to others, with whom it shares pages
 
     def resident_bytes(self) -> int:
         return 0
@@ -65,7 +67,7 @@ class RealMemory(ProcessMemory):
             self._libc.mallopt(_M_ARENA_MAX, 1)
             self._allocators = _object_allocators()
         self.allocate_returnably(True)  # for the snapshot and the log at the start
-        self.empty_bytes = self.resident_bytes()
+        self.empty_bytes, self.shared_bytes = self.resident_bytes(), _shared_bytes()
 
     def resident_bytes(self) -> int:
         if self._statm is not None:
@@ -108,6 +110,18 @@ def _object_allocators() -> dict[bool, _Allocator]:
     if not is_pymalloc or sysconfig.get_config_var("Py_GIL_DISABLED") or raw.ctx or own.ctx:
         return {}
     return {False: own, True: _Allocator(None, raw.malloc, raw.calloc, own.realloc, own.free)}
+
+
+def _shared_bytes() -> int:
+    """Resident memory less the proportional set size (proc_pid_smaps(5)); 0 if it is not known."""
+    try:
+        text = Path("/proc/self/smaps_rollup").read_text()
+    except OSError:
+        return 0
+    sizes = {
+        name: int(kib) for name, kib in re.findall(r"^(Rss|Pss): +(\d+) kB", text, re.MULTILINE)
+    }
+    return 1024 * (sizes.get("Rss", 0) - sizes.get("Pss", sizes.get("Rss", 0)))
 
 
 def machine_bytes(root: Path = Path("/")) -> int:

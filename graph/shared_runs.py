@@ -156,6 +156,8 @@ class _Run:
             if prepared.kind in ("read", "show"):
                 result = self._held(result)
         except GraphError as error:
+            # Its frames refer to these results, and the cycle would keep all that the run held.
+            error.__traceback__ = error.__context__ = error.__cause__ = None
             self.results[position] = error
             self._undo(transaction.untouched, fallback)
             return

@@ -77,14 +77,17 @@ _STEP_BYTES = 512
 # A transaction that holds less, and is younger, is not closed to make room.
 _LARGE_BYTES = _MIB
 _OLD_SECONDS = 2.0
+# A statement that is stopped has freed its memory within this time.
+_FREEING_SECONDS = 0.1
 # A statement that holds less is stopped if memory, once short, grows by this part of the limit.
 _GROWTH_PART = 0.01
 
 
-def default_limit(machine_bytes: int, servers: int) -> int:
-    """The share of each of the servers that run on one machine."""
-    usable = max(int(machine_bytes * _MACHINE_PART) - _OTHER_PROCESSES_BYTES, machine_bytes // 2)
-    return usable // max(servers, 1)
+def default_limit(process: ProcessMemory, servers: int) -> int:
+    """The share of each of the servers that run on one machine; enough to hold some data."""
+    machine = process.machine_bytes
+    usable = max(int(machine * _MACHINE_PART) - _OTHER_PROCESSES_BYTES, machine // 2)
+    return max(usable // max(servers, 1) + process.shared_bytes, 2 * process.empty_bytes)
 
 
 @dataclass(frozen=True, slots=True)
@@ -170,7 +173,7 @@ class MemoryPool:
         self._clock = clock
         self._transactions = transactions
         self._given_limit = limit_bytes
-        self.limit_bytes = limit_bytes or default_limit(process.machine_bytes, 1)
+        self.limit_bytes = limit_bytes or default_limit(process, 1)
         self.measured = Measurement(0, self.limit_bytes, 0)
         self.stopped = 0  # transactions, for lack of memory
         self.log_bytes = 0  # that the state machine has applied
@@ -182,7 +185,8 @@ class MemoryPool:
         self._loans: WeakSet[Loan] = WeakSet()
         self._trim = _Chore(process.trim, clock)
         self._collect = _Chore(process.collect, clock)
-        self._measured_at = -inf
+        self._measured_at = self._stopped_at = -inf
+        self._ending: WeakSet[Loan] = WeakSet()  # those of aborted transactions, at the last sweep
         self._returnably = True  # see ``ProcessMemory.allocate_returnably``
         self._growing_at = clock()
         self._quiet = 0, 0  # resident bytes and ``log_bytes``, when no statement held memory
@@ -190,7 +194,7 @@ class MemoryPool:
 
     def share_machine(self, servers: int) -> None:
         """Take note of how many servers run on this machine."""
-        self.limit_bytes = self._given_limit or default_limit(self._process.machine_bytes, servers)
+        self.limit_bytes = self._given_limit or default_limit(self._process, servers)
 
     def resident_bytes(self) -> int:
         return self._process.resident_bytes()
@@ -242,14 +246,18 @@ class MemoryPool:
             self._measured_at = now
             return
         self._release(_REST_TIMES_WHEN_SHORT)
-        self._stop_larger(asking, self._excess(more_bytes) - self._ending_bytes())
+        spare = (LAST_PART - QUERIES_PART) * self.limit_bytes
+        if self._excess(more_bytes) > (spare if self._is_freeing() else 0):
+            self._stop_larger(asking, self._excess(more_bytes) - self._ending_bytes())
         excess = self._excess(more_bytes)
-        # Those that are ending free their memory in a moment. Until then the last part serves.
-        fits = excess <= min(self._ending_bytes(), (LAST_PART - QUERIES_PART) * self.limit_bytes)
-        if not fits and self._is_to_blame(asking):
+        if excess > (spare if self._is_freeing() else 0) and self._is_to_blame(asking):
             size, asking.size_bytes = asking.total_bytes, max(asking.size_bytes - more_bytes, 0)
             self._note_stop(size)
             raise self._error(size)
+
+    def _is_freeing(self) -> bool:
+        """Whether a stopped statement is still letting go. Until then, the last part serves."""
+        return self._clock() - self._stopped_at < _FREEING_SECONDS or bool(self._ending_bytes())
 
     def _stop_larger(self, asking: Loan, excess: float) -> None:
         """Stop the largest transactions that hold more than a loan, if that frees enough."""
@@ -306,7 +314,7 @@ class MemoryPool:
 
     def _note_stop(self, size_bytes: int) -> None:
         self.stopped += 1
-        self._collect.due = self._trim.due = True
+        self._stopped_at, self._trim.due = self._clock(), True
         log.warning(
             "a transaction is stopped for lack of memory",
             held_mib=size_bytes // _MIB,
@@ -348,7 +356,6 @@ class MemoryPool:
         self._release(0)
 
     def _release(self, rest_times: float) -> None:
-        self._collect.due |= any(map(_is_ending, self._all_loans()))
         self._trim.due |= self._collect.due
         self._collect.run(rest_times)
         self._trim.run(rest_times)
@@ -367,6 +374,9 @@ class MemoryPool:
         ):
             self._allocate_returnably(False)
         self._trim.due |= self._swept != (resident, log_bytes) or bool(self._loans)
+        # A loan that outlasts its transaction is held by a cycle of references.
+        self._collect.due |= bool(self._ending)
+        self._ending = WeakSet(filter(_is_ending, self._all_loans()))
         short = resident > LARGE_WRITES_PART * self.limit_bytes
         self._release(_REST_TIMES_WHEN_SHORT if short else _REST_TIMES)
         resident, loans = self.resident_bytes(), self._all_loans()

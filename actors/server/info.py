@@ -59,7 +59,7 @@ def storage_info(request: Request, machine: StateMachine, directory: DataDirecto
         ("transactions_stopped_for_memory", pool.stopped),
         ("long_queries", scheduler.long_running),
         ("waiting_queries", scheduler.waiting),
-        ("waiting_writes", len(machine.writer.waiting)),
+        ("waiting_writes", machine.writer.waiting_count),
     ]
     texts = ("refused_writes", machine.room.refused_writes()), ("health", machine.health)
     items += [(item, text) for item, text in texts if text]

@@ -14,10 +14,11 @@ from rayft.actors.execution.memory_pool import default_limit
 from rayft.actors.execution.query_settings import QuerySettings
 from rayft.actors.process_memory import ProcessMemory, machine_bytes
 from rayft.actors.rpc.replies import Reply, Status
-from rayft.actors.rpc.requests import Begin, Commit, FreeMemory, Pull, Run, StorageInfo
+from rayft.actors.rpc.requests import Begin, Commit, FreeMemory, Pull, Restore, Run, StorageInfo
 from rayft.actors.server.reclaimer import servers_on_host
 from rayft.actors.state_machine.log_commands import FRAGMENT_BYTES
 from rayft.bolt.limits import RESULTS
+from rayft.bolt.packer import Packer
 from rayft.bolt.packstream import unpack
 from rayft.bolt.status import MEMORY_POOL_OUT_OF_MEMORY
 from rayft.graph.errors import GraphError
@@ -316,4 +317,20 @@ def test_servers_of_one_machine_share_it(hosts: list[str], sharing: list[int]) -
     members.append(SimpleNamespace(address=addresses[0], witness=True))
     membership: Any = SimpleNamespace(members=members)
     assert [servers_on_host(membership, address) for address in addresses] == sharing
-    assert 3 * default_limit(4096 * MIB, 3) <= default_limit(4096 * MIB, 1) < 3500 * MIB
+
+
+@pytest.mark.parametrize(
+    ("machine_mib", "servers", "limit_mib"), [(4096, 1, 3402), (4096, 3, 1200), (512, 3, 320)]
+)
+def test_the_default_limit(machine_mib: int, servers: int, limit_mib: int) -> None:
+    process = ProcessMemory()
+    process.machine_bytes = machine_mib * MIB
+    process.empty_bytes, process.shared_bytes = 160 * MIB, 100 * MIB
+    assert default_limit(process, servers) // MIB == limit_mib
+
+
+def test_a_restore_that_cannot_fit_is_refused_before_it_is_sent() -> None:
+    cluster = limited_cluster()
+    cluster.pass_time(0.2)
+    size = Packer().pack({"size": 40 * MIB, "replace": True})
+    assert is_refused(cluster.ask(Restore, "RESTORE DATABASE BEGIN", parameters=size))
