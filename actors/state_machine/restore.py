@@ -29,6 +29,7 @@ from rayft.actors import limits
 from rayft.actors.execution.context import RequestContext
 from rayft.actors.execution.executor import Executor
 from rayft.actors.execution.failures import no_room
+from rayft.actors.execution.memory_pool import QUERIES_PART
 from rayft.actors.formats import CHANGE_LOG, SEARCHED_INDEXES, require
 from rayft.actors.rpc.replies import Status
 from rayft.actors.rpc.requests import Restore
@@ -178,7 +179,8 @@ class Restorer:
 
             def check() -> None:
                 grown = max(pool.resident_bytes() - before, 0)
-                room.check_growth(grown)  # every server will load it beside its graph
+                # Every server will load it beside its graph and the file, which then both go.
+                room.check_growth(grown, QUERIES_PART)
                 loan.resize(grown)
 
             try:
