@@ -21,7 +21,7 @@ from rayft.actors.backup.file_names import log_name_at, made_at
 from rayft.actors.backup.files import HEAD_BYTES_MAX, BackupRefused
 from rayft.actors.backup.locations import Location
 from rayft.actors.raft.messages import Entry, EntryKind
-from rayft.actors.state_machine.committed_entries import Commands
+from rayft.actors.state_machine.committed_entries import CommandAssembler
 from rayft.actors.storage.backup_file import BackupHead
 from rayft.actors.storage.log_file import (
     LogHead,
@@ -260,7 +260,7 @@ def _with_entries(head: LogHead, entries: list[Entry]) -> LogHead:
     """The head of a log file after ``entries`` have been added to it."""
     if not entries:
         return head
-    times = [command.time_ms for command in Commands().of(entries) if command.time_ms]
+    times = [command.time_ms for command in CommandAssembler().of(entries) if command.time_ms]
     known = [head.earliest_ms, head.latest_ms] if head.count else []
     return replace(
         head,

@@ -23,7 +23,7 @@ from rayft.actors.backup.catalog import log_heads
 from rayft.actors.backup.files import BackupRefused
 from rayft.actors.backup.locations import Location
 from rayft.actors.raft.messages import Entry
-from rayft.actors.state_machine.committed_entries import Commands
+from rayft.actors.state_machine.committed_entries import CommandAssembler
 from rayft.actors.state_machine.replica import Replica
 from rayft.actors.storage.backup_file import MAGIC, BackupHead
 from rayft.actors.storage.log_file import LogHead, read_log_file
@@ -208,7 +208,7 @@ def _cut(location: Location, plan: Plan, moment: datetime) -> int:
     early = list(takewhile(lambda file: _moment(file[1].latest_ms) <= moment, files))
     begin = max(len(early) - 1, 0)
     after = files[begin - 1][1].last if begin else plan.after
-    commands = Commands().of(_entries(location, files[begin:], after))
+    commands = CommandAssembler().of(_entries(location, files[begin:], after))
     return cut_of(((command.index, command.time_ms) for command in commands), moment, after)
 
 

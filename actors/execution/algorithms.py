@@ -107,7 +107,7 @@ def _run(job: Job, memory_bytes_max: int) -> tuple[Mapping[str, Any], int] | Gra
     The work is done in a thread, because a process that has lowered its priority may not raise it
     again, and Ray may use the process for a server next.
     """
-    with ThreadPoolExecutor(1, initializer=_step_back) as pool:
+    with ThreadPoolExecutor(1, initializer=_lower_priority) as pool:
         return pool.submit(_run_in_thread, job, memory_bytes_max).result()
 
 
@@ -119,7 +119,7 @@ def _run_in_thread(job: Job, memory_bytes_max: int) -> tuple[Mapping[str, Any], 
         return error
 
 
-def _step_back() -> None:
+def _lower_priority() -> None:
     """Lower the calling thread's priority. Only Linux can do so; a refusal is ignored."""
     try:
         os.setpriority(os.PRIO_PROCESS, threading.get_native_id(), NICENESS)

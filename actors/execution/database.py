@@ -76,11 +76,11 @@ class Database:
                 self.leader_view = replace(self.leader_view, root=self.view())
         return True
 
-    def show_head(self) -> None:
+    def set_view_to_head(self) -> None:
         """Make the head the committed view."""
         self._view = None
 
-    def show(self, root: Root, version: int) -> None:
+    def set_view(self, root: Root, version: int) -> None:
         """Make a version that this leader has produced the committed view."""
         self._view, self.view_version = root, version
 
@@ -88,7 +88,7 @@ class Database:
         """Begin to execute writes as the leader. Transactions of earlier terms will conflict."""
         self.version += 1
         self.conflicts.forget(self.version)
-        self.show(self.head.fork(), self.version)
+        self.set_view(self.head.fork(), self.version)
         self.ids = IdAllocator(self.head.next_node_id, self.head.next_relationship_id)
 
     def follow(self) -> None:

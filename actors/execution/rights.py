@@ -19,7 +19,7 @@ from rayft.actors.auth.users import CLUSTER, NOBODY, User, Users
 from rayft.actors.errors import NotLeader
 from rayft.actors.rpc import requests
 from rayft.actors.rpc.requests import Request
-from rayft.actors.statements.rules import PROCEDURE_RULES, RULES, Need, Whoever
+from rayft.actors.statements.rules import PROCEDURE_RULES, RULES, Need, OpenTo
 from rayft.bolt import status as codes
 from rayft.graph.cypher.procedures.load_csv import LOAD_CSV
 from rayft.graph.cypher.syntax import Mode, commands
@@ -34,16 +34,16 @@ OPERATIONS: Mapping[type[Request], Need] = {
     requests.Run: Right.READ,  # and what ``rights_for`` says of the query
     requests.Pull: Right.READ,
     requests.Discard: Right.READ,
-    requests.Begin: Whoever.USER,  # drivers change passwords inside of transactions, too
-    requests.Commit: Whoever.USER,  # and what its queries needed, again
-    requests.Rollback: Whoever.GATEWAY,
-    requests.Release: Whoever.GATEWAY,
-    requests.Outcome: Whoever.GATEWAY,
-    requests.Cancel: Whoever.GATEWAY,
-    requests.Vouch: Whoever.GATEWAY,
-    requests.Unknown: Whoever.GATEWAY,  # nothing comes of it
-    requests.Identify: Whoever.GATEWAY,
-    requests.ShowLanguage: Whoever.USER,
+    requests.Begin: OpenTo.USER,  # drivers change passwords inside of transactions, too
+    requests.Commit: OpenTo.USER,  # and what its queries needed, again
+    requests.Rollback: OpenTo.GATEWAY,
+    requests.Release: OpenTo.GATEWAY,
+    requests.Outcome: OpenTo.GATEWAY,
+    requests.Cancel: OpenTo.GATEWAY,
+    requests.Vouch: OpenTo.GATEWAY,
+    requests.Unknown: OpenTo.GATEWAY,  # nothing comes of it
+    requests.Identify: OpenTo.GATEWAY,
+    requests.ShowLanguage: OpenTo.USER,
     requests.ReadPart: Right.READ,  # as RUN
     # The requests of commands need what the table of commands says.
     requests.RaftInfo: RULES[commands.ShowRaftInfo].need,
@@ -118,13 +118,13 @@ class Guard:
             GraphError: the user may not.
             NotLeader: this server has not heard of that login yet; another one will have.
         """
-        need = OPERATIONS.get(type(request), Whoever.CLUSTER)
+        need = OPERATIONS.get(type(request), OpenTo.CLUSTER)
         if isinstance(request, requests.Begin) and request.autocommit:
             need = Right.READ
-        if request.login == CLUSTER or need is Whoever.GATEWAY:
+        if request.login == CLUSTER or need is OpenTo.GATEWAY:
             return
         user = self._user(request.login)
-        if need is Whoever.CLUSTER:
+        if need is OpenTo.CLUSTER:
             raise GraphError("Clients cannot ask for this.", code=codes.FORBIDDEN)
         if isinstance(need, Right):
             self._check_rights(user, (need,))

@@ -40,11 +40,11 @@ from rayft.actors.gateway.connections.bolt_protocol import BoltProtocol, Service
 from rayft.actors.gateway.connections.listener import Listener, has_body, is_http
 from rayft.actors.gateway.connections.metrics import Metrics
 from rayft.actors.gateway.connections.pages import Pages
-from rayft.actors.gateway.security.audit import AuditLog, Trail, open_audit_log
+from rayft.actors.gateway.security.audit import AuditLog, AuditTrail, open_audit_log
 from rayft.actors.gateway.security.handle_access import (
-    Door,
     HandleAuthenticator,
     HandleListener,
+    SocketKind,
     new_secret,
 )
 from rayft.actors.logs import configure_logs
@@ -94,9 +94,9 @@ class Gateway:
         self._secret = new_secret()
         self._authenticators = {
             door: HandleAuthenticator(self._router, bolt.authentication, self._secret, door)
-            for door in Door
+            for door in SocketKind
         }
-        self._authenticator = self._authenticators[Door.BOLT]
+        self._authenticator = self._authenticators[SocketKind.BOLT]
         self._metrics = Metrics(self._router)
         self._pages = Pages(
             self._router, self._authenticator, self._metrics, open_metrics=bolt.open_metrics
@@ -253,7 +253,7 @@ class Gateway:
         if self._audit is not None and what == "run":
             code, *_ = answer.get("error", ("",))
             text = bytes(arguments["query"]).decode("utf-8", "replace")
-            Trail(self._audit, "").ran(text, code)
+            AuditTrail(self._audit, "").ran(text, code)
         return answer
 
     def leadership(self) -> tuple[int, int]:
@@ -286,7 +286,7 @@ class Gateway:
         if not self._router.meet(newcomer):
             return False
         if newcomer.kind == "server":
-            self._part(newcomer)
+            self._close_channel(newcomer)
             channel = ServerChannel(self.key, newcomer, next(self._streams), self.deliver)
             self._channels[newcomer.server_id] = newcomer, channel
             if newcomer.server_id == self._home and newcomer.pulse:
@@ -301,7 +301,7 @@ class Gateway:
             return
         self._background(vouch_for(server, pulse, self._router, server_clock))
 
-    def _part(self, server: Introduction) -> None:
+    def _close_channel(self, server: Introduction) -> None:
         """Close the channel to a server that is lost or has been restarted."""
         _, channel = self._channels.pop(server.server_id, (None, None))
         if channel is not None:
@@ -329,7 +329,7 @@ class Gateway:
             if other.kind == "gateway" and place in self._passed_over:
                 await self.introduce([self._passed_over.pop(place)])
             if other.kind == "server" and self._channels.get(other.server_id, (None,))[0] is other:
-                self._part(other)
+                self._close_channel(other)
             if not unavailable or not await self._is_found_again(other):
                 return
             if not self._meet(other):
@@ -390,7 +390,9 @@ class Gateway:
 
     def _greet_handle(self, visitor: Visitor, local: bool) -> asyncio.Protocol:
         """Make the Bolt protocol for a connection to one of the sockets for Python handles."""
-        return self._new_session(visitor, self._authenticators[Door.LOCAL if local else Door.RAY])
+        return self._new_session(
+            visitor, self._authenticators[SocketKind.LOCAL if local else SocketKind.RAY]
+        )
 
     def _new_session(
         self, visitor: Visitor, authenticator: HandleAuthenticator, *, has_socket: bool = True

@@ -419,9 +419,9 @@ class Supervisor:
             gateways = self._take_gateways(server_id)
             self._servers.pop(server_id, None)
             self._pending += 1
-        self._in_background(self._bury, child, gateways)
+        self._in_background(self._end_retired, child, gateways)
 
-    def _bury(self, server: _Child, gateways: list[_Child]) -> None:
+    def _end_retired(self, server: _Child, gateways: list[_Child]) -> None:
         """End a retired server, and its gateways after their clients have finished."""
         ray.kill(server.introduction.handle)
         _end([], gateways, politely=True)

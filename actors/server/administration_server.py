@@ -283,7 +283,7 @@ class Administrator:
             if not self._is_settled():
                 self._wait(pending, RefusalReason.NOT_READY)
                 return
-            if self._is_so(statement):
+            if self._is_in_effect(statement):
                 self._done(pending)
                 return
         if isinstance(statement, TransferTo):
@@ -355,7 +355,7 @@ class Administrator:
             core.log.term_at(committed) == core.term and core.log.configuration.index <= committed
         )
 
-    def _is_so(self, statement: ServerAction) -> bool:
+    def _is_in_effect(self, statement: ServerAction) -> bool:
         """Whether the membership already shows a statement's effect, from an earlier leader."""
         membership = self._core.membership
         match statement:
@@ -424,21 +424,21 @@ class Administrator:
         """Answer, retry or give up the pending statements. It runs after a batch of events."""
         self._now = now
         for token, pending in list(self._pending.items()):
-            self._look_after(token, pending)
+            self._advance(token, pending)
         if self._core.role is Role.LEADER:
             self._note_places()
             self._note_learners()
-            self._prefer()
+            self._transfer_to_preferred()
         else:
             self._preferred.forget()
             self.wanted.clear()
             self._notes.clear()
             self._caught_up.clear()
 
-    def _look_after(self, token: int, pending: _Pending) -> None:
+    def _advance(self, token: int, pending: _Pending) -> None:
         leads = self._core.role is Role.LEADER and self._core.term == pending.request.term
         if isinstance(pending.statement, TransferTo) and pending.proposed:
-            self._look_after_transfer(token, pending, leads)
+            self._advance_transfer(token, pending, leads)
         elif pending.index:
             if self._is_committed(pending):
                 del self._pending[token]
@@ -457,7 +457,7 @@ class Administrator:
         if self._now >= pending.deadline:  # its gateway does not wait for it any more
             self._pending.pop(token, None)
 
-    def _look_after_transfer(self, token: int, pending: _Pending, leads: bool) -> None:
+    def _advance_transfer(self, token: int, pending: _Pending, leads: bool) -> None:
         leader = self._core.leader
         if leads or not leader:
             return  # not decided yet
@@ -481,7 +481,7 @@ class Administrator:
             index < log_.first_index or log_.term_at(index) == pending.term
         )
 
-    def _prefer(self) -> None:
+    def _transfer_to_preferred(self) -> None:
         """Transfer the leadership to the operator's preferred server, when that is possible."""
         server = self._preferred.successor(self._core, self.met, self._unhealthy, self._now)
         if server:
@@ -499,10 +499,10 @@ class Administrator:
             known = self.met.get(member.server_id)
             if known is None or not known.alive or not known.place.directory:
                 continue
-            noted = Place.of(member.address)
-            place = Place(known.place.address or noted.address, known.place.directory)
+            recorded = Place.of(member.address)
+            place = Place(known.place.address or recorded.address, known.place.directory)
             # Another directory than the noted one is a stranger's; the envelope refuses it.
-            if noted == place or noted.directory not in ("", place.directory):
+            if recorded == place or recorded.directory not in ("", place.directory):
                 continue
             token = self._new_token()
             self._notes = {token}

@@ -251,7 +251,7 @@ class Assembly:
                 self.replica.load(meta, stream, files.load if files else None)
                 return SnapshotMark(meta.index, meta.term), meta.decoded_membership()
             except DirectoryRefused as error:
-                self._distrust(self.snapshots.meta(name), error)
+                self._enter_quarantine(self.snapshots.meta(name), error)
         if self.case is None:
             return SnapshotMark(0, 0), None
         self.replica = LogOnlyReplica()
@@ -259,7 +259,7 @@ class Assembly:
         self.replica.applied_term = self.case.base_term
         return SnapshotMark(self.case.base_index, self.case.base_term), self.case.membership()
 
-    def _distrust(self, meta: SnapshotMeta, error: DirectoryRefused) -> None:
+    def _enter_quarantine(self, meta: SnapshotMeta, error: DirectoryRefused) -> None:
         """Put this server in quarantine, because the body of its newest snapshot is damaged.
 
         The snapshot's head and the log are sound, so the server can vote and acknowledge while it

@@ -293,7 +293,7 @@ class RaftServer:
         if self._administrator is not None:
             self._administrator.take(event, self._now_ms / 1000)
 
-    def _look_at_sender(self, dismiss: Callable[[int], None], sender: int) -> None:
+    def _dismiss_if_removed(self, dismiss: Callable[[int], None], sender: int) -> None:
         """Tell a message's sender that it was removed, if it was and has not noticed."""
         if self.core.membership.get(sender) is not None or not self.was_removed(sender):
             return
@@ -305,7 +305,7 @@ class RaftServer:
         sender = self._sender.sender_of(data)
         for encoded in self._sender.open(data, self.refused_peers):
             if is_note(encoded):
-                self._take_note(sender, encoded)
+                self._on_peer_note(sender, encoded)
                 continue
             try:
                 message = codec.decode(encoded)
@@ -314,9 +314,9 @@ class RaftServer:
                 continue
             self.core.step(message)
         if sender not in self._committed.voters and self._dismiss is not None:
-            self._look_at_sender(self._dismiss, sender)
+            self._dismiss_if_removed(self._dismiss, sender)
 
-    def _take_note(self, sender: int, data: bytes) -> None:
+    def _on_peer_note(self, sender: int, data: bytes) -> None:
         try:
             note = decode_note(data)
         except ValueError:
@@ -383,7 +383,7 @@ class RaftServer:
         if ready.messages:
             self._send(ready.messages)
         if ready.reads or ready.reads_failed:
-            self._tell_of_reads(ready)
+            self._route_reads(ready)
         for refused in ready.refused:
             if refused.token < FIRST_TOKEN:
                 self._machine.proposal_refused(refused.token, refused.reason)
@@ -395,7 +395,7 @@ class RaftServer:
         for wanted in ready.snapshot_requests:
             self._log.read_chunk(wanted)
 
-    def _tell_of_reads(self, ready: Ready) -> None:
+    def _route_reads(self, ready: Ready) -> None:
         """Pass confirmed and failed reads to the machine, administrator or follower, by token."""
         for read in ready.reads:
             if read.token < 0:

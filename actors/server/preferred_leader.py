@@ -59,7 +59,11 @@ class PreferredLeader:
         self._look_at = now + LOOK_SECONDS
         own = core.server_id
         before = self._order[: self._order.index(own)] if own in self._order else self._order
-        well = _able(core, met, unhealthy(), self._silent_ms, int(now * 1000)) if before else set()
+        well = (
+            _able_to_lead(core, met, unhealthy(), self._silent_ms, int(now * 1000))
+            if before
+            else set()
+        )
         self._well_since = {s: self._well_since.get(s, now) for s in before if s in well}
         if now - self._tried_at > FORGET_SECONDS:
             self._attempts = 0
@@ -77,7 +81,7 @@ class PreferredLeader:
         self._well_since.clear()
 
 
-def _able(
+def _able_to_lead(
     core: RaftCore,
     met: Mapping[int, PeerRecord],
     unhealthy: Mapping[int, str],

@@ -237,7 +237,7 @@ class MachineThread:
         self._last = threading.Event()  # the snapshot before the end is there, or not wanted
         self._ending = False
         self._saving = False
-        self._crowded = False  # the last snapshot that was due did not fit on the disk
+        self._snapshot_did_not_fit = False  # the last snapshot that was due did not fit on the disk
         self._wanted = 0  # somebody needs a snapshot of at least this index
         self._spawn = spawn
         self._clock = clock
@@ -325,11 +325,11 @@ class MachineThread:
         if self._saving or not (wanted or self._compaction.due):
             return
         if not self._snapshots.has_room():
-            if not self._crowded:
+            if not self._snapshot_did_not_fit:
                 log.error("no snapshot is taken: the disk has no room for it")
-            self._crowded = True
+            self._snapshot_did_not_fit = True
             return
-        self._crowded = False
+        self._snapshot_did_not_fit = False
         if isinstance(self.machine, WitnessMachine):
             self._saving = True
             self._compaction.begin()

@@ -18,13 +18,13 @@ from rayft.actors.state_machine.restore import Restorer
 from rayft.actors.state_machine.user_registry import users_change
 from rayft.actors.state_machine.writer import Writer, done
 
-__all__ = ["Commands"]
+__all__ = ["CommandQueue"]
 
 # Commands that wait; each takes a round of the log.
 WAITING_MAX = 256
 
 
-class Commands:
+class CommandQueue:
     """The queue of requests that change users or functions, or restore a backup.
 
     It belongs to the state machine's thread.

@@ -6,8 +6,8 @@ can answer, and all have the same entries at the same indexes. So a reader that 
 server misses nothing and gets nothing twice. Entries that a snapshot has made superfluous are gone
 after a while (``storage/compaction.py``); the answer then says where the log begins.
 
-``Commands`` makes commands of entries again, each with its index and the time at which its leader
-proposed it. ``log_commands.decode`` says what is in one.
+``CommandAssembler`` makes commands of entries again, each with its index and the time at which its
+leader proposed it. ``log_commands.decode`` says what is in one.
 """
 
 from __future__ import annotations
@@ -19,7 +19,7 @@ from rayft.actors.raft.log import RaftLog
 from rayft.actors.raft.messages import Entry, EntryKind
 from rayft.actors.state_machine import log_commands
 
-__all__ = ["Command", "Commands", "EntriesAsked", "EntriesFound", "find_entries"]
+__all__ = ["Command", "CommandAssembler", "EntriesAsked", "EntriesFound", "find_entries"]
 
 ENTRIES_MAX = 100_000
 
@@ -76,7 +76,7 @@ class Command:
     payload: bytes
 
 
-class Commands:
+class CommandAssembler:
     """Puts commands together from consecutive entries, which may come a few at a time."""
 
     def __init__(self) -> None:

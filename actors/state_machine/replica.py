@@ -146,29 +146,29 @@ class Replica:
     def _complete(self, entry: Entry) -> Speculation:
         self._fragments.clear()
         speculation = self.pending.popleft()
-        self.database.show(speculation.view, speculation.version)
+        self.database.set_view(speculation.view, speculation.version)
         self.outcomes.record(speculation.ids, entry.index)
         for name, done in speculation.keys.items():
             self.outcomes.names.record(Named(name, done), entry.index)
         if not speculation.ids:  # it may be something else than transactions
             command = log_commands.decode(speculation.payload, self.newest_format)
-            self._take_note(command, entry.index, ours=True)
+            self._apply_command(command, entry.index, ours=True)
         return speculation
 
     def _apply_payload(self, payload: bytes, index: int) -> None:
         command = log_commands.decode(payload, self.newest_format)
         if not isinstance(command, Transactions):
-            self._take_note(command, index)
+            self._apply_command(command, index)
             return
         if command.write_sets:
-            self.database.show_head()
+            self.database.set_view_to_head()
         for encoded in command.write_sets:
             self.database.apply(decode_write_set(encoded), encoded)
         self.outcomes.record(command.ids, index)
         for named in command.names:
             self.outcomes.names.record(named, index)
 
-    def _take_note(self, command: Command, index: int, *, ours: bool = False) -> None:
+    def _apply_command(self, command: Command, index: int, *, ours: bool = False) -> None:
         """Apply a command that is not a transaction.
 
         ``ours`` says that this leader proposed it, so that its graph is in the view already.
@@ -178,7 +178,7 @@ class Replica:
         elif isinstance(command, RestoreEnded):
             if not ours:
                 self.database.head = self._restored(command)
-                self.database.show_head()
+                self.database.set_view_to_head()
             self.restore_parts.clear()
             self.outcomes.record([command.transaction], index)
         elif isinstance(command, FunctionChanged):
@@ -218,7 +218,7 @@ class Replica:
         if format >= formats.ELEMENT_IDS and cluster_id and not self.database.head.database:
             self.database.head.database = str(UUID(cluster_id))
             if not self.leading_term:
-                self.database.show_head()
+                self.database.set_view_to_head()
 
     def _named(self, root: Root) -> Root:
         """Give a backup's graph the UUID and the change log that it is to have in this database."""
@@ -339,7 +339,7 @@ class Replica:
         assert not self.leading_term
         self.database.head = root
         root.database = meta.database
-        self.database.show_head()
+        self.database.set_view_to_head()
         self._fragments.clear()
         self.restore_parts.clear()
         self.applied_index = meta.index

@@ -28,7 +28,7 @@ from rayft.actors.rpc.peer_messages import (
     SendNote,
 )
 from rayft.actors.state_machine import log_commands
-from rayft.actors.state_machine.commands import Commands
+from rayft.actors.state_machine.commands import CommandQueue
 from rayft.actors.state_machine.divergence import DigestWatch, Divergence
 from rayft.actors.state_machine.events import NOBODYS_TOKEN
 from rayft.actors.state_machine.host import Host
@@ -67,7 +67,7 @@ class StateMachine:
         self.reading = Reading(replica, executor, host)
         self.writer = Writer(replica, executor, host)
         self._restorer = Restorer(replica, executor, self.writer, host)
-        self.commands = Commands(replica, executor, self.writer, self._restorer)
+        self.commands = CommandQueue(replica, executor, self.writer, self._restorer)
         self.archiving = LogArchiving(replica, executor, self.writer, host)
         self.room = self.writer.room
         self.watch = watch or DigestWatch(host.server_id, run=runtime.run_reads, clock=self._clock)

@@ -16,10 +16,10 @@ from typing import Final, TypeAlias
 from rayft.graph.cypher.syntax import commands as c
 from rayft.graph.rights import Right
 
-__all__ = ["PROCEDURE_RULES", "RULES", "Executor", "InTransaction", "Need", "Rule", "Whoever"]
+__all__ = ["PROCEDURE_RULES", "RULES", "ExecutedBy", "InTransaction", "Need", "OpenTo", "Rule"]
 
 
-class Executor(Enum):
+class ExecutedBy(Enum):
     """The component that executes a command."""
 
     SESSION = auto()  # the client's session, since the command changes its state or streams rows
@@ -29,7 +29,7 @@ class Executor(Enum):
     LEADER = auto()
 
 
-class Whoever(Enum):
+class OpenTo(Enum):
     """The kinds of callers to which a request is open regardless of roles."""
 
     GATEWAY = auto()  # it asks for itself, and nobody need be logged on
@@ -45,12 +45,12 @@ class InTransaction(Enum):
     REFUSED = auto()
 
 
-Need: TypeAlias = Right | Whoever
+Need: TypeAlias = Right | OpenTo
 
 
 @dataclass(frozen=True, slots=True)
 class Rule:
-    executor: Executor
+    executor: ExecutedBy
     need: Need
     transaction: InTransaction = InTransaction.RUNS
     read_mode: bool = True  # whether the command may run in read access mode
@@ -58,16 +58,16 @@ class Rule:
     event: str = ""  # its name in the audit log, if that is not its first keywords
 
 
-def _change(executor: Executor, need: Need, transaction: InTransaction, event: str = "") -> Rule:
+def _change(executor: ExecutedBy, need: Need, transaction: InTransaction, event: str = "") -> Rule:
     return Rule(executor, need, transaction, read_mode=False, audited=True, event=event)
 
 
-_ALONE: Final = _change(Executor.LEADER, Right.ADMINISTER, InTransaction.REFUSED)
-_DEFERRED: Final = _change(Executor.LEADER, Right.ADMINISTER, InTransaction.DEFERRED)
-_FOR_ADMINISTRATORS: Final = Rule(Executor.LEADER, Right.ADMINISTER)
-_ABOUT_ONESELF: Final = Rule(Executor.ONE_SERVER, Whoever.USER)
-_FOR_EVERYBODY: Final = Rule(Executor.GATEWAY, Whoever.USER)
-_KILLS: Final = Rule(Executor.GATEWAY, Right.READ, audited=True, event="KILL CONNECTIONS")
+_ALONE: Final = _change(ExecutedBy.LEADER, Right.ADMINISTER, InTransaction.REFUSED)
+_DEFERRED: Final = _change(ExecutedBy.LEADER, Right.ADMINISTER, InTransaction.DEFERRED)
+_FOR_ADMINISTRATORS: Final = Rule(ExecutedBy.LEADER, Right.ADMINISTER)
+_ABOUT_ONESELF: Final = Rule(ExecutedBy.ONE_SERVER, OpenTo.USER)
+_FOR_EVERYBODY: Final = Rule(ExecutedBy.GATEWAY, OpenTo.USER)
+_KILLS: Final = Rule(ExecutedBy.GATEWAY, Right.READ, audited=True, event="KILL CONNECTIONS")
 
 RULES: Final[Mapping[type[c.Action], Rule]] = {
     c.ShowServers: _FOR_ADMINISTRATORS,
@@ -77,10 +77,10 @@ RULES: Final[Mapping[type[c.Action], Rule]] = {
     c.PromoteServer: _ALONE,
     c.DemoteServer: _ALONE,
     c.TransferTo: _ALONE,
-    c.RestartServer: replace(_ALONE, executor=Executor.ONE_SERVER),
-    c.ShowRaftInfo: Rule(Executor.ONE_SERVER, Right.READ),
-    c.ShowStorageInfo: Rule(Executor.ALL_SERVERS, Right.READ),
-    c.FreeMemory: Rule(Executor.ALL_SERVERS, Whoever.USER),
+    c.RestartServer: replace(_ALONE, executor=ExecutedBy.ONE_SERVER),
+    c.ShowRaftInfo: Rule(ExecutedBy.ONE_SERVER, Right.READ),
+    c.ShowStorageInfo: Rule(ExecutedBy.ALL_SERVERS, Right.READ),
+    c.FreeMemory: Rule(ExecutedBy.ALL_SERVERS, OpenTo.USER),
     c.ShowVersion: _FOR_EVERYBODY,
     c.CreateUser: _DEFERRED,
     c.AlterUser: _DEFERRED,
@@ -89,7 +89,7 @@ RULES: Final[Mapping[type[c.Action], Rule]] = {
     c.GrantRoles: _DEFERRED,
     c.RevokeRoles: _DEFERRED,
     c.ChangeOwnPassword: replace(
-        _DEFERRED, need=Whoever.USER, event="ALTER CURRENT USER SET PASSWORD"
+        _DEFERRED, need=OpenTo.USER, event="ALTER CURRENT USER SET PASSWORD"
     ),
     c.ShowUsers: _FOR_ADMINISTRATORS,
     c.ShowUserCommands: replace(_FOR_ADMINISTRATORS, audited=True, event="SHOW USERS AS COMMANDS"),
@@ -98,20 +98,22 @@ RULES: Final[Mapping[type[c.Action], Rule]] = {
     c.ShowCurrentUser: _ABOUT_ONESELF,
     c.ShowOwnRoles: _ABOUT_ONESELF,
     c.ShowOwnPrivileges: _ABOUT_ONESELF,
-    c.TransactionControl: Rule(Executor.SESSION, Whoever.USER),
+    c.TransactionControl: Rule(ExecutedBy.SESSION, OpenTo.USER),
     # Asking may keep a write from ever being done.
-    c.ShowOutcome: Rule(Executor.LEADER, Right.WRITE),
+    c.ShowOutcome: Rule(ExecutedBy.LEADER, Right.WRITE),
     # Of other users' transactions, only administrators see and terminate any.
-    c.ShowTransactions: Rule(Executor.ALL_SERVERS, Right.READ),
+    c.ShowTransactions: Rule(ExecutedBy.ALL_SERVERS, Right.READ),
     c.TerminateTransactions: Rule(
-        Executor.ALL_SERVERS, Right.READ, audited=True, event="TERMINATE TRANSACTIONS"
+        ExecutedBy.ALL_SERVERS, Right.READ, audited=True, event="TERMINATE TRANSACTIONS"
     ),
-    c.ShowQueryStatistics: Rule(Executor.ALL_SERVERS, Right.ADMINISTER),
-    c.ResetQueryStatistics: Rule(Executor.ALL_SERVERS, Right.ADMINISTER, audited=True),
+    c.ShowQueryStatistics: Rule(ExecutedBy.ALL_SERVERS, Right.ADMINISTER),
+    c.ResetQueryStatistics: Rule(ExecutedBy.ALL_SERVERS, Right.ADMINISTER, audited=True),
     c.ShowDatabases: _FOR_EVERYBODY,
     c.SetChangeCapture: _DEFERRED,
     c.SetDefaultLanguage: _DEFERRED,
-    c.BackupDatabase: Rule(Executor.SESSION, Right.ADMINISTER, InTransaction.REFUSED, audited=True),
+    c.BackupDatabase: Rule(
+        ExecutedBy.SESSION, Right.ADMINISTER, InTransaction.REFUSED, audited=True
+    ),
     c.BackupLog: _ALONE,
     c.RestoreDatabase: _ALONE,
     c.RestorePart: replace(_ALONE, audited=False),
@@ -124,7 +126,7 @@ PROCEDURE_RULES: Final[Mapping[str, Rule]] = {
     "dbms.cluster.routing.getroutingtable": _FOR_EVERYBODY,
     "dbms.showcurrentuser": _ABOUT_ONESELF,
     # Of other users' connections, only administrators see and close any.
-    "dbms.listconnections": Rule(Executor.GATEWAY, Right.READ),
+    "dbms.listconnections": Rule(ExecutedBy.GATEWAY, Right.READ),
     "dbms.killconnection": _KILLS,
     "dbms.killconnections": _KILLS,
     "tx.getmetadata": _FOR_EVERYBODY,
@@ -132,10 +134,10 @@ PROCEDURE_RULES: Final[Mapping[str, Rule]] = {
     "rayft.follow.begin": replace(_ALONE, event="BEGIN FOLLOWING"),
     "rayft.follow.apply": replace(_ALONE, audited=False),
     "rayft.follow.end": replace(_ALONE, event="TAKE OVER"),
-    "rayft.handle.access": Rule(Executor.GATEWAY, Whoever.CLUSTER),
-    "rayft.handle.clients": Rule(Executor.GATEWAY, Right.READ),
-    "rayft.handle.servers": Rule(Executor.GATEWAY, Right.READ),
+    "rayft.handle.access": Rule(ExecutedBy.GATEWAY, OpenTo.CLUSTER),
+    "rayft.handle.clients": Rule(ExecutedBy.GATEWAY, Right.READ),
+    "rayft.handle.servers": Rule(ExecutedBy.GATEWAY, Right.READ),
     "rayft.handle.register": Rule(
-        Executor.LEADER, Whoever.CLUSTER, audited=True, event="REGISTER FUNCTION"
+        ExecutedBy.LEADER, OpenTo.CLUSTER, audited=True, event="REGISTER FUNCTION"
     ),
 }

@@ -108,18 +108,18 @@ class ScriptRunner:
                     raise self._changed()
                 continue
             if (use := transaction_use(statement.text)) is not TransactionUse.SHARED:
-                self._together(waiting)
+                self._run_in_transaction(waiting)
                 self._alone(statement, use, again=self._done == done > 0)
                 waiting, chars = [], 0
                 continue
             waiting.append(statement)
             chars += len(statement.text)
             if len(waiting) >= STATEMENTS_MAX or chars > CHARS_MAX:
-                self._together(waiting)
+                self._run_in_transaction(waiting)
                 waiting, chars = [], 0
         if self._done < done:
             raise self._changed()
-        self._together(waiting)
+        self._run_in_transaction(waiting)
         self.resumed = done
         return self._done
 
@@ -156,7 +156,7 @@ class ScriptRunner:
         self._count(statement)
         self._cluster.run(_NOTE, self._note())
 
-    def _together(self, statements: Sequence[ScriptStatement]) -> None:
+    def _run_in_transaction(self, statements: Sequence[ScriptStatement]) -> None:
         """Run statements in one transaction, which is retried until its outcome is known."""
         if not statements:
             return

@@ -135,7 +135,7 @@ class _Group:
     """The adjacency entries of 4,096 nodes. ``dead`` counts entries whose relationship is deleted.
 
     ``scattered`` counts reads of nodes whose entries were in several places. While entries are
-    dead, ``bereft`` has a bit for each node that may have a dead entry.
+    dead, ``nodes_with_dead`` has a bit for each node that may have a dead entry.
 
     The tail has ``tail_count`` entries in two parts. ``older`` is a table with rows of local nodes,
     relationships and neighbours; the first read of a single node makes ``by_node`` of it. Copies of
@@ -144,11 +144,11 @@ class _Group:
 
     __slots__ = (
         "_tail",
-        "bereft",
         "by_node",
         "dead",
         "epoch",
         "latest",
+        "nodes_with_dead",
         "older",
         "runs",
         "scattered",
@@ -159,7 +159,7 @@ class _Group:
     def __init__(self, epoch: Epoch | None) -> None:
         self.epoch = epoch
         self.runs: tuple[_Run, ...] = ()
-        self.size = self.dead = self.bereft = self.scattered = 0
+        self.size = self.dead = self.nodes_with_dead = self.scattered = 0
         self._set_tail(_NO_TAIL, {})
 
     def _set_tail(self, table: IntArray, by_node: _ByNode | None) -> None:
@@ -170,7 +170,7 @@ class _Group:
     def copy(self, epoch: Epoch) -> _Group:
         twin = _Group.__new__(_Group)
         twin.epoch, twin.runs, twin.size = epoch, self.runs, self.size
-        twin.dead, twin.bereft, twin.scattered = self.dead, self.bereft, 0
+        twin.dead, twin.nodes_with_dead, twin.scattered = self.dead, self.nodes_with_dead, 0
         twin.older, twin.by_node, twin.latest = self.older, self.by_node, self.latest.copy()
         twin.tail_count, twin._tail = self.tail_count, self._tail
         return twin
@@ -263,11 +263,11 @@ class _Group:
         twin.runs = (_Run.of(*entries),) if twin.size else ()
         return twin
 
-    def bury(self, count: int, nodes: int, alive: Alive) -> None:
+    def count_deleted(self, count: int, nodes: int, alive: Alive) -> None:
         """Count deleted entries of the nodes in the bit mask ``nodes``; compact
         if many are dead.
         """
-        self.bereft = self.bereft | nodes if self.dead else nodes
+        self.nodes_with_dead = self.nodes_with_dead | nodes if self.dead else nodes
         self.dead += count
         if 2 * self.dead > self.size + _DEAD_SPARE or self.dead == self.size:
             entries = self.entries(alive)
@@ -294,7 +294,7 @@ class _Group:
             more = np.array(pairs, dtype=np.int64)
             relationships = np.concatenate((relationships, more[:, 0]))
             neighbours = np.concatenate((neighbours, more[:, 1]))
-        if self.dead and self.bereft >> local & 1 and relationships.size:
+        if self.dead and self.nodes_with_dead >> local & 1 and relationships.size:
             mask = alive(relationships)
             relationships, neighbours = relationships[mask], neighbours[mask]
         if parts > 1:
@@ -450,15 +450,15 @@ class Adjacency:
     def remove(self, nodes: IntArray, alive: Alive) -> None:
         """Count one deleted entry for each element of ``nodes`` (repeats allowed)."""
         for number, _, _, count in pieces(nodes):
-            self._bury(number, count, _ALL_NODES, alive)
+            self._count_deleted(number, count, _ALL_NODES, alive)
 
     def remove_one(self, node: int, alive: Alive) -> None:
         """Count one deleted entry of a node."""
-        self._bury(node >> CHUNK_BITS, 1, 1 << (node & CHUNK_MASK), alive)
+        self._count_deleted(node >> CHUNK_BITS, 1, 1 << (node & CHUNK_MASK), alive)
 
-    def _bury(self, number: int, count: int, nodes: int, alive: Alive) -> None:
+    def _count_deleted(self, number: int, count: int, nodes: int, alive: Alive) -> None:
         group = self._own(number)
-        group.bury(count, nodes, alive)
+        group.count_deleted(count, nodes, alive)
         if not group.size:
             del self.groups[number]
 
@@ -518,7 +518,7 @@ class Adjacency:
                 unordered = unordered or bool(relationships and relationships[-1] > relationship)
                 relationships.append(relationship)
                 neighbours.append(neighbour)
-        if unordered or (group.dead and group.bereft >> local & 1):
+        if unordered or (group.dead and group.nodes_with_dead >> local & 1):
             pairs = zip(relationships, neighbours, strict=True)
             live = sorted([pair for pair in pairs if pair[0] in table])
             return [pair[0] for pair in live], [pair[1] for pair in live]
@@ -527,7 +527,7 @@ class Adjacency:
     def degree(self, node: int, table: RelationshipTable) -> int:
         """The number of live entries of one node."""
         group = self.groups.get(node >> CHUNK_BITS)
-        if group is not None and group.dead and group.bereft >> (node & CHUNK_MASK) & 1:
+        if group is not None and group.dead and group.nodes_with_dead >> (node & CHUNK_MASK) & 1:
             return len(self.incident(table, node)[0])
         return self.entry_count(node)
 

@@ -65,7 +65,7 @@ def _check_creations(root: IndexReads, index: Index, write_set: WriteSet) -> Non
         keys for op in _creations(write_set, index.info) for keys, _ in created_keys(index, op)
     ]
     for other in _holders(root, index, write_set, claims)[:1].tolist():
-        raise _taken(index, other, _present(root, index, other))
+        raise _taken(index, other, _current_values(root, index, other))
 
 
 def _creations(
@@ -127,10 +127,10 @@ def _check_outcome(root: IndexReads, index: Index, write_set: WriteSet) -> None:
     gone = [op.ids for op in write_set.operations if isinstance(op, kind)]
     judged = distinct(np.concatenate([found.ids, *gone]))
     for other in holders[~among(holders, judged)][:1].tolist():
-        raise _taken(index, other, _present(root, index, other))
+        raise _taken(index, other, _current_values(root, index, other))
 
 
-def _present(root: IndexReads, index: Index, owner: int) -> list[Any]:
+def _current_values(root: IndexReads, index: Index, owner: int) -> list[Any]:
     """The values that an entity of the root has of the index's properties."""
     return [column.to_list()[0] for column in root.values_of(index.info, np.array([owner]))]
 

@@ -238,7 +238,7 @@ def _write_operation(out: bytearray, op: Operation) -> None:
         for name in (spec.resolved_name(), spec.kind, spec.entity, spec.label):
             out += _encoded_name(name)
         _write_names(out, spec.properties)
-        if isinstance(spec, ConstraintSpec) and _later(spec):
+        if isinstance(spec, ConstraintSpec) and _needs_newer_tags(spec):
             out += _encoded_name(spec.type)
         elif isinstance(spec, IndexSpec) and spec.kind in SEARCHED:
             _write_names(out, spec.more_labels)
@@ -258,14 +258,14 @@ def write_options(out: bytearray, options: Options) -> None:
 def _tag(op: Operation) -> int:
     if isinstance(op, CreateIndex) and op.spec.kind in SEARCHED:
         return _SEARCHED_INDEX
-    if isinstance(op, CreateIndex) and _later(op.spec):
+    if isinstance(op, CreateIndex) and _needs_newer_tags(op.spec):
         return _LATER_INDEX
-    if isinstance(op, CreateConstraint) and _later(op.spec):
+    if isinstance(op, CreateConstraint) and _needs_newer_tags(op.spec):
         return _LATER_CONSTRAINT
     return _TAGS[type(op)]
 
 
-def _later(spec: IndexSpec | ConstraintSpec) -> bool:
+def _needs_newer_tags(spec: IndexSpec | ConstraintSpec) -> bool:
     """Whether an index or constraint needs the newer tags, which the first servers lack."""
     known = (UNIQUE,) if isinstance(spec, ConstraintSpec) else (LABEL, RANGE)
     return spec.entity != NODE or spec.kind not in known

@@ -33,7 +33,7 @@ from rayft.actors.statements.classification import (
     QueryWithTables,
     rules_of,
 )
-from rayft.actors.statements.rules import Executor, InTransaction, Rule, Whoever
+from rayft.actors.statements.rules import ExecutedBy, InTransaction, OpenTo, Rule
 from rayft.bolt import status as codes
 from rayft.bolt.hydration import packer_for
 from rayft.graph.cypher.syntax import Mode
@@ -105,14 +105,14 @@ def _check_place(step: Execute, rule: Rule) -> None:
     """Refuse a command that may not run in this transaction, or in this access mode."""
     name = step.command.name or "This procedure"
     if step.explicit and (
-        rule.transaction is InTransaction.REFUSED or rule.executor is Executor.SESSION
+        rule.transaction is InTransaction.REFUSED or rule.executor is ExecutedBy.SESSION
     ):
         raise RequestFailed(
             codes.FORBIDDEN_IN_TRANSACTION,
             f"{name} cannot run in an explicit transaction of a driver. Run it by itself, as an "
             "autocommit query (session.run). Nothing was done.",
         )
-    if rule.executor is Executor.SESSION:
+    if rule.executor is ExecutedBy.SESSION:
         raise RequestFailed(codes.STATEMENT_SYNTAX_ERROR, f"{name} must be sent over Bolt.")
     if step.read_only and not rule.read_mode:
         raise RequestFailed(
@@ -130,14 +130,14 @@ def _check_place(step: Execute, rule: Rule) -> None:
 
 async def _check_need(caller: Caller, rule: Rule) -> None:
     """Check the rights for a command where no server will check them."""
-    if rule.need is Whoever.CLUSTER and not caller.client.login.trusted:
+    if rule.need is OpenTo.CLUSTER and not caller.client.login.trusted:
         raise RequestFailed(
             codes.FORBIDDEN,
             "Only programs that connect without a password can register functions: on the "
             "database's host, as the user who runs it (rayft.connect() without an address), or "
             "in its Ray cluster. Nothing was done.",
         )
-    if rule.executor is Executor.GATEWAY and isinstance(rule.need, Right):
+    if rule.executor is ExecutedBy.GATEWAY and isinstance(rule.need, Right):
         assert rule.need is Right.READ, "a gateway has no request with which to check other rights"
         # Operators ask for the state of the cluster most of all when a server is down.
         with suppress(ServerLost, TimeoutError):

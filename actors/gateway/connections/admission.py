@@ -27,10 +27,10 @@ from rayft.actors import limits
 __all__ = [
     "Admission",
     "Visitor",
+    "address_key",
     "descriptors_for",
     "descriptors_needed",
     "hard_limit",
-    "neighbourhood",
 ]
 
 
@@ -52,10 +52,10 @@ class Visitor:
         """The reason why this connection may not log in; empty if it may."""
         return "" if self.authenticated else self._admission.refusal(self.address)
 
-    def settle(self) -> None:
+    def mark_logged_in(self) -> None:
         """Count this connection as a client, now that it has logged in."""
         if not self.authenticated:
-            self._admission.settle(self)
+            self._admission.mark_logged_in(self)
 
     def leave(self) -> None:
         """Release this connection's slot. It may be called more than once."""
@@ -76,17 +76,17 @@ class Admission:
         self._strangers_count = 0
         self._clients: set[Visitor] = set()
         self._clients_of: Counter[str] = Counter()
-        self.turned_out = 0  # strangers that were closed to make room
+        self.evicted = 0  # strangers that were closed to make room
 
     def arrive(self, host: str, since: float, abort: Callable[[], None]) -> Visitor:
         """Register a connection from ``host``. At the limit, an older stranger is closed for it."""
         if self._strangers_count >= self._strangers_max:
             from_address = max(self._strangers.values(), key=len)
             oldest = next(iter(from_address))
-            self.turned_out += 1
+            self.evicted += 1
             self.leave(oldest)
             oldest.abort()
-        visitor = Visitor(self, neighbourhood(host), since, abort)
+        visitor = Visitor(self, address_key(host), since, abort)
         self._strangers.setdefault(visitor.address, {})[visitor] = None
         self._strangers_count += 1
         return visitor
@@ -99,7 +99,7 @@ class Admission:
             return f"{self._clients_per_address_max} clients of {address} are connected already"
         return ""
 
-    def settle(self, visitor: Visitor) -> None:
+    def mark_logged_in(self, visitor: Visitor) -> None:
         """Move a connection that has logged in from the strangers to the clients."""
         if self._forget_stranger(visitor):
             visitor.authenticated = True
@@ -141,7 +141,7 @@ class Admission:
         return True
 
 
-def neighbourhood(host: str) -> str:
+def address_key(host: str) -> str:
     """The key under which connections are counted: an IPv4 address, or an IPv6 network."""
     try:
         address = ipaddress.ip_address(host.partition("%")[0])

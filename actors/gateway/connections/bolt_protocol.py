@@ -22,7 +22,7 @@ from rayft.actors.gateway.cluster.router import Router
 from rayft.actors.gateway.cluster.steps import Ask, Pause, Step
 from rayft.actors.gateway.commands.execution import execute
 from rayft.actors.gateway.connections.admission import Visitor
-from rayft.actors.gateway.security.audit import AuditLog, Trail
+from rayft.actors.gateway.security.audit import AuditLog, AuditTrail
 from rayft.actors.gateway.security.authentication import Authenticator
 from rayft.actors.gateway.session.events import Answered, Apply, Drain, Execute, LogOn, Ready
 from rayft.actors.gateway.session.session import Session
@@ -64,7 +64,7 @@ class BoltProtocol(asyncio.Protocol):
         self._router = services.router
         self._closed = closed
         self._transport: asyncio.Transport | None = None
-        self._trail: Trail | None = None
+        self._trail: AuditTrail | None = None
         self._step: Step | None = None  # the step that is being performed
         # The task that performs the step, if the router does not.
         self._task: asyncio.Future[Any] | None = None
@@ -85,7 +85,7 @@ class BoltProtocol(asyncio.Protocol):
         client.connected, client.close = time.time(), transport.abort
         self._router.clients[client.number] = client
         if self._services.audit is not None:
-            self._trail = Trail(self._services.audit, client.address)
+            self._trail = AuditTrail(self._services.audit, client.address)
 
     def data_received(self, data: bytes) -> None:
         if data:
@@ -180,7 +180,7 @@ class BoltProtocol(asyncio.Protocol):
         host = self.session.client.address.rpartition(":")[0].strip("[]")
         login = await self._services.authenticator.log_on(token, host)
         if self.visitor is not None:
-            self.visitor.settle()
+            self.visitor.mark_logged_in()
         return login
 
     def _report(self, answered: Answered) -> None:

@@ -96,9 +96,9 @@ class Listener:
             visitor.abort()
         if self.certificates is not None:
             self.certificates.refresh()
-        if self.admission.turned_out:
-            log.warning("too many strangers", turned_out=self.admission.turned_out)
-            self.admission.turned_out = 0
+        if self.admission.evicted:
+            log.warning("too many strangers", turned_out=self.admission.evicted)
+            self.admission.evicted = 0
         for reason, count in self._ended.items():
             log.info("connections ended", reason=reason, count=count)
         self._ended.clear()

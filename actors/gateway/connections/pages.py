@@ -98,12 +98,12 @@ class Pages:
                 status, text = _verdict(path, await self._why_writes_are_refused())
             return Page(status, text)
         if path == "/metrics":
-            return await self._numbers(header_of(request, "Authorization"), client)
+            return await self._metrics_page(header_of(request, "Authorization"), client)
         if found := web_file(path, header_of(request, "Accept")):
             return Page(200, *found)
         return _discovery(header_of(request, "Host"), encrypted)
 
-    async def _numbers(self, authorization: str, client: str) -> Page:
+    async def _metrics_page(self, authorization: str, client: str) -> Page:
         """Answer /metrics, after checking the login unless the metrics are open."""
         try:
             if not self._open_metrics:

@@ -40,7 +40,7 @@ class Origins:
                 f"Web pages of {origin:.100} may not use this port. Pages of other sites can use "
                 "the JavaScript driver."
             )
-        if self._login or host == self._advertised or _is_nobodys(host):
+        if self._login or host == self._advertised or _is_safe_from_rebinding(host):
             return ""
         if "*" in self._allowed or origin in self._allowed:
             return ""
@@ -50,7 +50,7 @@ class Origins:
         )
 
 
-def _is_nobodys(host: str) -> bool:
+def _is_safe_from_rebinding(host: str) -> bool:
     """Whether a ``Host`` is safe from DNS rebinding: localhost or an IP address."""
     name = host.rpartition(":")[0] if not host.endswith("]") and ":" in host else host
     if name.lower() == "localhost":

@@ -1,8 +1,8 @@
 """The audit log: who logged on, who changed users, servers or the schema, and what was refused.
 
-One JSON object a line, in ``log/audit.log`` of the server's data directory. A ``Trail`` sees each
-request of one connection after it was answered, and knows which ones belong into the log. What was
-done within an explicit transaction is written when that ends, with what became of it.
+One JSON object a line, in ``log/audit.log`` of the server's data directory. An ``AuditTrail`` sees
+each request of one connection after it was answered, and knows which ones belong into the log. What
+was done within an explicit transaction is written when that ends, with what became of it.
 
 No password gets in. The text of a statement is written only if it has no mistake, since
 a password without its quotes makes a statement wrong. Strings are masked in queries and in commands
@@ -30,7 +30,7 @@ from rayft.graph.cypher.syntax import Mode
 from rayft.graph.cypher.syntax.commands import Command, TerminateTransactions, TransactionControl
 from rayft.graph.errors import CypherError
 
-__all__ = ["AuditLog", "Trail", "open_audit_log", "statement_text"]
+__all__ = ["AuditLog", "AuditTrail", "open_audit_log", "statement_text"]
 
 # Ten old files of 10 MiB: some 400,000 events.
 FILES_KEPT = 10
@@ -106,7 +106,7 @@ def open_audit_log(path: Path, server_id: int) -> AuditLog:
     return AuditLog(event_file(path, server_id, FILES_KEPT))
 
 
-class Trail:
+class AuditTrail:
     """Turns one connection's requests into audit events.
 
     ``address`` is the client's, and empty for programs on this host.

@@ -38,7 +38,7 @@ from rayft.actors.gateway.cluster.caller import Caller
 from rayft.actors.gateway.cluster.client import CLUSTER, Login
 from rayft.actors.gateway.cluster.router import Router
 from rayft.actors.gateway.cluster.steps import ServerLost
-from rayft.actors.gateway.connections.admission import neighbourhood
+from rayft.actors.gateway.connections.admission import address_key
 from rayft.actors.gateway.session.failures import RequestFailed
 from rayft.actors.rpc.requests import ChangeUsers, Identify, ShowUsers, StateRequest
 from rayft.bolt import status as codes
@@ -346,5 +346,5 @@ class LoginFailures:
 
 
 def _keys(name: str, host: str) -> tuple[tuple[tuple[str, str], int], ...]:
-    network = neighbourhood(host)
+    network = address_key(host)
     return ((name, network), FREE_BY_USER), (("", network), FREE_BY_ADDRESS)

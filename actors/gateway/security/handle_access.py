@@ -34,7 +34,7 @@ from rayft.actors.gateway.session.failures import RequestFailed
 from rayft.actors.rpc.local_sockets import socket_path
 from rayft.bolt import status as codes
 
-__all__ = ["SECRET_SCHEME", "Door", "HandleAuthenticator", "HandleListener", "new_secret"]
+__all__ = ["SECRET_SCHEME", "HandleAuthenticator", "HandleListener", "SocketKind", "new_secret"]
 
 log = structlog.get_logger()
 
@@ -49,7 +49,7 @@ _WRONG = (
 Greeter = Callable[[Visitor, bool], asyncio.Protocol]
 
 
-class Door(Enum):
+class SocketKind(Enum):
     """The kind of socket through which a client has connected."""
 
     BOLT = auto()  # with a user and a password, where they are asked for; or with the secret
@@ -65,7 +65,7 @@ class HandleAuthenticator(Authenticator):
         router: Router,
         settings: AuthenticationSettings,
         secret: str,
-        door: Door = Door.BOLT,
+        door: SocketKind = SocketKind.BOLT,
     ) -> None:
         super().__init__(router, settings)
         self._secret = secret
@@ -78,9 +78,9 @@ class HandleAuthenticator(Authenticator):
             given = str(token.get("credentials", "")).encode("utf-8", "replace")
             if not hmac.compare_digest(given, self._secret.encode()):
                 raise RequestFailed(codes.UNAUTHORIZED, _WRONG)
-        elif self._door is Door.RAY:
+        elif self._door is SocketKind.RAY:
             raise RequestFailed(codes.UNAUTHORIZED, _WRONG)
-        elif self._door is Door.BOLT or scheme != "none":
+        elif self._door is SocketKind.BOLT or scheme != "none":
             return await super().log_on(token, host)
         return TRUSTED
 

@@ -200,7 +200,7 @@ class _Rows:
         Rows without one are refused with the reason ``missing``.
         """
         texts = [self._id_texts(name) for name in names]
-        found = texts[0] if len(texts) == 1 else list(map(_together, zip(*texts, strict=True)))
+        found = texts[0] if len(texts) == 1 else list(map(_joined_key, zip(*texts, strict=True)))
         if joined(found) is None:
             for row, text in enumerate(found):
                 if text is None:
@@ -258,7 +258,7 @@ class _Rows:
         return batch.without(self._wrong) if self._wrong else batch
 
 
-def _together(parts: Sequence[str | None]) -> str | None:
+def _joined_key(parts: Sequence[str | None]) -> str | None:
     return None if None in parts else KEY_SEPARATOR.join(map(str, parts))
 
 

@@ -39,7 +39,7 @@ def _relationship(code: str) -> Value:
     return Value(code, Kind.RELATIONSHIP, nullable=False)
 
 
-def _way(plan: Any) -> tuple[str, tuple[str, ...] | None]:
+def _direction_and_types(plan: Any) -> tuple[str, tuple[str, ...] | None]:
     """The direction and relationship types of an expansion, as the storage takes them."""
     return DIRECTIONS[plan.direction], plan.types or None
 
@@ -57,7 +57,8 @@ def _step(
     relationships, neighbours, relationship, neighbour = (g.local() for _ in range(4))
     if g.repeats:
         g.charge(_EXPAND_STEPS)
-    g.line(f"{relationships}, {neighbours} = {g.accessor('expander', *_way(plan))}({node})")
+    expander = g.accessor("expander", *_direction_and_types(plan))
+    g.line(f"{relationships}, {neighbours} = {expander}({node})")
     pairs = f"zip({relationships}, {neighbours})"
     with g.loop(f"{relationship}, {neighbour}", pairs, stops, sized=neighbours):
         yield relationship, neighbour
@@ -110,7 +111,7 @@ def _expand_into(g: Generator, plan: p.Expand, enclosing: Enclosing) -> Iterator
         source, target = (g.entity(row[name], Kind.NODE) for name in (plan.source, plan.target))
         with g.where_present(source, target):
             found, looked_at, relationship = g.local(), g.local(), g.local()
-            between = g.accessor("connector", *_way(plan))
+            between = g.accessor("connector", *_direction_and_types(plan))
             g.line(f"{found}, {looked_at} = {between}({source.code}, {target.code})")
             g.charge(f"({looked_at} >> 4) + {_EXPAND_STEPS}")
             with (
@@ -124,7 +125,7 @@ def _expand_into(g: Generator, plan: p.Expand, enclosing: Enclosing) -> Iterator
 def _degree(g: Generator, plan: p.Degree, enclosing: Enclosing) -> Iterator[Row]:
     with g.rows(plan.input, enclosing) as row:
         source = g.entity(row[plan.source], Kind.NODE)
-        way = ", ".join(map(g.constant, _way(plan)))
+        way = ", ".join(map(g.constant, _direction_and_types(plan)))
         g.charge(_EXPAND_STEPS)
         count = g.assign(
             f"{g.unless_null(f'graph.node_degree({source.code}, {way})', source)} or 0"
@@ -145,7 +146,9 @@ def _ends_of_relationship(
 ) -> Iterator[Row]:
     with g.rows(plan.input, enclosing) as row:
         relationship = g.entity(row[plan.variable], Kind.RELATIONSHIP)
-        pairs = g.call(_ends, "graph", relationship.code, *map(g.constant, _way(plan)))
+        pairs = g.call(
+            _ends, "graph", relationship.code, *map(g.constant, _direction_and_types(plan))
+        )
         source, target = g.local(), g.local()
         ends = ((plan.source, plan.source_bound, source), (plan.target, plan.target_bound, target))
         same = [f"{end} == {g.entity(row[n], Kind.NODE).code}" for n, bound, end in ends if bound]
@@ -338,7 +341,7 @@ def _may_be_one(count: Expression | None) -> bool:
 
 @contextmanager
 def _one_shortest(g: Generator, plan: p.ShortestPath, enclosing: Enclosing) -> Iterator[Row]:
-    direction, types = _way(plan)
+    direction, types = _direction_and_types(plan)
     expanders = tuple_of(
         g.accessor("expander", way, types) for way in (direction, OPPOSITE[direction])
     )

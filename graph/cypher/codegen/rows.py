@@ -62,7 +62,7 @@ def _unwind(g: Generator, plan: p.Unwind, enclosing: Enclosing) -> Iterator[Row]
         source = plan.source
         if isinstance(source, FunctionCall) and source.name == "range":
             bounds = [evaluate_boxed(g, bound, row) for bound in source.arguments]
-            items = g.assign(g.call(_numbers, *bounds))
+            items = g.assign(g.call(_lazy_range, *bounds))
         else:
             items = g.assign(g.call(unwound, evaluate_boxed(g, source, row)))
         kept = {name: row[name] for name in row if plan.needed is None or name in plan.needed}
@@ -71,7 +71,7 @@ def _unwind(g: Generator, plan: p.Unwind, enclosing: Enclosing) -> Iterator[Row]
             yield {**kept, plan.variable: Value(element)}
 
 
-def _numbers(first: Any, last: Any, step: Any = 1) -> range:
+def _lazy_range(first: Any, last: Any, step: Any = 1) -> range:
     """Cypher's ``range()`` as a Python range, so that no long list is made."""
     if not step or not all(type(n) is int and abs(n) < 1 << 61 for n in (first, last, step)):
         raise FallbackError

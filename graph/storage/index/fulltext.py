@@ -73,12 +73,12 @@ def find_texts(
     if wanted is not None and len(index.texts) >= _COMMON:
         found, whole = search.best(parsed, size)
     if found is not None:
-        yield from _present(root, index, found, size, seen, check)
+        yield from _verified_hits(root, index, found, size, seen, check)
     if not whole:
-        yield from _present(root, index, search.run(parsed) or _NONE, size, seen, check)
+        yield from _verified_hits(root, index, search.run(parsed) or _NONE, size, seen, check)
 
 
-def _present(
+def _verified_hits(
     root: IndexReads,
     index: FulltextIndex,
     found: Documents,
@@ -306,7 +306,7 @@ class _Search:
             if row % 256 == 0:
                 self._check()
             text = index.texts[number][place]
-            frequencies[row] = _together(index.terms(text), terms, slop)
+            frequencies[row] = _phrase_frequency(index.terms(text), terms, slop)
         worth = sum([of.rarity(len(of.posting(term)[0])) for term in terms])
         hits = frequencies > 0
         numbers, frequencies = numbers[hits], frequencies[hits]
@@ -345,7 +345,7 @@ def _compiled(expression: str) -> JavaPattern:
         raise CypherArgumentError(f"/{expression}/ is no regular expression: {error}") from None
 
 
-def _together(words: list[str], terms: list[str], slop: int) -> float:
+def _phrase_frequency(words: list[str], terms: list[str], slop: int) -> float:
     """The frequency of a phrase in a text. A match off by n counts as 1 / (1 + n)."""
     size = len(terms)
     if not slop:

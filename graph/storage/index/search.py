@@ -46,7 +46,7 @@ def nearest(
     wanted = count + SPARE
     while wanted <= max(index.size * _ALL_SHARE, 4 * count):
         found = index.nearest(vector, wanted)
-        ids, scores = _present(root, index, found.ids, vector, keep)
+        ids, scores = _scored_members(root, index, found.ids, vector, keep)
         if found.reach is None:
             return _best(ids, scores, count)
         sure = np.count_nonzero(scores >= found.reach - _ROUNDING)
@@ -54,7 +54,8 @@ def nearest(
             return _best(ids, scores, count)
         wanted *= _MORE
     parts = [
-        _best(*_present(root, index, ids, vector, keep), count) for ids in members_of(root, info)
+        _best(*_scored_members(root, index, ids, vector, keep), count)
+        for ids in members_of(root, info)
     ]
     if not parts:
         return np.empty(0, np.int64), np.empty(0, np.float32)
@@ -62,7 +63,7 @@ def nearest(
     return _best(ids, scores, count)
 
 
-def _present(
+def _scored_members(
     root: IndexReads, index: VectorIndex, ids: IntArray, vector: Floats, keep: Keep | None
 ) -> tuple[IntArray, Floats]:
     """Score those of ``ids`` that are members with a fitting vector in this root."""

@@ -86,12 +86,12 @@ def range_entries(
         if entries is None:
             entries = NO_ENTRIES
             for ids in members_of(root, index.info):
-                entries = entries.with_many(*_present(root.entry_keys(index, ids), ids))
+                entries = entries.with_many(*_without_missing(root.entry_keys(index, ids), ids))
         found[index.info.name] = entries
     return found
 
 
-def _present(keys: list[Any], ids: IntArray) -> tuple[list[bytes], IntArray]:
+def _without_missing(keys: list[Any], ids: IntArray) -> tuple[list[bytes], IntArray]:
     """The keys that are not None, and their ids."""
     if all(keys):
         return keys, ids
@@ -211,7 +211,7 @@ def index_created(root: IndexReads, index: Index, op: CreateNodes | CreateRelati
     name = index.info.name
     for keys, ids in created_keys(index, op):
         if index.ordered:
-            root.ranges[name] = root.ranges[name].with_many(*_present(keys, ids))
+            root.ranges[name] = root.ranges[name].with_many(*_without_missing(keys, ids))
         else:
             index.add(keys, ids.tolist())
 
@@ -252,8 +252,8 @@ def _update_many(root: IndexReads, index: Index, ids: IntArray, old: list[Key | 
     changed = list(map(operator.ne, old, new))
     if any(changed):
         ids, name = ids[np.array(changed, dtype=np.bool_)], index.info.name
-        left = root.ranges[name].without_many(*_present(list(compress(old, changed)), ids))
-        root.ranges[name] = left.with_many(*_present(list(compress(new, changed)), ids))
+        left = root.ranges[name].without_many(*_without_missing(list(compress(old, changed)), ids))
+        root.ranges[name] = left.with_many(*_without_missing(list(compress(new, changed)), ids))
 
 
 def _member_key(root: IndexReads, index: Index, owner: int) -> Key | None:

@@ -12,7 +12,7 @@ from rayft.actors.errors import NotLeader
 from rayft.actors.execution.rights import _KINDS, OPERATIONS, Guard, rights_for
 from rayft.actors.rpc.codec import KINDS
 from rayft.actors.rpc.requests import ChangeUsers, Commit, Request, Unknown
-from rayft.actors.statements.rules import Whoever
+from rayft.actors.statements.rules import OpenTo
 from rayft.graph.cypher.analysis.analysis import Access
 from rayft.graph.engine import Engine
 from rayft.graph.errors import GraphError
@@ -60,18 +60,18 @@ def test_every_operation_has_a_rule() -> None:
 @pytest.mark.parametrize("kind", KINDS)
 def test_what_logins_are_worth(guard: Guard, kind: Any) -> None:
     need = OPERATIONS[kind]
-    free = need is Whoever.GATEWAY
+    free = need is OpenTo.GATEWAY
     expected: dict[int, str] = {
         CLUSTER: "",
         NOBODY: "" if free else UNAUTHORIZED,
-        ADA: FORBIDDEN if need is Whoever.CLUSTER else "",
-        BOB: "" if free or need in (Right.READ, Whoever.USER) else FORBIDDEN,
-        EVE: "" if free or need is Whoever.USER else FORBIDDEN,
+        ADA: FORBIDDEN if need is OpenTo.CLUSTER else "",
+        BOB: "" if free or need in (Right.READ, OpenTo.USER) else FORBIDDEN,
+        EVE: "" if free or need is OpenTo.USER else FORBIDDEN,
         KAY: "" if free else OVER,
         OLD: "" if free else OVER,
-        NEW: "" if free or need is Whoever.USER else EXPIRED,
+        NEW: "" if free or need is OpenTo.USER else EXPIRED,
     }
-    if need is Whoever.CLUSTER:
+    if need is OpenTo.CLUSTER:
         expected[NEW] = FORBIDDEN
     required = {field.name: None for field in structs.fields(kind) if field.required}
     assert {one: refusal(guard, kind(login=one, **required)) for one in expected} == expected

@@ -15,7 +15,7 @@ from rayft.actors.auth import passwords
 from rayft.actors.auth.authentication_settings import AuthenticationSettings
 from rayft.actors.gateway.security.audit import (
     AuditLog,
-    Trail,
+    AuditTrail,
     open_audit_log,
     statement_text,
 )
@@ -133,14 +133,14 @@ def test_who_did_what(monkeypatch: pytest.MonkeyPatch) -> None:
 )
 def test_which_statements_are_noted(query: str, event: str) -> None:
     found: list[dict[str, Any]] = []
-    Trail(AuditLog(found.append), "10.0.0.9:4711").answered(Run(query, b"", {}))
+    AuditTrail(AuditLog(found.append), "10.0.0.9:4711").answered(Run(query, b"", {}))
     assert [one["event"].startswith(event) for one in found] == ([True] if event else [])
 
 
 def test_an_archive_of_the_log_is_noted_once_a_connection() -> None:
     found: list[dict[str, Any]] = []
     for address in ("10.0.0.8:1", "10.0.0.9:1"):
-        trail = Trail(AuditLog(found.append), address)
+        trail = AuditTrail(AuditLog(found.append), address)
         for code in ("", "", "", FORBIDDEN):
             trail.answered(Run("BACKUP LOG", b"", {}), code)
     assert [(event["event"], event["outcome"]) for event in found] == 2 * [
@@ -151,7 +151,7 @@ def test_an_archive_of_the_log_is_noted_once_a_connection() -> None:
 
 def test_a_refused_call_is_named() -> None:
     found: list[dict[str, Any]] = []
-    Trail(AuditLog(found.append), "10.0.0.9:1").answered(
+    AuditTrail(AuditLog(found.append), "10.0.0.9:1").answered(
         Run("CALL rayft.follow.apply($from, $records)", b"", {}), FORBIDDEN
     )
     assert found[0]["event"] == "query"

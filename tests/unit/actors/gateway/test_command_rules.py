@@ -19,10 +19,10 @@ from rayft.actors.statements.classification import ProcedureCalls, classify, rul
 from rayft.actors.statements.rules import (
     PROCEDURE_RULES,
     RULES,
-    Executor,
+    ExecutedBy,
     InTransaction,
+    OpenTo,
     Rule,
-    Whoever,
 )
 from rayft.bolt import status as codes
 from rayft.graph.cypher.syntax import commands
@@ -105,7 +105,7 @@ def test_every_command_has_a_rule_a_function_and_an_example() -> None:
         if isinstance(kind, type) and issubclass(kind, commands.Action)
     }
     assert set(RULES) == actions - {commands.Action}
-    of_session = {kind for kind, rule in RULES.items() if rule.executor is Executor.SESSION}
+    of_session = {kind for kind, rule in RULES.items() if rule.executor is ExecutedBy.SESSION}
     assert set(FUNCTIONS) == set(RULES) - of_session | {ProcedureCalls}
     assert set(PROCEDURES) == set(PROCEDURE_RULES)
     shown = [classify(text).action for text in [*EXAMPLES, "BEGIN"]]
@@ -145,7 +145,7 @@ def code_of(runner: Any, text: str) -> str:
 def test_who_may_run_it(drivers: dict[str, neo4j.Driver], text: str) -> None:
     need = rule_of(text).need
     for name, rights in USERS.items():
-        allowed = need is Whoever.USER or need in rights
+        allowed = need is OpenTo.USER or need in rights
         if not (allowed and text in CHANGE_THE_CLUSTER):
             with drivers[name].session() as session:
                 assert (code_of(session, text) != codes.FORBIDDEN) == allowed, name

@@ -11,7 +11,7 @@ from rayft.actors.raft.ready import HardState, Restored, SnapshotMark
 from rayft.actors.rpc.replies import Status
 from rayft.actors.state_machine import log_commands
 from rayft.actors.state_machine.committed_entries import (
-    Commands,
+    CommandAssembler,
     EntriesAsked,
     EntriesFound,
     find_entries,
@@ -60,7 +60,7 @@ def test_commands_have_the_time_of_their_leader() -> None:
     machines.append((F, b"of a leader that was lost"))
     machines.lead(2)
     machines.done(machines.write("CREATE ()"))
-    reader = Commands()
+    reader = CommandAssembler()
     found = [command for entry in machines.log for command in reader.of([entry])]
     writes = [c for c in found if isinstance(log_commands.decode(c.payload), Transactions)]
     assert [(c.time_ms, c.term) for c in writes] == [(1_000_500, 1), (1_000_500, 1), (2_000_250, 2)]

@@ -4,7 +4,7 @@ from __future__ import annotations
 
 import pytest
 
-from rayft.actors.gateway.connections.admission import Admission, Visitor, neighbourhood
+from rayft.actors.gateway.connections.admission import Admission, Visitor, address_key
 
 
 class House:
@@ -22,7 +22,7 @@ class House:
     def log_in(self, host: str) -> Visitor:
         visitor = self.arrive("", host)
         assert not visitor.refusal()
-        visitor.settle()
+        visitor.mark_logged_in()
         return visitor
 
 
@@ -63,7 +63,7 @@ def test_there_is_room_for_so_many_clients() -> None:
 def test_late_strangers() -> None:
     house = House()
     early, client, late = (house.arrive(name, "10.0.0.1") for name in "abc")
-    client.settle()
+    client.mark_logged_in()
     assert house.admission.late(before=2.5) == [early]
     assert house.admission.late(before=9.0) == [early, late]
 
@@ -79,4 +79,4 @@ def test_late_strangers() -> None:
     ],
 )
 def test_what_counts_as_one_address(host: str, counted: str) -> None:
-    assert neighbourhood(host) == counted
+    assert address_key(host) == counted
