@@ -20,7 +20,8 @@ from rayft.graph.values import Node, Relationship
 __all__ = ["graph_picture"]
 
 _RADIUS: Final = 14
-_EDGE_LENGTH: Final = 120.0
+_WIDTH: Final = 700  # a picture is wider only if its nodes would crowd
+_GAP_MIN, _EDGE_LENGTH_MAX = 70, 190
 _MARGIN: Final = 70
 _STEPS: Final = 300
 _NAME_CHARS: Final = 20
@@ -68,10 +69,13 @@ def _layout(count: int, pairs: Sequence[tuple[int, int]]) -> Points:
         offsets = places[:, None] - places[None]
         distances = np.maximum(np.hypot(offsets[..., 0], offsets[..., 1]), 0.01)
         pushes = 0.5 / distances**3 + 0.15 / distances**2 - linked * distances
-        forces = (offsets * pushes[..., None]).sum(axis=1) - places * (0.12, 0.3)
+        forces = (offsets * pushes[..., None]).sum(axis=1) - places * (0.2, 0.45)
         lengths = np.maximum(np.hypot(*forces.T), 1e-9)[:, None]
         places += forces / lengths * np.minimum(lengths, reach)
-    return places * _EDGE_LENGTH
+    np.fill_diagonal(distances, size * 10)
+    uncrowded = _GAP_MIN / float(np.median(distances.min(axis=1)))
+    fitting = _WIDTH / max(float(np.ptp(places, axis=0).max()), 1e-9)
+    return places * min(max(fitting, uncrowded), _EDGE_LENGTH_MAX)
 
 
 def _node(node: Node, place: Points, colours: Mapping[str, str]) -> str:
