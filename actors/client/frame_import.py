@@ -10,7 +10,6 @@ from __future__ import annotations
 from collections import Counter
 from collections.abc import Iterator, Mapping, Sequence
 from contextlib import contextmanager
-from dataclasses import replace
 from typing import Any, Final
 
 import numpy as np
@@ -39,7 +38,6 @@ __all__ = ["import_networkx", "import_nodes", "import_relationships"]
 
 _EXACT_FLOAT_MAX: Final = 2**53
 _EXAMPLES_MAX: Final = 3
-_LOOKUP_KEYS: Final = 20_000  # that one query looks for
 _DEFAULT_KEY: Final = "id"
 _MISSING_NODES: Final = ("raise", "create", "skip")
 # Columns that number the nodes of a NetworkX graph. No attribute has a NUL in its name.
@@ -83,13 +81,15 @@ def import_relationships(
         start, end = (_reference(database, frame, one, missing_nodes == "create") for one in ends)
         if columns:
             frame.refuse_repeats(tuple(dict.fromkeys((*start.columns, *end.columns, *columns))))
-        kept = _rows_with_ends(database, frame, (start, end), missing_nodes)
+        existing = Existing(database)
+        kept = _rows_with_ends(existing, frame, (start, end), missing_nodes)
         typed = frame.columns(unstored=(*start.columns, *end.columns))
         mapping = TableMapping(type=kind, key=columns, start=start, end=end, columns=typed)
-        summary = _import(database, [(frame.table(None if kept.all() else kept), mapping)], append)
+        table = frame.table(None if kept.all() else kept)
+        report = import_tables(database, [(table, mapping)], append=append, existing=existing)
     count = int(np.count_nonzero(kept))  # the pipeline also counts the ends that it has found
-    matched = count - summary.relationships_created
-    return replace(summary, matched=matched, rows_skipped=frame.row_count - count)
+    created = report.relationships
+    return ImportSummary(report.nodes, created, count - created, frame.row_count - count)
 
 
 def import_networkx(
@@ -232,11 +232,10 @@ def _reference(database: Database, frame: _KeyedFrame, end: Any, create: bool) -
 
 
 def _rows_with_ends(
-    database: Database, frame: _KeyedFrame, ends: Sequence[Reference], missing_nodes: str
+    existing: Existing, frame: _KeyedFrame, ends: Sequence[Reference], missing_nodes: str
 ) -> BoolArray:
     """Which rows have both their nodes, or will have them."""
     kept = np.ones(frame.row_count, np.bool_)
-    known: dict[Identity, dict[str | None, int]] = {}
     for end in ends:
         if missing_nodes != "skip":
             frame.refuse_gaps(end.columns, "missing_nodes='skip' leaves such rows out")
@@ -244,13 +243,10 @@ def _rows_with_ends(
             continue
         texts = frame.id_texts(end.columns)
         identity = Identity(end.label, end.key, frame.key_types(end.columns))
-        nodes = known.setdefault(identity, {None: NOWHERE})
-        wanted = [text for text in dict.fromkeys(texts) if text not in nodes]
-        for first in range(0, len(wanted), _LOOKUP_KEYS):
-            some = wanted[first : first + _LOOKUP_KEYS]
-            found = Existing(database).nodes_with(Keys("", some, identity))
-            nodes.update(zip(some, found.tolist(), strict=True))
-        ids = np.fromiter(map(nodes.__getitem__, texts), np.int64, len(texts))
+        existing.remember(identity)
+        ids = np.full(len(texts), NOWHERE, np.int64)
+        filled = [text for text in texts if text is not None]
+        ids[[text is not None for text in texts]] = existing.nodes_with(Keys("", filled, identity))
         what = f":{end.label} with the {', '.join(end.key)} in {', '.join(end.columns)}"
         if rows := np.flatnonzero(ids == SEVERAL).tolist():
             raise _refused(f"there are several {what}: {_examples([texts[row] for row in rows])}")

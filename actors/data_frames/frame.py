@@ -53,7 +53,7 @@ class Frame:
     @classmethod
     def of(cls, frame: Any) -> Frame:
         """Wrap a frame; a lazy one is computed. Raises ``FrameError`` if it is none."""
-        library = _library(type(frame), _FRAME_CLASSES)
+        library = _library(frame, _FRAME_CLASSES)
         if library == "pandas":
             columns, count = _pandas_columns(frame), len(frame)
         elif library == "polars":
@@ -100,12 +100,12 @@ class Frame:
 
 def is_frame(value: Any) -> bool:
     """Whether a value is a frame of pandas, polars or Arrow."""
-    return bool(_library(type(value), _FRAME_CLASSES))
+    return bool(_library(value, _FRAME_CLASSES))
 
 
 def series_values(value: Any) -> list[Any] | None:
     """The values of a Series of polars or an array of Arrow; ``None`` for anything else."""
-    library = _library(type(value), _SERIES_CLASSES)
+    library = _library(value, _SERIES_CLASSES)
     read = _polars_values if library == "polars" else _arrow_values
     return read(value, 0, len(value)) if library else None
 
@@ -114,12 +114,16 @@ def cell_value(cell: Any) -> Any:
     """A number for a decimal, and text for an interval or period of pandas; else the cell."""
     if isinstance(cell, Decimal):
         return decimal_value(cell)
-    return str(cell) if _library(type(cell), _TEXT_CLASSES) else cell
+    return str(cell) if _library(cell, _TEXT_CLASSES) else cell
+
+
+def _library(value: Any, classes: tuple[str, ...]) -> str:
+    """The library of the one among ``classes`` that a value is an instance of; else empty."""
+    return _library_of_class(value.__class__, classes)
 
 
 @lru_cache(maxsize=256)
-def _library(kind: type, classes: tuple[str, ...]) -> str:
-    """The library of the one among ``classes`` that a type is or inherits from; else empty."""
+def _library_of_class(kind: type, classes: tuple[str, ...]) -> str:
     for base in kind.__mro__:
         library = base.__module__.partition(".")[0]
         if f"{library}.{base.__name__}" in classes:
@@ -186,7 +190,8 @@ def _pandas_values(series: Any, start: int, stop: int) -> list[Any]:
 
 def _pandas_times(series: Any) -> list[Any]:
     array = series.array
-    counts = np.where(array.isna(), None, array.asi8.astype(object)).tolist()  # type: ignore[call-overload]
+    pairs = zip(array.asi8.tolist(), array.isna().tolist(), strict=True)
+    counts = [None if is_missing else count for count, is_missing in pairs]
     if series.dtype.kind == "m":
         return durations(counts, array.unit)
     zone = array.tz

@@ -122,7 +122,8 @@ def _arc(start: Points, end: Points, bend: float) -> Points:
 
 def _loop(place: Points, number: int) -> Points:
     size = min(3.6 + 1.2 * number, 6)
-    return place + _RADIUS * np.array([(-0.6, -0.8), (-2.2, -size), (2.2, -size), (0.6, -0.8)])
+    shape: Points = np.array([(-0.6, -0.8), (-2.2, -size), (2.2, -size), (0.6, -0.8)])
+    return place + _RADIUS * shape
 
 
 def _arrow(curve: Points, name: str) -> str:

@@ -13,7 +13,7 @@ from __future__ import annotations
 import datetime as native
 from collections.abc import Callable, Mapping, Sequence, Set
 from fractions import Fraction
-from functools import cache
+from functools import cache, lru_cache
 from typing import Any
 
 import numpy as np
@@ -48,6 +48,8 @@ def plain(value: Any) -> Any:
     kind = type(value)
     if kind in _PLAIN:
         return value
+    if kind is native.date:
+        return _day(value)
     if kind is list or kind is tuple:
         is_plain = _PLAIN.issuperset(map(type, value))
         return list(value) if is_plain else [plain(item) for item in value]
@@ -67,6 +69,9 @@ def plain(value: Any) -> Any:
 _PLAIN = frozenset(
     (type(None), bool, int, float, str, bytes, bytearray, Date, DateTime, Duration, Time)
 )
+
+
+_day = lru_cache(maxsize=50_000)(Date.from_native)  # days recur, and are slow to make
 
 
 def _of_other(value: Any) -> Any:

@@ -40,6 +40,7 @@ __all__ = ["SEVERAL", "Existing", "Matches", "has_first_nodes"]
 
 SEVERAL: Final = -2  # instead of an id: more than one node has the key
 _IDS_A_QUERY: Final = 50_000
+_KEYS_A_QUERY: Final = 20_000
 _FIRST_NODES: Final = 5
 
 _BETWEEN: Final = """
@@ -62,13 +63,24 @@ class Existing:
     def __init__(self, database: Database) -> None:
         self._database = database
         self._last_ids: dict[str, int] = {}
+        self._remembered: dict[Identity, dict[str, int]] = {}
         self._keyless: dict[str, dict[int, list[int]]] = {}  # by label and hash of properties
         self._taken: set[int] = set()  # relationships that a row without a key has found
 
     def nodes_with(self, keys: Keys) -> IntArray:
         """Look up the node for each id; ``NOWHERE`` if none matches, ``SEVERAL`` if many do."""
         assert keys.identity is not None
-        return self._by_key(keys.identity, keys.texts)
+        if (known := self._remembered.get(keys.identity)) is None:
+            return self._by_key(keys.identity, keys.texts)
+        wanted = [text for text in dict.fromkeys(keys.texts) if text not in known]
+        for start in range(0, len(wanted), _KEYS_A_QUERY):
+            some = wanted[start : start + _KEYS_A_QUERY]
+            known.update(zip(some, self._by_key(keys.identity, some).tolist(), strict=True))
+        return np.fromiter(map(known.__getitem__, keys.texts), np.int64, len(keys.texts))
+
+    def remember(self, identity: Identity) -> None:
+        """Let ``nodes_with`` look up each such id once. For rows that are in memory anyway."""
+        self._remembered.setdefault(identity, {})
 
     def matches(self, batch: Batch) -> Matches:
         found = Matches(np.full(len(batch), NOWHERE, np.int64))
@@ -194,6 +206,8 @@ def _scattered_end(batch: Batch) -> int:
 
 def _values(text: str, kind: str) -> list[Any]:
     """What a property may hold for an id: an earlier import may have given it another type."""
+    if len(text) < 19 and text.isdecimal():
+        return [text, int(text)]
     values: list[Any] = [text]
     if text.lstrip("-").isdigit():
         kinds = ["long"]

@@ -113,13 +113,14 @@ class Importer:
         *,
         skipped_max: int,
         progress: Callable[[int], None] = lambda rows: None,
+        existing: Existing | None = None,
     ) -> None:
         self._cluster = cluster
         self._name = name
         self._files = files
         self._skipped_max = skipped_max
         self._progress = progress
-        self._existing = Existing(cluster)
+        self._existing = existing or Existing(cluster)
         self._has_old_nodes = False  # whether rows have found nodes that were there
         self.report = Report()
 

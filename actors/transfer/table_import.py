@@ -11,6 +11,7 @@ from neo4j.exceptions import Neo4jError
 from rayft.actors.transfer.cluster import Database, ImportStopped
 from rayft.actors.transfer.entities import FileProblem
 from rayft.actors.transfer.entity_batches import Batch, Source
+from rayft.actors.transfer.existing import Existing
 from rayft.actors.transfer.importer import Importer, Report
 from rayft.actors.transfer.mapping.mapped_table import MappedTable
 from rayft.actors.transfer.mapping.model import TableMapping
@@ -42,11 +43,13 @@ def import_tables(
     tables: Sequence[tuple[Table, TableMapping]],
     *,
     append: bool = False,
+    existing: Existing | None = None,
 ) -> Report:
     """Import tables in one go. What was imported stays if it stops, and no record of it.
 
     Args:
         append: rows without a key are new, also if the graph has their like.
+        existing: has looked up nodes for these tables before, and remembers them.
 
     Raises:
         FileProblem: a mapping does not fit its table or the graph; no row was written.
@@ -55,7 +58,7 @@ def import_tables(
     mapped = [MappedTable(table, mapping, append=append) for table, mapping in tables]
     constrain_keys(database, mapped)
     names = ", ".join(table.origin for table, _ in tables)[:200]
-    importer = Importer(database, uuid4().hex, names, skipped_max=0)
+    importer = Importer(database, uuid4().hex, names, skipped_max=0, existing=existing)
     try:
         return importer.run(sources_of(mapped))
     except (ImportStopped, FileProblem) as error:

@@ -10,10 +10,12 @@ from __future__ import annotations
 import re
 from collections.abc import Sequence
 from dataclasses import dataclass, replace
+from functools import lru_cache
 from types import NoneType
 from typing import Any, Final
 
 import numpy as np
+from neo4j.time import Date, DateTime, Time
 
 from rayft.actors.transfer.entities import FileProblem
 from rayft.actors.transfer.tables.csv_blocks import joined
@@ -125,7 +127,8 @@ class Column:
             return unguarded(cell) if self.escaped else cell
         if cell == "":
             return None
-        return parse_scalar(cell, self.type, self.reading)
+        is_day = self.type == "date" and len(cell) < 30
+        return (_parse_recurring if is_day else parse_scalar)(cell, self.type, self.reading)
 
     def _native(self, cell: Any) -> Any:
         """Convert a cell that has a type already, as those of Parquet files do."""
@@ -141,7 +144,14 @@ class Column:
         return parse_scalar(text_of(value), self.type, replace(self.reading, decimal="."))
 
 
-_AS_THEY_ARE: Final = {int: (NATIVE, "long"), float: (NATIVE, "double"), bool: (NATIVE, "boolean")}
+_AS_THEY_ARE: Final[dict[type, tuple[str, ...]]] = {
+    int: (NATIVE, "long"),
+    float: (NATIVE, "double"),
+    bool: (NATIVE, "boolean"),
+    **dict.fromkeys((Date, DateTime, Time), (NATIVE,)),
+}
+# The same days recur in every block of a table.
+_parse_recurring: Final = lru_cache(maxsize=50_000)(parse_scalar)
 _NUMBERS: Final[dict[str, tuple[type, Kind]]] = {
     **dict.fromkeys(("int", "long", "short", "byte", "integer"), (int, Kind.INT)),
     **dict.fromkeys(("float", "double"), (float, Kind.FLOAT)),

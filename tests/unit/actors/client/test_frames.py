@@ -248,6 +248,15 @@ def test_ends_by_other_properties(db: rayft.Database) -> None:
         db.import_relationships(knows, "KNOWS", **ends)
 
 
+def test_a_frame_without_rows(db: rayft.Database) -> None:
+    empty = pd.DataFrame({"a": [], "b": []})
+    assert db.import_nodes(empty, "Person", key="a") == ImportSummary()
+    assert db.import_relationships(empty, "KNOWS", **ENDS) == ImportSummary()
+    assert db.import_networkx(nx.Graph()) == ImportSummary()
+    db.write(empty, "CREATE ()")
+    assert nodes(db) == []
+
+
 def test_an_edge_list_brings_its_nodes(db: rayft.Database) -> None:
     links = pl.DataFrame({"a": ["x", "y"], "b": ["y", "z"]})
     assert db.import_relationships(links, "L", **ENDS, missing_nodes="create").nodes_created == 3
