@@ -58,6 +58,7 @@ class OpenTransaction:
     unwritten: bool = False  # its gateway was told that there is nothing to commit
     rights: set[Right] = field(default_factory=set)  # that it has used; COMMIT checks them again
     cursors: set[int] = field(default_factory=set)
+    peak_bytes: int = 0  # the greatest loan of memory since the query log has looked
     parameters_loan: object = None  # of the memory that its last large request takes
     mutex: threading.Lock = field(default_factory=threading.Lock)  # held while a statement runs
 

@@ -127,6 +127,8 @@ class Loan:
     def resize(self, size_bytes: int, /) -> None:
         """Hold so much from now on. Raises ``GraphError`` if the statement must stop."""
         more, self.size_bytes = size_bytes - self.size_bytes, size_bytes
+        if self.transaction is not None and size_bytes > self.transaction.peak_bytes:
+            self.transaction.peak_bytes = size_bytes
         if more >= 0:
             self._pool.make_room(self, more)
 

@@ -73,6 +73,7 @@ class _Call:
     seconds: float = 0.0
     run_seconds: float = 0.0
     rows: int = 0
+    memory_bytes: int = 0
 
 
 class QueryLog:
@@ -131,7 +132,7 @@ class QueryLog:
         for key, call in self._unread.copy().items():
             transaction = call.context.transaction
             assert transaction is not None, "a cursor belongs to one"
-            if transaction.aborted is not None and self._unread.pop(key, None):
+            if transaction.aborted is not None and self._unread.pop(key, None) is not None:
                 code = transaction.aborted().code
                 self._finish(call, code if code == codes.TRANSACTION_TERMINATED else "")
         if now - self._second_began >= 1:
@@ -164,6 +165,9 @@ class QueryLog:
         call.seconds += now - context.received
         call.run_seconds += context.run_seconds
         call.rows += reply.rows
+        if (transaction := context.transaction) is not None:
+            call.memory_bytes = max(call.memory_bytes, transaction.peak_bytes)
+            transaction.peak_bytes = 0
         if reply.status in (Status.MORE, Status.PARTIAL):
             self._unread[call.context.gateway, call.context.request.id] = call
         else:
@@ -182,7 +186,7 @@ class QueryLog:
             entry.seconds += call.seconds
             entry.wait_seconds += call.seconds - call.run_seconds
             entry.max_seconds = max(entry.max_seconds, call.seconds)
-            entry.max_memory_bytes = max(entry.max_memory_bytes, _memory_bytes(context))
+            entry.max_memory_bytes = max(entry.max_memory_bytes, call.memory_bytes)
         if context.prepared and (call.run_seconds >= _EXAMINED_SECONDS or is_slow):
             _examine(entry, context.prepared.shape, _root_of(context))
         if is_slow or code:
@@ -218,7 +222,7 @@ class QueryLog:
                 "time_ms": round(call.seconds * 1000, 3),
                 "wait_time_ms": round((call.seconds - call.run_seconds) * 1000, 3),
                 "rows": call.rows,
-                "memory_bytes": _memory_bytes(context),
+                "memory_bytes": call.memory_bytes,
                 "plan": entry.plan.splitlines(),
                 "advice": [str(index) for index in entry.indexes],
             }
@@ -259,7 +263,3 @@ def _root_of(context: RequestContext) -> Root | None:
     """Return a recent state of the graph that any thread may read."""
     view = (context.transaction and context.transaction.view) or context.database.leader_view
     return None if view is None else view.root
-
-
-def _memory_bytes(context: RequestContext) -> int:
-    return 0

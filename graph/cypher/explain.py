@@ -103,10 +103,12 @@ def _outlined(node: p.Plan) -> dict[str, Any]:
         names = _arrow(node)
     elif isinstance(node, (p.IndexRange, p.IndexSeek)):
         names = f":{node.label}({', '.join(node.keys)})"
-    elif isinstance(node, _INDEXED):
+    elif isinstance(node, (p.IndexArea, p.IndexIn, p.IndexSearch)):
         names = f":{node.label}({node.key})"
     elif isinstance(node, p.NodeLabelScan):
         names = f":{node.label}"
+    elif isinstance(node, p.RelationshipScan):
+        names = "|".join(f":{name}" for name in node.types)
     elif isinstance(node, p.ProcedureCall) and node.name != LOAD_CSV:
         names = node.name
     return {"line": f"{_name(node)} {names}".rstrip(), "children": []}

@@ -99,6 +99,16 @@ def test_statements_that_differ_in_literals_share_their_totals() -> None:
     )
 
 
+def test_each_statement_of_a_transaction_has_its_own_memory() -> None:
+    server = Server(slow_seconds=0)
+    transaction = server.machines.begin()
+    server.machines.run(transaction, "UNWIND range(1, 400000) AS i RETURN size(collect(i))")
+    server.machines.run(transaction, "RETURN 1")
+    large, small = (line["memory_bytes"] for line in server.lines)
+    assert large > 3_000_000 and small < 10_000
+    assert server.totals()[server.lines[0]["query"]]["maxMemoryBytes"] == large
+
+
 def test_a_write_that_waits_is_slow() -> None:
     server = Server()
     request = server.machines.write("CREATE (n:A {a: 1}) RETURN n")

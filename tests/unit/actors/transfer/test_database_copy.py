@@ -21,6 +21,7 @@ from test_round_trip import NAMES, VALUES
 
 from rayft.actors.auth import passwords
 from rayft.actors.auth.authentication_settings import AuthenticationSettings
+from rayft.actors.cli.export_command import export
 from rayft.actors.cli.import_command import import_files
 from rayft.actors.transfer.cluster import Cluster
 from rayft.actors.transfer.databases import source_graph
@@ -180,6 +181,25 @@ def test_values_that_cannot_be_copied(source: Database, target: Database, run: R
     assert target.contents() == [[], []]
     run(source.address, "--yes", status=1)
     assert target("MATCH (n:Fossil)-[r]->() RETURN properties(n), keys(r)") == [[{"name": "a"}, []]]
+
+
+@pytest.mark.parametrize("source", ["Neo4j"], indirect=True)
+def test_swapped_addresses(source: Database, target: Database, run: Run) -> None:
+    target("CREATE ()")
+    assert "must name a server of Rayft" in run(target.address, "-a", source.address, status=1)
+    assert source.contents() == [[], []]
+
+
+@pytest.mark.parametrize("form", ["jsonl", "csv", "graphml", "cypher"])
+def test_an_export_keeps_local_times(
+    source: Database, target: Database, run: Run, tmp_path: Path, form: str
+) -> None:
+    source(f"CREATE ({{a: {MORE_VALUES['future summer']}, b: [{MORE_VALUES['before zones']}]}})")
+    path = str(tmp_path / ("graph" if form == "csv" else f"graph.{form}"))
+    assert export(["--address", source.address, path]) == 0
+    run(path)
+    shown = "MATCH (n) RETURN toString(n.a), toString(n.b[0])"
+    assert target(shown) == source(shown)
 
 
 def test_what_cannot_be_copied_is_said_first(
