@@ -19,6 +19,7 @@ from rayft.actors.cli.command_client import Failed, cluster_option, connected
 from rayft.actors.cli.rows_bar import rows_bar
 from rayft.actors.cli.subcommand import run_subcommand
 from rayft.actors.transfer.cypher_writer import CypherWriter
+from rayft.actors.transfer.driver_values import with_local_times
 from rayft.actors.transfer.entities import FileProblem, GraphWriter
 from rayft.actors.transfer.exporter import GraphReader, one_state
 from rayft.actors.transfer.graphml import GraphMLWriter
@@ -109,7 +110,7 @@ def _export(
 
 
 def _values(record: Any) -> list[Any]:
-    return list(record.values())
+    return list(with_local_times(record.values()))
 
 
 def _write_graph(reader: GraphReader, form: str, path: Path, raw: bool) -> str:

@@ -10,7 +10,7 @@ from neo4j.time import DateTime
 from rayft.graph.cypher.temporal.values import date_time_of_instant, epoch_nanos, zone_name
 from rayft.graph.values.number_vectors import COORDINATE_TYPES, NumberVector
 
-__all__ = ["is_vector", "own_value", "vector_type"]
+__all__ = ["is_vector", "own_value", "vector_type", "with_local_times"]
 
 # Of coordinates: the driver's name, and Cypher's.
 _COORDINATES: Final = {
@@ -21,6 +21,7 @@ _COORDINATES: Final = {
     "f32": "FLOAT32",
     "f64": "FLOAT",
 }
+_MAY_BE_ZONED: Final = frozenset((DateTime, list, dict))
 
 
 def is_vector(value: Any) -> bool:
@@ -33,14 +34,24 @@ def vector_type(value: Any) -> str:
     return _COORDINATES[str(value.dtype.value)]
 
 
-def own_value(value: Any) -> Any:
-    """Convert a property value from the driver's types to the engine's.
+def with_local_times(value: Any) -> Any:
+    """Return a value in which each date-time with a named zone has its true local time.
 
-    The engine has vectors of its own. The driver knows the instant of a date-time, but its zones
-    lack summer time after 2037 and the seconds of early offsets, so the local time is found anew.
+    The driver knows the instant, but its zones lack summer time after 2037 and the seconds of
+    early offsets.
     """
-    if type(value) is DateTime and zone_name(value.tzinfo):
+    kind = type(value)
+    if kind is DateTime and zone_name(value.tzinfo):
         return date_time_of_instant(epoch_nanos(value), value.tzinfo)
+    if kind is list and not _MAY_BE_ZONED.isdisjoint(map(type, value)):
+        return list(map(with_local_times, value))
+    if kind is dict and not _MAY_BE_ZONED.isdisjoint(map(type, value.values())):
+        return {key: with_local_times(member) for key, member in value.items()}
+    return value
+
+
+def own_value(value: Any) -> Any:
+    """Convert a property value from the driver's types to the engine's."""
     if is_vector(value):
         return NumberVector.of(value.to_native(), COORDINATE_TYPES.index(vector_type(value)))
     if isinstance(value, list):

@@ -12,6 +12,7 @@ from typing import Any, Final
 
 import neo4j
 
+from rayft.actors.transfer.driver_values import with_local_times
 from rayft.actors.transfer.entities import GraphWriter
 
 __all__ = ["GraphReader", "one_state"]
@@ -63,9 +64,9 @@ class GraphReader:
     def write(self, writer: GraphWriter, progress: Callable[[], None]) -> Sequence[str]:
         """Write all nodes and relationships, and return the writer's notes for the user."""
         for row in self._transaction.run(_NODES):
-            writer.node(*row.values())
+            writer.node(*with_local_times(row.values()))
             progress()
         for row in self._transaction.run(_RELATIONSHIPS):
-            writer.relationship(*row.values())
+            writer.relationship(*with_local_times(row.values()))
             progress()
         return writer.finish()

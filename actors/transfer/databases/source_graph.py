@@ -23,7 +23,7 @@ import zstandard
 from msgspec import msgpack
 from neo4j.exceptions import BrokenRecordError
 
-from rayft.actors.transfer.driver_values import own_value
+from rayft.actors.transfer.driver_values import own_value, with_local_times
 from rayft.actors.transfer.entities import NodeRow, Origin, RelationshipRow
 from rayft.actors.transfer.entity_batches import Batch, batches_of
 from rayft.actors.transfer.exporter import one_state
@@ -232,7 +232,9 @@ def _temporary_file() -> IO[bytes]:
 def _encoded_property(value: Any) -> bytes:
     """Encode a driver's value as a property. Raises ``GraphError`` if it cannot be one."""
     is_plain_list = type(value) is list and _PLAIN.issuperset(map(type, value))
-    return encode_value(property_value(value if is_plain_list else own_value(value)))
+    return encode_value(
+        property_value(value if is_plain_list else own_value(with_local_times(value)))
+    )
 
 
 def _shown(entity: str, names: Iterable[str]) -> str:
