@@ -37,7 +37,7 @@ class Refusal(Neo4jError):
 
 
 class BatchWriter:
-    """The ``Database`` of ``transfer/cluster.py`` on a handle's connections.
+    """Runs an import's statements on a handle, as the ``Database`` of ``transfer/cluster.py``.
 
     If the coroutine that waits for it is cancelled, it finishes the batch and refuses the next one.
     Statements without a name go on working, so that an import can remove its records.
@@ -86,7 +86,7 @@ def write_frame(
 
 
 def row_batches(frame: Frame) -> Iterator[list[dict[str, Any]]]:
-    """The rows as maps. The same frame is always cut alike. Raises ``ParameterError``."""
+    """Yield a frame's rows as batches of maps, always cut alike. Raises ``ParameterError``."""
     for start in range(0, frame.row_count, BATCH_ROWS_MAX):
         try:
             rows = frame.rows(start, start + BATCH_ROWS_MAX)

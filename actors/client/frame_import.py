@@ -198,7 +198,7 @@ class _KeyedFrame:
 
 
 def _whole(column: str, number: float) -> float | int | None:
-    """pandas makes floats of the integers in a column with a missing value."""
+    """Convert a key back to an integer, since pandas makes floats of a column with gaps."""
     if number.is_integer() and abs(number) >= _EXACT_FLOAT_MAX:
         raise _refused(
             f"the column {column!r} has floats such as {number!r}, which are too large to keep "
@@ -208,7 +208,7 @@ def _whole(column: str, number: float) -> float | int | None:
 
 
 def _reference(database: Database, frame: _KeyedFrame, end: Any, create: bool) -> Reference:
-    """The nodes that ``(label, column)`` or ``(label, {property: column})`` means."""
+    """Build the reference to nodes from ``(label, column)`` or ``(label, {property: column})``."""
     if not isinstance(end, (tuple, list)) or len(end) != 2 or end[1] in (None, {}, [], ()):
         raise _refused(
             f"start and end are (label, column) or (label, {{property: column}}), not {end!r}"
@@ -234,7 +234,7 @@ def _reference(database: Database, frame: _KeyedFrame, end: Any, create: bool) -
 def _rows_with_ends(
     existing: Existing, frame: _KeyedFrame, ends: Sequence[Reference], missing_nodes: str
 ) -> BoolArray:
-    """Which rows have both their nodes, or will have them."""
+    """A mask of the rows whose two end nodes exist or will be created."""
     kept = np.ones(frame.row_count, np.bool_)
     for end in ends:
         if missing_nodes != "skip":
@@ -288,7 +288,7 @@ def _frame_of(elements: Elements, what: str, more: Mapping[str, Sequence[Any]]) 
 
 @contextmanager
 def _database(runner: QueryRunner) -> Iterator[Database]:
-    """The handle as the pipeline's database, and the pipeline's errors as the handle's."""
+    """Open the handle as an import's database, and translate the import's errors."""
     try:
         yield BatchWriter(runner)
     except Refusal as refusal:

@@ -637,9 +637,9 @@ class Database:
     async def aexecute_write(
         self, work: Callable[Concatenate[Transaction, P], Any], *args: P.args, **kwargs: P.kwargs
     ) -> Any:
-        """Call ``work`` as ``execute_write`` does.
+        """Call ``work`` as ``execute_write`` does, without blocking the event loop.
 
-        It is an ``async def``, or else runs in a thread.
+        ``work`` is an ``async def`` function, or else it runs in a thread.
         """
         return await self._aexecute(lambda tx: work(tx, *args, **kwargs), read=False)
 
@@ -659,9 +659,9 @@ class Database:
     async def aexecute_read(
         self, work: Callable[Concatenate[Transaction, P], Any], *args: P.args, **kwargs: P.kwargs
     ) -> Any:
-        """Call ``work`` as ``execute_read`` does.
+        """Call ``work`` as ``execute_read`` does, without blocking the event loop.
 
-        It is an ``async def``, or else runs in a thread.
+        ``work`` is an ``async def`` function, or else it runs in a thread.
         """
         return await self._aexecute(lambda tx: work(tx, *args, **kwargs), read=True)
 
@@ -706,7 +706,7 @@ class Database:
         concurrency: int | None = None,
         **more: Any,
     ) -> None:
-        """Write a Dataset as ``write`` does, without blocking the event loop."""
+        """Write a frame or a Dataset as ``write`` does, without blocking the event loop."""
         values = {**(parameters or {}), **more}
         await self._aside.aside(
             lambda: self.write(dataset, statement, values, concurrency=concurrency)
@@ -720,7 +720,7 @@ class Database:
         key: str | Sequence[str] | None = None,
         append: bool = False,
     ) -> ImportSummary:
-        """``import_nodes`` without blocking the event loop."""
+        """Import nodes as ``import_nodes`` does, without blocking the event loop."""
         return await self._aside.aside(
             lambda: self.import_nodes(frame, label, key=key, append=append)
         )
@@ -736,7 +736,7 @@ class Database:
         missing_nodes: Literal["raise", "create", "skip"] = "raise",
         append: bool = False,
     ) -> ImportSummary:
-        """``import_relationships`` without blocking the event loop."""
+        """Import rows as ``import_relationships`` does, without blocking the event loop."""
         work = partial(self.import_relationships, frame, type, start=start, end=end, key=key)
         return await self._aside.aside(lambda: work(missing_nodes=missing_nodes, append=append))
 
@@ -748,7 +748,7 @@ class Database:
         type: str | None = None,
         key: str | None = "id",
     ) -> ImportSummary:
-        """``import_networkx`` without blocking the event loop."""
+        """Import a graph as ``import_networkx`` does, without blocking the event loop."""
         return await self._aside.aside(
             lambda: self.import_networkx(graph, label=label, type=type, key=key)
         )

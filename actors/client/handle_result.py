@@ -114,7 +114,7 @@ class Rows:
     """The rows of one result on a connection, as messages.
 
     Args:
-        count: how many are asked for at a time; -1: all.
+        count: how many rows are requested at a time, or -1 for all.
         qid: the result's number in its transaction, else -1.
         ended: is called once: when all is received, when it fails, or when nobody wants the rest.
     """
@@ -281,7 +281,7 @@ class Result:
     def summary(self) -> dict[str, Any]:
         """The metadata that the database sends after the last row.
 
-        Its ``"stats"`` count the changes.
+        Its entry ``"stats"`` counts the changes that the query has made.
         """
         return self._rows.summary
 
@@ -360,11 +360,11 @@ class Result:
         return self._unread.popleft()
 
     def to_arrow(self) -> pyarrow.Table:
-        """The rows that have not been read yet, as a table of Apache Arrow.
+        """Return the unread rows as a table of Apache Arrow.
 
-        docs/guides/python.md says which type each value gets. Like the next four methods, raises
-        ``MissingPackageError`` if a package is not installed.
-        Each later call of this method, ``to_pandas`` or ``to_polars`` gives the same rows again.
+        docs/guides/python.md says which type each value gets. Like the other conversions, this
+        raises ``MissingPackageError`` if a package is not installed. Each later call of this
+        method, ``to_pandas`` or ``to_polars`` gives the same rows again.
         """
         return self._gathered().table()
 
@@ -420,7 +420,7 @@ class Result:
         return frame
 
     def to_networkx(self, *, flat: bool = True) -> networkx.MultiDiGraph:
-        """The nodes, relationships and paths in these rows, as a graph of NetworkX.
+        """Return the result's nodes, relationships and paths as a graph of NetworkX.
 
         Keys are ids. Properties are attributes, and so are a node's ``labels`` and a relationship's
         ``type``; a property of that name gets an underscore: ``type_``. A later call gives the same

@@ -60,7 +60,7 @@ class Work:
         self.given_up = False
 
     def attach(self, connection: BoltConnection | None) -> None:
-        """Name the connection that ``give_up`` ends."""
+        """Set the connection that is closed if the coroutine is cancelled."""
         self.connection = connection
         if self.given_up and connection is not None:
             connection.abort()

@@ -49,7 +49,7 @@ Query = tuple[str, Mapping[str, Any]]  # text and parameters
 
 
 class ReadPlan(NamedTuple):
-    """What all read tasks of one execution share."""
+    """The snapshot and the column types that all read tasks of one execution share."""
 
     snapshot: str  # the name of the graph's state; empty if the servers are too old to give one
     types: Sequence[Any] = ()  # the inferred type of each column
@@ -102,7 +102,7 @@ def _keep_open(session: Session, ended: threading.Event) -> None:
 
 
 class _Part:
-    """Reads one part of a query. Ray pickles only what it is going to run, so pickling plans."""
+    """Reads one part of a query. Pickling it takes the snapshot, since Ray then runs it."""
 
     def __init__(
         self,

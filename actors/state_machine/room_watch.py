@@ -61,7 +61,7 @@ _MIB = 2**20
 
 @dataclass(slots=True)
 class _Room:
-    """What is known of the room that one server has."""
+    """The free disk space and memory of one server, as it last reported them."""
 
     when: float = 0.0
     disk_free: int = 0
@@ -99,7 +99,7 @@ class _Room:
 
 
 class RoomWatch:
-    """The room of this server and of the others.
+    """Tracks the servers' free disk space and memory, and refuses writes that do not fit.
 
     The state machine's thread changes it. Any thread may call ``check_growth`` and ask for texts.
     """
@@ -123,7 +123,7 @@ class RoomWatch:
     # ----------------------------------------------------------------- reports
 
     def look(self, has_graph: bool) -> list[DiskRoom | MemoryRoom]:
-        """Measure the own room, and return the reports for the leader. Old reports are dropped."""
+        """Measure this server's free disk and memory, and return its reports for the leader."""
         own, now, measured = self._own, self._clock(), self._pool.measured
         was_full = own.disk_full
         disk = DiskRoom(self._host.free_bytes())
@@ -159,7 +159,7 @@ class RoomWatch:
         self._rooms.setdefault(peer, _Room()).update(report, self._clock())
 
     def _voters(self) -> list[tuple[int, _Room]]:
-        """The voters that have reported lately, and this server."""
+        """The id and free space of this server, and of each voter that has reported lately."""
         return [
             (server, room)
             for server, room in list(self._rooms.items())
@@ -170,7 +170,7 @@ class RoomWatch:
 
     @property
     def disk_trouble(self) -> str:
-        """What an operator should know of this server's disk; empty if it has room."""
+        """A description of this server's shortage of disk space; empty if there is none."""
         return self._own.disk_trouble()
 
     @property
@@ -179,7 +179,7 @@ class RoomWatch:
         return self._own.memory_trouble(self._clock())
 
     def troubles(self) -> dict[int, str]:
-        """What the servers lack, by their ids."""
+        """A description of each server's shortage of disk space or memory, by server id."""
         now = self._clock()
         return {
             server: text
@@ -198,7 +198,7 @@ class RoomWatch:
     # ----------------------------------------------------------------- writes
 
     def admit(self, write_set: WriteSet, encoded_bytes: int) -> None:
-        """Count a write set that is about to be proposed. Raises ``GraphError`` without room."""
+        """Reserve memory for a write set before it is proposed, or raise ``GraphError``."""
         if encoded_bytes > SMALL_ENCODED_BYTES or self._pool.refusing or write_set.has_schema:
             growth = growth_bytes(self._replica.database.head, write_set)
             if growth:
@@ -218,7 +218,7 @@ class RoomWatch:
                 )
 
     def reserve(self, size_bytes: int, encoded_bytes: int = 0) -> None:
-        """Count data that is about to be proposed. Raises ``GraphError`` without room."""
+        """Reserve memory on all voters for data about to be proposed, or raise ``GraphError``."""
         self.check_growth(size_bytes)
         if size_bytes > SMALL_GROWTH_BYTES:
             replica = self._replica
@@ -251,9 +251,10 @@ class RoomWatch:
         return _disk_text(f"each of the servers {names}", min(full.values()))
 
     def successor(self) -> int:
-        """Who should lead in place of this server, whose disk is nearly full; 0: nobody now.
+        """The server that should take over from this leader, whose disk is nearly full, or 0.
 
-        Only where a majority has room, and only who has said so since: it may be the same disk.
+        A majority must have room, and the successor must have reported room since this disk became
+        full, because both may use the same disk.
         """
         if not self._own.disk_full:
             return 0

@@ -58,7 +58,7 @@ class Matches:
 
 
 class Existing:
-    """Looks rows up in the graph. It is asked about each batch once, in order."""
+    """Looks an import's rows up in the graph. It must see each batch once, in order."""
 
     def __init__(self, database: Database) -> None:
         self._database = database
@@ -105,7 +105,7 @@ class Existing:
         return found
 
     def _last_id(self, pattern: str) -> int:
-        """The highest id that the graph had, when it was first asked, for a label or type."""
+        """The highest id of a label or type that the graph had at the first such look-up."""
         if pattern not in self._last_ids:
             ((last,),) = self._database.run(f"MATCH {pattern} RETURN max(id(x))", {})
             self._last_ids[pattern] = NOWHERE if last is None else last
@@ -200,12 +200,12 @@ def _node(label: str) -> str:
 
 
 def _scattered_end(batch: Batch) -> int:
-    """The end with more different nodes, which have fewer relationships each."""
+    """The end (0 or 1) of a batch's relationships that has more distinct nodes."""
     return int(len(distinct(batch.ends[1])) > len(distinct(batch.ends[0])))
 
 
 def _values(text: str, kind: str) -> list[Any]:
-    """What a property may hold for an id: an earlier import may have given it another type."""
+    """The values that may stand for an id in the graph, where it may have another type."""
     if len(text) < 19 and text.isdecimal():
         return [text, int(text)]
     values: list[Any] = [text]

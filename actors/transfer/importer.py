@@ -141,7 +141,7 @@ class Importer:
 
     @property
     def is_empty(self) -> bool:
-        """Whether nothing was imported so far."""
+        """Whether this import, with its earlier runs, has dealt with no row so far."""
         report = self.report
         return not (report.nodes or report.relationships or report.existing or report.resumed)
 
@@ -192,7 +192,9 @@ class Importer:
         return count
 
     def _send(self, phase: int, place: int, work: _Work, start: int, stop: int) -> None:
-        """Write some rows of the batch that begins at ``place``."""
+        """Write the rows ``start`` to ``stop`` of the batch that begins at row ``place`` of its
+        phase.
+        """
         rows = np.arange(start, stop)
         if work.batch.matching is Matching.REMOVE:
             rows = rows[:0]
@@ -275,7 +277,7 @@ def check(sources: Sequence[Source], database: Database | None) -> Report:
 
 
 def _distinct_nodes(batches: Iterable[Batch], table: IdTable) -> Iterator[Batch]:
-    """The rows whose ids are new to this import."""
+    """Yield batches of nodes without the rows whose id the import has seen before."""
     number = 0
     for batch in batches:
         skipped = list(batch.skipped)
@@ -298,7 +300,7 @@ def _with_ends(batches: Iterable[Batch], table: IdTable) -> Iterator[Batch]:
 
 
 def _looked_up(batch: Batch, existing: Existing | None) -> _Work:
-    """Find in the graph the ends that the import has not made, and then the rows themselves."""
+    """Look up in the graph a batch's unknown end nodes, and then its rows."""
     work = _Work(batch, Matches(np.full(len(batch), NOWHERE, np.int64)), {})
     for keys, ids in zip(batch.keys, batch.ends, strict=False):
         missing = np.flatnonzero(ids == NOWHERE)

@@ -26,7 +26,7 @@ Key = tuple[str, tuple[str, ...]]  # a label and properties
 
 
 class _ImpliedNodes:
-    """The nodes that a table's references create."""
+    """The source of the nodes that a table's references create if they are missing."""
 
     def __init__(self, table: MappedTable) -> None:
         self._table = table

@@ -62,11 +62,11 @@ class Column:
 
     @property
     def is_list(self) -> bool:
-        """Whether a cell has several values."""
+        """Whether each cell of the column holds a list or a vector."""
         return self.type.endswith("[]") or self.type.startswith("vector")
 
     def cleaned(self, cells: Sequence[Any]) -> Sequence[Any]:
-        """The cells with ``None`` for each missing value."""
+        """Return the cells trimmed as the column asks, with ``None`` for each missing value."""
         if self.trimmed:
             if joined(cells) is None:
                 cells = [c.strip() or None if type(c) is str else c for c in cells]
@@ -183,7 +183,7 @@ def parse_header(
     *,
     exact: bool = False,
 ) -> list[Column]:
-    """The columns of a header.
+    """Parse a header in the style of ``neo4j-admin`` into its columns.
 
     Args:
         exact: no blanks were added around names, as people do. So it is in files that say
@@ -234,7 +234,7 @@ def _column(text: str, file: str, reading: Reading) -> Column:
 
 
 def is_type(text: str) -> bool:
-    """Whether a column can have this type."""
+    """Whether ``text`` names a type that a column of a header can have."""
     return text == NATIVE or text.partition("{")[0].removesuffix("[]") in TYPES
 
 
