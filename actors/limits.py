@@ -87,8 +87,8 @@ TRIAL_SECONDS = 0.015
 # The same for a run that many writes share, and by the clock for a write that mostly waits.
 SHARED_TRIAL_SECONDS = 0.1
 TRIAL_ELAPSED_SECONDS_MAX = 0.25
-# A COMMIT that changes more entities runs beside other writes, and so does CREATE INDEX or CREATE
-# CONSTRAINT in a graph that has more. Fewer take about as long as a trial.
+# A statement or COMMIT that works on more rows at once runs beside other writes, and so does CREATE
+# INDEX or CREATE CONSTRAINT in a graph with more entities. So many take some tens of milliseconds.
 LONG_WRITE_ROWS_MIN = 20_000
 # Long writes that run at one time, each on a fork of the graph. Further ones queue.
 LONG_WRITES_MAX = 16

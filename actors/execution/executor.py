@@ -304,12 +304,13 @@ class Executor:
 
         def limits_of(position: int) -> QueryLimits:
             trial.begin(transactions[position])
-            return self.limits_of(transactions[position], trial.stops_one)
+            return self.limits_of(transactions[position], trial.stops_one, trial.before_rows)
 
         # Statements that share a run share these limits. If the run fails, each runs by itself.
         shared = replace(
             self.limits_of(min(transactions, key=lambda transaction: transaction.deadline)),
             cancelled=trial.stops_shared,
+            before_rows=trial.before_rows,
             authorize=authorize,
         )
         statements: list[Any] = [(context.prepared, context.parameters) for context in contexts]
@@ -329,7 +330,10 @@ class Executor:
         return outcome, trial.overran
 
     def limits_of(
-        self, transaction: OpenTransaction, cancelled: Callable[[], bool] | None = None
+        self,
+        transaction: OpenTransaction,
+        cancelled: Callable[[], bool] | None = None,
+        before_rows: Callable[[int], None] | None = None,
     ) -> QueryLimits:
         """The limits of time and memory for the statements of a transaction."""
         return QueryLimits(
@@ -340,6 +344,7 @@ class Executor:
             authorize=partial(self._authorize, transaction, transaction.request.login),
             memory=self.memory,
             owner=transaction,
+            before_rows=before_rows,
         )
 
     def _authorize(

@@ -24,6 +24,7 @@ from collections import deque
 from collections.abc import Callable, Iterator
 from dataclasses import dataclass, field
 from functools import partial
+from math import inf
 
 from rayft.actors import limits
 from rayft.actors.execution.context import OpenTransaction, RequestContext, Stage
@@ -46,6 +47,8 @@ __all__ = ["Attempt", "LongWrite", "LongWrites"]
 REMEMBERED_MAX = 64
 # How often a reader thread applies what the head has taken meanwhile. The writer does the rest.
 CATCH_UP_ROUNDS = 8
+# To apply a step takes about as long as so many of its rows.
+ROWS_PER_STEP = 8
 
 
 @dataclass(slots=True, eq=False)
@@ -56,10 +59,12 @@ class Attempt:
     # What the head has taken since ``start``, and the branch lacks; None if that was too much.
     missed: deque[WriteSet] | None = field(default_factory=deque)
     missed_bytes: int = 0
+    missed_work: int = 0
     finished: bool = False
     error: Exception | None = None
     result: Result | None = None  # of an autocommit statement
     write_set: WriteSet = field(default_factory=WriteSet)
+    work: float = 0.0  # of applying the write set
     encoded: bytes = b""
     keys: ConflictKeys = field(default_factory=set)
     branch: Branch | None = None
@@ -68,9 +73,7 @@ class Attempt:
     def catch_up(self) -> None:
         """Apply the missed writes to the branch, unless the write set itself is less work."""
         missed = self.missed
-        if missed is None or (
-            self.missed_bytes > len(self.encoded) and not self.write_set.has_schema
-        ):
+        if missed is None or self.missed_work > self.work:
             self.branch = None
         elif self.branch is not None:
             self.branch.catch_up([missed.popleft() for _ in range(len(missed))])
@@ -130,13 +133,9 @@ class LongWrites:
         work = transaction.work
         if work is None or transaction.recording is not None:
             return False
-        steps = work.write_set.steps
-        rows = len(steps)
-        if work.write_set.entity_changes is None:
-            if work.write_set.has_schema:
-                return self._is_large_graph()
-            rows += sum([len(getattr(step, "ids", ())) for step in steps])
-        return rows > limits.LONG_WRITE_ROWS_MIN
+        if work.write_set.has_schema:
+            return self._is_large_graph()
+        return work.write_set.rows > limits.LONG_WRITE_ROWS_MIN
 
     def _is_large_graph(self) -> bool:
         head = self._database.head
@@ -179,6 +178,7 @@ class LongWrites:
             if attempt is None:
                 continue
             attempt.missed_bytes += size
+            attempt.missed_work += _work(write_set)
             if attempt.missed_bytes > limits.MISSED_BYTES_MAX:
                 attempt.missed = None
             elif attempt.missed is not None:
@@ -212,6 +212,7 @@ class LongWrites:
             root = self._execute(write, attempt)
             if not attempt.write_set.empty:
                 attempt.encoded = encode(attempt.write_set)
+                attempt.work = inf if attempt.write_set.has_schema else _work(attempt.write_set)
                 attempt.branch = Branch(root)
             for _ in range(CATCH_UP_ROUNDS):
                 attempt.catch_up()
@@ -298,3 +299,7 @@ class LongWrites:
                 write.attempt = None  # which stops its thread
         self.held = [context for context in self.held if context not in contexts]
         self.writes = [write for write in self.writes if write.context not in contexts]
+
+
+def _work(write_set: WriteSet) -> int:
+    return write_set.rows + ROWS_PER_STEP * len(write_set.steps)

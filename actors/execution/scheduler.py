@@ -21,6 +21,8 @@ from rayft.actors.execution.context import OpenTransaction, RequestContext
 from rayft.actors.execution.reader_pool import seconds_waited
 from rayft.actors.execution.runtime import Runtime, Task
 from rayft.actors.rpc.replies import Reply
+from rayft.graph.cypher.runtime.budget import TERMINATED
+from rayft.graph.errors import LimitError
 
 __all__ = ["Replies", "Scheduler", "Trial"]
 
@@ -85,7 +87,8 @@ class Scheduler:
 class Trial:
     """Stops the statements of a batch that take too long on the head. ``overran`` has them.
 
-    Processor time decides, so that a small statement does not count as long on a busy server.
+    Processor time decides, so that a small statement does not count as long on a busy server. A
+    step on many rows cannot be stopped half-way, so it is not begun.
     """
 
     __slots__ = ("_all", "_alone", "_cpu", "_runtime", "_since", "_thread", "overran")
@@ -111,6 +114,13 @@ class Trial:
             return True
         return transaction.aborted is not None
 
+    def before_rows(self, count: int) -> None:
+        """Raises ``LimitError`` if the statement, or the shared run, is about to do too much."""
+        if count > limits.LONG_WRITE_ROWS_MIN:
+            if self._alone is not None:
+                self.overran.add(self._alone)
+            raise LimitError("The statement is to run beside other writes.", code=TERMINATED)
+
     def stops_shared(self) -> bool:
         """Whether a run that statements share must stop. Each of them is then tried by itself."""
         if self._alone is not None:
@@ -120,13 +130,12 @@ class Trial:
 
     def _is_over(self, cpu_seconds: float) -> bool:
         now = self._runtime.clock()
-        if not self._since:
+        if not self._since:  # most small statements ask only once
             self._since, self._cpu = now, 0.0
-        elapsed = now - self._since
-        if elapsed > limits.TRIAL_ELAPSED_SECONDS_MAX:
+            return False
+        if now - self._since > limits.TRIAL_ELAPSED_SECONDS_MAX:
             return True
-        # The watchdog's thread asks for a user's function, and has another processor time.
-        if elapsed < cpu_seconds / 4 or threading.get_ident() != self._thread:
+        if threading.get_ident() != self._thread:  # the watchdog asks for a user's function
             return False
         cpu = self._runtime.thread_time()
         self._cpu = self._cpu or cpu

@@ -403,6 +403,11 @@ class Writer:
         try:
             outcome, overran = self._executor.run_on_head(contexts)
             write_sets = [write_set for _, write_set in outcome.writes]
+            if overran and _has_gone_on(contexts, outcome.results, overran):
+                self._rebuild_head(batch)
+                if len(contexts) == 1:
+                    long_writes.add(contexts[0])
+                return False
             if before is not None and any(map(long_writes.are_disturbed_by, write_sets)):
                 self._database.head = before
                 if len(contexts) == 1:
@@ -563,6 +568,16 @@ class Writer:
                 transactions.close(context.transaction)
         self._refuse(self.long_writes.take_all(), Status.NOT_LEADER)
         self._refuse(self._take(lambda _: True), Status.NOT_LEADER)
+
+
+def _has_gone_on(
+    contexts: list[RequestContext], results: Sequence[object], overran: set[OpenTransaction]
+) -> bool:
+    """Whether a statement has succeeded though it was stopped: a procedure has caught the error."""
+    return any(
+        context.transaction in overran and not isinstance(result, GraphError)
+        for context, result in zip(contexts, results, strict=True)
+    )
 
 
 def _attempt_of(write: LongWrite) -> Attempt:

@@ -247,6 +247,13 @@ class WriteSet:
         return steps if ENTITY_CHANGES.issuperset(map(type, steps)) else None
 
     @property
+    def rows(self) -> int:
+        """How many entities the steps change, each counted once for every step."""
+        if self.entity_changes is not None:
+            return len(self.steps)
+        return sum([len(getattr(step, "ids", (0,))) for step in self.steps])
+
+    @property
     def has_schema(self) -> bool:
         return not _SCHEMA_TYPES.isdisjoint(map(type, self.steps))
 

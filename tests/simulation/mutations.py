@@ -49,10 +49,12 @@ from rayft.actors.state_machine.witness import WitnessMachine
 from rayft.actors.state_machine.writer import Writer
 from rayft.actors.storage.snapshots import SnapshotMeta
 from rayft.actors.storage.wal import WriteAheadLog
+from rayft.graph.read_set import ReadSet
 from rayft.graph.storage.state import RootState as Pieces
 from rayft.graph.storage.store import Root
 from rayft.graph.storage.write_set import DeleteRelationships
 from rayft.graph.storage.writes import apply
+from rayft.graph.storage.writes.branch import Branch
 from rayft.graph.storage.writes.entity_changes import RelationshipDeleted
 from tests.simulation.process import Process
 from tests.simulation.simulation import Result, run_seed, run_with_stalls, run_with_witness
@@ -107,6 +109,17 @@ def sync_tried_again(patch: Patch) -> None:
 
 def damage_taken_for_torn_tail(patch: Patch) -> None:
     patch.setattr(WriteAheadLog, "_refuse_unless_torn", lambda *_, **__: None)
+
+
+# ----------------------------------------------------------------- long writes
+
+
+def long_write_holds_nobody(patch: Patch) -> None:
+    patch.setattr(ReadSet, "is_disturbed_by", lambda *_: False)
+
+
+def branch_does_not_catch_up(patch: Patch) -> None:
+    patch.setattr(Branch, "catch_up", lambda *_: None)
 
 
 # ----------------------------------------------------------------- stalls
@@ -584,6 +597,16 @@ _ALL = (
         "a witness cuts its log before it has the snapshot",
         "paper, 7: a snapshot takes the place of the log",
         run=run_with_witness,
+    ),
+    Mutation(
+        long_write_holds_nobody,
+        "what a long write has read is changed before it is committed",
+        "Adya, 1999: G2, anti-dependency cycles",
+    ),
+    Mutation(
+        branch_does_not_catch_up,
+        "the fork of a long write becomes the head without the writes beside it",
+        "any index that is built beside writes",
     ),
     Mutation(
         nobody_vouches,

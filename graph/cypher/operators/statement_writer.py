@@ -114,6 +114,7 @@ class StatementWriter:
         if step.empty:
             return
         assert self._last is None or self.write_set.empty, "the plan was to write in one step"
+        self._budget.before_rows(step.rows)
         # Before it is applied: its values would stay in heaps that other roots share.
         self._budget.admit(growth_bytes(self.root, step))
         partial = self._open or self._last is None
@@ -145,8 +146,10 @@ def writer_of(execution: Execution) -> StatementWriter:
 def consume(input: Operator, execution: Execution) -> list[Chunk]:
     """Read all of an input before writing, since a clause must not see its own writes."""
     chunks: list[Chunk] = []
+    rows = 0
     for chunk in input.stream(execution):
-        execution.budget.check()
+        rows += chunk.length
+        execution.budget.before_rows(rows)
         execution.budget.charge(chunk_bytes(chunk))
         chunks.append(chunk)
     return chunks

@@ -77,6 +77,8 @@ class QueryLimits:
     # What all statements draw on, and by what it knows this one's transaction.
     memory: SharedMemory | None = None
     owner: object = None
+    # Told how many rows a step is about to work on at once. It may raise ``LimitError``.
+    before_rows: Callable[[int], None] | None = None
 
     def validate(self) -> None:
         """Raises ValueError for limits that make no sense."""
@@ -93,6 +95,7 @@ class Budget:
 
     __slots__ = (
         "_authorize",
+        "_before_rows",
         "_cancelled",
         "_checks",
         "_clock",
@@ -115,6 +118,7 @@ class Budget:
         self._clock = limits.clock if limits.deadline_s is not None else None
         self._deadline = limits.deadline_s or 0.0
         self._cancelled = limits.cancelled
+        self._before_rows = limits.before_rows
         self._max = limits.memory_bytes_max
         self._memory = limits.memory
         self._owner = limits.owner
@@ -141,6 +145,12 @@ class Budget:
             self._report()
         if self._cancelled is not None and self._cancelled():
             raise LimitError("The transaction was terminated.", code=TERMINATED)
+
+    def before_rows(self, count: int) -> None:
+        """Announce work on so many rows that cannot be stopped half-way. Raises as ``check``."""
+        self.check()
+        if self._before_rows is not None:
+            self._before_rows(count)
 
     def _report(self) -> None:
         self._reported = self.used_bytes
@@ -228,7 +238,7 @@ class Budget:
     def lift(self) -> None:
         """Remove all limits, because the statement has done its work and must not fail now."""
         self._clock = None
-        self._cancelled = None
+        self._cancelled = self._before_rows = None
         self._memory = None
         self._max = 1 << 62
 

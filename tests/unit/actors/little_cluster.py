@@ -129,6 +129,7 @@ class Server:
             self.inbox,
             Surroundings(
                 run_reads=lambda task: task(),
+                thread_time=lambda: 0.0,  # a slow machine makes no write long
                 fail=self.fail,
                 clock=lambda: cluster.now,
                 now=DateTime.utc_now,

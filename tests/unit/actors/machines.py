@@ -56,6 +56,7 @@ class OneMachine:
         runtime = Runtime(
             run_reads=self._run_reads,
             clock=lambda: self.clock(),
+            thread_time=lambda: 0.0,  # a slow machine makes no write long
             time_of_day=lambda: self.time_of_day(),
         )
         self.executor = Executor(

@@ -13,6 +13,7 @@ from rayft.actors.execution.failures import terminated
 from rayft.actors.rpc.replies import Reply, Status
 from rayft.actors.rpc.requests import ANY_STALENESS, Commit, Request
 from rayft.bolt import status as codes
+from rayft.graph.cypher.codegen import NEVER
 from rayft.graph.storage.digest import digest
 from tests.checkers.integrity import check_integrity
 from tests.make_request import Autocommit
@@ -139,6 +140,19 @@ def test_a_write_that_outlasts_its_trial_makes_room_and_is_done_once() -> None:
     bench.finish()
     assert bench.status(long) is Status.DONE
     assert bench.leader.database.view().label_count("Sum") == 1
+
+
+@pytest.mark.parametrize(
+    "query", ["UNWIND range(1, 4) AS i MERGE (:M {i: i})", "MATCH (p:P {id: 2}) DETACH DELETE p"]
+)
+def test_a_step_on_many_rows_is_not_begun_on_the_head(monkeypatch: Any, query: str) -> None:
+    bench, expected = Bench(), Bench(query).contents()
+    monkeypatch.setattr(limits, "LONG_WRITE_ROWS_MIN", 2)
+    bench.leader.database.engine.code_generation = NEVER
+    request = bench.write(query)
+    assert bench.status(request) is None
+    bench.finish()
+    assert (bench.status(request), bench.contents()) == (Status.DONE, expected)
 
 
 def test_the_branch_becomes_the_head_without_a_second_apply() -> None:
