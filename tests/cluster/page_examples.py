@@ -56,7 +56,7 @@ class Example:
         environment = place.environment()
         environment["PATH"] = f"{Path(sys.executable).parent}:{environment['PATH']}"
         environment |= {"RAYFT_ADDRESS": address, "COLUMNS": "120"}
-        environment.setdefault("NEO4J_PASSWORD", "secret")
+        environment |= {"NEO4J_PASSWORD": "secret", "RAYFT_SOURCE_PASSWORD": "secret"}
         status, printed = _run_on_terminal(program, directory or place.path, environment)
         assert status == 0, f"{self.code}\nfailed:\n{printed}"
         self.check(printed)

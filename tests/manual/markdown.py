@@ -8,7 +8,7 @@ from collections.abc import Iterable, Sequence
 
 def prose(text: str) -> str:
     """Text of a docstring or a help text on one line, with nothing that Markdown would swallow."""
-    parts = re.split(r"``(.+?)``", " ".join(text.split()))
+    parts = re.split(r"`+([^`]+)`+", " ".join(text.split()))
     parts[::2] = [_plain(part) for part in parts[::2]]
     parts[1::2] = [f"`{part}`" for part in parts[1::2]]
     return "".join(parts)

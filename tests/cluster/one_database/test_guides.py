@@ -1,7 +1,7 @@
 """The examples in pages of the manual work as they are written.
 
-In "Coming from Neo4j", Rayft itself stands in for Neo4j, and is emptied after the export. To export
-from a real, empty Neo4j on this machine instead, set NEO4J_PORT to its Bolt port.
+In "Coming from Neo4j", Rayft stands in for Neo4j. To copy directly from a real, empty Neo4j on this
+machine instead, set NEO4J_PORT to its Bolt port.
 """
 
 from __future__ import annotations
@@ -10,11 +10,12 @@ import os
 import re
 import shutil
 from collections.abc import Iterator
+from contextlib import ExitStack
 from typing import Any
 
 import pytest
 from page_examples import examples
-from running import Cluster, connect, values
+from running import Cluster, connect, started_cluster, values
 
 pytestmark = pytest.mark.cluster
 
@@ -53,24 +54,35 @@ def session(cluster: Cluster) -> Iterator[Any]:
         yield opened
 
 
-def test_coming_from_neo4j(cluster: Cluster, session: Any) -> None:
-    source_port = int(os.environ.get("NEO4J_PORT", cluster.first_port))
-    with connect(f"bolt://127.0.0.1:{source_port}") as driver, driver.session() as source:
+def follow_the_guide_for_neo4j(cluster: Cluster, session: Any, port: int, way: set[str]) -> None:
+    """Copy a graph from the database at ``port``, by the blocks of the kinds in ``way``."""
+    with connect(f"bolt://127.0.0.1:{port}") as driver, driver.session() as source:
         for statement in NEO4J_GRAPH:
             source.run(statement).consume()
         graph = values(source, WHOLE_GRAPH)
 
     printed = ""
-    for step in examples("guides/from-neo4j.md", {7687: source_port, 7690: cluster.first_port}):
-        if step.kind != "start":
+    for step in examples("guides/from-neo4j.md", {7687: port, 7690: cluster.first_port}):
+        if step.kind in {"", *way}:
             printed += step.run(cluster.place, cluster.address(1))
-        if step.kind == "source":
+        if step.kind == "export" and port == cluster.first_port:
             empty(session)
 
     assert graph and values(session, WHOLE_GRAPH) == graph
     for row in (r'"person_name" +\| "UNIQUENESS"', r'"plots" +\| "FULLTEXT" +\| "ONLINE"'):
         assert re.search(row, printed), printed
     assert printed.splitlines()[-1] == "2 nodes"
+
+
+def test_coming_from_neo4j_by_way_of_a_file(cluster: Cluster, session: Any) -> None:
+    follow_the_guide_for_neo4j(cluster, session, cluster.first_port, {"export", "import"})
+
+
+@pytest.mark.slow
+def test_coming_from_neo4j_directly(cluster: Cluster, session: Any) -> None:
+    with ExitStack() as stack:
+        port = os.environ.get("NEO4J_PORT") or stack.enter_context(started_cluster()).first_port
+        follow_the_guide_for_neo4j(cluster, session, int(port), {"direct"})
 
 
 def test_coming_from_memgraph(cluster: Cluster, session: Any) -> None:
