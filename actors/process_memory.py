@@ -51,7 +51,7 @@ class ProcessMemory:
         """Free objects that only refer to one another."""
 
     def allocate_returnably(self, returnably: bool) -> None:
-        """Choose whether new objects lie where ``trim`` can return them, or are made fastest."""
+        """Choose between an allocator whose memory ``trim`` can return, and the fastest one."""
 
 
 class RealMemory(ProcessMemory):

@@ -106,7 +106,10 @@ _ANY_KEY = (s.Index, s.SetProperties, s.SetDynamicProperty, s.RemoveDynamicPrope
 
 @dataclass(slots=True)
 class ReadSet:
-    """The empty one is that of a change of the schema, which only another such change disturbs."""
+    """The part of the graph on which a statement's outcome can depend.
+
+    An empty read set is that of a schema change, which only another schema change disturbs.
+    """
 
     everything: bool = False
     labels: Names = field(default_factory=set)  # it sees all nodes with one of these
@@ -117,7 +120,7 @@ class ReadSet:
     mentioned: Names = field(default_factory=set)  # the labels and types in all its patterns
 
     def resembles(self, other: ReadSet) -> bool:
-        """A guess whether one of two statements will disturb the other."""
+        """Guess whether one of two statements will change what the other one reads."""
         if any(one.everything or _ANY in one.labels for one in (self, other)):
             return bool(self.mentioned and other.mentioned)
         return bool((self.mentioned & other.mentioned) - {_ANY})
@@ -212,7 +215,7 @@ def _walk(trees: tuple[Any, ...]) -> Iterator[Any]:
 
 
 def _returns_no_entity(query: s.SingleQuery) -> bool:
-    """An entity in a result has all its properties."""
+    """Whether a query surely returns no whole entity, which would read all properties."""
     last = query.clauses[-1]
     if not isinstance(last, s.Return):
         return True

@@ -89,7 +89,7 @@ def open_files(
 
 
 def _with_saved(options: Options, saved: MappingFile) -> Options:
-    """How files are read: as the flags say, or else as the mapping file does."""
+    """Merge the flags for reading files with a mapping file's settings; the flags win."""
     return Options(
         options.delimiter or saved.options.delimiter,
         options.encoding or saved.options.encoding,

@@ -80,13 +80,13 @@ def _temporal_values(arrow: Any, array: Any) -> list[Any]:
 
 
 def moments(counts: Counts, unit: str, zone: str) -> list[Any]:
-    """Datetimes from counts of ``unit`` since 1970. Without a ``zone`` they are local."""
+    """Convert counts of ``unit`` since 1970 to datetimes, which are local without a ``zone``."""
     found = parse_zone("Z" if zone == "UTC" else zone) if zone else None
     return _of_nanos(partial(date_time_of_instant, zone=found), counts, unit)
 
 
 def durations(counts: Counts, unit: str) -> list[Any]:
-    """Durations from counts of ``unit``."""
+    """Convert counts of ``unit`` to durations."""
     return _of_nanos(lambda nanos: Duration(nanoseconds=nanos), counts, unit)
 
 

@@ -52,7 +52,7 @@ class Frame:
 
     @classmethod
     def of(cls, frame: Any) -> Frame:
-        """Wrap a frame; a lazy one is computed. Raises ``FrameError`` if it is none."""
+        """Wrap a frame, computing a lazy one. Raises ``FrameError`` for any other object."""
         library = _library(frame, _FRAME_CLASSES)
         if library == "pandas":
             columns, count = _pandas_columns(frame), len(frame)
@@ -111,7 +111,7 @@ def series_values(value: Any) -> list[Any] | None:
 
 
 def cell_value(cell: Any) -> Any:
-    """A number for a decimal, and text for an interval or period of pandas; else the cell."""
+    """Convert a decimal to a number, and pandas' intervals and periods to text."""
     if isinstance(cell, Decimal):
         return decimal_value(cell)
     return str(cell) if _library(cell, _TEXT_CLASSES) else cell
@@ -155,7 +155,7 @@ def _pandas_columns(frame: Any) -> Columns:
 
 
 def _index_levels(index: Any) -> Iterator[tuple[str, Any]]:
-    """The levels that hold data, named as ``reset_index`` names them: all but row numbers."""
+    """Yield the index levels that are not row numbers, named as ``reset_index`` names them."""
     for number, name in enumerate(index.names):
         level = index.get_level_values(number)
         if name is not None:
@@ -165,7 +165,7 @@ def _index_levels(index: Any) -> Iterator[tuple[str, Any]]:
 
 
 def _column_name(name: Any) -> str:
-    """The levels of a column's name, such as ``("price", "max")``, are joined by underscores."""
+    """A column's name as text. Levels such as ``("price", "max")`` are joined by underscores."""
     return "_".join(filter(None, map(str, name))) if isinstance(name, tuple) else str(name)
 
 

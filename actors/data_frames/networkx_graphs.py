@@ -35,7 +35,7 @@ def entities_in(values: Iterable[Any]) -> list[Node | Relationship]:
 
 
 def networkx_graph(entities: Iterable[Node | Relationship], *, flat: bool) -> Any:
-    """A ``networkx.MultiDiGraph``; ``Result.to_networkx`` describes it.
+    """Build the ``networkx.MultiDiGraph`` that ``Result.to_networkx`` describes.
 
     An end that is not among the entities is a node without attributes.
     """

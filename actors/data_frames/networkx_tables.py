@@ -78,7 +78,7 @@ def edge_tables(graph: Any, kind: str | None) -> dict[str, Elements]:
 
 
 def _attributes(data: Mapping[Any, Any]) -> dict[str, Any]:
-    """NaN is dropped, because a graph from a frame of pandas has it for a missing value."""
+    """A node's or edge's attributes as properties, without NaN, which marks a missing value."""
     return {
         str(name): cell_value(value)
         for name, value in data.items()
@@ -101,7 +101,7 @@ def _labels(value: str | Iterable[Any]) -> tuple[str, ...]:
 
 
 def _key_value(name: Any) -> int | float | str:
-    """A number or text as it is; anything else as the text that NetworkX writes to files."""
+    """A NetworkX node as a key: a number or string as it is, anything else as its text."""
     if isinstance(name, tuple):
         return str(tuple(part.item() if isinstance(part, np.generic) else part for part in name))
     if isinstance(name, frozenset):  # its order differs from process to process

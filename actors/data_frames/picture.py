@@ -35,7 +35,7 @@ Points = npt.NDArray[np.float64]
 
 
 def graph_picture(nodes: Sequence[Node], relationships: Sequence[Relationship]) -> str:
-    """An ``svg`` element. Both ends of each relationship must be among the nodes."""
+    """Draw a graph as an ``svg`` element. Both ends of each relationship must be in ``nodes``."""
     numbers = {node.id: number for number, node in enumerate(nodes)}
     pairs = [(numbers[one.start], numbers[one.end]) for one in relationships]
     places = _layout(len(nodes), pairs)
@@ -59,7 +59,7 @@ def graph_picture(nodes: Sequence[Node], relationships: Sequence[Relationship]) 
 
 
 def _layout(count: int, pairs: Sequence[tuple[int, int]]) -> Points:
-    """Nodes repel their near ones, relationships attract, and gravity keeps parts together."""
+    """Place the nodes by a force-directed layout, with gravity to keep parts together."""
     linked = np.zeros((count, count))
     for start, end in pairs:
         linked[start, end] = linked[end, start] = 1
@@ -127,7 +127,7 @@ def _loop(place: Points, number: int) -> Points:
 
 
 def _arrow(curve: Points, name: str) -> str:
-    """The head is a polygon: the ids of markers would collide between the cells of a notebook."""
+    """Draw a relationship as SVG. Its head is a polygon, since markers' ids would collide."""
     tip, back = curve[3], _unit(curve[2] - curve[3])
     aside = back[::-1] * (3.5, -3.5)
     head = _points(np.array([tip, tip + 9 * back + aside, tip + 9 * back - aside]))

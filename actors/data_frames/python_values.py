@@ -44,7 +44,7 @@ _SECONDS_OF_UNIT: dict[str, int | Fraction] = {
 
 
 def plain(value: Any) -> Any:
-    """The value with types that PackStream has. A value that has none stays as it is."""
+    """Convert a value to types that PackStream has. Other values are returned unchanged."""
     kind = type(value)
     if kind in _PLAIN:
         return value

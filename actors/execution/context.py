@@ -1,4 +1,4 @@
-"""A request on its way through a server, and the transaction that it belongs to."""
+"""The context of a request within a server, and the transaction that it belongs to."""
 
 from __future__ import annotations
 
@@ -27,7 +27,7 @@ class Stage(Enum):
 
     WAITING = "Blocked"  # for a majority, a log index, a lock, or its turn
     RUNNING = "Running"
-    EXECUTED = "Closing"  # its changes are on their way to the other servers, or there
+    EXECUTED = "Closing"  # its writes are being replicated, or have been
 
 
 @dataclass(slots=True, eq=False)
@@ -38,7 +38,7 @@ class OpenTransaction:
     """
 
     gateway: int
-    request: Request  # the one that began it, whose id is the transaction's
+    request: Request  # the request that began the transaction, which has its id
     database: Database
     began_at: float
     deadline: float
@@ -53,17 +53,18 @@ class OpenTransaction:
     view: View | None = None  # the state that it reads
     work: Transaction | None = None  # runs its statements, and holds their writes
     recording: Recording | None = None  # if it is serializable
-    statements: int = 0  # that were answered
-    locked_steps: int = 0  # of its write set, for which it has taken locks
+    statements: int = 0  # how many were answered
+    locked_steps: int = 0  # how many steps of the write set are covered by locks
     unwritten: bool = False  # its gateway was told that there is nothing to commit
-    rights: set[Right] = field(default_factory=set)  # that it has used; COMMIT checks them again
+    # The rights used so far, which COMMIT checks again.
+    rights: set[Right] = field(default_factory=set)
     cursors: set[int] = field(default_factory=set)
     peak_bytes: int = 0  # the greatest loan of memory since the query log has looked
     parameters_loan: object = None  # of the memory that its last large request takes
     mutex: threading.Lock = field(default_factory=threading.Lock)  # held while a statement runs
 
     def needs_log(self) -> bool:
-        """Whether committing it may take a log entry."""
+        """Whether committing the transaction may take a log entry."""
         if not self.may_write:
             return self.autocommit
         work = self.work
@@ -99,16 +100,16 @@ class RequestContext:
     transaction: OpenTransaction | None = None
     prepared: Prepared | None = None
     parameters: dict[str, Any] = field(default_factory=dict)
-    # Goes on with a request that has waited for a view (``reading.py``), in any thread.
+    # Continues a request that has waited for a view (``reading.py``), in any thread.
     on_view: Callable[[RequestContext, View], None] | None = None
-    # Of one batch of CALL { } IN TRANSACTIONS: gets the reply in place of the client, and then
+    # Set for a batch of CALL { } IN TRANSACTIONS. It receives the reply in place of the client, and
     # finds the batch's result in ``result``.
     on_reply: Callable[[RequestContext, Reply], None] | None = None
     result: Result | None = None
     run_seconds: float = 0.0  # in the engine; the rest of a request's time is waiting
 
     def request_as(self, kind: type[Kind]) -> Kind:
-        """The request, for code that only gets requests of one kind."""
+        """Return the request, asserting that it is an instance of ``kind``."""
         assert isinstance(self.request, kind), "the dispatcher sorts requests by their kinds"
         return self.request
 

@@ -79,7 +79,7 @@ class Attempt:
             self.branch.catch_up([missed.popleft() for _ in range(len(missed))])
 
     def in_place_of(self, head: Root) -> Root | None:
-        """``head`` with the write set applied, or None if the caller must apply it."""
+        """Return a root that is ``head`` with this write, or None if the caller must apply it."""
         self.catch_up()
         return None if self.branch is None else self.branch.in_place_of(head)
 
@@ -120,7 +120,7 @@ class LongWrites:
     # ----------------------------------------------------------------- which writes are long
 
     def expects_long(self, context: RequestContext) -> bool:
-        """Whether an autocommit statement need not be tried on the head."""
+        """Whether an autocommit statement is expected to take long, and so skips its trial."""
         prepared = context.prepared
         assert prepared is not None, "the dispatcher has prepared it"
         if prepared.kind == "schema":
@@ -129,7 +129,7 @@ class LongWrites:
         return size is not None and 2 * context.request.size >= size
 
     def is_long_commit(self, transaction: OpenTransaction) -> bool:
-        """Whether to apply the writes of an explicit transaction would hold up others."""
+        """Whether applying an explicit transaction's writes would hold up other writes."""
         work = transaction.work
         if work is None or transaction.recording is not None:
             return False
@@ -142,7 +142,7 @@ class LongWrites:
         return head.node_count + head.relationship_count > limits.LONG_WRITE_ROWS_MIN
 
     def add(self, context: RequestContext, attempts: int = 0) -> None:
-        """Take a statement, or a COMMIT, of which nothing is on the head."""
+        """Queue a statement or a COMMIT as a long write. None of it may be on the head."""
         transaction, prepared = context.transaction, context.prepared
         assert transaction is not None, "all writes of clients belong to one"
         transaction.stage = Stage.WAITING
@@ -151,7 +151,7 @@ class LongWrites:
         self.writes.append(LongWrite(context, transaction, read_set, None, attempts))
 
     def _remember(self, context: RequestContext, seconds: float) -> None:
-        """Spare the next statement with this plan its trial, or give it one again."""
+        """Record whether a plan's run took long, so that its next statement skips the trial."""
         if context.prepared is not None:
             self._was_long.pop(context.prepared.plan_key, None)
             if seconds > limits.TRIAL_SECONDS:
@@ -162,17 +162,17 @@ class LongWrites:
     # ----------------------------------------------------------------- other writes
 
     def are_disturbed_by(self, write_set: WriteSet) -> bool:
-        """Whether a write must be held."""
+        """Whether a write set would change the outcome of a long write, and so must wait."""
         return any(write.is_disturbed_by(write_set) for write in self.writes)
 
     def hold(self, context: RequestContext) -> None:
-        """Keep a write, of which nothing is on the head, until a long one has ended."""
+        """Hold back a write that is not on the head yet, until a long write has ended."""
         if context.transaction is not None:
             context.transaction.stage = Stage.WAITING
         self.held.append(context)
 
     def note(self, write_set: WriteSet, size: int) -> None:
-        """Take note of a write set that the head has taken, for the branches to catch up with."""
+        """Record a write set that was applied to the head, for the branches to catch up with."""
         for write in self.writes:
             attempt = write.attempt
             if attempt is None:
@@ -185,7 +185,7 @@ class LongWrites:
                 attempt.missed.append(write_set)
 
     def restart(self, disturbing: WriteSet | None = None) -> None:
-        """Let the long writes begin again that a write set disturbs, or all of them."""
+        """Restart the long writes whose outcome ``disturbing`` may change, or all if it is None."""
         for write in self.writes:
             if disturbing is None or write.is_disturbed_by(disturbing):
                 write.attempt = None
@@ -205,7 +205,7 @@ class LongWrites:
                 self._executor.scheduler.long(partial(self._run, write, attempt), write.context)
 
     def _run(self, write: LongWrite, attempt: Attempt, context: RequestContext) -> None:
-        """In a reader thread."""
+        """Run one attempt of a long write on its branch, in a reader thread."""
         runtime = self._executor.runtime
         started, cpu = runtime.clock(), runtime.thread_time()
         try:
@@ -269,7 +269,7 @@ class LongWrites:
 
     @staticmethod
     def _waits(attempt: Attempt, older: list[LongWrite]) -> Iterator[bool]:
-        """For each older write, whether a finished one disturbs it. That is found out once."""
+        """Yield for each older write whether the finished ``attempt`` would disturb it."""
         for write in older:
             if write.attempt is not None:
                 if write.attempt not in attempt.disturbs:
@@ -277,7 +277,7 @@ class LongWrites:
                 yield attempt.disturbs[write.attempt]
 
     def take_overdue(self, now: float) -> list[tuple[RequestContext, GraphError]]:
-        """Give up the long and held writes that are aborted, or whose time is up."""
+        """Remove and return the long and held writes that are aborted or timed out, with errors."""
         overdue = []
         for context in [*self.held, *(write.context for write in self.writes)]:
             transaction = context.transaction
@@ -288,7 +288,7 @@ class LongWrites:
         return overdue
 
     def take_all(self) -> list[RequestContext]:
-        """Give up all long and held writes. Nothing of them is done."""
+        """Remove and return all long and held writes. None of them has had an effect."""
         contexts = [*self.held, *(write.context for write in self.writes)]
         self._drop(set(contexts))
         return contexts

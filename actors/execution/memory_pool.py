@@ -84,7 +84,7 @@ _GROWTH_PART = 0.01
 
 
 def default_limit(process: ProcessMemory, servers: int) -> int:
-    """The share of each of the servers that run on one machine; enough to hold some data."""
+    """The default memory limit of each of the ``servers`` that share one machine."""
     machine = process.machine_bytes
     usable = max(int(machine * _MACHINE_PART) - _OTHER_PROCESSES_BYTES, machine // 2)
     return max(usable // max(servers, 1) + process.shared_bytes, 2 * process.empty_bytes)
@@ -125,7 +125,7 @@ class Loan:
         return self.size_bytes + self.reserved[0]
 
     def resize(self, size_bytes: int, /) -> None:
-        """Hold so much from now on. Raises ``GraphError`` if the statement must stop."""
+        """Set the size of the loan. Raises ``GraphError`` if the statement must stop."""
         more, self.size_bytes = size_bytes - self.size_bytes, size_bytes
         if self.transaction is not None and size_bytes > self.transaction.peak_bytes:
             self.transaction.peak_bytes = size_bytes
@@ -133,14 +133,17 @@ class Loan:
             self._pool.make_room(self, more)
 
     def reserve(self, size_bytes: int, /) -> None:
-        """Expect to need so much more for a moment; 0 afterwards. Raises as ``resize`` does."""
+        """Reserve ``size_bytes`` more for a moment, or release them with 0.
+
+        Raises as ``resize``.
+        """
         self.reserved = size_bytes, self._pool.resident_bytes()
         if size_bytes:
             self._pool.make_room(self, size_bytes)
 
 
 class _Chore:
-    """Work that may take long, and therefore rests for a multiple of the time that it took."""
+    """Periodic work that may take long, and so pauses for a multiple of its duration."""
 
     def __init__(self, work: Callable[[], None], clock: Callable[[], float]) -> None:
         self._work = work
@@ -162,7 +165,10 @@ class _Chore:
 
 
 class MemoryPool:
-    """Thread-safe. ``limit_bytes`` is the operator's; 0 takes a share of the machine."""
+    """Enforces a server's memory limit by stopping statements. Thread-safe.
+
+    ``limit_bytes`` is the operator's limit; 0 means the server's share of the machine.
+    """
 
     def __init__(
         self,
@@ -195,14 +201,14 @@ class MemoryPool:
         self._swept = 0, 0  # the same at the last sweep
 
     def share_machine(self, servers: int) -> None:
-        """Take note of how many servers run on this machine."""
+        """Set the default memory limit from the number of servers on this machine."""
         self.limit_bytes = self._given_limit or default_limit(self._process, servers)
 
     def resident_bytes(self) -> int:
         return self._process.resident_bytes()
 
     def lent_bytes(self) -> int:
-        """What running statements, open results and transactions say that they hold."""
+        """The bytes that running statements, open results and transactions report to hold."""
         return sum(loan.total_bytes for loan in self._all_loans())
 
     def has_room_for_graph(self) -> bool:
@@ -217,7 +223,7 @@ class MemoryPool:
     # ----------------------------------------------------------------- statements
 
     def borrow(self, transaction: Any, /) -> Loan:
-        """A new loan of no bytes, for a statement of an ``OpenTransaction`` or for other work."""
+        """Open an empty loan of memory for a statement of ``transaction``, or for other work."""
         loan = Loan(self, transaction)
         with self._mutex:
             self._loans.add(loan)
@@ -235,7 +241,7 @@ class MemoryPool:
         return decoded
 
     def make_room(self, asking: Loan, more_bytes: int) -> None:
-        """Let a loan grow, at the cost of a larger one if need be, or raise ``GraphError``."""
+        """Free memory for a loan, stopping a larger one if need be, or raise ``GraphError``."""
         if asking.error is not None:
             raise asking.error()
         now = self._clock()
@@ -258,7 +264,7 @@ class MemoryPool:
             raise self._error(size)
 
     def _is_freeing(self) -> bool:
-        """Whether a stopped statement is still letting go. Until then, the last part serves."""
+        """Whether a stopped statement is still releasing its memory."""
         return self._clock() - self._stopped_at < _FREEING_SECONDS or bool(self._ending_bytes())
 
     def _stop_larger(self, asking: Loan, excess: float) -> None:
@@ -276,18 +282,18 @@ class MemoryPool:
         self._trim.run(0)
 
     def _ending_bytes(self) -> int:
-        """What will be freed in a moment, since its transactions are aborted."""
+        """The bytes that aborted transactions hold, which will be freed in a moment."""
         return sum(loan.total_bytes for loan in self._all_loans() if _is_ending(loan))
 
     def _is_to_blame(self, loan: Loan) -> bool:
-        """Whether a statement holds much, or may do so unknowingly, since memory still grows."""
+        """Whether a loan is large, or the server's memory has grown since it became short."""
         resident = self.resident_bytes()
         loan.resident_before = loan.resident_before or resident
         grown = resident - loan.resident_before
         return loan.total_bytes >= _LARGE_BYTES or grown > _GROWTH_PART * self.limit_bytes
 
     def _excess(self, more_bytes: int) -> float:
-        """Bytes above the part for queries. A loan may be taken before its memory is, or after."""
+        """The bytes by which resident or lent memory would exceed the limit for queries."""
         loans = self._all_loans()
         promised = self.measured.data_bytes + sum(loan.total_bytes for loan in loans)
         if steps := [loan.reserved for loan in loans if loan.reserved[0]]:
@@ -336,13 +342,13 @@ class MemoryPool:
     # ----------------------------------------------------------------- from time to time
 
     def applying(self, entry_bytes: int) -> None:
-        """The state machine is about to apply an entry of the log."""
+        """Count a log entry that is about to be applied, and prepare for a large one."""
         self.log_bytes += entry_bytes
         if entry_bytes > _LARGE_ENTRY_BYTES:
             self.expect_growth()
 
     def expect_growth(self) -> None:
-        """Many objects are about to be made, whose memory should be returned when they are gone."""
+        """Allocate new objects so that their memory can be returned to the system later."""
         self._growing_at = self._clock()
         self._allocate_returnably(True)
 
@@ -363,11 +369,11 @@ class MemoryPool:
         self._trim.run(rest_times)
 
     def freed(self) -> None:
-        """Take note that much may have been freed, which the next sweeps should return."""
+        """Record that much memory may have been freed, for the next sweeps to return."""
         self._trim.due = True
 
     def sweep(self, index: int) -> None:
-        """Return freed memory, and measure the data. The log is applied up to ``index``."""
+        """Return freed memory to the system, and measure the data as of log index ``index``."""
         log_bytes, resident = self.log_bytes, self.resident_bytes()
         if resident > self._swept[0] + _GROWING_BYTES or resident > _FILLED_PART * self.limit_bytes:
             self.expect_growth()
@@ -395,7 +401,7 @@ class MemoryPool:
             self._evict(resident - self._ending_bytes() - QUERIES_PART * self.limit_bytes)
 
     def _evict(self, excess: float) -> None:
-        """Stop transactions that ask for nothing, since they are idle or consist of small steps.
+        """Stop large or old transactions that request no memory, to free ``excess`` bytes.
 
         Even one that holds little keeps the state of the graph at which it began.
         """

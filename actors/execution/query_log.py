@@ -56,7 +56,7 @@ _DONE: Final = Status.DONE
 
 
 class _Entry(Totals, gc=False):
-    """The totals of a text, and what only this server needs to know of it."""
+    """The totals of one query text, with the details that only this server needs."""
 
     indexes: tuple[AdvisedIndex, ...] = ()
     plan_identity: int = 0  # of the plan that ``plan`` and ``indexes`` belong to
@@ -66,7 +66,7 @@ class _Entry(Totals, gc=False):
 
 @dataclass(slots=True)
 class _Call:
-    """A statement, and what the requests for it have taken so far."""
+    """One call of a statement, with the time and the rows of its requests so far."""
 
     context: RequestContext
     query: str
@@ -102,7 +102,7 @@ class QueryLog:
         self._lines: dict[str, int] = {}  # in this second, by outcome
 
     def record(self, context: RequestContext, reply: Reply, now: float) -> None:
-        """Take note of the reply to any request."""
+        """Count the reply to a request in its statement's totals."""
         request, seconds = context.request, now - context.received
         if type(request) in _STATEMENTS and context.statement is not None:
             query = _query_of(context.prepared)
@@ -128,7 +128,7 @@ class QueryLog:
             self._add(_Call(context, query), context, reply, now)
 
     def sweep(self, now: float) -> None:
-        """Finish the statements whose clients have left their results, and report lines lost."""
+        """Finish the statements whose results were abandoned, and report dropped log lines."""
         for key, call in self._unread.copy().items():
             transaction = call.context.transaction
             assert transaction is not None, "a cursor belongs to one"
@@ -145,7 +145,7 @@ class QueryLog:
                     )
 
     def totals(self, database: Database) -> list[dict[str, Any]]:
-        """Return the fields of each text's ``Totals``."""
+        """Return the ``Totals`` of each query text as a dictionary."""
         with self._lock:
             entries = list(self._entries.values())
         found = []
@@ -161,7 +161,7 @@ class QueryLog:
             self._entries = {}
 
     def _add(self, call: _Call, context: RequestContext, reply: Reply, now: float) -> None:
-        """Add a request's share to its statement, which ends unless rows are left."""
+        """Add a request's time and rows to its call, and finish the call unless rows are left."""
         call.seconds += now - context.received
         call.run_seconds += context.run_seconds
         call.rows += reply.rows
@@ -230,7 +230,7 @@ class QueryLog:
 
 
 def _query_of(prepared: Prepared | None) -> str:
-    """Return the masked text. The shape's text is the same for all statements with one plan."""
+    """Return a statement's text with its literals masked, the same for all with one plan."""
     if prepared is None:
         return ""
     text = prepared.shape.text or prepared.text
@@ -246,7 +246,7 @@ _kept_masked = lru_cache(maxsize=TEXTS_MAX)(_masked)
 
 
 def _examine(entry: _Entry, shape: Shape, root: Root | None) -> None:
-    """Give an entry its statement's plan and the advice for it, once for each plan."""
+    """Store a statement's plan and index advice in its entry, once for each plan."""
     if root is None or not isinstance(shape.statement, Query):
         return
     try:

@@ -107,7 +107,7 @@ class Reading:
     # ----------------------------------------------------------------- on any server
 
     def begin_applying(self) -> None:
-        """Note that the state machine's thread applies entries, until ``end_applying``."""
+        """Record that the state machine's thread is applying entries, until ``end_applying``."""
         self._applying_since = self._clock()
 
     def end_applying(self) -> None:

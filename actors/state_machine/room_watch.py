@@ -207,7 +207,7 @@ class RoomWatch:
                 self._check_removal(_APPLIED_PER_BYTE * encoded_bytes)
 
     def _check_removal(self, size_bytes: int) -> None:
-        """A follower cannot refuse an entry, and needs memory to apply even one that deletes."""
+        """Raise ``GraphError`` if a voter lacks the memory to apply a write that only deletes."""
         for server, room in self._voters():
             memory = room.memory
             if memory and memory.data_bytes + size_bytes > LAST_PART * memory.limit_bytes:
@@ -226,7 +226,9 @@ class RoomWatch:
             self._admitted.append((replica.applied_index + entries, size_bytes, self._clock()))
 
     def check_growth(self, size_bytes: int, part: float = LARGE_WRITES_PART) -> None:
-        """Raise ``GraphError`` if so much more data would pass a part of some voter's limit."""
+        """Raise ``GraphError`` if ``size_bytes`` more would exceed ``part`` of a voter's memory
+        limit.
+        """
         small = size_bytes <= SMALL_GROWTH_BYTES
         if not size_bytes or (small and not self._pool.refusing):
             return

@@ -277,7 +277,7 @@ class Writer:
             batch.statements.append(context)
 
     def _finish_statement(self, write: LongWrite, batch: _Batch) -> None:
-        """Give the head what an autocommit statement has written beside it."""
+        """Apply the writes of a long autocommit statement to the head, and add its answer."""
         attempt = _attempt_of(write)
         try:
             if not self._take_over(write, batch):
@@ -394,9 +394,9 @@ class Writer:
             self._run([context], batch)
 
     def _run(self, contexts: list[RequestContext], batch: _Batch) -> bool:
-        """Run statements on the head. False if all are undone, and must run one by one.
+        """Run statements on the head. Returns False if they were undone, to be run one by one.
 
-        That is so if the log cannot take them, or if one of them must wait for a long write.
+        That happens if the log cannot take them, or if one of them must wait for a long write.
         """
         long_writes, captures = self.long_writes, self._changes.captures
         before = self._database.head.fork() if captures or long_writes.writes else None

@@ -79,7 +79,7 @@ class Existing:
         return np.fromiter(map(known.__getitem__, keys.texts), np.int64, len(keys.texts))
 
     def remember(self, identity: Identity) -> None:
-        """Let ``nodes_with`` look up each such id once. For rows that are in memory anyway."""
+        """Make ``nodes_with`` cache the look-ups of nodes with this identity."""
         self._remembered.setdefault(identity, {})
 
     def matches(self, batch: Batch) -> Matches:

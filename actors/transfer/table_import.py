@@ -45,7 +45,7 @@ def import_tables(
     append: bool = False,
     existing: Existing | None = None,
 ) -> Report:
-    """Import tables in one go. What was imported stays if it stops, and no record of it.
+    """Import tables in one run, which cannot be resumed. If it stops, its rows so far stay.
 
     Args:
         append: rows without a key are new, also if the graph has their like.

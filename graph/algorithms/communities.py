@@ -71,7 +71,7 @@ def _best(ties: _Ties, scores: FloatArray) -> tuple[FloatArray, Labels]:
 
 
 def _groups(count: int) -> list[npt.NDArray[np.int64]]:
-    """Nodes in groups that take turns."""
+    """Divide ``count`` nodes into groups that are updated in turn."""
     number = 1 if count == 1 else _GROUPS
     group = (np.arange(count, dtype=np.uint64) * np.uint64(_SPREAD) >> np.uint64(16)) % number
     return [found for g in range(number) if len(found := np.flatnonzero(group == g))]
@@ -231,7 +231,7 @@ def _pages(matrix: Any, rows: int = 65_536) -> Iterator[tuple[int, int]]:
 
 
 def _connected(matrix: Any, labels: Labels) -> Labels:
-    """The partition with communities split that are not connected."""
+    """Split the communities that are not connected, and return the new labels."""
     from scipy import sparse
     from scipy.sparse import csgraph
 
@@ -246,7 +246,7 @@ def _connected(matrix: Any, labels: Labels) -> Labels:
 
 
 def _condensed(matrix: Any, labels: Labels) -> Any:
-    """Communities as nodes: weights between them summed, those inside as loops."""
+    """Contract each community to a node, with its inner weights as a self-loop."""
     from scipy import sparse
 
     count, communities = matrix.shape[0], int(labels.max()) + 1

@@ -1,4 +1,4 @@
-"""What hangs together, and in which order: components, cores, topological order.
+"""Connected components, k-cores and topological order.
 
 Components come from SciPy (a search in C; strong ones by Pearce's variant of Tarjan's algorithm).
 They are numbered by their node with the smallest id, so the same graph always gives the same
@@ -29,12 +29,12 @@ _CHECKED_EVERY = 4_096
 
 
 def weak(graph: Graph, options: Options, budget: Budget, wanted: Collection[str]) -> Columns:
-    """Components of the graph without directions."""
+    """Find the weakly connected components, which ignore the direction of relationships."""
     return _components(graph, "weak", budget)
 
 
 def strong(graph: Graph, options: Options, budget: Budget, wanted: Collection[str]) -> Columns:
-    """Sets of nodes that all reach one another."""
+    """Find the strongly connected components, whose nodes all reach one another."""
     return _components(graph, "strong", budget)
 
 

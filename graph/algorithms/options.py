@@ -104,14 +104,14 @@ def _strings(value: Any) -> tuple[str, ...] | None:
 
 
 def _nodes(value: Any) -> tuple[int, ...] | None:
-    """Ids. Whoever has only the id of a node may give that."""
+    """Read an option of nodes or their ids as a tuple of ids; None if it is neither."""
     values = value if type(value) in (list, tuple) else [value]
     ids = [v.id if type(v) is NodeRef else v for v in values]
     return tuple(ids) if all(type(i) is int for i in ids) else None
 
 
 def _graph(value: Any) -> tuple[tuple[int, ...], tuple[int, ...]] | None:
-    """The ids of its nodes and relationships."""
+    """Read a subgraph option as the ids of its nodes and relationships; None if invalid."""
     if not isinstance(value, Mapping):
         return None
     nodes, edges = value.get("nodes"), value.get("edges")

@@ -35,7 +35,7 @@ _NONE = -9999  # SciPy's mark for "no predecessor"
 
 
 class Paths(NamedTuple):
-    """Paths end to end: ids of nodes, one fewer ids of relationships, for each path."""
+    """Paths stored end to end, each with its node ids and one relationship id fewer."""
 
     ends: IntArray  # in ``nodes``
     nodes: IntArray
@@ -45,12 +45,12 @@ class Paths(NamedTuple):
 def breadth_first(
     graph: Graph, options: Options, budget: Budget, wanted: Collection[str]
 ) -> Columns:
-    """Nodes in the order of a search that finishes each depth before the next."""
+    """Traverse the graph breadth first, and return the nodes in the order of their visit."""
     return _search(graph, options, budget, "breadth_first_order")
 
 
 def depth_first(graph: Graph, options: Options, budget: Budget, wanted: Collection[str]) -> Columns:
-    """Nodes in the order of a search that goes on from the node it has just found."""
+    """Traverse the graph depth first, and return the nodes in the order of their visit."""
     return _search(graph, options, budget, "depth_first_order")
 
 
@@ -81,7 +81,7 @@ def _one(sources: Any) -> Any:
 
 
 def _depths(before: npt.NDArray[Any], source: int) -> IntArray:
-    """Steps to the source; each round doubles how far every node has looked ahead."""
+    """Each node's depth in a search tree, computed by pointer doubling."""
     ahead = np.where(before < 0, np.arange(len(before)), before)
     depths = (before >= 0).astype(np.int64)
     while True:
@@ -131,7 +131,7 @@ def shortest_paths(
 
 
 def _reached(graph: Graph, sources: Any, costs: FloatArray, targets: Any, every: bool) -> Columns:
-    """Rows of a block: which search, which target, at what cost."""
+    """The result rows of a block of searches: source, target and cost."""
     if targets is None:
         rows, ends = np.nonzero(np.isfinite(costs))
         if every:  # all pairs: a node and itself are none

@@ -252,7 +252,7 @@ def _vector(kind: str, column: Any, start: int, stop: int) -> Vector:
 
 
 def _path_references(paths: Paths, start: int, stop: int) -> list[PathRef]:
-    """Path i has the nodes up to ``ends[i]``, and one relationship fewer than nodes."""
+    """Convert the paths numbered ``start`` to ``stop`` into path references."""
     first = paths.ends.item(start - 1) if start else 0
     ends = paths.ends[start:stop].tolist()
     nodes = paths.nodes[first : ends[-1]].tolist()

@@ -151,7 +151,7 @@ def _pulled(rows: Rows, nodes: npt.NDArray[Any], words: _Words) -> tuple[Any, _W
 
 
 def _pushed(rows: Rows, starts: Any, lengths: Any, words: _Words) -> tuple[Any, _Words]:
-    """The nodes of a thin front give their words to their neighbours."""
+    """Advance a sparse frontier by pushing each node's bit words to its neighbours."""
     targets = rows.neighbours[spans(starts, lengths)]
     given = np.repeat(words, lengths)
     order = np.argsort(targets, kind="stable")
@@ -271,7 +271,7 @@ class _Block:
 
     @cached_property
     def _spread(self) -> FloatArray:
-        """Zeros, outside of ``_gathered``."""
+        """A scratch array that is all zeros, except while ``_gathered`` uses it."""
         return np.zeros(len(self.paths))
 
 

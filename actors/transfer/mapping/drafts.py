@@ -142,7 +142,7 @@ class Draft:
         return key if is_owner and own >= foreign and is_contained else ()
 
     def numbering(self) -> tuple[str, ...]:
-        """A foreign key and a column that numbers the rows within it; nothing if there is none."""
+        """A key made of a foreign key and a column that numbers rows within it; empty if none."""
         referring = {name for one in self.references.values() for name in one.columns}
         numbers = [n for n in self.id_columns if names.may_number_rows(n) and n not in referring]
         keys = ((*one.columns, number) for one in self.references.values() for number in numbers)

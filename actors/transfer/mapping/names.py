@@ -131,12 +131,12 @@ def is_id_like(column: str) -> bool:
 
 
 def may_number_rows(column: str) -> bool:
-    """Whether the column may tell apart rows that belong together, as lines of an order do."""
+    """Whether a column's name suggests that it numbers related rows, like lines of an order."""
     return is_id_like(column) or not _POSITIONS.isdisjoint(words(column)[-1:])
 
 
 def dates_an_event(column: str, has_dates: bool) -> bool:
-    """Whether the column says when something happened, and not when its row was last changed."""
+    """Whether a column holds the time of an event, and not that of its row's last change."""
     is_time = has_dates or words(column)[-1:] in (("timestamp",), ("time",), ("date",), ("at",))
     return is_time and not re.search(r"update|modif|changed", column, re.IGNORECASE)
 

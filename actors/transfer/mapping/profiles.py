@@ -179,7 +179,7 @@ class Profile:
             raise self._no_header(f"it begins with {header[0]}")
 
     def _refuse_data_as_header(self, block: Block) -> None:
-        """A first row is data if its cells recur below, or if one is a value as those below it."""
+        """Refuse a table whose header looks like data: its cells recur below, or are values."""
         if not self.table.is_typed_in or self.is_neo4j or not len(block.lines):
             return
         header = [column.name for column in self.columns.values()]  # --column may rename them

@@ -108,7 +108,10 @@ def _kinds(table: Table, ends: Sequence[str]) -> dict[str, list[tuple[str, str]]
 
 
 def _relationship_key(draft: Draft, ends: tuple[str, ...]) -> tuple[str, ...]:
-    """Both ends and a line's number, or the ends alone. Events may recur, and have no key."""
+    """Choose the key of a table's relationships: both ends, perhaps with a line number.
+
+    Rows that record events may repeat, and get no key.
+    """
     numbers = [name for name in draft.numbering()[-1:] if not names.is_pointer(name)]
     is_event = any(names.dates_an_event(n, n in draft.profile.dated) for n in draft.plain_columns)
     is_unique = draft.profile.distinct_share(*ends) == 1
@@ -363,7 +366,7 @@ class _Proposer:
         draft.references = dict(sorted(draft.references.items(), key=lambda item: order[item[0]]))
 
     def _find_composite_references(self) -> None:
-        """Foreign keys of several columns that no database has declared."""
+        """Find the foreign keys of several columns that no database has declared."""
         drafts = [d for d in self._drafts if not (d.kind == RELATIONSHIPS or d.profile.is_neo4j)]
         found = []
         for draft in drafts:

@@ -75,7 +75,7 @@ class ParquetTable(Table):
             raise FileProblem(f"{path} cannot be read: {error}") from None
 
     def blocks(self) -> Iterator[Block]:
-        """All rows, with their numbers within each file in place of line numbers."""
+        """Yield all rows in blocks, with their numbers in each file in place of line numbers."""
         for path in self.paths:
             with self._opened(path) as file:
                 done, ranges = 0, _range_index(file)
@@ -100,7 +100,7 @@ def is_part(path: Path) -> bool:
 
 
 def parts_in(folder: Path) -> list[Path]:
-    """The files of a folder that is one data set; nothing for any other folder."""
+    """The files of a folder that is one Parquet data set; empty for any other folder."""
     found = []
     for path in sorted(folder.iterdir()):
         if path.name.startswith((".", "_")):  # checksums, and _SUCCESS
@@ -119,7 +119,7 @@ def _data_set(part: Path) -> Path:
 
 
 def _partitions(paths: Sequence[Path]) -> dict[Path, dict[str, Any]]:
-    """What the folders of each file say. A column has integers if all its values are such."""
+    """The partition columns that each file's folders name, as integers where all are such."""
     found: dict[Path, dict[str, Any]] = {}
     for path in paths:
         folders = path.relative_to(_data_set(path)).parts[:-1] if is_part(path) else ()
@@ -142,7 +142,7 @@ def _flat(table: Any) -> Any:
 
 
 def _range_index(file: Any) -> dict[str, range]:
-    """A named index with consecutive numbers, which pandas keeps in the metadata alone."""
+    """The named range indexes, which pandas stores only in a Parquet file's metadata."""
     indexes = (file.schema_arrow.pandas_metadata or {}).get("index_columns", ())
     named = [one for one in indexes if isinstance(one, dict) and one.get("name") is not None]
     ranges = {str(one["name"]): range(one["start"], one["stop"], one["step"]) for one in named}

@@ -40,13 +40,13 @@ class Dialect:
     note: str  # for a user who has not named the dialect
 
     def open(self, file: TextFile, delimiter: str) -> IO[str]:
-        """The file as the reader of RFC 4180 needs it."""
+        """Open a file of this dialect as text that the reader of RFC 4180 can parse."""
         if self.has_quotes and not self.has_escapes:
             return file.open()
         return cast(IO[str], _Masked(file.open(), self, delimiter))
 
     def blocks(self, file: TextFile, delimiter: str, width: int) -> Iterator[Block]:
-        """All records. Raises ``BadRecord`` if a quote is never closed."""
+        """Yield a file's records in blocks. Raises ``BadRecord`` if a quote is never closed."""
         with self.open(file, delimiter) as text:
             for block in read_blocks(text, delimiter, width):
                 if isinstance(text, _Masked):
@@ -62,7 +62,7 @@ DIALECTS: Final = {dialect.name: dialect for dialect in (_CSV, _MYSQL, _TEXT, _P
 
 
 class _Masked(io.TextIOBase):
-    """Text in which each quote, delimiter and line end is one that has a meaning."""
+    """CSV text in which stand-ins replace the quotes, delimiters and line ends of cells."""
 
     def __init__(self, text: IO[str], dialect: Dialect, delimiter: str) -> None:
         self._text = text
@@ -74,7 +74,7 @@ class _Masked(io.TextIOBase):
         self._originals = str.maketrans(_STAND_INS, masked)
 
     def read(self, size: int | None = -1) -> str:
-        """At least ``size`` characters, up to the end of a line."""
+        """Read at least ``size`` characters, up to the end of a line."""
         return self._completed(self._text.read(-1 if size is None else size))
 
     def readline(self, size: int | None = -1) -> str:  # type: ignore[override]
@@ -90,7 +90,7 @@ class _Masked(io.TextIOBase):
         return text if self._dialect.has_quotes else text.replace('"', _STAND_INS[0])
 
     def restored(self, cells: Any) -> Any:
-        """The cells with the characters that stand-ins had replaced."""
+        """Replace the stand-ins in cells by their original characters."""
         text = "".join(filter(None, cells))
         if not any(one in text for one in _STAND_INS):
             return cells
@@ -106,7 +106,7 @@ def _ends_in_escape(line: str) -> bool:
 
 
 def find_dialect(file: TextFile, delimiter: str, width: int, is_header_quoted: bool) -> Dialect:
-    r"""The dialect that the file shows signs of, or in which fewer of its records are broken.
+    r"""Guess a CSV file's dialect, by its signs or by which one breaks fewer records.
 
     The sign of escapes is ``\N`` for null, in a file whose other backslashes can all be escapes.
     """
@@ -129,7 +129,7 @@ def find_dialect(file: TextFile, delimiter: str, width: int, is_header_quoted: b
 
 
 def _backslashes(file: TextFile, delimiter: str) -> tuple[set[str], bool]:
-    r"""The characters that follow a backslash; whether a cell is ``\N``."""
+    r"""Find the characters that follow a backslash in a file, and whether a cell is ``\N``."""
     escaped: set[str] = set()
     has_nulls = False
     null = re.compile(rf"\\N(?<![^\n{re.escape(delimiter)}]\\N)(?![^\r\n{re.escape(delimiter)}])")
@@ -142,7 +142,7 @@ def _backslashes(file: TextFile, delimiter: str) -> tuple[set[str], bool]:
 
 
 def _faults(dialect: Dialect, file: TextFile, delimiter: str, width: int) -> int:
-    """Records that are broken or short, and those that a stray quote has swallowed."""
+    """Count the records that a dialect reads as broken, short, or swallowed by a quote."""
     count = 0
     if not dialect.has_quotes:
         with dialect.open(file, delimiter) as lines:

@@ -26,7 +26,7 @@ _LAST_LINE: Final = re.compile(r"\(\d+ rows?( affected)?\)|```")  # of psql, sql
 
 
 class CsvTable(Table):
-    """One file or a group of files. Each argument that is empty is found out.
+    """One CSV file or a group of them as a table. Settings that are left empty are guessed.
 
     Raises:
         FileProblem: a file cannot be read.
@@ -95,7 +95,7 @@ class CsvTable(Table):
 
 
 def _without_frame(block: Block, header_line: int, line_count: int) -> Block:
-    """The records without the rule below the header and the count of rows that shells print."""
+    """Drop the rule below the header and the row count that database shells print."""
     count = len(block.lines)
     kept = [True] * count
     for row in {0, count - 1} if count else ():

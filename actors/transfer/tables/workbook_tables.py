@@ -85,7 +85,7 @@ def workbook_tables(path: Path) -> list[Table]:
 
 
 def _has_uncalculated_formulas(path: Path) -> bool:
-    """Libraries write formulas without values, and ask for a calculation on loading."""
+    """Whether a workbook has formulas without values, as libraries write them."""
     with suppress(zipfile.BadZipFile, KeyError), zipfile.ZipFile(path) as archive:
         if b'fullCalcOnLoad="1"' in archive.read("xl/workbook.xml"):
             sheets = (name for name in archive.namelist() if name.startswith("xl/worksheets/s"))

@@ -94,7 +94,7 @@ def median(rows: Rows) -> float | None:
 
 
 def _percentile(ordered: Sequence[Any], part: float) -> Any:
-    """The least value that so large a part of all does not exceed."""
+    """The nearest-rank percentile ``part`` of sorted values; None if there are none."""
     if not ordered:
         return None
     return ordered[min(max(math.ceil(part * len(ordered)), 1), len(ordered)) - 1]

@@ -20,7 +20,7 @@ List = Sequence[Any]
 
 
 def _refuse(called: str, predicate: bool | None, message: str, values: List | None) -> None:
-    """@neo4j/graphql looks for these words, Java's name for an error included."""
+    """Fail if ``predicate`` holds, in the exact words that @neo4j/graphql looks for."""
     if predicate:
         reason = formatted(message, values or ())
         raise failure(f"Failed to invoke {called}: Caused by: java.lang.RuntimeException: {reason}")

@@ -101,12 +101,12 @@ def set_labels(call: Call, chosen: Any, labels: Names) -> Iterator[Any]:
 
 
 def _nodes(call: Call, chosen: Any) -> Iterator[Any]:
-    """References need no look at the graph, so that many rows write together."""
+    """Resolve nodes without reading the graph for references, so that writes are batched."""
     return nodes_of(_Later(call), chosen)
 
 
 class _Later:
-    """The graph, asked for when it is needed."""
+    """A proxy for the graph that fetches it only when it is first used."""
 
     def __init__(self, call: Call) -> None:
         self._call = call

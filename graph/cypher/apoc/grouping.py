@@ -1,4 +1,4 @@
-"""``apoc.nodes.group``, ``collapse`` and ``cycles``: fewer nodes to show, and ways round."""
+"""``apoc.nodes.group``, ``collapse`` and ``cycles``: summaries of a graph, and its cycles."""
 
 from __future__ import annotations
 

@@ -35,7 +35,7 @@ _ONE_LEVEL, _ALL_LEVELS = 1, 200
 
 
 def _distinct(items: List) -> dict[Any, Any]:
-    """identity -> the first element with it."""
+    """The first element of a list with each identity, keyed by that identity."""
     found: dict[Any, Any] = {}
     for item in items:
         found.setdefault(identity(item), item)
@@ -47,7 +47,7 @@ def _keys(items: List) -> set[Any]:
 
 
 def _whole(value: float) -> float:
-    """An integer where nothing is lost."""
+    """Convert a float to an integer if it has no fraction."""
     return int(value) if math.isfinite(value) and value == int(value) else value
 
 
@@ -577,14 +577,14 @@ def ordered_texts(coll: List | None, conf: Any) -> list[Any]:
 
 
 def _dictionary_key(text: str) -> tuple[str, str, str]:
-    """Letters count first, then accents, then case: a small letter comes before a capital."""
+    """A sort key for text: letters first, then accents, then lower before upper case."""
     plain = unicodedata.normalize("NFD", text)
     letters = "".join(c for c in plain if not unicodedata.combining(c))
     return letters.casefold(), plain.casefold(), text.swapcase()
 
 
 def _compare(first: Any, second: Any) -> int:
-    """Null comes first; values of different types are ordered by their texts."""
+    """Compare two values, with null first, and different types ordered by their texts."""
     if first is None or second is None:
         return (first is not None) - (second is not None)
     found = compare(first, second)

@@ -186,7 +186,7 @@ def submap(context: Context, map: Any, keys: List | None, given: List, fail: boo
 
 
 def _changed(make: Callable[..., Map | None]) -> Callable[..., Map]:
-    """A function that puts into a map what ``make`` makes of the other arguments."""
+    """Make a function that adds to a map the entries that ``make`` builds from its arguments."""
 
     def change(context: Context, map: Any, *arguments: Any) -> Map:
         added = make(*arguments) if None not in arguments[:1] else None

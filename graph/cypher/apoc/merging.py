@@ -189,7 +189,7 @@ _RELATIONSHIP = (
 
 
 def _with_stats(merge: Any) -> Any:
-    """The merge with a map of what it has changed."""
+    """Wrap a merge procedure so that it also yields a map of its change counts."""
 
     def run(call: Call, *arguments: Any) -> Iterator[Any]:
         counters = call.execution.writer.counters

@@ -25,7 +25,7 @@ def _paths(call: Call, start: Any, config: Config, **fixed: Any) -> Iterator[Pat
 
 
 def _or_null(rows: Iterator[tuple[Any, ...]], config: Config, columns: int) -> Iterator[Any]:
-    """A row of nulls for no rows, if ``optional`` asks for it."""
+    """Yield the rows, or one row of nulls if there are none and the config says ``optional``."""
     first = next(rows, None)
     if first is not None:
         yield first
@@ -109,7 +109,7 @@ _RING_BYTES = 64
 
 
 def _rings(call: Call, node: Any, types: str | None, distance: int) -> list[list[NodeRef]]:
-    """The other nodes 1, 2, ... relationships away, each where it is the nearest."""
+    """The nodes at distance 1, 2 and so on from a node, as a list for each distance."""
     if not types or distance < 1:
         return []
     call.budget.charge(distance * _RING_BYTES)

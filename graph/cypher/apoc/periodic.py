@@ -257,7 +257,7 @@ def _aliased(query: Query, names: tuple[str, ...] = ()) -> Query:
 
 
 def _without_rows(query: Query) -> Query:
-    """The query for what it does alone."""
+    """Rewrite a query so that it has its effects and returns no rows."""
     parts = []
     for part in query.parts:
         *others, last = part.clauses

@@ -1,4 +1,4 @@
-"""``apoc.refactor``: merging, copying and reshaping what is there."""
+"""``apoc.refactor``: merging, copying and reshaping nodes and relationships."""
 
 from __future__ import annotations
 
@@ -410,7 +410,7 @@ def delete_and_reconnect(
 def _joint(
     before: _Link, after: _Link, strategy: str, options: MergeOptions, source: int, target: int
 ) -> _Link:
-    """What joins the nodes beside one that goes; it has no id yet."""
+    """The relationship, without an id yet, that replaces the two around a removed node."""
     if strategy == "merge":
         held = {**before.properties, **options.merged(before.properties, after.properties, True)}
         return _Link(-1, f"{before.type}_{after.type}", source, target, held)
@@ -499,7 +499,7 @@ _RENAMED = (
 
 
 def _renamed(call: Call, total: int, *names: str) -> tuple[Any, ...]:
-    """What a renaming tells: all is done at once, and indexes on the old name stay."""
+    """The result row of a renaming, which lists the indexes that keep the old name."""
     infos = [
         info
         for info in call.root.indexes()

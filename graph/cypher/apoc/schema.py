@@ -127,7 +127,7 @@ def assert_schema(call: Call, indexes: Wanted, constraints: Wanted, drop: bool) 
 
 
 def _places(wanted: Wanted) -> dict[tuple[str, tuple[str, ...]], None]:
-    """Labels with keys: ``{Person: ['name', ['city', 'street']]}`` means two."""
+    """Flatten a map such as ``{Person: ['name', ['city', 'street']]}`` to (label, keys) pairs."""
     return {
         (label, (keys,) if isinstance(keys, str) else tuple(keys)): None
         for label, several in (wanted or {}).items()

@@ -250,7 +250,7 @@ def _each_word(change: Callable[[str], str]) -> Callable[[str], str]:
 
 
 def camel_case(text: str) -> str:
-    """The words of a string as oneName."""
+    """Join the words of a string in camelCase."""
     words = regex.sub(r"[^\p{L}0-9]|_", " ", text).split()
     return _small("".join(_capital(word.lower()) for word in words))
 
@@ -394,7 +394,7 @@ def hex_char_at(text: str, index: int | None) -> str | None:
 
 
 def _levenshtein(context: Context, first: str, second: str) -> int:
-    """The fewest letters to put in, take out or replace: a row of the table after the other."""
+    """The Levenshtein distance: the fewest insertions, deletions and substitutions."""
     if len(first) * len(second) > _STEPS_MAX:
         raise LimitError("The strings are too long to be compared letter by letter.")
     row = list(range(len(second) + 1))
@@ -482,7 +482,7 @@ def compare_cleaned(first: str | None, second: str | None) -> bool:
 
 
 def _pairs(text: str) -> Counter[str]:
-    """The pairs of neighbours in each word."""
+    """Count the bigrams of letters within each word of a text."""
     return Counter(
         word[i : i + 2] for word in text.lower().split() for i in range(max(len(word) - 1, 0))
     )

@@ -107,7 +107,9 @@ class ExtremeAggregate(Aggregate):
     """``min`` and ``max`` in the total order of values; NaN is the greatest number."""
 
     class ExtremeState(AggregateState):
-        """Typed: ``best`` and ``seen`` arrays of one kind. Else: a value and key per group."""
+        """The state of ``min`` or ``max``: typed arrays ``best`` and ``seen``, or a value per
+        group.
+        """
 
         __slots__ = ("best", "keys", "kind", "seen", "values")
 
@@ -335,7 +337,7 @@ class CollectedAggregate(Aggregate):
 
 
 class DistinctAggregate(Aggregate):
-    """Another aggregate over the first of each group's equivalent values."""
+    """An aggregate with DISTINCT, which passes each group's distinct values to another one."""
 
     class DistinctState(AggregateState):
         __slots__ = ("grouper", "inner")

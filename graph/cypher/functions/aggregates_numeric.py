@@ -73,7 +73,7 @@ class SumState(AggregateState):
         self.duration_counts: Counter[int] = Counter()
 
     def add(self, groups: IntArray, group_count: int, vector: Vector, name: str) -> None:
-        """Take in values that are not null."""
+        """Add values that are not null to the sums of their groups."""
         self.counts = grown(self.counts, group_count)
         add_counts(self.counts, groups)
         if vector.kind is Kind.INT:
@@ -228,7 +228,7 @@ class AverageAggregate(SumAggregate):
 
 
 class DeviationState(AggregateState):
-    """Count, mean, and sum of squared distances from the mean, for each group."""
+    """The state of ``stDev``: each group's count, mean and sum of squared deviations."""
 
     __slots__ = ("counts", "means", "squares")
 

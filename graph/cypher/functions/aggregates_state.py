@@ -68,7 +68,7 @@ class Aggregate:
 
 
 def grown(array: npt.NDArray[Any], count: int) -> npt.NDArray[Any]:
-    """``array`` with at least ``count`` elements, new ones zero; at least doubled if enlarged."""
+    """Grow an array to at least ``count`` elements, at least doubling it; new ones are zero."""
     if len(array) >= count:
         return array
     larger = np.zeros(max(count, 2 * len(array)), dtype=array.dtype)

@@ -89,7 +89,10 @@ class Family:
         volatile: bool = False,
         vector: VectorImplementation | None = None,
     ) -> Callable[[ImplementationT], ImplementationT]:
-        """Decorator: ``names`` separated by blanks; ``max_args`` is ``min_args`` if not given."""
+        """Register a function under the blank-separated ``names``, as a decorator.
+
+        ``max_args`` defaults to ``min_args``.
+        """
         upper = min_args if max_args == -1 else max_args
 
         def note(implementation: ImplementationT) -> ImplementationT:
@@ -120,7 +123,7 @@ def expect_int(function: str, value: Any) -> int:
 
 
 def expect_whole(function: str, value: Any) -> int:
-    """An Integer, or a Float without its fraction."""
+    """Check that an argument is a finite number, and return it truncated to an Integer."""
     number = expect_number(function, value)
     if not math.isfinite(number):
         raise argument_error(function, f"the number must be finite but was {number}.")

@@ -106,7 +106,7 @@ def element_id(context: Context, value: Any) -> str:
 
 
 def _labels(context: Context, arguments: Sequence[Vector], length: int) -> Vector | None:
-    """Nodes with the same labels share one list."""
+    """The vectorized ``labels()``, in which nodes with the same labels share one list."""
     vector = arguments[0]
     if vector.kind is not Kind.NODE or vector.valid is not None or len(vector) != length:
         return None

@@ -100,7 +100,7 @@ def chronological(a: Any, b: Any, relation: str) -> bool | None:
 
 
 def _text(context: Context, value: Any) -> str:
-    """Lists, maps, nodes, relationships and paths too, without their properties."""
+    """Convert any value to a string, with nodes and relationships shown without properties."""
     if value is None:
         return "null"
     if type(value) is list or type(value) is tuple:

@@ -185,7 +185,7 @@ def _string_to_integer(text: str) -> int | None:
 
 
 def _literal_to_integer(text: str) -> int | None:
-    """A number as it can stand in a query: ``0x1F``, ``0o17``, ``1_000``."""
+    """Parse an integer as a query may write it: ``0x1F``, ``0o17``, ``1_000``. None on overflow."""
     whole = int(text, 0) if "x" in text or "o" in text else int(text)
     return whole if INT_MIN <= whole <= INT_MAX else None
 

@@ -85,7 +85,7 @@ character_length(input :: STRING) :: INTEGER
 
 
 def _each(convert: Callable[[str], Any]) -> VectorImplementation:
-    """A function of one string over a STRING vector, without a call of ours for each row."""
+    """Vectorize a function of one string over a STRING vector."""
 
     def vector(context: Context, arguments: Sequence[Vector], length: int) -> Vector | None:
         column = arguments[0]

@@ -87,7 +87,7 @@ def duration(value: Any, pattern: Any = _NOTHING) -> Duration:
 
 
 class _Moment(NamedTuple):
-    """A value completed by what the other side has.
+    """A temporal value whose missing date, time or zone is taken from the other operand.
 
     ``known``: the instant, where it does not follow from the clock, which may show an hour twice.
     """

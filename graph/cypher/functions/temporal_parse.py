@@ -81,7 +81,7 @@ _Parse = TypeVar("_Parse", bound=Callable[..., Any])
 
 
 def _of_text(parse: _Parse) -> _Parse:
-    """Decorator: what is wrong with a text is a syntax error, as in Neo4j, but for offsets."""
+    """Wrap a parser so that invalid text, except an offset, is a syntax error as in Neo4j."""
 
     @wraps(parse)
     def checked(*arguments: Any) -> Any:

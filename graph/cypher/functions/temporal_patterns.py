@@ -66,7 +66,7 @@ def _checked(pattern: Any) -> str:
 
 
 def read(name: str, kind: str, value: Any, pattern: Any) -> Any:
-    """What ``date('7.5.2024', 'd.M.yyyy')`` and its kin give."""
+    """Parse a temporal value by a pattern, as in ``date('7.5.2024', 'd.M.yyyy')``."""
     if not isinstance(value, str):
         raise wrong_type(name, "a String together with a pattern", value)
     text = _checked(pattern)
@@ -86,7 +86,7 @@ def _no_match(pattern: str, text: str, kind: str, why: str) -> CypherArgumentErr
 
 
 def _date(fields: Fields) -> Date:
-    """A day after the end of its month is the last one, as in Java."""
+    """Build a date from fields. As in Java, a day beyond its month becomes the last one."""
     if not fields.keys() >= {"year", "month", "day"}:
         raise ValueError("A date needs a year, a month and a day.")
     year, month, day = (fields[name] for name in ("year", "month", "day"))
@@ -156,7 +156,7 @@ _NANO_DIGITS: Final = 9
 
 
 def _tokens(pattern: str) -> list[tuple[str, int]]:
-    """Units with how often their letters stand there, and other text with 0."""
+    """Split a duration pattern into (unit, count of letters), and literal text with 0."""
     found: list[tuple[str, int]] = []
     for token in TOKEN.finditer(pattern):
         letters, quoted = token["letters"], token["quoted"]
@@ -196,7 +196,7 @@ def _written(value: Duration, pattern: str) -> str:
 
 
 def _shares(units: dict[str, int], used: set[str], whole: int, fraction: int) -> dict[str, int]:
-    """What falls to each unit in use, the largest first; letters of equal units share one."""
+    """Divide a duration among the units that a pattern uses, the largest first."""
     found: dict[str, int] = {}
     for size in sorted({units[letter] for letter in used & units.keys()}, reverse=True):
         if size < NANOS_PER_SECOND and fraction:

@@ -1,4 +1,4 @@
-"""Vectors: making them, and how alike two are. Lists of numbers do for the latter as well.
+"""Functions that build vectors and measure the similarity of vectors or number lists.
 
 ``cosine`` is (1 + cos) / 2 and ``euclidean`` 1 / (1 + d**2), so both lie between 0 and 1 (Neo4j's
 Cypher manual, "Vector functions"). A column of equally long vectors is one matrix.

@@ -30,7 +30,7 @@ _LIMIT: Final = 1_000
 
 
 def _terms(query: str) -> str:
-    """Memgraph's query in Lucene's syntax: ``data.title:fox`` is ``title:fox``."""
+    """Translate Memgraph's text query to Lucene's syntax: ``data.title:fox`` is ``title:fox``."""
     return _PREFIX.sub(lambda found: found[0] if found[0][0] == '"' else "", query)
 
 
@@ -81,7 +81,7 @@ def _aggregate(name: str, entity: str, call: Call, arguments: Row) -> Iterator[C
 
 
 def _wanted(name: str, text: Any) -> Iterator[tuple[str, str, str]]:
-    """What to call each result, what to compute, and of which property."""
+    """Parse a JSON aggregation request into (result name, aggregate, property) triples."""
     try:
         for title, asked in json.loads(text).items():
             ((kind, options),) = asked.items()

@@ -64,7 +64,7 @@ class Brackets:
 
 
 class Cursor:
-    """A place in the tokens, with the small questions and steps that parsing is made of."""
+    """The parser's position in the tokens, with the basic steps to inspect and consume them."""
 
     def __init__(self, tokens: Tokens) -> None:
         self.tokens = tokens
@@ -208,7 +208,7 @@ class Cursor:
     # ------------------------------------------------------------------ errors
 
     def fail(self, *expected: str, meant: str = "") -> NoReturn:
-        """The next token is not one of those that could stand here.
+        """Raise a syntax error, because the next token is none of the ``expected`` ones.
 
         ``meant``: what was probably meant, as it is written.
         """
@@ -224,12 +224,12 @@ class Cursor:
         detail: str = "UnexpectedSyntax",
         code: str | None = None,
     ) -> NoReturn:
-        """Something is wrong at token ``at`` (the next one if not given)."""
+        """Raise a syntax error at token ``at``, by default the next one."""
         place = self.starts[self.at if at is None else at]
         raise syntax_error(self.tokens.text, place, message, detail=detail, code=code)
 
     def error_within(self, message: str, offset: int, detail: str) -> NoReturn:
-        """Something is wrong ``offset`` characters into the next token."""
+        """Raise a syntax error ``offset`` characters into the next token."""
         raise syntax_error(self.tokens.text, self.starts[self.at] + offset, message, detail=detail)
 
     def _found(self) -> str:

@@ -122,7 +122,7 @@ def all_reduce(parser: ExpressionParser, position: int) -> Expression:
 
 
 def gathered(name: str, arguments: list[Expression], distinct: bool) -> Expression | None:
-    """``collect(key, value)`` or ``project(...)``, if it is one of them."""
+    """Rewrite ``collect(key, value)`` or ``project(...)``; None for any other call."""
     if not (name == "project" and arguments) and not (name == "collect" and len(arguments) == 2):
         return None
     position = arguments[0].position

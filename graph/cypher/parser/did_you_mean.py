@@ -1,4 +1,4 @@
-"""What somebody may have meant whose text is not Cypher: a word of SQL or C, a slip of the keys."""
+"""Suggestions for syntax errors: Cypher's word for one of SQL or C, or for a typo."""
 
 from __future__ import annotations
 
@@ -33,7 +33,7 @@ _WORD_CHARS_MIN: Final = 4
 
 
 def nearest(word: str, known: Iterable[str]) -> str | None:
-    """The known word that differs from ``word`` by a slip of the keys."""
+    """The known word of which ``word`` is probably a typo; None if there is none."""
     if len(word) > _WORD_CHARS_MAX:
         return None
     return next(iter(get_close_matches(word, known, 1, 0.8)), None)

@@ -1,4 +1,4 @@
-"""What Memgraph has around a query.
+"""Memgraph's directives before and after a query.
 
 ::
 

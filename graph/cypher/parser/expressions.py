@@ -264,7 +264,7 @@ class ExpressionParser(PatternParser):
         return left
 
     def _is(self, left: Expression) -> Expression:
-        """What follows IS: NULL, a type, a normal form, or a label."""
+        """Read what follows IS: NULL, a type, a normal form, or a label."""
         negated = self.accept("NOT")
         if self.accept("NULL"):
             return IsNull(left, negated, position=left.position)
@@ -382,7 +382,7 @@ class ExpressionParser(PatternParser):
             self._wrapped(links)
 
     def _labelled(self, subject: Expression) -> Expression:
-        """``subject:A|B``, or with IS, which is next."""
+        """Read the labels in the predicate ``subject:A|B`` or ``subject IS A|B``."""
         test = self.labels()
         names = names_of(test, "&")
         if names is not None:
@@ -455,7 +455,7 @@ class ExpressionParser(PatternParser):
         return Case(subject, branches, otherwise, tests, position=position)
 
     def _when(self) -> _Alternatives:
-        """``1, > 5, IS NULL``: values, and tests of the subject."""
+        """Read the alternatives after WHEN, such as ``1, > 5, IS NULL``."""
         found: _Alternatives = []
         while True:
             subject = CaseSubject(position=self.starts[self.at])
@@ -566,7 +566,7 @@ class ExpressionParser(PatternParser):
         return Literal(value, position=self.starts[self.at - 1])
 
     def _keyword(self) -> Expression:
-        """A variable that is called like a keyword."""
+        """Read a variable that is named like a keyword."""
         self.at += 1
         return Variable(self.values[self.at - 1], position=self.starts[self.at - 1])
 
@@ -737,7 +737,7 @@ class ExpressionParser(PatternParser):
         return variable, self.climb(1)
 
     def part(self, word: str, opens: int) -> Expression | None:
-        """What follows WHERE or ``|`` in the comprehension whose bracket is token ``opens``."""
+        """Read the expression after WHERE or ``|`` in the comprehension that opens at ``opens``."""
         if not self.accept(word):
             return None
         bar = self.brackets.bar.get(opens) if word == "WHERE" else None
@@ -805,7 +805,7 @@ class ExpressionParser(PatternParser):
         return Reduce(accumulator, initial, variable, source, body, position=position)
 
     def _property_exists(self, position: int) -> Expression:
-        """``PROPERTY_EXISTS(n, key)``, of which the second part is a name."""
+        """Read ``PROPERTY_EXISTS(n, key)``, whose second argument is a name."""
         self.deeper()
         subject = self.climb(1)
         self.expect(",")
@@ -815,7 +815,7 @@ class ExpressionParser(PatternParser):
         return IsNull(Property(subject, key, position=position), True, position=position)
 
     def _extract_or_filter(self) -> Expression:
-        """``extract(x IN list | e)`` and ``filter(x IN list WHERE p)``: older spellings."""
+        """Read the older forms ``extract(x IN list | e)`` and ``filter(x IN list WHERE p)``."""
         at = self.at
         self.at += 2
         self.deeper()
@@ -827,7 +827,7 @@ class ExpressionParser(PatternParser):
         return ListComprehension(variable, source, predicate, projection, position=self.starts[at])
 
     def _shortest(self) -> Expression:
-        """``shortestPath(...)`` as a value: what MATCH would give, the first of it or the list."""
+        """Read ``shortestPath(...)`` or ``allShortestPaths(...)`` as an expression."""
         at = self.at
         position = self.starts[at]
         shortest = "one" if self.kinds[at] == "SHORTESTPATH" else "all"
@@ -891,7 +891,7 @@ class ExpressionParser(PatternParser):
         return kind in _CLAUSE_BEGIN
 
     def _subquery(self) -> tuple[tuple[PathPattern, ...], Expression | None, Query | None]:
-        """``{ patterns WHERE ... }``, or ``{ query }`` where it is more than that."""
+        """Read a subquery expression's body: ``{ patterns WHERE ... }`` or ``{ query }``."""
         self.expect("{")
         self.deeper(_SUBQUERY_LEVELS)
         patterns: tuple[PathPattern, ...] = ()

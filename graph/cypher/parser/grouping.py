@@ -84,7 +84,7 @@ def _after(
 
 
 def _key(parser: Parser, key: Expression, items: tuple[ProjectionItem, ...], at: int) -> Expression:
-    """What a key stands for: an alias counts before a variable of that name."""
+    """Resolve a key of GROUP BY, where an alias hides a variable of the same name."""
     aliases = {item.name: item.expression for item in items if item.aliased}
     found = aliases.get(key.name, key) if isinstance(key, Variable) else key
     if aggregates(found):
@@ -101,5 +101,5 @@ def _key(parser: Parser, key: Expression, items: tuple[ProjectionItem, ...], at:
 
 
 def _column(key: Expression, number: int) -> Variable:
-    """A variable keeps its name, which patterns may refer to; no client's name begins so."""
+    """The column for a grouping key: a variable itself, or else a generated name."""
     return key if isinstance(key, Variable) else Variable(f" key {number}")

@@ -21,7 +21,7 @@ _KINDS = ("RANGE", "TEXT", "POINT")
 
 
 def read_hints(parser: Cursor) -> tuple[IndexHint, ...]:
-    """Read all that follow one another; none is the usual case."""
+    """Read the USING hints that follow, if there are any."""
     hints: list[IndexHint] = []
     while parser.kinds[parser.at] == "NAME":
         position = parser.starts[parser.at]

@@ -200,7 +200,7 @@ def with_escapes_read(text: str) -> str:
 
 @dataclass(slots=True)
 class _Opened:
-    """A string whose expressions are being read. ``depth``: of braces within the current one."""
+    """An interpolated string being read. ``depth`` counts the braces in its expression."""
 
     quote: str
     start: int
@@ -266,7 +266,7 @@ def _interpolated(tokens: Tokens, opened: list[_Opened], start: int) -> int:
 
 
 def _plain_part(tokens: Tokens, opened: list[_Opened], start: int) -> int:
-    """Read text of a string up to its end or to an expression; where to go on."""
+    """Read an interpolated string up to its end or an expression; return the next offset."""
     text, quote = tokens.text, opened[-1].quote
     end = start
     while True:

@@ -112,7 +112,7 @@ def _with_values(part: Part, values: dict[Expression, Expression]) -> Part:
 
 
 def _set(variable: str, properties: tuple[Expression, ...]) -> tuple[SetItem, ...]:
-    """What sets the properties; null sets none here, while SET refuses it."""
+    """The SET items for the properties of a MERGE call, where a null map sets none."""
     none = MapLiteral(())
     return tuple(
         SetProperties(

@@ -130,7 +130,7 @@ class Parser(ExpressionParser):
         return statement
 
     def _with_directives(self, mode: Mode) -> Query:
-        """A query with what Memgraph has before and behind it."""
+        """Read a query with Memgraph's directives before and after it."""
         rows = read_directives(self) if self.kinds[self.at] == "NAME" else None
         query = self._query()
         if self.kinds[self.at] == "NAME":
@@ -199,7 +199,7 @@ class Parser(ExpressionParser):
     # ------------------------------------------------------------------ queries
 
     def query(self) -> Query:
-        """A subquery: the columns before a NEXT around it are not its own."""
+        """Read a subquery, which does not see the columns before an enclosing NEXT."""
         around, self._given = self._given, ()
         query = self._query()
         self._given = around
@@ -241,11 +241,11 @@ class Parser(ExpressionParser):
         return Query(tuple(parts), tuple(union_all))
 
     def _union_part(self) -> Query:
-        """``{ query }``, which may have a UNION of its own, or clauses."""
+        """Read one part of a UNION: clauses, or ``{ query }`` with a UNION of its own."""
         return self._in_braces() if self.accept("{") else Query((self._single_query(),), ())
 
     def _conditional(self) -> Query:
-        """``WHEN predicate THEN query ... ELSE query``; WHEN has been read."""
+        """Read the rest of ``WHEN predicate THEN query ... ELSE query`` after the first WHEN."""
         position = self.starts[self.at - 1]
         predicates: list[Expression] = []
         branches: list[Query] = []
@@ -426,7 +426,7 @@ class Parser(ExpressionParser):
         return replace(projection, order_by=tuple(order_by), skip=skip, limit=limit)
 
     def _ordering_alone(self, position: int) -> Clause:
-        """``MATCH ... ORDER BY ... LIMIT ...`` between clauses is the same as behind ``WITH *``."""
+        """Read ORDER BY, SKIP or LIMIT between clauses, as if they followed ``WITH *``."""
         self.at -= 1
         word = self.kinds[self.at]
         return With(self.ordering(_EVERYTHING), None, word, position=position)
@@ -475,7 +475,9 @@ class Parser(ExpressionParser):
         return CallProcedure(name, arguments, yields, where, all_columns, position=position)
 
     def yield_items(self) -> tuple[tuple[str, str], ...] | None:
-        """``a, b AS c`` after YIELD; ``None`` for ``*``, nothing for ``-``."""
+        """Read the items after YIELD, such as ``a, b AS c``; ``None`` for
+        ``*``, empty for ``-``.
+        """
         if self.accept("*"):
             return None
         if self.accept("-"):
@@ -717,7 +719,7 @@ class Parser(ExpressionParser):
         self.expect(")")
 
     def _on_error(self) -> tuple[str, bool]:
-        """What happens after a batch that failed, and whether it is to be tried again before."""
+        """Read ON ERROR, and return its action and whether a failed batch is retried first."""
         if not self.accept_word("ERROR"):
             self.fail("ERROR")
         words = ("CONTINUE", "BREAK", "FAIL")
@@ -800,7 +802,7 @@ def parse(
 
 
 def _what_follows(projection: Projection) -> tuple[str, ...]:
-    """What could go on a RETURN, given what it has."""
+    """The keywords that could still follow a RETURN with this projection, for an error."""
     if projection.limit is not None:
         return ()
     if projection.skip is not None:

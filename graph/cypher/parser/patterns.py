@@ -228,7 +228,7 @@ class PatternParser(Cursor):
         return NotLabel(term, position=position) if negated else term
 
     def _named_by_property(self) -> DynamicLabels:
-        """``row.label``, as Memgraph writes ``$(row.label)``."""
+        """Read a dynamic label in Memgraph's form ``row.label``, which is ``$(row.label)``."""
         position = self.starts[self.at]
         names: Expression = Variable(self.any_name("a variable"), position=position)
         while self.accept("."):
@@ -236,7 +236,7 @@ class PatternParser(Cursor):
         return DynamicLabels(names, True, position=position)
 
     def _dynamic(self) -> DynamicLabels:
-        """``$(names)``, ``$all(names)``, ``$any(names)``."""
+        """Read a dynamic label: ``$(names)``, ``$all(names)`` or ``$any(names)``."""
         at = self.at
         word = "" if self.kinds[at] == "$" else self.values[at].lower()
         if self.kinds[at + 1] != "(" or word not in ("", "all", "any"):
@@ -303,7 +303,7 @@ class PatternParser(Cursor):
         return (None, high), self._lambda("a filter", 4), PathSearch(kind, weight, total)
 
     def _lambda(self, what: str, variables_max: int) -> Lambda | None:
-        """``(relationship, node, path, weight | expression)`` if it is next."""
+        """Read a lambda ``(relationship, node, path, weight | expression)`` if one is next."""
         begin = self.at
         if not self.accept("("):
             return None
@@ -473,7 +473,7 @@ class PatternParser(Cursor):
     # ------------------------------------------------------------------ paths
 
     def matched(self) -> tuple[PathPattern, ...]:
-        """``[REPEATABLE ELEMENTS | DIFFERENT RELATIONSHIPS] path, ...``, as MATCH has them."""
+        """Read the patterns of a MATCH, after REPEATABLE ELEMENTS or DIFFERENT RELATIONSHIPS."""
         repeatable = self._match_mode()
         at = self.at
         paths = self.patterns()
@@ -497,7 +497,7 @@ class PatternParser(Cursor):
         return tuple(path if path.mode is mode else replace(path, mode=mode) for path in paths)
 
     def _match_mode(self) -> bool:
-        """Whether relationships may occur more than once."""
+        """Read the match mode, and return whether relationships may occur more than once."""
         if self.kinds[self.at + 1] != "NAME":
             return False
         if self.accept_word("DIFFERENT"):
@@ -545,7 +545,7 @@ class PatternParser(Cursor):
         return path if mode is None else replace(path, mode=mode)
 
     def shortest_path(self, variable: str | None, at: int, shortest: str) -> PathPattern:
-        """``shortestPath(...)``, whose name is next."""
+        """Read ``shortestPath(...)``, whose name is the next token."""
         self.at += 1
         self.expect("(")
         path = self.chain(None, at)
@@ -564,7 +564,7 @@ class PatternParser(Cursor):
     def chain(
         self, variable: str | None, at: int, selector: PathSelector | None = None
     ) -> PathPattern:
-        """Node, relationship, node, ..., and paths in parentheses that are repeated."""
+        """Read a path: alternating nodes and relationships, and quantified paths."""
         nodes: list[NodePattern] = []
         steps: Steps = []
         written = 0
@@ -624,7 +624,7 @@ class PatternParser(Cursor):
     def _in_parentheses(
         self, variable: str | None, at: int, selector: PathSelector | None
     ) -> PathPattern:
-        """A whole path in parentheses, with a predicate of its own."""
+        """Read a whole path in parentheses, which may have a predicate of its own."""
         begin = self.at
         path, where = self._inside()
         if self.kinds[self.at] in ("(", "-", "<"):
@@ -697,7 +697,9 @@ class PatternParser(Cursor):
         )
 
     def _repetition(self) -> Bounds | None:
-        """``+``, ``*``, ``{2}``, ``{1,3}``, ``{,3}``, ``{1,}`` or nothing."""
+        """Read a quantifier if one is next: ``+``, ``*``, ``{2}``, ``{1,3}``,
+        ``{,3}`` or ``{1,}``.
+        """
         at = self.at
         bounds = _REPEATED.get(self.kinds[at])
         if bounds is not None:

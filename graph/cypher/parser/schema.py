@@ -128,7 +128,7 @@ def _shown(parser: Parser, mode: Mode) -> ShowCommand | None:
 
 
 def _called_index(parser: Parser, mode: Mode) -> SchemaCommand | None:
-    """``CALL db.index.vector.createNodeIndex(name, label, property, dimensions, similarity)``."""
+    """Read ``CALL db.index.vector.createNodeIndex(...)`` as a command that creates an index."""
     words = [value.lower() for value in parser.values[parser.at + 1 : parser.at + 9]]
     if words[:-1] != ["db", ".", "index", ".", "vector", ".", words[6] if words[6:] else ""]:
         return None
@@ -240,7 +240,7 @@ def _searched_index(
 
 
 def _lookup(parser: Parser) -> str:
-    """``(n) ON EACH labels(n)`` or ``()-[r]-() ON [EACH] type(r)``: what it is about."""
+    """Read the pattern of a lookup index, and return whether it is on nodes or relationships."""
     at = parser.at
     path = parser.path()
     parser.expect("ON")
@@ -270,7 +270,7 @@ def _drop_index(parser: Parser, kind: str, mode: Mode) -> SchemaCommand:
 
 
 def _index_of_memgraph(parser: Parser, action: str, kind: str, mode: Mode) -> SchemaCommand:
-    """``ON :Label`` or ``ON :Label(a, b)``."""
+    """Read Memgraph's form of an index: ``ON :Label`` or ``ON :Label(a, b)``."""
     label, properties = _place_of_memgraph(parser)
     entity = "relationship" if kind == "edge" else "node"
     if kind in ("edge", "range"):
@@ -307,7 +307,7 @@ def _place_of_memgraph(parser: Parser) -> tuple[str, tuple[str, ...]]:
 def _named_index_of_memgraph(
     parser: Parser, kind: str, name: str | Parameter, mode: Mode
 ) -> SchemaCommand:
-    """``ON :Label(a, b)``, and for vectors ``WITH CONFIG {...}``. Its TEXT index finds words."""
+    """Read Memgraph's named index: ``ON :Label(a, b)``, for vectors with ``WITH CONFIG {...}``."""
     begin = parser.at
     label, properties = _place_of_memgraph(parser)
     options = None
@@ -331,9 +331,9 @@ def _named_index_of_memgraph(
 
 
 def _vector_config(parser: Parser) -> MapLiteral:
-    """``WITH CONFIG {"dimension": 2, "capacity": 1000, "metric": "cos"}`` as Neo4j's options.
+    """Read Memgraph's ``WITH CONFIG {"dimension": 2, "metric": "cos"}`` as Neo4j's options.
 
-    Room and the form of the numbers take care of themselves here.
+    The capacity and the type of the numbers are ignored.
     """
     parser.expect("WITH")
     if not parser.accept_word("CONFIG"):
@@ -364,7 +364,7 @@ def _vector_config(parser: Parser) -> MapLiteral:
 
 
 def _options(parser: Parser, kind: str) -> None:
-    """``OPTIONS {indexProvider: 'range-1.0', indexConfig: {}}``: there is nothing to choose."""
+    """Read and check the OPTIONS of an index, which have no effect here."""
     if not parser.accept_word("OPTIONS"):
         return
     at = parser.at
@@ -465,7 +465,7 @@ def _drop_constraint(parser: Parser, mode: Mode) -> SchemaCommand:
 def _rule(
     parser: Parser, entity: str, variable: str
 ) -> tuple[str, tuple[str, ...], ValueType | None]:
-    """What a constraint asks for: its kind, its properties and, if it is on a type, that."""
+    """Read what a constraint requires: its kind, its properties and, if any, its type."""
     begin = parser.at
     if parser.accept("EXISTS"):
         return "exists", _one(parser, _property_list(parser, variable), begin), None
@@ -545,7 +545,7 @@ def _if_exists(parser: Parser) -> bool:
 
 
 def _entity(parser: Parser) -> tuple[str, str, str]:
-    """``(n:Label)`` or ``()-[r:TYPE]-()``: what it is, the variable and the label or type."""
+    """Read ``(n:Label)`` or ``()-[r:TYPE]-()``; return the entity kind, variable and name."""
     at = parser.at
     entity, variable, labels = _entities(parser)
     if len(labels) != 1:
@@ -554,7 +554,7 @@ def _entity(parser: Parser) -> tuple[str, str, str]:
 
 
 def _entities(parser: Parser) -> tuple[str, str, tuple[str, ...]]:
-    """``(n:A|B)`` or ``()-[r:R|S]-()``: what it is, the variable and the labels or types."""
+    """Read ``(n:A|B)`` or ``()-[r:R|S]-()``; return the entity kind, variable and names."""
     at = parser.at
     path = parser.path()
     nodes, relationships = path.nodes, path.relationships
@@ -576,7 +576,7 @@ def _entities(parser: Parser) -> tuple[str, str, tuple[str, ...]]:
 def _property_list(
     parser: Parser, variable: str, brackets: tuple[str, str] = ("(", ")"), what: str = "index"
 ) -> tuple[str, ...]:
-    """Names of properties, written ``(n.a, n.b)`` or in other brackets."""
+    """Read property names, written ``(n.a, n.b)`` or in other brackets."""
     opening, closing = brackets
     parser.expect(opening)
     keys = [_property_of(parser, variable)]

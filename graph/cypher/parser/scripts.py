@@ -64,7 +64,7 @@ class ScriptReader:
             yield from self._read(last=False)
 
     def finish(self) -> Iterator[ScriptStatement]:
-        """The end of the script: its last statement needs no semicolon."""
+        """End the script, and yield its last statement, which needs no semicolon."""
         yield from self._read(last=True)
         if self.open_text.strip():
             yield ScriptStatement(self.open_text.rstrip(), self.open_line)
@@ -154,10 +154,7 @@ def _dull_end(text: str, start: int) -> int:
 
 
 def _follows_s(text: str, start: int) -> bool:
-    """Whether the string at ``start`` may have expressions in it, because a word ``s`` is before
-
-    it.
-    """
+    """Whether the string at ``start`` is interpolated, because the prefix ``s`` precedes it."""
     word = text[max(start - 2, 0) : start]
     return word[-1:] in ("s", "S") and not (
         len(word) == 2 and (word[0].isalnum() or word[0] in "_$")
@@ -184,7 +181,7 @@ def _interpolated_end(text: str, start: int) -> int | None:
 
 
 def _braces_end(text: str, start: int) -> int | None:
-    """Behind the brace that closes the one at ``start``; None: not in here."""
+    """The offset after the brace that closes the one at ``start``; None if it is not closed."""
     depth, position = 0, start
     while True:
         match = TOKEN_PATTERN.match(text, position)

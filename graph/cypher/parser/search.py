@@ -100,7 +100,7 @@ def read_search(parser: Parser, match: Match) -> CallProcedure | None:
 
 
 def _tests(parser: Parser, variable: str, where: Expression) -> Iterator[Expression]:
-    """``[key, operator, value]`` for each comparison."""
+    """Yield a list ``[key, operator, value]`` for each comparison in the WHERE of a SEARCH."""
     if isinstance(where, Binary) and where.operator == "AND":
         yield from _tests(parser, variable, where.left)
         yield from _tests(parser, variable, where.right)

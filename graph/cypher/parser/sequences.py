@@ -89,7 +89,7 @@ def as_clauses(query: Query, given: Sequence[str], position: int) -> tuple[Claus
 
 
 def _aliased(part: SingleQuery) -> SingleQuery:
-    """``RETURN x + 1 AS `x + 1```: the columns of a subquery need names."""
+    """Give each returned expression an alias, since the columns of a subquery need names."""
     *clauses, last = part.clauses
     if not isinstance(last, Return):
         return part
@@ -100,7 +100,7 @@ def _aliased(part: SingleQuery) -> SingleQuery:
 def chosen(
     predicates: list[Expression], branches: list[Query], given: Sequence[str], position: int
 ) -> Query:
-    """The first of the branches whose predicate is true; the last may have none.
+    """Rewrite a conditional query to run the first branch whose predicate is true.
 
     ``given``: the columns of a query before, which are variables of the branches.
     """
@@ -151,7 +151,7 @@ def _called(query: Query, position: int) -> tuple[Clause, ...]:
 
 
 def _own(part: SingleQuery) -> SingleQuery:
-    """A part with a blank before the name of each column."""
+    """Prefix a query part's column names with a blank, so that no variable clashes."""
     *clauses, last = part.clauses
     if not isinstance(last, Return):
         return part  # the analysis refuses a UNION of which one part returns and another does not

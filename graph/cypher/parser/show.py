@@ -187,7 +187,7 @@ def read_show_clause(parser: Parser, position: int) -> CallProcedure:
 
 
 def _aliased(expression: Expression, yields: tuple[tuple[str, str], ...] | None) -> Expression:
-    """The WHERE and ORDER BY of YIELD may call a column by its own name, unless an alias has it."""
+    """Replace column names by their aliases in the WHERE and ORDER BY of a YIELD."""
     taken = {alias for _, alias in yields or ()}
     hidden = [(column, alias) for column, alias in yields or () if column not in taken]
     return substitute(expression, {Variable(column): Variable(alias) for column, alias in hidden})
@@ -225,7 +225,7 @@ def _names(parser: Parser, what: str) -> tuple[Expression, ...]:
 
 
 def _what(parser: Parser) -> tuple[str, tuple[str, ...]]:
-    """What is to be shown, and the types of it."""
+    """Read the words after SHOW, and return what is to be shown and its types."""
     begin = parser.at
     words: list[str] = []
     while parser.kinds[parser.at] in ANY_NAMES and len(words) < _WORDS_MAX:
@@ -270,7 +270,7 @@ def _what(parser: Parser) -> tuple[str, tuple[str, ...]]:
 
 
 def _rules(parser: Parser, words: list[str], begin: int) -> tuple[str, ...]:
-    """The types of constraints that some words mean; nothing: all."""
+    """The constraint types that the words of SHOW CONSTRAINTS select; empty for all."""
     if words in ([], ["ALL"]):
         return ()
     entity = _ENTITIES.get(words[0])

@@ -58,7 +58,7 @@ def _usual(counts: list[int]) -> int:
 
 
 def _has_title(lines: list[list[str]]) -> bool:
-    """A spreadsheet fills up a title's line with empty fields, and other programs do not."""
+    """Whether a CSV file's first line is a title, padded with empty fields or not."""
     first, *others = lines
     width = _usual([len(line) for line in others]) if others else 0
     has_one_cell = bool(first[0]) and not any(first[1:])

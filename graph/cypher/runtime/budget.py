@@ -46,7 +46,10 @@ class Loan(Protocol):
         """Hold so much from now on. Raises ``GraphError`` if the statement must stop."""
 
     def reserve(self, size_bytes: int, /) -> None:
-        """Expect to need so much more for a moment; 0 afterwards. Raises as ``resize`` does."""
+        """Reserve ``size_bytes`` more for a moment, or release them with 0.
+
+        Raises as ``resize``.
+        """
 
 
 class SharedMemory(Protocol):
@@ -160,7 +163,7 @@ class Budget:
 
     @contextmanager
     def reserving(self, size_bytes: int) -> Iterator[None]:
-        """Around a step that needs so much at once, and cannot be stopped half-way.
+        """Reserve memory around a step that needs it at once, and cannot be stopped half-way.
 
         It counts against the shared memory only. Raises ``GraphError`` if that has no room.
         """

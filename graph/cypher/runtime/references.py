@@ -262,7 +262,7 @@ def materialise_column(
 def _fetched(
     fetch: Callable[[Any], list[Any]], ids: list[int], check: Callable[[], None] | None
 ) -> list[Any]:
-    """The entities with these ids. They take much memory, so ``check`` is called between slices."""
+    """Fetch the entities with these ids in slices, calling ``check`` between them."""
     found: list[Any] = []
     for start in range(0, len(ids), _FETCHED_ROWS):
         if start and check is not None:

@@ -26,7 +26,7 @@ def _is_nan(value: Any) -> bool:
 
 @dataclass(frozen=True, slots=True)
 class Literal(Expression):
-    """null, boolean, integer, float, string."""
+    """A literal: null, a boolean, an integer, a float or a string."""
 
     value: Any
 
@@ -99,7 +99,7 @@ class MapProjection(Expression):
 
 @dataclass(frozen=True, slots=True)
 class Unary(Expression):
-    """operator: ``NOT``, ``-``, ``+``."""
+    """A unary operation, whose ``operator`` is ``NOT``, ``-`` or ``+``."""
 
     operator: str
     operand: Expression
@@ -107,8 +107,11 @@ class Unary(Expression):
 
 @dataclass(frozen=True, slots=True)
 class Binary(Expression):
-    """operator: ``+ - * / % ^ ||``, ``AND OR XOR``, ``= <> < <= > >=``, or one of
-    ``IN STARTS_WITH ENDS_WITH CONTAINS =~``."""
+    """A binary operation.
+
+    ``operator`` is one of ``+ - * / % ^ ||``, ``AND OR XOR``, ``= <> < <= > >=`` and ``IN
+    STARTS_WITH ENDS_WITH CONTAINS =~``.
+    """
 
     operator: str
     left: Expression

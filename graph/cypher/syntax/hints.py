@@ -1,4 +1,4 @@
-"""USING: what a client says about how to find something."""
+"""The syntax of USING hints, by which a client tells the planner which index to use."""
 
 from __future__ import annotations
 

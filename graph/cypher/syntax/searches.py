@@ -20,7 +20,7 @@ class Lambda(Expression):
 
 @dataclass(frozen=True, slots=True)
 class PathSearch:
-    """What is asked of the paths between two nodes.
+    """A path search in a relationship pattern, such as Memgraph's ``*BFS``.
 
     ``kind``: ``"one"`` (a path with the fewest relationships), ``"all"`` (all of these),
     ``"lightest"`` (a path of the smallest weight) or ``"all lightest"``. ``weight``: of one step;

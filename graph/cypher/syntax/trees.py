@@ -321,7 +321,7 @@ def names_of_path(path: syntax.PathPattern) -> frozenset[str]:
 
 
 def judges_each(path: syntax.PathPattern, predicate: Expression) -> str:
-    """``relationships`` or ``nodes`` if the predicate asks the same of each of them alone."""
+    """ "relationships" or "nodes" if a path's predicate tests each of these by itself."""
     if not isinstance(predicate, syntax.Quantifier) or predicate.quantifier not in ("all", "none"):
         return ""
     test = predicate.predicate

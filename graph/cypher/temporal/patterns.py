@@ -162,7 +162,7 @@ _FIRST_DAY: Final = 678_576  # the ordinal of the first modified Julian day
 
 @dataclass(frozen=True, slots=True)
 class _Part:
-    """A literal (``count`` 0), a letter with how often it stands there, or an optional part."""
+    """A part of a date pattern: a literal, a letter repeated ``count`` times, or an option."""
 
     text: str
     count: int = 0
@@ -211,7 +211,7 @@ class _Missing(Exception):
 
 
 class DatePattern:
-    """A pattern that writes and reads fields."""
+    """A compiled date pattern, which formats and parses the fields of temporal values."""
 
     __slots__ = ("_expression", "_instant", "_letters", "_parts", "legacy", "strict")
 
@@ -388,7 +388,7 @@ def _expression(letter: str, count: int, tight: bool, legacy: bool) -> str:
 
 
 def _take(fields: Fields, letter: str, count: int, value: str, legacy: bool) -> None:
-    """Put what a group has found into the fields."""
+    """Store the text that a pattern's letter has matched in the fields."""
     if letter in "SI":
         digits = value.strip(".")
         whole = legacy and letter == "S"
@@ -457,7 +457,7 @@ def _field_text(letter: str, count: int, fields: Fields, legacy: bool) -> str:
 
 
 def _strict_text(letter: str, count: int, fields: Fields) -> str | None:
-    """What only strict patterns write, or write in another way."""
+    """Format a letter that only strict patterns have, or that they write differently."""
     if letter in "zvV":
         _field(fields, "year")
         if not fields.get("zone"):
@@ -494,7 +494,7 @@ def _nano_of_day(fields: Fields) -> int:
 
 
 def _week_number(letter: str, fields: Fields) -> int:
-    """Days and weeks as in the United States: 1 January is in the first week of its year."""
+    """A week-based field as in the United States, where 1 January is in the first week."""
     date = _date(fields)
     ordinal = date.to_ordinal()
     sunday = ordinal - ordinal % 7

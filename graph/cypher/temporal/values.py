@@ -204,7 +204,7 @@ def date_time_of_instant(nanos: int, zone: native.tzinfo | None) -> DateTime:
 
 
 def _whole(zone: native.tzinfo) -> native.tzinfo:
-    """A zone with all its offsets, where ``zone`` has one of them."""
+    """The complete named zone for a ``pytz`` zone object that has only one of its offsets."""
     return named_zone(zone.zone) if isinstance(zone, pytz.tzinfo.DstTzInfo) else zone
 
 

@@ -22,14 +22,17 @@ __all__ = ["Branch"]
 
 
 class Branch:
-    """``root`` is a fork of the head that has taken the large write. For one thread at a time."""
+    """A fork of the head with one large write applied, which catches up with later writes.
+
+    One thread uses it at a time.
+    """
 
     def __init__(self, root: Root) -> None:
         self._root: Root | None = root
         self._names = _names(root)
 
     def catch_up(self, write_sets: Iterable[WriteSet]) -> None:
-        """Apply what the head has taken since the fork, or since the last call."""
+        """Apply the write sets that the head has taken since the fork, or since the last call."""
         try:
             for write_set in write_sets:
                 if self._root is not None:

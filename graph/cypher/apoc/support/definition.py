@@ -281,7 +281,7 @@ _FAILURES = (ValueError, ArithmeticError, TypeError, AttributeError)
 
 
 def _explained(name: str, arguments: list[Any], error: Exception) -> Exception:
-    """The error for the client; a mistake of our own stays what it is."""
+    """Translate a procedure's exception for the client. Internal errors stay as they are."""
     if isinstance(error, (ValueError, ArithmeticError)):
         return failure(f"Failed to invoke `{name}`: {error}")
     parts = list(_parts(arguments))

@@ -106,7 +106,7 @@ def _optional(config: Mapping[str, Any], name: str) -> int | None:
 
 @dataclass(frozen=True, slots=True)
 class Expansion:
-    """What a configuration asks for. An empty set of nodes is no filter."""
+    """The parsed configuration of a path expansion. An empty set of nodes filters nothing."""
 
     steps: list[list[Step]]
     labels: list[_LabelFilter]
@@ -149,7 +149,7 @@ class Expansion:
         )
 
     def steps_at(self, depth: int) -> list[Step]:
-        """The relationships that may follow so many others."""
+        """The relationship filters for the step that follows ``depth`` earlier ones."""
         if self.from_start or len(self.steps) == 1:
             return self.steps[depth % len(self.steps)]
         return self.steps[1 + (depth - 1) % (len(self.steps) - 1) if depth else 0]
@@ -183,7 +183,7 @@ class Expansion:
 
 
 class _Seen:
-    """What paths may not have twice. ``RECENT`` remembers as much as ``GLOBAL``."""
+    """The nodes or relationships that paths may not repeat. ``RECENT`` acts as ``GLOBAL``."""
 
     def __init__(self, uniqueness: str) -> None:
         self.what, _, self.where = uniqueness.partition("_")
@@ -233,7 +233,7 @@ def expand(call: Call, start: Sequence[NodeRef], wanted: Expansion) -> Iterator[
 
 
 def _longer(root: Any, path: PathRef, wanted: Expansion) -> Iterator[PathRef]:
-    """The path with each relationship that the filter allows at its end."""
+    """Yield the path extended by each relationship that the filter allows at its end."""
     node = np.array(path.nodes[-1:], dtype=np.int64)
     # No path goes back at once by the relationship that it came by.
     taken = set(path.relationships[-1:])

@@ -1,4 +1,4 @@
-"""Texts with places for values, which Java's ``String.format`` fills: ``%s``, ``%05d``, ``%,.2f``.
+"""Java's ``String.format``, with specifiers such as ``%s``, ``%05d`` and ``%,.2f``.
 
 https://docs.oracle.com/en/java/javase/17/docs/api/java.base/java/util/Formatter.html
 """
@@ -22,7 +22,7 @@ _WHOLE, _REAL = "dxXo", "feEgG"
 
 
 def formatted(text: str, values: Sequence[Any]) -> str:
-    """The text with values in its places.
+    """Fill a format string's specifiers with values, as Java's ``String.format`` does.
 
     Raises:
         ValueError: a place has no value, or one of the wrong type.

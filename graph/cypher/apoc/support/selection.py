@@ -26,7 +26,7 @@ class Step(NamedTuple):
 
 
 def steps_of(text: str | None) -> list[Step]:
-    """``KNOWS>|<LIKES|HATES``: out, in and both ways; one any way if the text is empty."""
+    """Parse a relationship filter such as ``KNOWS>|<LIKES|HATES``. An empty one allows all."""
     found = []
     for part in (text or "").split("|"):
         inward, outward = "<" in part, ">" in part  # before or behind the name

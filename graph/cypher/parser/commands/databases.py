@@ -55,7 +55,7 @@ def _alter(reader: Reader) -> Action:
 
 
 def _skip_wait(reader: Reader) -> None:
-    """A change has always been made when its command returns."""
+    """Skip WAIT or NOWAIT, since a change is always complete when its command returns."""
     if not reader.accept("NOWAIT") and reader.accept("WAIT") and not reader.at_end():
         reader.integer("a number of seconds")
         if not reader.at_end():

@@ -25,7 +25,7 @@ def _accepted(keywords: str, *columns: str, rows: tuple[tuple[str, ...], ...] = 
 
 
 def _refused(advice: str, *keywords: str, code: str = _ARGUMENT_ERROR) -> list[Form]:
-    """The forms are secret, since streams, aliases and settings may come with credentials."""
+    """Make secret forms that are refused with ``advice``; they may hold credentials."""
 
     def refuse(reader: Reader) -> NoReturn:
         raise UnquotedError(f"{advice} Nothing was changed.", code=code)
@@ -40,7 +40,7 @@ def _spelled(ours: str, *keywords: str) -> list[Form]:
 
 
 def _analyze(reader: Reader) -> Action:
-    """The planner's counts are always up to date, so the options do not matter."""
+    """Read ANALYZE GRAPH, which has no effect because the planner's counts are current."""
     while not reader.at_end():
         reader.parser.at += 1
     return NoEffect(("label", "property", "num estimation nodes", "num groups", "avg group size"))

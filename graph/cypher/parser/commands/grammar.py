@@ -127,7 +127,7 @@ class Opening(NamedTuple):
 
 
 def opening(text: str) -> Opening:
-    """The beginning of any text. The time does not depend on what follows the first words."""
+    """Read the first words of any text, in time that does not depend on the rest."""
     found = _opening(text)
     if found.words[-1:] == ("\\",):  # a letter may be written as \u0041
         return _opening(with_escapes_read(text[:TEXT_CHARS_MAX]))

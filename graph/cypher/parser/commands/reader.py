@@ -163,7 +163,7 @@ class Reader:
     # ------------------------------------------------------------------ errors
 
     def fail(self, *expected: str) -> NoReturn:
-        """The next token is none of those that could stand here."""
+        """Raise a syntax error, because the next token is none of the ``expected`` ones."""
         if self._secret:
             self.error(f"Expected {' or '.join(expected)}")
         try:
