@@ -31,6 +31,7 @@ call ``own`` immediately before it writes and must not gather in between.
 from __future__ import annotations
 
 import mmap
+from collections.abc import Callable
 from itertools import pairwise
 from typing import Any, NamedTuple
 
@@ -244,7 +245,7 @@ class Chunked:
     ``layout`` gives dtype and empty value of each cell of the tuple.
     """
 
-    __slots__ = ("_debt", "_flat", "_order", "chunks", "epoch", "layout")
+    __slots__ = ("_debt", "_flat", "_order", "chunks", "epoch", "layout", "on_new_chunk")
 
     def __init__(self, epoch: Epoch, layout: Layout) -> None:
         self.epoch = epoch
@@ -253,6 +254,7 @@ class Chunked:
         self._flat: _Flat | None = None
         self._debt = 0
         self._order: list[int] | None = None
+        self.on_new_chunk: Callable[[int], None] | None = None  # see ``occupancy.py``
 
     def _share(self, other: Chunked) -> None:
         """Become a shallow copy of ``other``; this array's epoch is not the other's."""
@@ -261,6 +263,7 @@ class Chunked:
         self._flat = None if flat is None else flat.copy()
         self._debt = other._debt
         self._order = other._order
+        self.on_new_chunk = other.on_new_chunk
 
     def order(self) -> list[int]:
         """Numbers of the chunks that exist, ascending."""
@@ -276,6 +279,8 @@ class Chunked:
             arrays = tuple(np.full(CHUNK_IDS, fill, dtype) for dtype, fill in self.layout)
             chunk = self.chunks[number] = CellChunk(self.epoch, arrays)
             self._order = None
+            if self.on_new_chunk is not None:
+                self.on_new_chunk(number)
         elif chunk.epoch is not self.epoch:
             edits = chunk.edits
             chunk = self.chunks[number] = CellChunk(self.epoch, chunk.copied_arrays())

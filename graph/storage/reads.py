@@ -16,6 +16,7 @@ from rayft.graph.errors import GraphError
 from rayft.graph.storage.adjacency import Adjacency, Edges
 from rayft.graph.storage.chunked import CHUNK_BITS
 from rayft.graph.storage.columns import Column
+from rayft.graph.storage.occupancy import Occupancy
 from rayft.graph.storage.state import RootState
 from rayft.graph.storage.value_codes import Coded
 from rayft.graph.values import Node, Relationship
@@ -164,11 +165,11 @@ class Reads(RootState):
 
     def labels_of(self, node_id: int) -> tuple[str, ...]:
         """Labels of one node in the order of the catalog."""
-        number = node_id >> CHUNK_BITS
+        members = self.labels_members
         labels: tuple[str, ...] = ()
-        for place, members in enumerate(self.labels_members):
-            if number in members.chunks and node_id in members:
-                labels += (self.label_names.names[place],)
+        for number in self.occupied.labels.at(node_id, len(members)):
+            if node_id in members[number]:
+                labels += (self.label_names.names[number],)
         return labels
 
     def label_sets(self, ids: IntArray) -> tuple[IntArray, list[tuple[str, ...]]]:
@@ -230,11 +231,14 @@ class Reads(RootState):
 
     def node_properties(self, node_id: int) -> dict[str, Any]:
         """All properties of one node, in the order of the catalog."""
-        return _properties(self.key_names.names, self.node_columns, node_id)
+        return _properties(
+            self.key_names.names, self.node_columns, self.occupied.node_keys, node_id
+        )
 
     def relationship_properties(self, relationship_id: int) -> dict[str, Any]:
         """All properties of one relationship, in the order of the catalog."""
-        return _properties(self.key_names.names, self.relationship_columns, relationship_id)
+        columns, occupancy = self.relationship_columns, self.occupied.relationship_keys
+        return _properties(self.key_names.names, columns, occupancy, relationship_id)
 
     # whole entities
 
@@ -486,13 +490,13 @@ def _interleaved(parts: list[Edges], count: int) -> Edges:
     return np.repeat(np.arange(count), totals), relationships, neighbours
 
 
-def _properties(names: tuple[str, ...], columns: list[Column], owner: int) -> dict[str, Any]:
+def _properties(
+    names: tuple[str, ...], columns: list[Column], occupancy: Occupancy, owner: int
+) -> dict[str, Any]:
     result: dict[str, Any] = {}
-    number = owner >> CHUNK_BITS
-    for place, column in enumerate(columns):
-        # Most keys belong to entities of other kinds, so the common case is to find no chunk.
-        if number in column.chunks and (value := column.value(owner)) is not None:
-            result[names[place]] = value
+    for number in occupancy.at(owner, len(columns)):
+        if (value := columns[number].value(owner)) is not None:
+            result[names[number]] = value
     return result
 
 

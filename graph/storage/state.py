@@ -8,21 +8,38 @@ both roots new epochs: from then on neither owns any piece, and each copies what
 
 from __future__ import annotations
 
-from typing import Self
+from dataclasses import dataclass
+from functools import partial
+from typing import Any, Self
 
 from rayft.graph.storage.adjacency import Adjacency
 from rayft.graph.storage.bitmaps import Bitmap
 from rayft.graph.storage.catalog import Names
 from rayft.graph.storage.cdc.change_log import ChangeLog
-from rayft.graph.storage.chunked import Epoch
+from rayft.graph.storage.chunked import Chunked, Epoch
 from rayft.graph.storage.columns import Column
 from rayft.graph.storage.index.sorted_entries import SortedEntries
+from rayft.graph.storage.occupancy import Occupancy
 from rayft.graph.storage.relationships import RelationshipTable
 from rayft.graph.storage.schema import Schema
 
 __all__ = ["RootState"]
 
 _NO_CHANGES = ChangeLog()
+
+
+@dataclass(frozen=True, slots=True)
+class Occupied:
+    """The ``Occupancy`` of each list of pieces in a root."""
+
+    labels: Occupancy
+    node_keys: Occupancy
+    relationship_keys: Occupancy
+
+
+def _add_piece(pieces: list[Any], piece: Chunked, occupancy: Occupancy) -> None:
+    piece.on_new_chunk = partial(occupancy.note, len(pieces))
+    pieces.append(piece)
 
 
 class RootState:
@@ -42,6 +59,7 @@ class RootState:
         "next_node_id",
         "next_relationship_id",
         "node_columns",
+        "occupied",
         "outgoing",
         "ranges",
         "relationship_columns",
@@ -65,6 +83,7 @@ class RootState:
         self.incoming: list[Adjacency] = []
         self.type_counts: list[int] = []
         self.loops: list[int] = []  # relationships from a node to itself, by type
+        self.occupied = Occupied(Occupancy(), Occupancy(), Occupancy())
         self.schema = Schema()
         self.ranges: dict[str, SortedEntries] = {}  # the entries of range indexes, by name
         self.next_node_id = 0
@@ -96,6 +115,7 @@ class RootState:
         self.incoming = parent.incoming.copy()
         self.type_counts = parent.type_counts.copy()
         self.loops = parent.loops.copy()
+        self.occupied = parent.occupied
         self.schema = parent.schema
         self.ranges = parent.ranges.copy()
         self.next_node_id = parent.next_node_id
@@ -120,10 +140,10 @@ class RootState:
         )
         epoch = self.epoch
         while len(self.labels_members) < len(self.label_names):
-            self.labels_members.append(Bitmap(epoch))
+            _add_piece(self.labels_members, Bitmap(epoch), self.occupied.labels)
         while len(self.node_columns) < len(self.key_names):
-            self.node_columns.append(Column(epoch))
-            self.relationship_columns.append(Column(epoch))
+            _add_piece(self.node_columns, Column(epoch), self.occupied.node_keys)
+            _add_piece(self.relationship_columns, Column(epoch), self.occupied.relationship_keys)
         while len(self.outgoing) < len(self.type_names):
             self.outgoing.append(Adjacency(epoch))
             self.incoming.append(Adjacency(epoch))

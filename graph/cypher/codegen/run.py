@@ -11,6 +11,7 @@ A run changes nothing that others see, so it can be given up at any moment by ra
 from __future__ import annotations
 
 from collections.abc import Callable, Sized
+from operator import attrgetter
 from typing import Any, cast
 
 from neo4j.time import DateTime
@@ -37,6 +38,8 @@ _SECONDS_MAX = 0.05
 _ENTITY_STEPS = 2
 # Values of these types leave the engine as they are.
 _SCALARS = frozenset((type(None), bool, int, float, str, bytes))
+_NODES = frozenset((NodeRef,))
+_id_of = attrgetter("id")
 
 
 class FallbackError(Exception):
@@ -170,7 +173,10 @@ class Run:
         """Convert a column of the result for the client, with references as whole entities."""
         if _SCALARS.issuperset(map(type, values)):
             return values
-        return [self._exported(value) for value in values]
+        if _NODES.issuperset(map(type, values)):
+            self.spend(_ENTITY_STEPS * len(values))
+            return list(map(self.graph.node, map(_id_of, values)))
+        return list(map(self._exported, values))
 
     def _exported(self, value: Any) -> Any:
         cls = type(value)

@@ -426,8 +426,9 @@ class Overlay:
             return
         self.write_set.add_node_label(node, label)
         self._label_names = _with_names(self._label_names, (label,))
-        self.counters.labels_added += not had
-        self._enter(self._root.schema.by_label.get(label, ()), node)
+        if not had:
+            self.counters.labels_added += 1
+            self._enter(self._root.schema.by_label.get(label, ()), node)
 
     def delete_relationship(self, relationship: int) -> None:
         """Delete a relationship that exists."""

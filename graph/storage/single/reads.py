@@ -110,6 +110,8 @@ class SingleReads(IndexReads):
         """The number of relationships of a node; ``both`` counts a loop once."""
         sides, degree = self._sides(direction, types), 0
         for side, repeats_loops in sides:
+            if node >> CHUNK_BITS not in side.groups:
+                continue
             if repeats_loops:
                 return len(self._incident(sides, direction, types, node)[0])
             degree += side.degree(node, self.table)

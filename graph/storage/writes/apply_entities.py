@@ -9,7 +9,6 @@ from __future__ import annotations
 from collections.abc import Callable, Sequence
 from typing import Any
 
-from rayft.graph.storage.chunked import CHUNK_BITS
 from rayft.graph.storage.columns import Column
 from rayft.graph.storage.index.entries import Index
 from rayft.graph.storage.index.reads import IndexReads
@@ -19,6 +18,7 @@ from rayft.graph.storage.index.upkeep import (
     replace_entries,
     update_entries,
 )
+from rayft.graph.storage.occupancy import Occupancy
 from rayft.graph.storage.schema import RELATIONSHIP
 from rayft.graph.storage.write_set import Counters
 from rayft.graph.storage.writes.entity_changes import (
@@ -58,11 +58,10 @@ def _put_properties(
 
 
 def _remove_properties(
-    columns: list[Column], own_column: Callable[[int], Column], entity: int
+    columns: list[Column], occupancy: Occupancy, own_column: Callable[[int], Column], entity: int
 ) -> None:
-    chunk = entity >> CHUNK_BITS
-    for number, column in enumerate(columns):
-        if chunk in column.chunks and column.tag(entity):
+    for number in occupancy.at(entity, len(columns)):
+        if columns[number].tag(entity):
             own_column(number).put(entity, None)
 
 
@@ -152,14 +151,13 @@ def _delete_node(root: IndexReads, change: NodeDeleted, counters: Counters) -> N
     node = change.id
     if node not in root.alive:
         return
-    chunk = node >> CHUNK_BITS
-    for number, members in enumerate(root.labels_members):
-        if chunk in members.chunks and node in members:
+    for number in root.occupied.labels.at(node, len(root.labels_members)):
+        if node in root.labels_members[number]:
             indexes = root.schema.by_label.get(root.label_names.names[number], ())
             before = entries_before(root, indexes, node)
             root.own_label(number).remove_one(node)
             update_entries(root, before)
-    _remove_properties(root.node_columns, root.own_node_column, node)
+    _remove_properties(root.node_columns, root.occupied.node_keys, root.own_node_column, node)
     root.own_alive().remove_one(node)
     counters.nodes_deleted += 1
 
@@ -174,7 +172,10 @@ def _delete_relationship(root: IndexReads, change: RelationshipDeleted, counters
     table = root.own_table()
     table.erase_one(change.id)
     update_entries(root, before)
-    _remove_properties(root.relationship_columns, root.own_relationship_column, change.id)
+    occupancy = root.occupied.relationship_keys
+    _remove_properties(
+        root.relationship_columns, occupancy, root.own_relationship_column, change.id
+    )
     root.type_counts[number] -= 1
     root.loops[number] -= source == target
     root.own_adjacency(root.outgoing, number).remove_one(source, table.mask)

@@ -116,6 +116,12 @@ class _Outcome:
             return said
         return not self.new and root.is_member(rule, self.id)
 
+    def concerns(self, index: IndexInfo) -> bool:
+        """Whether the entity, if it is not deleted, may gain or lose a key of the index."""
+        if index.label in self.labels:
+            return True
+        return not self.new and not self.values.keys().isdisjoint(index.properties)
+
     def values_of(self, root: IndexReads, rule: IndexInfo | ConstraintInfo) -> list[Any]:
         if self.new:
             return [*map(self.values.get, rule.properties)]
@@ -176,9 +182,7 @@ def _keys_are_free(root: IndexReads, entities: _Outcomes) -> bool:
     for outcome in entities.values():
         for index in () if outcome.deleted else root.schema.unique:
             info = index.info
-            if outcome.new and info.label not in outcome.labels:
-                continue
-            if not outcome.is_member(root, info):
+            if not outcome.concerns(info) or not outcome.is_member(root, info):
                 continue
             key = index.key(outcome.values_of(root, info))
             if not complete(key):
@@ -186,9 +190,10 @@ def _keys_are_free(root: IndexReads, entities: _Outcomes) -> bool:
             if (index, key) in claimed:
                 return False
             claimed.add((index, key))
-            # A present holder that is among the entities claims the key itself if it keeps it.
+            # A present holder whose key may change claims the key itself if it keeps it.
             for holder in root.lookup_key(index, key):
-                if (info.entity, holder) not in entities:
+                other = entities.get((info.entity, holder))
+                if other is None or not (other.deleted or other.concerns(info)):
                     return False
     return True
 

@@ -97,3 +97,33 @@ def test_an_overlay_with_changes_refuses_reads_that_would_not_see_them() -> None
     overlay.create_node(("A",), {})
     with pytest.raises(NeedsRootError):
         overlay.label_count("A")
+
+
+def test_forks_that_number_new_names_differently_read_their_own_nodes() -> None:
+    root = _with_nodes()
+    few, many = root.fork(), root.fork()
+    for fork, names in ((few, "Z"), (many, "WXYZ")):
+        write_set = WriteSet()
+        write_set.create_node(_NODES, tuple(names), dict.fromkeys(names, 1))
+        fork.apply(write_set)
+    assert (few.labels_of(_NODES), few.node_properties(_NODES)) == (("Z",), {"Z": 1})
+    assert many.labels_of(_NODES) == tuple(many.node_properties(_NODES)) == tuple("WXYZ")
+    assert (root.labels_of(_NODES), root.node_properties(_NODES)) == ((), {})
+
+
+def test_each_fork_keeps_its_single_writes_whoever_asks_for_arrays() -> None:
+    rng, root, values = Random(1), _with_nodes(), [None] * _NODES
+    versions: list[tuple[Root, list[Any]]] = []
+    for _ in range(200):
+        node, value = rng.randrange(_NODES), rng.choice([None, None, -7, 0.5, "a", True, [1]])
+        write_set = WriteSet()
+        write_set.set_values(True, node, {"p": value})
+        root.apply(write_set)
+        values = [*values[:node], value, *values[node + 1 :]]
+        if rng.random() < 0.5:
+            versions.append((root.fork(), values))
+        if versions and rng.random() < 0.1:
+            rng.choice(versions)[0].node_property(np.arange(_NODES), "p")
+    for version, expected in reversed(versions):
+        assert list(map(version.node_reader("p"), range(_NODES))) == expected
+        assert version.node_property(np.arange(_NODES), "p").to_list() == expected

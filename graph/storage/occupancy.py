@@ -1,0 +1,46 @@
+"""Which columns, or which labels, have something in each chunk of ids.
+
+A node has a few of the graph's keys and labels, and its neighbours in id mostly have the same. To
+read or delete a whole node, only the columns that have its chunk are looked at. So the cost does
+not grow with the size of the schema.
+
+All forks of a root share one ``Occupancy``, which only grows. It therefore names at least the
+pieces that have a chunk in any of them, and the reader checks each in its own root.
+"""
+
+from __future__ import annotations
+
+import threading
+from bisect import bisect_left
+
+from rayft.graph.storage.chunked import CHUNK_BITS
+
+__all__ = ["Occupancy"]
+
+
+class Occupancy:
+    """Catalog numbers by chunk. Thread-safe."""
+
+    __slots__ = ("_by_chunk", "_lock")
+
+    def __init__(self) -> None:
+        self._by_chunk: dict[int, tuple[int, ...]] = {}
+        self._lock = threading.Lock()
+
+    def note(self, number: int, chunk: int) -> None:
+        """Record that the piece with this catalog number has a chunk."""
+        with self._lock:
+            numbers = self._by_chunk.get(chunk, ())
+            place = bisect_left(numbers, number)
+            if numbers[place : place + 1] != (number,):
+                self._by_chunk[chunk] = (*numbers[:place], number, *numbers[place:])
+
+    def at(self, owner: int, count: int) -> tuple[int, ...]:
+        """The numbers below ``count`` whose pieces may have something of an id, ascending.
+
+        Another fork may have more names in its catalog than the ``count`` of the asking root.
+        """
+        numbers = self._by_chunk.get(owner >> CHUNK_BITS, ())
+        if numbers and numbers[-1] >= count:
+            return numbers[: bisect_left(numbers, count)]
+        return numbers
