@@ -36,6 +36,7 @@ from rayft.graph.storage.chunked import (
     CHUNK_IDS,
     CHUNK_MASK,
     Epoch,
+    is_scattered,
     pieces,
     zeros_with_holes,
 )
@@ -58,6 +59,8 @@ _ENTRIES_PER_PIECE = 2_048
 _ENTRIES_PER_READ = 128
 # A node with more entries in a run gives views of them: the reader may want only the first few.
 _LISTED_MAX = 256
+# So many nodes are expanded one by one in the time that one group costs an expansion.
+_NODES_PER_PIECE = 6
 _EMPTY: IntArray = np.empty(0, dtype=np.int64)
 _NO_TAIL: IntArray = np.empty((3, 0), dtype=np.int64)
 _NOT_INCIDENT: Incident = ((), ())
@@ -589,6 +592,8 @@ class Adjacency:
     def _expand_groups(self, ids: IntArray, alive: Alive) -> Edges:
         if not len(ids) or not self.groups:
             return _EMPTY, _EMPTY, _EMPTY
+        if is_scattered(ids, _NODES_PER_PIECE):
+            return self._expand_singly(ids, alive)
         found: list[Edges] = []
         parts = pieces(ids)
         simple = True
@@ -604,14 +609,33 @@ class Adjacency:
                 found.append((local_rows + rows.start, relationships, neighbours))
             else:
                 found.append((rows[local_rows], relationships, neighbours))
-        self._debt += len(parts)
-        if self._debt > len(self.groups) + self._size() // _ENTRIES_PER_PIECE + 16:
-            self._flatten(alive)
+        self._owe(len(parts), alive)
         edges = _concatenated(found)
         if simple and isinstance(parts[0].rows, slice):
             return edges
         order = np.lexsort((edges[1], edges[0]))
         return edges[0][order], edges[1][order], edges[2][order]
+
+    def _expand_singly(self, ids: IntArray, alive: Alive) -> Edges:
+        rows: list[int] = []
+        found: list[tuple[IntArray, IntArray]] = []
+        for row, node in enumerate(ids.tolist()):
+            if node >> CHUNK_BITS in self.groups and self.entry_count(node):
+                rows.append(row)
+                found.append(self.neighbourhood(node, alive))
+        if not rows:
+            return _EMPTY, _EMPTY, _EMPTY
+        self._owe(len(rows) // _NODES_PER_PIECE + 1, alive)
+        relationships, neighbours = zip(*found, strict=True)
+        repeated = np.array(rows, dtype=np.int64).repeat(list(map(len, neighbours)))
+        return repeated, np.concatenate(relationships), np.concatenate(neighbours)
+
+    def _owe(self, groups: int, alive: Alive) -> None:
+        """Count work that a flat form would have saved, and build one if that pays."""
+        self._debt += groups
+        spare = self._debt - len(self.groups) - 16
+        if spare > 0 and spare > self._size() // _ENTRIES_PER_PIECE:
+            self._flatten(alive)
 
     def _size(self) -> int:
         return sum([group.size for group in self.groups.values()])

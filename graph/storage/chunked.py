@@ -48,6 +48,7 @@ __all__ = [
     "Chunked",
     "Epoch",
     "Piece",
+    "is_scattered",
     "pieces",
     "zeros_with_holes",
 ]
@@ -62,6 +63,10 @@ _FLAT_SPARE_CHUNKS = 64
 _DENSE_PART = 0.8
 # The edits of a chunk are copied by its first write in each epoch.
 _EDITS_MAX = 48
+# More ids are never handled one by one, during which no deadline is checked.
+_SCATTERED_MAX = 2_048
+# So many ids are read one by one in the time that a gather takes for one chunk.
+_READS_PER_PIECE = 8
 
 Arrays = tuple[npt.NDArray[Any], ...]
 Layout = tuple[tuple[Any, Any], ...]
@@ -115,6 +120,15 @@ def pieces(ids: IntArray) -> list[Piece]:
         number = numbers.item(start)
         result.append(Piece(number, rows, offsets[start:stop], stop - start))
     return result
+
+
+def is_scattered(ids: IntArray, rows_max: int) -> bool:
+    """Whether ``ids`` are few, and the chunks that they touch have at most so many of them each.
+
+    Such ids are sooner handled one by one than chunk by chunk.
+    """
+    count = len(ids)
+    return count <= _SCATTERED_MAX and count <= rows_max * len(set((ids >> CHUNK_BITS).tolist()))
 
 
 def _is_range(ids: IntArray) -> bool:
@@ -352,8 +366,34 @@ class Chunked:
         count = len(ids)
         if count == 0:
             return tuple([np.empty(0, dtype) for dtype, _ in self.layout])
-        parts = pieces(ids)
-        self._debt += len(parts)
+        if is_scattered(ids, _READS_PER_PIECE):
+            self._debt += 1 + count // _READS_PER_PIECE
+            out = self._gather_singly(ids)
+        else:
+            parts = pieces(ids)
+            self._debt += len(parts)
+            out = self._gather_chunks(parts, count)
+        if self._debt > _FLAT_SPARE_CHUNKS + len(self.chunks):
+            self._flatten()
+        return out
+
+    def _gather_singly(self, ids: IntArray) -> Arrays:
+        chunks = list(map(self.chunks.get, (ids >> CHUNK_BITS).tolist()))
+        offsets = (ids & CHUNK_MASK).tolist()
+        out = []
+        for place, (dtype, fill) in enumerate(self.layout):
+            cells = [
+                fill
+                if chunk is None
+                else edits[offset][place]
+                if offset in (edits := chunk.edits)
+                else chunk.views[place][offset]
+                for chunk, offset in zip(chunks, offsets, strict=True)
+            ]
+            out.append(np.array(cells, dtype))
+        return tuple(out)
+
+    def _gather_chunks(self, parts: list[Piece], count: int) -> Arrays:
         out = tuple([np.empty(count, dtype) for dtype, _ in self.layout])
         for number, rows, offsets, _ in parts:
             chunk = self.chunks.get(number)
@@ -363,8 +403,6 @@ class Chunked:
             else:
                 for target, source in zip(out, chunk.arrays, strict=True):
                     target[rows] = source[offsets]
-        if self._debt > _FLAT_SPARE_CHUNKS + len(self.chunks):
-            self._flatten()
         return out
 
     def _flatten(self) -> None:

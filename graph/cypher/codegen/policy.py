@@ -28,19 +28,22 @@ from rayft.graph.storage.single.overlay import NeedsRootError
 
 __all__ = ["ADAPTIVE", "ALWAYS", "NEVER", "Generated", "Policy"]
 
-# The fixed cost of the operators in steps: of a statement, of an operator that reads, of one that
-# creates, and of one that searches for paths or changes entities all over the graph. The limit
-# keeps the run of a long plan within milliseconds.
+# The fixed cost of the operators in steps: of a statement, of an operator that reads, and of the
+# others. Those that change entities pay for each chunk that a few rows touch. The limit keeps the
+# run of a long plan within milliseconds.
 _STATEMENT_STEPS = 64
 _READ_OPERATOR_STEPS = 64
-_CREATE_OPERATOR_STEPS = 256
-_COSTLY_OPERATOR_STEPS = 512
+_OPERATOR_STEPS: dict[type, int] = {
+    **dict.fromkeys((p.Argument, p.Prune, p.RowOrder), 0),
+    p.Create: 256,
+    **dict.fromkeys((p.VariableExpand, p.ShortestPath, p.ExpandEnds), 512),
+    **dict.fromkeys((p.Merge, p.Update), 768),
+    p.Delete: 1_024,
+}
 _BREAK_EVEN_MAX = 2_048
 # Estimates of paths are often far too high, and a run that is tried in vain costs little.
 _ESTIMATE_SLACK = 16
 _WRITES = (p.Create, p.Merge, p.Update, p.Delete)
-_SEARCHES = (p.VariableExpand, p.ShortestPath, p.ExpandEnds)
-_FREE = (p.Argument, p.Prune, p.RowOrder)
 # The balance stays within this many runs at the limit, so that old runs are forgotten.
 _BALANCE_RUNS = 8
 # What a run that is not tried adds to the balance, as a part of the limit. So at most this part of
@@ -143,11 +146,7 @@ class Generated:
 
 
 def _fixed_steps(plan: p.Plan) -> int:
-    if isinstance(plan, p.Create):
-        return _CREATE_OPERATOR_STEPS
-    if isinstance(plan, (*_WRITES, *_SEARCHES)):
-        return _COSTLY_OPERATOR_STEPS
-    return 0 if isinstance(plan, _FREE) else _READ_OPERATOR_STEPS
+    return _OPERATOR_STEPS.get(type(plan), _READ_OPERATOR_STEPS)
 
 
 def _most_rows(plan: p.Plan) -> float:

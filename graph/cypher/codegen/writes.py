@@ -26,10 +26,10 @@ from rayft.graph.values.vector import Kind
 
 __all__ = ["PRODUCERS"]
 
-# To create or delete an entity, and to set a property, takes so many steps longer than it takes the
+# To create an entity, and to change or delete one, takes so many steps longer than it takes the
 # operators, with what it costs to apply the change.
-_ENTITY_STEPS = 12
-_VALUE_STEPS = 5
+_CREATE_STEPS = 12
+_CHANGE_STEPS = 5
 _SINGLE_PROPERTY = ("property", "dynamic_property")
 
 
@@ -69,7 +69,7 @@ def _properties(run: Run, value: Any) -> Mapping[str, Any]:
 
 def _created(g: Generator, plan: p.Create | p.Merge, row: Row, maps: dict[str, str]) -> Row:
     """Write the code that creates the nodes and relationships for one row."""
-    g.charge(_ENTITY_STEPS * len(maps))
+    g.charge(_CREATE_STEPS * len(maps))
     new: Row = {}
     for node in plan.nodes:
         labels = _names(g, node.labels, node.names, row)
@@ -160,7 +160,7 @@ def _update_row(g: Generator, items: tuple[p.UpdateItem, ...], row: Row) -> None
     for group in (list(members) for _, members in groups):
         subject = evaluate(g, group[0].subject, row)
         with g.where_present(subject):
-            g.charge(_VALUE_STEPS * len(group))
+            g.charge(_CHANGE_STEPS * len(group))
             if group[0].action in ("add_labels", "remove_labels"):
                 _change_labels(g, group[0], g.entity(subject, Kind.NODE), row)
                 continue
@@ -194,7 +194,7 @@ def _new_values(g: Generator, item: p.UpdateItem, row: Row) -> str:
     if item.action == "dynamic_property":
         return f"{{{g.call(_key, evaluate_boxed(g, item.names[0], row))}: {value}}}"
     values = g.assign(g.call(_properties, "run", value))
-    g.charge(f"{_VALUE_STEPS} * len({values})")
+    g.charge(f"{_CHANGE_STEPS} * len({values})")
     return values
 
 
@@ -246,11 +246,11 @@ def _delete_all(run: Run, values: list[Any], detach: bool) -> None:
         elif value is not None:
             raise FallbackError
     live = sorted(filter(graph.has_node, nodes))
-    run.spend(_ENTITY_STEPS * (len(live) + len(relationships)))
+    run.spend(_CHANGE_STEPS * (len(live) + len(relationships)))
     for node in live if detach else ():
         attached = graph.expander("both", None)(node)[0]
-        run.expect(range(_ENTITY_STEPS * len(attached)))
-        run.spend(_ENTITY_STEPS * len(attached))
+        run.expect(range(_CHANGE_STEPS * len(attached)))
+        run.spend(_CHANGE_STEPS * len(attached))
         relationships.update(attached)
     for relationship in sorted(filter(graph.has_relationship, relationships)):
         graph.delete_relationship(relationship)

@@ -46,6 +46,7 @@ from rayft.graph.storage.writes.entity_changes import (
     RelationshipValue,
 )
 from rayft.graph.storage.writes.entity_checks import surely_valid
+from rayft.graph.storage.writes.scattered import with_single_changes
 from rayft.graph.storage.writes.validate import dangling, validate
 from rayft.graph.values.vector import BoolArray, IntArray, Vector
 
@@ -63,9 +64,13 @@ def apply(root: IndexReads, write_set: WriteSet, partial: bool) -> Counters:
     if changes is None and write_set.has_schema:
         apply_schema(root, write_set, counters)
         return counters
+    split = write_set
+    if changes is None:
+        split = with_single_changes(write_set)
+        changes = split.entity_changes
     if changes is None or not surely_valid(root, changes, partial):
         validate(root, write_set, partial)
-    steps = write_set.steps
+    steps = split.steps
     if not _names_are_known(root, steps):
         _enter_names(root, steps)
     for step in steps:

@@ -10,9 +10,13 @@ from typing import Any
 import numpy as np
 import pytest
 
+from rayft.graph.storage import chunked
+from rayft.graph.storage.digest import digest
+from rayft.graph.storage.schema import IndexSpec
 from rayft.graph.storage.single.overlay import NeedsRootError, Overlay
 from rayft.graph.storage.store import IdAllocator, Root
 from rayft.graph.storage.write_set import WriteSet
+from rayft.graph.values.vector import Vector
 
 _NODES = 6
 _WAYS = list(product(("out", "in", "both"), (None, ("R",), ("S", "R"), ("unknown",))))
@@ -127,3 +131,34 @@ def test_each_fork_keeps_its_single_writes_whoever_asks_for_arrays() -> None:
     for version, expected in reversed(versions):
         assert list(map(version.node_reader("p"), range(_NODES))) == expected
         assert version.node_property(np.arange(_NODES), "p").to_list() == expected
+
+
+@pytest.mark.parametrize("seed", range(3))
+def test_scattered_rows_have_the_effect_of_their_columns(
+    seed: int, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    rng, root, first, second = Random(seed), Root.empty(), WriteSet(), WriteSet()
+    ids = np.arange(60) * 3_000
+    first.create_index(IndexSpec("A", ("p",)))
+    root.apply(first)
+    second.create_nodes(ids, ("A",), {"p": Vector.from_values(ids.tolist())})
+    second.create_relationships(ids, "R", ids, np.roll(ids, 1), {})
+    root.apply(second)
+    changes, values = WriteSet(), [rng.choice([None, 3_000, "a", 0.5]) for _ in range(20)]
+    changes.set_node_property(rng.sample(ids.tolist(), 20), "p", Vector.from_values(values))
+    changes.set_relationship_property(ids[::3], "q", Vector.from_values(values))
+    changes.remove_label(rng.sample(ids.tolist(), 20), "A")
+    changes.add_label(rng.choices(ids.tolist(), k=20), "B")
+    changes.delete_relationships(ids[:11])
+    changes.delete_nodes(ids[:10])
+
+    def outcome() -> tuple[Any, ...]:
+        fork = root.fork()
+        counters = fork.apply(changes)
+        edges = [part.tolist() for part in fork.expand(ids[::-1].copy(), "both")]
+        found = fork.seeker("node", "A", ("p",))((3_000,))
+        return counters, edges, found, fork.node_property(ids, "p").to_list(), digest(fork)
+
+    singly = outcome()
+    monkeypatch.setattr(chunked, "_SCATTERED_MAX", 0)
+    assert outcome() == singly

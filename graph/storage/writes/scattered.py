@@ -1,0 +1,65 @@
+"""Operations whose few rows lie all over the graph are applied as changes of single entities.
+
+A columnar operation pays for several NumPy calls and a copy in each chunk that it touches, and a
+deletion does so for each column. With one or two rows in a chunk, as when an application sends a
+short list of keys, the single changes cost a fraction of that. The result is the same.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Callable, Iterable
+from itertools import repeat
+from typing import Any
+
+from rayft.graph.storage.chunked import is_scattered
+from rayft.graph.storage.write_set import (
+    AddLabel,
+    DeleteNodes,
+    DeleteRelationships,
+    RemoveLabel,
+    SetNodeProperty,
+    SetRelationshipProperty,
+    Step,
+    WriteSet,
+)
+from rayft.graph.storage.writes.entity_changes import (
+    EntityChange,
+    LabelAdded,
+    LabelRemoved,
+    NodeDeleted,
+    NodeValue,
+    RelationshipDeleted,
+    RelationshipValue,
+)
+
+__all__ = ["with_single_changes"]
+
+_Split = Callable[[Any, list[int]], Iterable[EntityChange]]
+
+# For each operation: up to how many rows in a chunk single changes are faster, and those changes.
+_SPLITS: dict[type, tuple[int, _Split]] = {
+    SetNodeProperty: (4, lambda op, ids: map(NodeValue, ids, repeat(op.key), op.values.to_list())),
+    SetRelationshipProperty: (
+        4,
+        lambda op, ids: map(RelationshipValue, ids, repeat(op.key), op.values.to_list()),
+    ),
+    AddLabel: (2, lambda op, ids: map(LabelAdded, ids, repeat(op.label))),
+    RemoveLabel: (2, lambda op, ids: map(LabelRemoved, ids, repeat(op.label))),
+    DeleteNodes: (8, lambda _, ids: map(NodeDeleted, ids)),
+    DeleteRelationships: (8, lambda _, ids: map(RelationshipDeleted, ids)),
+}
+
+
+def with_single_changes(write_set: WriteSet) -> WriteSet:
+    """A write set with the same effect, in which scattered operations are split into their rows."""
+    steps: list[Step] = []
+    given: list[Any] = write_set.steps
+    for step in given:
+        rows_max, split = _SPLITS.get(type(step), (0, None))
+        if split is not None and is_scattered(step.ids, rows_max):
+            ids = step.ids.tolist()
+            if len(set(ids)) == len(ids):  # an operation counts repeated ids in its own way
+                steps += split(step, ids)
+                continue
+        steps.append(step)
+    return WriteSet(steps)
