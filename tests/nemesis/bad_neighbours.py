@@ -151,12 +151,12 @@ class Neighbours:
         self._cap = cap
         self._sizes = sizes
 
-    def run(self, text: str, timeout: float | None = None, **parameters: Any) -> list[Any]:
+    def run(self, text: str, timeout: float | None = None, /, **parameters: Any) -> list[Any]:
         with self._driver.session() as session:
             rows = session.run(neo4j.Query(text, timeout=timeout), parameters)
             return [record.values() for record in rows]
 
-    def _outcome(self, text: str, timeout: float | None = None, **parameters: Any) -> str:
+    def _outcome(self, text: str, timeout: float | None = None, /, **parameters: Any) -> str:
         """Run a statement that may be refused, or be stopped at its timeout."""
         try:
             self.run(text, timeout, **parameters)
