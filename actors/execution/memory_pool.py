@@ -211,6 +211,10 @@ class MemoryPool:
         """The bytes that running statements, open results and transactions report to hold."""
         return sum(loan.total_bytes for loan in self._all_loans())
 
+    def can_spare(self, size_bytes: int) -> bool:
+        """Whether there is room for a copy that the server can do without."""
+        return self.resident_bytes() + size_bytes <= SMALL_WRITES_PART * self.limit_bytes
+
     def has_room_for_graph(self) -> bool:
         """Whether another graph of any size that the servers admit fits beside the present one."""
         room = (LAST_PART - SMALL_WRITES_PART) * self.limit_bytes

@@ -26,7 +26,7 @@ __all__ = ["check_import_directory", "query_options", "read_query_options"]
 
 SECONDS_MAX = 86_400
 MEBIBYTES_MAX = 1 << 20
-# An empty server takes about half of this.
+# An empty server takes about 160 MiB, and data may take 70% of the limit.
 SERVER_MEBIBYTES_MIN, SERVER_MEBIBYTES_MAX = 256, 1 << 26
 
 # A decorator: the command takes these flags; give them to ``read_query_options``.

@@ -54,6 +54,7 @@ from rayft.actors.storage.neighbour_files import NeighbourFiles
 from rayft.graph.algorithms.procedures import algorithm_procedures
 from rayft.graph.engine import Engine
 from rayft.graph.errors import CorruptionError
+from rayft.graph.storage.spare_memory import SPARE_MEMORY
 
 __all__ = ["ServerProcess"]
 
@@ -139,6 +140,7 @@ class ServerProcess:
         self._assembly = Assembly(
             settings, self._directory, self._transport, self._inbox, surroundings, self._inform
         )
+        SPARE_MEMORY.has_room = self._assembly.executor.memory.can_spare
         self._mailbox = ServerMailbox(self._assembly, self._transport, self._fail)
 
     def _begin(self) -> None:

@@ -41,6 +41,7 @@ from rayft.graph.storage.chunked import (
     zeros_with_holes,
 )
 from rayft.graph.storage.relationships import RelationshipTable
+from rayft.graph.storage.spare_memory import SPARE_MEMORY
 from rayft.graph.values.vector import BoolArray, IntArray
 
 __all__ = ["Adjacency", "Alive", "Edges", "Incident", "spans"]
@@ -646,19 +647,21 @@ class Adjacency:
         group_count = numbers[-1] + 1
         if group_count > 8 * len(numbers) + 64:
             return
-        parts = {number: self.groups[number].entries(alive) for number in numbers}
-        total = sum([len(part[0]) for part in parts.values()])
+        groups = self.groups.copy()
+        total = sum([group.size - group.dead for group in groups.values()])
+        if not SPARE_MEMORY.has_room(16 * (total + group_count * CHUNK_IDS)):
+            return
         bounds = zeros_with_holes(group_count * CHUNK_IDS + 3, np.int64, len(numbers) / group_count)
         relationships = np.empty(total, dtype=np.int64)
         neighbours = np.empty(total, dtype=np.int64)
         position = 0
         for number in range(group_count):
             start = number * CHUNK_IDS + 1
-            part = parts.pop(number, None)
-            if part is None:
+            if number not in groups:
                 if position:
                     bounds[start : start + CHUNK_IDS + 1] = position
                 continue
+            part = groups.pop(number).entries(alive)
             end = position + len(part[0])
             relationships[position:end] = part[1]
             neighbours[position:end] = part[2]
@@ -671,6 +674,7 @@ class Adjacency:
             group.size = end - position
             self.groups[number] = group
             position = end
+        assert position == total, "each group counts its dead entries"
         bounds[-1] = position
         self._flat = _Flat(bounds, relationships, neighbours)
 

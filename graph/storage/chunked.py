@@ -38,6 +38,7 @@ from typing import Any, NamedTuple
 import numpy as np
 import numpy.typing as npt
 
+from rayft.graph.storage.spare_memory import SPARE_MEMORY
 from rayft.graph.values.vector import IntArray
 
 __all__ = [
@@ -411,7 +412,8 @@ class Chunked:
         if len(order) < 2:
             return
         chunk_count = order[-1] + 1
-        if chunk_count > _FLAT_SPARSENESS_MAX * len(order) + _FLAT_SPARE_CHUNKS:
+        is_sparse = chunk_count > _FLAT_SPARSENESS_MAX * len(order) + _FLAT_SPARE_CHUNKS
+        if is_sparse or not SPARE_MEMORY.has_room(self.memory_bytes()):
             self._debt = -16 * len(order)
             return
         cells = chunk_count * CHUNK_IDS

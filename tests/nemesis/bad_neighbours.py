@@ -1,6 +1,6 @@
 """Bad neighbours: no client can take the cluster down, or keep others from their small work.
 
-    python -m tests.nemesis.bad_neighbours --nodes 1000000 --cap-mib 1000 --churn-seconds 3600
+    python -m tests.nemesis.bad_neighbours --nodes 1000000 --cap-mib 1500 --churn-seconds 3600
 
 Three servers run with ``--memory_limit`` at the cap, and this program kills one whose resident
 memory has been above it, as a container's limit would. Small readers and writers work all the time,
@@ -61,7 +61,7 @@ with rayft.connect() as db:
 @dataclass(frozen=True)
 class Sizes:
     nodes: int = 1_000_000
-    cap_mib: int = 1_000
+    cap_mib: int = 1_500
     churn_seconds: float = 3_600.0
     endless_seconds: float = 20.0
     pause_seconds: float = 1.0

@@ -15,6 +15,7 @@ from rayft.graph.engine import Engine, Transaction
 from rayft.graph.storage.compaction import compact
 from rayft.graph.storage.digest import digest
 from rayft.graph.storage.growth import growth_bytes
+from rayft.graph.storage.spare_memory import SPARE_MEMORY
 from rayft.graph.storage.store import IdAllocator, Root
 from rayft.graph.storage.write_set import WriteSet
 
@@ -111,6 +112,20 @@ def test_all_roots_answer_as_before() -> None:
             assert [graph.run(query, root) for query in queries] == expected
         if turn == 2:
             assert compact(old) and old.node_columns[2].heap.count == 4
+
+
+@pytest.mark.parametrize("has_room", [True, False])
+def test_flat_forms_need_room(has_room: bool, monkeypatch: pytest.MonkeyPatch) -> None:
+    monkeypatch.setattr(SPARE_MEMORY, "has_room", lambda size_bytes: has_room)
+    graph = Graph()
+    graph.run("UNWIND range(1, 5000) AS i CREATE ({i: i})-[:R]->()")
+    graph.run("MATCH (n)-[r]->() WHERE n.i <= 10 DELETE r")
+    root, ids = graph.root, np.arange(10_000)
+    for _ in range(30):
+        assert np.count_nonzero(root.node_columns[0].gather(ids)[0]) == 5000
+        assert len(root.outgoing[0].expand(ids, root.table.mask)[0]) == 4990
+    assert (root.outgoing[0].flat() is not None) == has_room
+    assert (root.node_columns[0].span(ids) is not None) == has_room
 
 
 def test_a_graph_without_garbage_is_searched_once() -> None:

@@ -1,0 +1,20 @@
+"""Whether the process can spare memory for a copy that only makes reads faster.
+
+A flat form takes as much as the chunks that it is made of, and any reader may build one. Memory
+belongs to the process, not to a root or a statement. So the program that has a limit sets one
+function for all graphs; without one there is always room.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Callable
+
+__all__ = ["SPARE_MEMORY"]
+
+
+class SpareMemory:
+    def __init__(self) -> None:
+        self.has_room: Callable[[int], bool] = lambda size_bytes: True
+
+
+SPARE_MEMORY = SpareMemory()
