@@ -170,7 +170,8 @@ class Executor:
                 result = self._execute(context, transaction, work, short)
                 if result is None:
                     return context.reply(Status.DECLINED)
-                if transaction.may_write and not self._lock(context, transaction, work.write_set):
+                writes = transaction.may_write and result.query_type != "r"
+                if writes and not self._lock(context, transaction, work.write_set):
                     return None
                 transaction.statements += 1
                 by_row = partial(self._by_row, context) if transaction.autocommit else None

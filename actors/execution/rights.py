@@ -84,20 +84,27 @@ _ROLES = {
 }
 
 
-def rights_for(prepared: Prepared) -> dict[Right, str]:
+def rights_for(prepared: Prepared) -> Mapping[Right, str]:
     """The rights that the text of a query shows it to need, each with the procedure that needs it.
 
     The name is empty for the right that reading or writing takes. A plan needs only reading.
     """
     if prepared.mode is Mode.EXPLAIN:
-        return {Right.READ: ""}
+        return _KINDS["read"]
     shape = prepared.shape
+    if not shape.analysed.calls:
+        return _KINDS[prepared.kind]
     needed = {shape.procedures[name].right: name for name in shape.analysed.calls}
     needed.pop(Right.READ, None)
-    return {_KINDS[prepared.kind]: ""} | needed
+    return _KINDS[prepared.kind] | needed
 
 
-_KINDS = {"read": Right.READ, "show": Right.READ, "write": Right.WRITE, "schema": Right.SCHEMA}
+_KINDS = {
+    "read": {Right.READ: ""},
+    "show": {Right.READ: ""},
+    "write": {Right.WRITE: ""},
+    "schema": {Right.SCHEMA: ""},
+}
 
 
 class Guard:

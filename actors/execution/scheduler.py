@@ -26,6 +26,10 @@ from rayft.graph.errors import LimitError
 
 __all__ = ["Replies", "Scheduler", "Trial"]
 
+# After so much work the short lane's replies leave, although more tasks wait. The gateway and its
+# clients then work beside the server, instead of waiting for the end of the queue.
+GATHER_SECONDS_MAX = 0.001
+
 Replies = list[tuple[RequestContext, Reply]]
 # Returns the reply, or None if it has passed the request on. It does not raise.
 Step = Callable[[RequestContext], Reply | None]
@@ -50,6 +54,7 @@ class Scheduler:
         self._load = runtime.reader_load
         self._reply_all = reply_all
         self._replies: Replies = []  # of the short lane
+        self._gathered_seconds = 0.0  # of the work that they have taken
 
     @property
     def waiting(self) -> int:
@@ -69,13 +74,16 @@ class Scheduler:
 
     def flush(self) -> float:
         """Send the replies of the short lane. Returns 0, to serve as a worker's ``after_batch``."""
-        replies, self._replies = self._replies, []
+        replies, self._replies, self._gathered_seconds = self._replies, [], 0.0
         self._reply_all(replies)
         return 0.0
 
     def _short(self, step: Step, context: RequestContext) -> None:
         if (reply := step(context)) is not None:
             self._replies.append((context, reply))
+            self._gathered_seconds += context.run_seconds
+            if self._gathered_seconds > GATHER_SECONDS_MAX:
+                self.flush()
 
     def _long(self, step: Step, context: RequestContext) -> None:
         reply = step(context)

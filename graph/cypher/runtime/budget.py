@@ -61,7 +61,7 @@ class SharedMemory(Protocol):
     def borrow(self, owner: object, /) -> Loan: ...
 
 
-@dataclass(frozen=True, slots=True)
+@dataclass(slots=True, eq=False)  # a frozen one takes five times as long to make
 class QueryLimits:
     """What one statement may use, and what it may call."""
 
