@@ -122,7 +122,8 @@ def refused_writes(page: Any) -> None:
     with memory_shortage(page):
         click(page, "Cluster", "link")
         page.locator(".server meter").first.wait_for()
-        page.evaluate("window.fetch = () => new Promise(() => {})")  # the view stays as it is
+        # No further answer comes, so the view stays as it is.
+        page.evaluate("() => { window.fetch = () => new Promise(() => {}) }")
 
 
 def statistics(page: Any) -> None:

@@ -65,7 +65,10 @@ export class ClusterView {
     const refused = facts.get(`${leader?.id} refused_writes`);
     const refusal = refused ? (REFUSALS[refused] ?? "Writes are refused.") : "";
     // An alert is read aloud whenever its text is set.
-    if (this.refusal.textContent !== refusal) this.refusal.textContent = refusal;
+    if (this.refusal.textContent !== refusal) {
+      const whole = (word) => (word.startsWith("--") ? h("span", { class: "short" }, word) : word);
+      fill(this.refusal, refusal.split(/(--\w+)/).map(whole));
+    }
     this.refusal.hidden = !refusal;
     this.summary.textContent = `${up} of ${servers.length} servers are up. ${state} ${rate}`;
     this.servers.replaceChildren(...servers.map((server) => card(server, facts)));

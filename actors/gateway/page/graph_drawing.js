@@ -41,14 +41,14 @@ export function draw(canvas, { nodes, links, chosen, marked }, view) {
   const isFaded = (entity) => marked && !marked.has(entity);
   const curves = links.map((link) => ({ link, ...curveOf(link, view) }));
   const inFront = curves.filter(({ link }) => !isFaded(link));
-  // Many lines are paler, so that they do not merge into a surface.
+  // Many lines are paler, so that they do not merge into a surface. So are those that only pass by.
   const paleness = (count) => Math.min(Math.max(Math.sqrt(100 / count), 0.08), 1);
-  for (const curve of marked
-    ? [...curves.filter(({ link }) => isFaded(link)), ...inFront]
-    : curves) {
+  const endsInSight = ({ points }) => inSight(points[0]) || inSight(points[3]);
+  const [front, back] = [paleness(inFront.filter(endsInSight).length), paleness(curves.length)];
+  for (const curve of [...curves.filter(({ link }) => isFaded(link)), ...inFront]) {
     const { link } = curve;
-    const alpha = isFaded(link) ? FADED * paleness(curves.length) : paleness(inFront.length);
-    context.globalAlpha = link.isOther && !marked ? alpha / 2 : alpha;
+    const alpha = isFaded(link) ? FADED * back : endsInSight(curve) ? front : back;
+    context.globalAlpha = link === chosen ? 1 : link.isOther && !marked ? alpha * 0.6 : alpha;
     context.strokeStyle = context.fillStyle = link === chosen ? accent : line;
     context.lineWidth = link === chosen ? 3 : link.isOther || view.scale < 0.6 ? 1 : 1.5;
     drawCurve(context, curve, view.scale);
