@@ -126,6 +126,8 @@ class _KeyedFrame:
 
     def __init__(self, source: Any) -> None:
         self._frame = source if isinstance(source, Frame) else Frame.of(source)
+        if "" in self._frame.readers:
+            raise _refused("a column or attribute has no name; rename or drop it")
         self._keys: dict[str, list[Any]] = {}
         self._types: dict[str, str] = {}
         self.row_count = self._frame.row_count

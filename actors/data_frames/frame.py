@@ -60,7 +60,7 @@ class Frame:
             frame = frame.collect() if hasattr(frame, "collect") else frame
             columns = [(one.name, partial(_polars_values, one)) for one in frame.get_columns()]
             count = frame.height
-        elif library or hasattr(frame, "__arrow_c_stream__"):
+        elif library or (hasattr(frame, "__arrow_c_stream__") and not _is_series(frame)):
             table = frame.read_all() if hasattr(frame, "read_all") else frame
             table = table if library else needed("pyarrow").table(table)
             readers = (partial(_arrow_values, column) for column in table.columns)
@@ -68,7 +68,8 @@ class Frame:
         else:
             raise FrameError(
                 f"a frame of pandas, polars or Arrow is needed, not {type(frame).__name__}. "
-                "pandas.DataFrame(...) makes one of lists and dictionaries. Nothing was written."
+                "pandas.DataFrame(...) makes one of a Series, lists or dictionaries. "
+                "Nothing was written."
             )
         names = [name for name, _ in columns]
         if twice := [name for name in names if names.count(name) > 1]:
@@ -101,6 +102,10 @@ class Frame:
 def is_frame(value: Any) -> bool:
     """Whether a value is a frame of pandas, polars or Arrow."""
     return bool(_library(value, _FRAME_CLASSES))
+
+
+def _is_series(value: Any) -> bool:
+    return bool(_library(value, ("pandas.Series", *_SERIES_CLASSES)))
 
 
 def series_values(value: Any) -> list[Any] | None:

@@ -15,12 +15,14 @@ from collections.abc import Callable, Mapping, Sequence, Set
 from fractions import Fraction
 from functools import cache, lru_cache
 from typing import Any
+from zoneinfo import ZoneInfo
 
 import numpy as np
 from neo4j.spatial import Point
 from neo4j.time import Date, DateTime, Duration, Time
 
 from rayft.actors.data_frames.frame import Frame, cell_value, is_frame, series_values
+from rayft.graph.cypher.temporal.values import date_time_of_instant
 
 __all__ = ["plain"]
 
@@ -88,11 +90,23 @@ def _of_other(value: Any) -> Any:
 @cache
 def _native() -> dict[type, Callable[[Any], Any]]:
     return {  # a datetime is a date, too
-        native.datetime: DateTime.from_native,
+        native.datetime: _date_time,
         native.date: Date.from_native,
         native.time: Time.from_native,
         native.timedelta: _duration,
     }
+
+
+def _date_time(value: native.datetime, nanoseconds: int = 0) -> DateTime:
+    if value.fold and value.tzinfo is not None:  # the repeated hour; the driver takes the first
+        microseconds = (value - _EPOCH.replace(tzinfo=native.UTC)) // native.timedelta.resolution
+        is_known = isinstance(value.tzinfo, ZoneInfo)
+        zone = (
+            value.tzinfo if is_known else native.timezone(value.utcoffset() or native.timedelta())
+        )
+        return date_time_of_instant(microseconds * 1000 + nanoseconds, zone)
+    moment = DateTime.from_native(value)
+    return _with_nanoseconds(moment, moment.nanosecond + nanoseconds) if nanoseconds else moment
 
 
 def _duration(value: native.timedelta, nanoseconds: int = 0) -> Duration:
@@ -146,8 +160,7 @@ def _of_pandas(value: Any) -> Any:
     if name in ("NaTType", "NAType"):
         return None
     if name == "Timestamp":
-        moment = DateTime.from_native(value.to_pydatetime(warn=False))
-        return _with_nanoseconds(moment, value.microsecond * 1000 + value.nanosecond)
+        return _date_time(value.to_pydatetime(warn=False), value.nanosecond)
     if name == "Timedelta":
         return _duration(value, value.nanoseconds)
     if name == "MultiIndex":

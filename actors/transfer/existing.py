@@ -206,7 +206,7 @@ def _scattered_end(batch: Batch) -> int:
 
 def _values(text: str, kind: str) -> list[Any]:
     """The values that may stand for an id in the graph, where it may have another type."""
-    if len(text) < 19 and text.isdecimal():
+    if len(text) < 19 and text.isdecimal() and kind in ("long", "string"):
         return [text, int(text)]
     values: list[Any] = [text]
     if text.lstrip("-").isdigit():
@@ -215,10 +215,10 @@ def _values(text: str, kind: str) -> list[Any]:
         kinds = []
     else:
         kinds = ["double", "boolean", "date", "localdatetime", "datetime"]
-    for one in kinds:
+    for one in kinds + ["uuid"] * (len(text) == 36 and text[8] == "-"):
         with suppress(ValueError):
             values.append(parse_scalar(text, one, DEFAULT_READING))
-    if kind != "string" and len(text) == 32:
+    if kind != "string":
         with suppress(ValueError):
             values.append(bytes.fromhex(text))
     return values

@@ -13,6 +13,7 @@ from decimal import Decimal
 from pathlib import Path
 from typing import Any
 from xml.etree import ElementTree
+from zoneinfo import ZoneInfo
 
 import dateutil.tz
 import networkx as nx
@@ -96,6 +97,10 @@ COLUMNS: list[tuple[Any, str]] = [
     (in_pandas(pd.Timestamp(NOON, tz="UTC")), f"datetime('{NOON}Z')"),
     (in_pandas(pd.Timestamp(f"{NOON}-03:30")), f"datetime('{NOON}-03:30')"),
     (in_pandas(pd.Timestamp(NOON, tz=dateutil.tz.tzoffset(None, 60))), f"datetime('{NOON}+00:01')"),
+    (
+        in_pandas(native.datetime(2024, 10, 27, 2, fold=1, tzinfo=ZoneInfo("Europe/Berlin")), "O"),
+        "datetime('2024-10-27T02:00+01:00[Europe/Berlin]')",
+    ),
     (in_pandas(pd.Timedelta("36h")), "duration('PT36H')"),
     (in_pandas(DAY), "date('2024-07-01')"),
     (in_pandas(native.time(9, 30)), "localtime('09:30')"),
@@ -197,7 +202,9 @@ def test_rows_update_their_nodes(db: rayft.Database) -> None:
         (in_arrow([[1]]), None, "column 'x'.*list within a list"),
         (in_arrow(2**63, pa.uint64()), None, "row 0.*'x'.*64 bits"),
         (in_arrow(2**40, pa.timestamp("s", "Mars/Base")), None, "column 'x'"),
+        (pl.DataFrame({"": [1]}), None, "has no name"),
         ([{"a": 1}], None, "not list"),
+        (SALES["shop"], None, "not Series"),
     ],
 )
 def test_what_is_refused(db: rayft.Database, frame: Any, key: str | None, message: str) -> None:
@@ -212,6 +219,12 @@ def test_a_constraint_names_the_row(db: rayft.Database, monkeypatch: pytest.Monk
     with pytest.raises(rayft.FrameError, match=r"row 3 of the frame: .* 3 nodes and .* stay"):
         db.import_nodes(pd.DataFrame({"x": [1, 2, 3, 1]}), "A")
     assert nodes(db) == [{"x": 1}, {"x": 2}, {"x": 3}]
+
+
+def test_keys_of_any_type_are_found_again(db: rayft.Database) -> None:
+    keys = [uuid.UUID(int=1), b"ab", DAY, pd.Timestamp(NOON, tz="Europe/Berlin"), " a", 0.5, 1]
+    frame = pd.DataFrame({"k": keys})
+    assert [db.import_nodes(frame, "A", key="k").matched for _ in range(2)] == [0, len(keys)]
 
 
 ENDS: dict[str, Any] = {"start": ("Person", "a"), "end": ("Person", "b")}
