@@ -183,6 +183,7 @@ class MemoryPool:
         self._given_limit = limit_bytes
         self.limit_bytes = limit_bytes or default_limit(process, 1)
         self.measured = Measurement(0, self.limit_bytes, 0)
+        self._swept_stopped = 0
         self.stopped = 0  # transactions, for lack of memory
         self.log_bytes = 0  # that the state machine has applied
         # The state machine's ``RoomWatch`` sets these two: whether even a small write needs to ask,
@@ -340,7 +341,7 @@ class MemoryPool:
             f" MiB or more: its data takes {self.measured.data_bytes // _MIB} MiB of the limit of "
             f"{self.limit_bytes // _MIB} MiB (--memory_limit), and all running queries share the "
             "rest. Nothing of it was done. Try again later, return or collect less, or divide the "
-            "work with CALL { ... } IN TRANSACTIONS."
+            "work into several transactions."
         )
 
     # ----------------------------------------------------------------- from time to time
@@ -387,9 +388,11 @@ class MemoryPool:
             self._allocate_returnably(False)
         self._trim.due |= self._swept != (resident, log_bytes) or bool(self._loans)
         # A loan that outlasts its transaction is held by a cycle of references.
-        self._collect.due |= bool(self._ending)
-        self._ending = WeakSet(filter(_is_ending, self._all_loans()))
+        # So may be the graph that a stopped statement read.
         short = resident > LARGE_WRITES_PART * self.limit_bytes
+        self._collect.due |= bool(self._ending) or (short and self.stopped > self._swept_stopped)
+        self._swept_stopped = self.stopped
+        self._ending = WeakSet(filter(_is_ending, self._all_loans()))
         self._release(_REST_TIMES_WHEN_SHORT if short else _REST_TIMES)
         resident, loans = self.resident_bytes(), self._all_loans()
         self._swept = resident, log_bytes

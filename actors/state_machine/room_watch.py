@@ -214,7 +214,7 @@ class RoomWatch:
                 raise no_room(
                     f"Server {server} would need about {size_bytes // _MIB} MiB to delete so much "
                     f"at once, and its {_usage(memory)} (--memory_limit). Nothing was done. Divide "
-                    "the work with CALL { ... } IN TRANSACTIONS."
+                    "the work into several transactions."
                 )
 
     def reserve(self, size_bytes: int, encoded_bytes: int = 0) -> None:

@@ -8,9 +8,12 @@ estimate takes microseconds.
 from __future__ import annotations
 
 import sys
-from collections.abc import Iterable
+from collections.abc import Iterable, Sequence
 from typing import Any
 
+import numpy as np
+
+from rayft.graph.storage.chunked import CHUNK_BITS, CHUNK_IDS, Chunked
 from rayft.graph.storage.schema import (
     EXISTS,
     FULLTEXT,
@@ -41,9 +44,9 @@ from rayft.graph.storage.writes.entity_changes import (
     NodeValue,
     RelationshipValue,
 )
-from rayft.graph.values.vector import Kind, Vector
+from rayft.graph.values.vector import IntArray, Kind, Vector
 
-__all__ = ["growth_bytes"]
+__all__ = ["copied_bytes", "growth_bytes"]
 
 # Each of these includes the bytes in the log, which is in memory, too.
 _NODE_BYTES = 16
@@ -59,6 +62,26 @@ _SAMPLE_ROWS = 256
 def growth_bytes(root: RootState, write_set: WriteSet) -> int:
     """Bytes that ``root`` and the log grow by; 0 if and only if the write set adds nothing."""
     return sum([_step_bytes(root, step) for step in write_set.steps])
+
+
+def copied_bytes(root: RootState, nodes: IntArray, relationships: IntArray) -> int:
+    """Estimate the chunks that are copied to delete these entities. Both arrays ascend.
+
+    The old chunks stay while other roots have them. For ids from all over the graph that is much.
+    """
+    of_nodes = _copied(nodes, [*root.node_columns, *root.labels_members])
+    return of_nodes + _copied(relationships, [root.table, *root.relationship_columns])
+
+
+def _copied(ids: IntArray, pieces: Sequence[Chunked]) -> int:
+    if len(ids) < _SAMPLE_ROWS:
+        return 0
+    numbers = ids >> CHUNK_BITS
+    counts = np.diff(np.flatnonzero(np.diff(numbers, prepend=-1, append=-1)))
+    kept = int(np.count_nonzero(counts < CHUNK_IDS))  # an emptied copy is dropped at once
+    return sum(
+        p.memory_bytes() * min(kept, len(p.chunks)) // len(p.chunks) for p in pieces if p.chunks
+    )
 
 
 def _step_bytes(root: RootState, step: Step) -> int:

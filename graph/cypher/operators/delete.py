@@ -14,8 +14,9 @@ from rayft.graph.cypher.runtime.evaluation import Compiled
 from rayft.graph.cypher.runtime.references import NodeRef, PathRef, RelationshipRef
 from rayft.graph.errors import CypherTypeError
 from rayft.graph.storage.distinct import distinct
+from rayft.graph.storage.growth import copied_bytes
 from rayft.graph.storage.write_set import WriteSet
-from rayft.graph.values.vector import Chunk, IntArray, Kind, Vector
+from rayft.graph.values.vector import CHUNK_ROWS, Chunk, IntArray, Kind, Vector
 
 __all__ = ["DeleteOperator"]
 
@@ -52,13 +53,16 @@ class DeleteOperator(Operator):
         nodes = nodes[root.nodes_alive(nodes)]
         if self.detach and len(nodes):
             attached = [relationships]
-            for _, found, _ in expand_pieces(root, nodes, "both", None):
-                execution.budget.check()
-                attached.append(found)
+            for start in range(0, len(nodes), CHUNK_ROWS):
+                some = nodes[start : start + CHUNK_ROWS]
+                for _, found, _ in expand_pieces(root, some, "both", None):
+                    execution.budget.check()
+                    attached.append(found)
             with execution.budget.reserving(_JOINED_BYTES * sum(map(len, attached))):
                 relationships = _joined(attached)
             del attached
-        with execution.budget.reserving(_DELETED_BYTES * (len(nodes) + len(relationships))):
+        size = _DELETED_BYTES * (len(nodes) + len(relationships))
+        with execution.budget.reserving(size + copied_bytes(root, nodes, relationships)):
             self._remove(execution, nodes, relationships)
 
     def _remove(self, execution: Execution, nodes: IntArray, relationships: IntArray) -> None:

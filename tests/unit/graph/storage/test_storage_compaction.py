@@ -14,7 +14,7 @@ import pytest
 from rayft.graph.engine import Engine, Transaction
 from rayft.graph.storage.compaction import compact
 from rayft.graph.storage.digest import digest
-from rayft.graph.storage.growth import growth_bytes
+from rayft.graph.storage.growth import copied_bytes, growth_bytes
 from rayft.graph.storage.spare_memory import SPARE_MEMORY
 from rayft.graph.storage.store import IdAllocator, Root
 from rayft.graph.storage.write_set import WriteSet
@@ -126,6 +126,14 @@ def test_flat_forms_need_room(has_room: bool, monkeypatch: pytest.MonkeyPatch) -
         assert len(root.outgoing[0].expand(ids, root.table.mask)[0]) == 4990
     assert (root.outgoing[0].flat() is not None) == has_room
     assert (root.node_columns[0].span(ids) is not None) == has_room
+
+
+def test_a_scattered_deletion_copies_all_chunks_and_a_dense_one_none() -> None:
+    graph = Graph()
+    graph.run("UNWIND range(1, 3 * 4096) AS i CREATE ({i: i})")
+    ids, none = np.arange(3 * 4096), np.arange(0)
+    assert copied_bytes(graph.root, ids[::10], none) == graph.root.node_columns[0].memory_bytes()
+    assert copied_bytes(graph.root, ids, none) == 0
 
 
 def test_a_graph_without_garbage_is_searched_once() -> None:
