@@ -226,9 +226,7 @@ class RoomWatch:
             self._admitted.append((replica.applied_index + entries, size_bytes, self._clock()))
 
     def check_growth(self, size_bytes: int, part: float = LARGE_WRITES_PART) -> None:
-        """Raise ``GraphError`` if ``size_bytes`` more would exceed ``part`` of a voter's memory
-        limit.
-        """
+        """Raise ``GraphError`` if ``size_bytes`` more would exceed ``part`` of a voter's limit."""
         small = size_bytes <= SMALL_GROWTH_BYTES
         if not size_bytes or (small and not self._pool.refusing):
             return

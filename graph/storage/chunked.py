@@ -1,4 +1,4 @@
-"""Chunked arrays with copy on write: the ground that columns, bitmaps and tables stand on.
+"""Chunked arrays with copy on write, on which columns, bitmaps and tables are built.
 
 A ``Chunked`` maps an id to a tuple of cells. Ids are cut into chunks of 4,096; a chunk is one
 NumPy array per cell of the tuple, and a chunk nobody wrote to is absent, so a hole in the ids
@@ -154,7 +154,7 @@ def _slice_at(start: int, length: int) -> slice:
 
 
 def zeros_with_holes(length: int, dtype: Any, filled_part: float) -> npt.NDArray[Any]:
-    """Zeros of which so much will be written. If that is little, the rest takes no memory.
+    """Allocate zeros. If the ``filled_part`` to be written is small, the rest takes no memory.
 
     Ids are never reused, so a graph whose contents are replaced again and again is mostly holes.
     """
@@ -204,7 +204,9 @@ class CellChunk:
         return self._arrays
 
     def copied_arrays(self) -> Arrays:
-        """Copies without the edits. NumPy's own copy would release the interpreter lock."""
+        """Copy the arrays without the edits, keeping the interpreter lock that
+        NumPy would release.
+        """
         return tuple([np.frombuffer(bytearray(array.data), array.dtype) for array in self._arrays])
 
     def edited(self, epoch: Epoch, offset: int, cells: Cells) -> CellChunk:
@@ -217,7 +219,7 @@ class CellChunk:
         return twin
 
     def is_empty(self, offset: int) -> bool:
-        """Whether all first cells are zero, now that the one at ``offset`` is."""
+        """Whether the chunk has no id left, given that the one at ``offset`` was just cleared."""
         edits, neighbour = self.edits, offset ^ 1
         if neighbour not in edits and self.views[0][neighbour]:
             return False
@@ -288,7 +290,7 @@ class Chunked:
         return order
 
     def own(self, number: int) -> Arrays:
-        """The arrays of a chunk, made or copied if need be, for writing in place now."""
+        """Return a chunk's arrays for writing in place, creating or copying them if need be."""
         chunk = self.chunks.get(number)
         if chunk is None:
             arrays = tuple(np.full(CHUNK_IDS, fill, dtype) for dtype, fill in self.layout)
@@ -335,7 +337,7 @@ class Chunked:
                 self._flat.mark(number)
 
     def gather(self, ids: IntArray) -> Arrays:
-        """The cells at ``ids``, one fresh array per cell of the tuple. Unknown ids are empty."""
+        """Read the cells at ``ids`` into one new array per field. Unknown ids give empty cells."""
         flat = self._flat
         if flat is None:
             return self._gather_pieces(ids)
@@ -431,7 +433,7 @@ class Chunked:
         self._flat = _Flat(arrays, np.zeros(chunk_count + 2, np.bool_), False, len(order))
 
     def stale_part(self) -> float:
-        """How much of the flat form is of no use any more, from 0 to 1."""
+        """The fraction of the flat arrays that later writes have made obsolete, from 0 to 1."""
         flat = self._flat
         if flat is None or not flat.dirty_any:
             return 0.0

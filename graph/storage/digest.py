@@ -110,7 +110,7 @@ _Rows = Callable[[_Hash, Chunked, Arrays], bool]
 
 
 def _chunks(state: _Hash, piece: Chunked, rows: _Rows, anew: Callable[[int], bool]) -> None:
-    """Feed the numbers and digests of a piece's non-empty chunks to the hash."""
+    """Feed the numbers and digests of a chunked array's non-empty chunks to the hash."""
     found = bytearray()
     count = 0
     for number in piece.order():

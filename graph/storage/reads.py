@@ -63,17 +63,17 @@ class Reads(RootState):
         return self.type_names.names[number]
 
     def labels(self) -> list[str]:
-        """Labels that some node has."""
+        """The labels that at least one node has."""
         members = self.labels_members
         return [name for name, m in zip(self.label_names.names, members, strict=True) if m.count]
 
     def types(self) -> list[str]:
-        """Types that some relationship has."""
+        """The types that at least one relationship has."""
         counts = self.type_counts
         return [name for name, n in zip(self.type_names.names, counts, strict=True) if n]
 
     def keys(self) -> list[str]:
-        """Keys that some node or relationship has a property of."""
+        """The property keys that at least one node or relationship has."""
         columns = zip(self.node_columns, self.relationship_columns, strict=True)
         return [
             name
@@ -109,7 +109,7 @@ class Reads(RootState):
         return (_EMPTY, None) if number is None else self.labels_members[number].scan(start, limit)
 
     def some_nodes(self, label: str | None, limit: int) -> IntArray:
-        """At most ``limit`` nodes from all over the graph; all of them where that is possible."""
+        """A sample of at most ``limit`` nodes with ``label``, spread over the whole graph."""
         if label is None:
             return self.alive.spread(limit)
         number = self.label_names.ids.get(label)
@@ -131,7 +131,8 @@ class Reads(RootState):
     ) -> Iterator[IntArray] | None:
         """The nodes (with a label) whose property equals ``value``, ascending, in many pieces.
 
-        ``None`` if that is no faster than to look at the nodes, or cannot be told.
+        Returns ``None`` if scanning the column is no faster than scanning the nodes, or is not
+        exact.
         """
         number = self.key_names.ids.get(key)
         if number is None:
@@ -220,7 +221,7 @@ class Reads(RootState):
         return self.relationship_columns[number].vector(ids)
 
     def keys_held(self, ids: IntArray, *, of_nodes: bool) -> Iterator[tuple[str, IntArray]]:
-        """Each key that some of ``ids`` have, with the rows of those."""
+        """Yield each property key that some of ``ids`` have, with the rows that have it."""
         chunks = set((ids >> CHUNK_BITS).tolist())
         columns = self.node_columns if of_nodes else self.relationship_columns
         for key, column in zip(self.key_names.names, columns, strict=True):
@@ -458,7 +459,7 @@ class Reads(RootState):
     # size
 
     def memory_bytes(self) -> int:
-        """Estimate of the memory this root refers to, pieces shared with other roots included."""
+        """Estimate the bytes that this root refers to, including those shared with others."""
         total = self.alive.memory_bytes() + self.table.memory_bytes()
         total += sum([members.memory_bytes() for members in self.labels_members])
         for column in (*self.node_columns, *self.relationship_columns):

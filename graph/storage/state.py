@@ -1,4 +1,4 @@
-"""The pieces of a root, and how two roots come to share them.
+"""The data structures of a root (its *pieces*), and how two roots come to share them.
 
 ``RootState`` is the data of a root: no query and no change is decided here. A root owns its *lists*
 of pieces outright; the pieces in them (columns, bitmaps, adjacency) may be shared with other
@@ -102,7 +102,7 @@ class RootState:
         return twin
 
     def _become_fork_of(self, parent: RootState) -> None:
-        """Share all pieces of ``parent``. Safe while other threads read ``parent``."""
+        """Share all columns, bitmaps and adjacencies of ``parent``, which others may read."""
         self.label_names = parent.label_names
         self.type_names = parent.type_names
         self.key_names = parent.key_names
@@ -129,7 +129,7 @@ class RootState:
     # names: catalog numbers, added when new, with their pieces
 
     def add_names(self, labels: list[str], types: list[str], keys: list[str]) -> None:
-        """Enter names that may be new and make the pieces that belong to them.
+        """Add new names to the catalog, with an empty bitmap, adjacency or column for each.
 
         Raises ``LimitError`` and changes nothing if there would be too many of one sort.
         """

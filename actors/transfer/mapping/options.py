@@ -1,4 +1,4 @@
-"""What the user says about tables by flags, and the questions that more flags would answer."""
+"""The import's flags about tables, and the questions that the user answers with flags."""
 
 from __future__ import annotations
 

@@ -107,9 +107,7 @@ class ExtremeAggregate(Aggregate):
     """``min`` and ``max`` in the total order of values; NaN is the greatest number."""
 
     class ExtremeState(AggregateState):
-        """The state of ``min`` or ``max``: typed arrays ``best`` and ``seen``, or a value per
-        group.
-        """
+        """The state of ``min`` or ``max``: each group's best value, in arrays if of one type."""
 
         __slots__ = ("best", "keys", "kind", "seen", "values")
 

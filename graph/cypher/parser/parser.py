@@ -475,9 +475,7 @@ class Parser(ExpressionParser):
         return CallProcedure(name, arguments, yields, where, all_columns, position=position)
 
     def yield_items(self) -> tuple[tuple[str, str], ...] | None:
-        """Read the items after YIELD, such as ``a, b AS c``; ``None`` for
-        ``*``, empty for ``-``.
-        """
+        """Read the items after YIELD, such as ``a, b AS c``; None for ``*``, empty for ``-``."""
         if self.accept("*"):
             return None
         if self.accept("-"):

@@ -697,9 +697,7 @@ class PatternParser(Cursor):
         )
 
     def _repetition(self) -> Bounds | None:
-        """Read a quantifier if one is next: ``+``, ``*``, ``{2}``, ``{1,3}``,
-        ``{,3}`` or ``{1,}``.
-        """
+        """Read a quantifier such as ``+``, ``*``, ``{2}`` or ``{1,3}``, if one is next."""
         at = self.at
         bounds = _REPEATED.get(self.kinds[at])
         if bounds is not None:

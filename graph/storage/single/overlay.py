@@ -100,7 +100,7 @@ class Overlay:
         self._key_names = root.key_names
 
     def take_changes(self) -> tuple[WriteSet, Counters]:
-        """The changes since the last call. Reads go on seeing them."""
+        """Return and reset the write set and counters since the last call. Reads still see them."""
         taken = self.write_set, self.counters
         self.write_set, self.counters = WriteSet([], []), Counters()
         self._nodes.fresh.clear()
@@ -366,7 +366,7 @@ class Overlay:
         return new
 
     def _note_created(self, entities: _Entities, owner: int) -> None:
-        """Take over the properties of the last step, in the form in which they are stored."""
+        """Record a newly created entity with the stored properties of the write set's last step."""
         self._changed = True
         step: Any = self.write_set.steps[-1]
         entities.values[owner] = values = step.properties

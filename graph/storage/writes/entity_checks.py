@@ -99,7 +99,7 @@ def _nothing_dangles(root: IndexReads, changes: Sequence[EntityChange]) -> bool:
 
 @dataclass(slots=True)
 class _Outcome:
-    """What the changes say about one entity. The root knows the rest, unless the entity is new."""
+    """An entity's state after the changes, as far as they set it; the root has the rest."""
 
     entity: str  # NODE or RELATIONSHIP
     id: int
