@@ -33,7 +33,7 @@ class ConflictLog:
         self._horizon = 0  # what was written up to this version is forgotten
 
     def record(self, version: int, keys: ConflictKeys) -> None:
-        """Note the keys of a write set that is part of ``version``."""
+        """Record the conflict keys of a write set that is part of ``version``."""
         if not len(keys):
             return
         self._recorded.append((version, keys))

@@ -213,7 +213,7 @@ class MemoryPool:
         return sum(loan.total_bytes for loan in self._all_loans())
 
     def can_spare(self, size_bytes: int) -> bool:
-        """Whether there is room for a copy that the server can do without."""
+        """Whether the server has memory for an optional copy of ``size_bytes``."""
         return self.resident_bytes() + size_bytes <= SMALL_WRITES_PART * self.limit_bytes
 
     def has_room_for_graph(self) -> bool:

@@ -93,7 +93,7 @@ class Scheduler:
 
 
 class Trial:
-    """Stops the statements of a batch that take too long on the head. ``overran`` has them.
+    """Stops the statements that run too long on the head, and lists them in ``overran``.
 
     Processor time decides, so that a small statement does not count as long on a busy server. A
     step on many rows cannot be stopped half-way, so it is not begun.
@@ -123,14 +123,14 @@ class Trial:
         return transaction.aborted is not None
 
     def before_rows(self, count: int) -> None:
-        """Raises ``LimitError`` if the statement, or the shared run, is about to do too much."""
+        """Raise ``LimitError`` if a statement on the head is about to process too many rows."""
         if count > limits.LONG_WRITE_ROWS_MIN:
             if self._alone is not None:
                 self.overran.add(self._alone)
             raise LimitError("The statement is to run beside other writes.", code=TERMINATED)
 
     def stops_shared(self) -> bool:
-        """Whether a run that statements share must stop. Each of them is then tried by itself."""
+        """Whether a shared run of statements must stop, after which each is tried by itself."""
         if self._alone is not None:
             self._alone, self._since = None, 0.0
         aborted = any(transaction.aborted for transaction in self._all)

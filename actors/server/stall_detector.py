@@ -39,7 +39,7 @@ class StallDetector:
         self._turn_ms = now_ms
 
     def end_turn(self, deadline_ms: int) -> int:
-        """Take the core's deadline, and return when the next turn is due."""
+        """Return when the loop's next turn is due, given the Raft core's deadline."""
         core, interval_ms = self._core, self._interval_ms
         due_ms = min(deadline_ms, self._turn_ms + 2 * interval_ms)
         self._stalled_after_ms = due_ms + interval_ms

@@ -96,7 +96,7 @@ class Reading:
         self._host.post(ReadRequest(token))
 
     def confirmed(self, reads: Sequence[tuple[int, int]]) -> None:
-        """Take the read index that a majority has confirmed for each token."""
+        """Serve the reads of each token once its confirmed read index is applied."""
         for token, index in reads:
             self._await_index(index, self._unconfirmed.pop(token, ()))
 

@@ -42,7 +42,8 @@ def users_change(context: RequestContext, replica: Replica) -> bytes | None:
 def identity(users: Users, name: str, *, current: bool) -> dict[str, Any]:
     """What a gateway must know to check a user's password. Its hash is None for no such user.
 
-    ``current`` says that this server has applied all that it ever had, so that "no" means no.
+    ``current`` says that this server has applied all that it ever had, so that an unknown user
+    really does not exist.
     """
     user = users.named(name)
     found: dict[str, Any] = {"password": None, "login": 0, "suspended": False}

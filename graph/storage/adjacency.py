@@ -308,7 +308,7 @@ class _Group:
         return relationships, neighbours
 
     def in_tail(self, local: int) -> tuple[tuple[int, int], ...]:
-        """Relationship and neighbour of one node's entries in the tail, dead ones included."""
+        """One node's (relationship, neighbour) pairs in the group's tail, dead ones included."""
         by_node = self.by_node
         if by_node is None:
             by_node = {}
@@ -371,7 +371,7 @@ def _concatenated(found: list[Edges]) -> Edges:
 
 
 class _Flat:
-    """One CSR for all nodes. ``bounds[node + 1]`` is where a node's entries start.
+    """The adjacency of all nodes in CSR form. A node's entries start at ``bounds[node + 1]``.
 
     One further cell at either end makes a clipped ``take`` give nothing for unknown nodes.
     """

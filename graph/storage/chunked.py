@@ -194,7 +194,7 @@ class CellChunk:
 
     @property
     def arrays(self) -> Arrays:
-        """One array for each cell of the tuple, with all edits."""
+        """The chunk's arrays, one for each field of its cells, with all edits applied."""
         if edits := self.edits:
             arrays = self.copied_arrays()
             views = tuple([array.data for array in arrays])
@@ -204,9 +204,7 @@ class CellChunk:
         return self._arrays
 
     def copied_arrays(self) -> Arrays:
-        """Copy the arrays without the edits, keeping the interpreter lock that
-        NumPy would release.
-        """
+        """Copy the arrays without the edits, and without releasing the interpreter lock."""
         return tuple([np.frombuffer(bytearray(array.data), array.dtype) for array in self._arrays])
 
     def edited(self, epoch: Epoch, offset: int, cells: Cells) -> CellChunk:

@@ -304,7 +304,9 @@ class Column(Chunked):
         return self.typed(present[0], tags != NULL, cells)
 
     def typed(self, tag: int, valid: BoolArray, cells: IntArray) -> Vector:
-        """Cells of one type, or null where not ``valid``, as a vector."""
+        """Decode cells that all have the type ``tag`` to a vector, with null
+        where not ``valid``.
+        """
         if tag >= STRING:
             return Vector(_KINDS[tag], self._taken(tag, cells))
         mask = None if valid.all() else valid
@@ -416,7 +418,7 @@ class Column(Chunked):
         return Vector.nulls(_KINDS[present[0]] if len(present) == 1 else Kind.OBJECT, 1)
 
     def decode(self, tags: TagArray, cells: IntArray) -> ObjectArray:
-        """Cells as Python objects, None for null."""
+        """Decode cells to Python objects, with None for null."""
         out: ObjectArray = np.full(len(tags), None, dtype=object)
         for tag in range(1, TAGS):
             if not self.counts[tag]:
@@ -584,7 +586,7 @@ class Column(Chunked):
 
 
 def encode_vector(vector: Vector, heap: Heap) -> tuple[TagArray | int, IntArray]:
-    """Tags (one int if all are the same) and cells of a vector; new values go to ``heap``."""
+    """Encode a vector as cells and type tags, or one tag for all. New values go to ``heap``."""
     kind = vector.kind
     if kind is Kind.STRING:
         codes = heap.strings(vector.data.tolist())

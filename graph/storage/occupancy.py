@@ -19,7 +19,7 @@ __all__ = ["Occupancy"]
 
 
 class Occupancy:
-    """Catalog numbers by chunk. Thread-safe."""
+    """The catalog numbers of the columns or labels that occupy each chunk. Thread-safe."""
 
     __slots__ = ("_by_chunk", "_lock")
 
@@ -28,7 +28,7 @@ class Occupancy:
         self._lock = threading.Lock()
 
     def note(self, number: int, chunk: int) -> None:
-        """Record that the piece with this catalog number has a chunk."""
+        """Record that the column or label with catalog number ``number`` occupies ``chunk``."""
         with self._lock:
             numbers = self._by_chunk.get(chunk, ())
             place = bisect_left(numbers, number)
@@ -36,7 +36,7 @@ class Occupancy:
                 self._by_chunk[chunk] = (*numbers[:place], number, *numbers[place:])
 
     def at(self, owner: int, count: int) -> tuple[int, ...]:
-        """The numbers below ``count`` whose pieces may have something of an id, ascending.
+        """The ascending catalog numbers below ``count`` that may have a value for the id ``owner``.
 
         Another fork may have more names in its catalog than the ``count`` of the asking root.
         """

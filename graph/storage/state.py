@@ -30,7 +30,7 @@ _NO_CHANGES = ChangeLog()
 
 @dataclass(frozen=True, slots=True)
 class Occupied:
-    """The ``Occupancy`` of each list of pieces in a root."""
+    """The ``Occupancy`` of a root's labels, node properties and relationship properties."""
 
     labels: Occupancy
     node_keys: Occupancy

@@ -65,7 +65,7 @@ class IdAllocator:
 
 
 class Root(SingleReads):
-    """One state of the graph."""
+    """One version of the whole graph, which can be read, forked, and changed by ``apply``."""
 
     __slots__ = ()
 

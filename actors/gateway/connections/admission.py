@@ -35,7 +35,7 @@ __all__ = [
 
 
 class Visitor:
-    """One connection, from its arrival until its socket is gone."""
+    """The admission record of one client connection, until its socket is closed."""
 
     __slots__ = ("_admission", "abort", "address", "authenticated", "since")
 

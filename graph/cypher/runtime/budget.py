@@ -150,7 +150,10 @@ class Budget:
             raise LimitError("The transaction was terminated.", code=TERMINATED)
 
     def before_rows(self, count: int) -> None:
-        """Announce work on so many rows that cannot be stopped half-way. Raises as ``check``."""
+        """Announce a step on ``count`` rows that cannot be interrupted.
+
+        Raises as ``check`` does.
+        """
         self.check()
         if self._before_rows is not None:
             self._before_rows(count)

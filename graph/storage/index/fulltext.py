@@ -318,7 +318,7 @@ def _times(documents: Documents, boost: float) -> Documents:
 
 
 def _sum(parts: Sequence[Documents]) -> Documents:
-    """All documents of the parts, with the sums of their scores."""
+    """Unite the hits of several parts of a query, and add up each document's scores."""
     if len(parts) < 2:
         return parts[0] if parts else _NONE
     numbers = np.concatenate([part.numbers for part in parts])

@@ -250,7 +250,7 @@ class IndexReads(Reads):
     ) -> tuple[IntArray, int | None]:
         """Up to ``limit`` members from id ``start`` on, ascending, and where to go on (or None).
 
-        Of an index on several labels or types these are the members that have the first.
+        For an index on several labels or types, only the first one is scanned.
         """
         scan = self.scan_nodes if rule.entity == NODE else self.scan_relationships
         return scan(rule.label, start, limit)

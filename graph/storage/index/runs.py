@@ -76,7 +76,7 @@ def id_of(entry: bytes) -> int:
 
 
 def width_class(length: int) -> int:
-    """Entries whose lengths have the same class may share a run."""
+    """The width class of an entry's ``length``. Entries of one class may share a run."""
     return max((length - 1).bit_length(), _NARROW_BITS)
 
 
@@ -274,7 +274,7 @@ class Run:
     def walk(
         self, start: int, stop: int, live: Liveness | None, descending: bool
     ) -> Iterator[tuple[bytes, int]]:
-        """Each padded entry from ``start`` to before ``stop``, with its id."""
+        """Yield each padded entry from ``start`` to before ``stop``, with its id."""
         spans: Any
         if live is None:
             spans = (range(stop - 1, start - 1, -1) if descending else range(start, stop),)
@@ -340,7 +340,7 @@ class Run:
                     yield (last := key)
 
     def merged(self, live: Liveness | None, other: Run) -> Run:
-        """One run with the live entries of this one and all of ``other``."""
+        """Merge this run's live entries and all of ``other`` into a new run."""
         entries, owners = self.between(0, self.size, live)
         if other.first > self.last:
             return Run(

@@ -37,9 +37,9 @@ _ALL = slice(None)
 
 @dataclass(slots=True)
 class Outcome:
-    """Entities (ids ascending) with the values of a rule's properties.
+    """The states after a write set of the entities that an index or constraint may concern.
 
-    ``members``: which of them the rule concerns, because they exist and have its label or type.
+    ``ids`` ascend. ``members`` marks those that exist and have the rule's label or type.
     """
 
     ids: IntArray
