@@ -308,7 +308,7 @@ class Overlay:
         return [*map(changed, info.properties, self._root.indexed_values(info, owner))]
 
     def _enter(self, indexes: Iterable[Index], owner: int) -> None:
-        """Make an entity findable by its present values, whose unique keys must be free."""
+        """Enter an entity's present values in the overlay's indexes, checking unique keys."""
         for index in indexes:
             info = index.info
             if index.unique:
