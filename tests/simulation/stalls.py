@@ -2,7 +2,8 @@
 
 First the leader, all followers or all servers stall for several election time-outs, and the same
 server must lead afterwards, in the same term. Then the leader is lost in one of the ways in which
-nobody may vouch for it, and another server must be elected in time.
+nobody may vouch for it, and another server must be elected in time. When the old leader wakes, its
+lease must be over (``checks.py``).
 """
 
 from __future__ import annotations
@@ -11,6 +12,7 @@ from collections.abc import Callable
 from typing import TYPE_CHECKING
 
 from rayft.actors.raft.ready import Role
+from rayft.actors.state_machine.events import ReadRequest
 from tests.simulation.world import SimulationFailure
 
 if TYPE_CHECKING:
@@ -22,6 +24,8 @@ __all__ = ["check_stalls"]
 # In longest election time-outs: how long a stall lasts, and an election with a split vote or two.
 STALL = 3
 ELECTION = 5
+# Of a read that no client has asked for.
+TOKEN = 1 << 30
 
 
 def check_stalls(world: World) -> None:
@@ -64,10 +68,13 @@ def _lose(world: World, leader: Process, processes: list[Process]) -> None:
     how = world.random.choice(("stopped", "cut off", "dead", "stalled for good"))
     world.trace.note("stall", how)
     world.trace.count[f"leader {how}"] += 1
+    leader.post(ReadRequest(TOKEN))  # so it has a lease, if the run has leases
+    _wait(world, 0.1)
     leader.pause(stall=how != "stopped")
     _wait(world, 1)
     if how == "cut off":
-        world.network.cut([(leader.host.id, other.host.id) for other in others])
+        links = [(leader.host.id, other.host.id) for other in others]
+        world.network.cut([*links, *(link[::-1] for link in links)])
     elif how == "dead":
         leader.host.down = True
         leader.host.die("in a stall")
@@ -75,10 +82,12 @@ def _lose(world: World, leader: Process, processes: list[Process]) -> None:
         _wait(world, world.swarm.stall_us_max / _timeout_us(world) - 1)
     if not _wait(world, ELECTION, lambda: _leader(others) is not None):
         raise SimulationFailure("liveness", "Fail-over", f"the leader is {how}, and not replaced")
+    _wait(world, 1)  # the next leader commits
+    leader.resume()
+    _wait(world, 0.1)
     world.network.cut(())
     leader.host.down = False
     leader.host.start()
-    leader.resume()
 
 
 def _leader(processes: list[Process]) -> Process | None:
