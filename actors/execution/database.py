@@ -14,7 +14,7 @@ from dataclasses import dataclass, replace
 from rayft.actors.execution.conflicts import ConflictLog
 from rayft.actors.execution.write_locks import WriteLocks
 from rayft.graph.engine import Engine
-from rayft.graph.storage.compaction import compact
+from rayft.graph.storage.compaction import adopt_columns, compact
 from rayft.graph.storage.store import IdAllocator, Root
 from rayft.graph.storage.write_set import WriteSet
 
@@ -70,11 +70,19 @@ class Database:
         """Compact the head (``graph/storage/compaction.py``); return whether that freed memory."""
         if not compact(self.head, thorough=thorough, goes_on=goes_on):
             return False
+        self._show_compacted()
+        return True
+
+    def adopt_columns(self, start: Root, compacted: Root) -> None:
+        """Take the columns of a compacted fork of ``start`` that were not written since."""
+        adopt_columns(self.head, start, compacted)
+        self._show_compacted()
+
+    def _show_compacted(self) -> None:
         if self.version == self.view_version:  # otherwise the next commit replaces the view
             self._view = None if self.ids is None else self.head.fork()
             if self.leader_view is not None:
                 self.leader_view = replace(self.leader_view, root=self.view())
-        return True
 
     def set_view_to_head(self) -> None:
         """Make the head the committed view."""

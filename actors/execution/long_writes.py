@@ -35,6 +35,7 @@ from rayft.actors.execution.runtime import Task
 from rayft.graph.engine import Result, run_batch
 from rayft.graph.errors import GraphError
 from rayft.graph.read_set import ReadSet, read_set_of
+from rayft.graph.storage.compaction import compact
 from rayft.graph.storage.store import Root
 from rayft.graph.storage.write_set import WriteSet
 from rayft.graph.storage.write_set_codec import encode
@@ -213,6 +214,9 @@ class LongWrites:
             if not attempt.write_set.empty:
                 attempt.encoded = encode(attempt.write_set)
                 attempt.work = inf if attempt.write_set.has_schema else _work(attempt.write_set)
+                # The head is not compacted meanwhile, and the next long write may begin at once.
+                if compact(root):
+                    self._executor.memory.freed()
                 attempt.branch = Branch(root)
             for _ in range(CATCH_UP_ROUNDS):
                 attempt.catch_up()

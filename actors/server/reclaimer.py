@@ -17,6 +17,8 @@ from rayft.actors.addresses import Place
 from rayft.actors.config import host_key, is_loopback
 from rayft.actors.raft.membership import Membership
 from rayft.actors.server.threads import MachineThread
+from rayft.graph.storage.compaction import compact, takes_long
+from rayft.graph.storage.store import Root
 
 __all__ = ["Reclaimer", "servers_on_host"]
 
@@ -30,6 +32,9 @@ _CALM_SECONDS = 5.0
 _CALM_BYTES = 4 * 2**20
 # Compaction holds up writes. It begins no further piece after this time.
 _COMPACTION_SECONDS = 0.05
+# A large column is compacted on a fork. If it was written meanwhile, that was in vain, and is not
+# tried again for so long.
+_FORK_AGAIN_SECONDS = 10.0
 
 
 def servers_on_host(membership: Membership, address: str) -> int:
@@ -58,6 +63,7 @@ class Reclaimer:
         self._clock = clock
         self._busy_at, self._busy_bytes = clock(), 0  # when the log last grew much, and to what
         self._compacting = False
+        self._fork_from = clock()  # when a column may be compacted on a fork
         self._asking: deque[Callable[[], None]] = deque()  # FREE MEMORY, not yet begun
         self._freeing: list[Callable[[], None]] = []
         self._freed = False  # all that FREE MEMORY can free has been let go of
@@ -88,13 +94,35 @@ class Reclaimer:
 
     def _compact(self, *, thorough: bool) -> None:
         """Compact the graph for a limited time. It runs in the state machine's thread."""
-        if self._machine.has_graph:
+        if self._machine.writer.long_writes.writes and not (thorough or self._pool.refusing):
+            # Their new values would count as garbage here. They compact their own forks.
+            self._limit_log(thorough)
+        elif self._machine.has_graph:
             until = self._clock() + _COMPACTION_SECONDS
             database = self._machine.replica.database
+            if self._clock() >= self._fork_from and takes_long(database.head):
+                task = partial(self._compact_fork, database.head.fork(), thorough)
+                self._machine.executor.runtime.run_reads(task)
+                return
             if database.compact(thorough, lambda: thorough or self._clock() < until):
                 self._pool.freed()
             self._limit_log(thorough)
         self._compacting = False
+
+    def _compact_fork(self, start: Root, thorough: bool) -> None:
+        """Compact a fork of the graph. It runs in a reader thread, while writes go on."""
+        compacted = start.fork()
+        compact(compacted, thorough=thorough)
+
+        def adopt() -> None:
+            database = self._machine.replica.database
+            database.adopt_columns(start, compacted)
+            self._pool.freed()
+            if takes_long(database.head):
+                self._fork_from = self._clock() + _FORK_AGAIN_SECONDS
+            self._compact(thorough=thorough)
+
+        self._thread.worker.submit(adopt)
 
     def _limit_log(self, thorough: bool) -> None:
         pool, now = self._pool, self._clock()

@@ -15,11 +15,13 @@ from rayft.graph.storage.adjacency import Adjacency
 from rayft.graph.storage.chunked import Chunked
 from rayft.graph.storage.state import RootState
 
-__all__ = ["compact"]
+__all__ = ["adopt_columns", "compact", "takes_long"]
 
 # What may be wasted of a heap, and of a flat form. Readers that scan replace the latter themselves.
 GARBAGE_PART = 0.25
 STALE_PART = 0.5
+# A heap with so many values takes some 25 ms to compact.
+LARGE_HEAP_VALUES = 100_000
 
 
 def compact(
@@ -36,6 +38,28 @@ def compact(
         if not goes_on():
             break
     return changed
+
+
+def takes_long(root: RootState) -> bool:
+    """Whether ``compact`` would work on a large heap, which it cannot do in pieces."""
+    return any(
+        column.heap.count > LARGE_HEAP_VALUES and column.may_have_garbage(GARBAGE_PART)
+        for column in (*root.node_columns, *root.relationship_columns)
+    )
+
+
+def adopt_columns(root: RootState, start: RootState, compacted: RootState) -> None:
+    """Give ``root`` the compacted form of each column that it still shares with ``start``.
+
+    ``compacted`` is a fork of ``start`` that was compacted, and is not changed any more.
+    """
+    for columns, before, after in (
+        (root.node_columns, start.node_columns, compacted.node_columns),
+        (root.relationship_columns, start.relationship_columns, compacted.relationship_columns),
+    ):
+        for number, (column, old, new) in enumerate(zip(columns, before, after, strict=False)):
+            if column is old:
+                columns[number] = new
 
 
 def _steps(root: RootState, garbage_part: float, stale_part: float) -> Iterator[Callable[[], None]]:

@@ -15,6 +15,7 @@ from rayft.actors.execution.query_settings import QuerySettings
 from rayft.actors.process_memory import ProcessMemory, machine_bytes
 from rayft.actors.rpc.replies import Reply, Status
 from rayft.actors.rpc.requests import Begin, Commit, FreeMemory, Pull, Restore, Run, StorageInfo
+from rayft.actors.server import reclaimer
 from rayft.actors.server.reclaimer import servers_on_host
 from rayft.actors.state_machine.log_commands import FRAGMENT_BYTES
 from rayft.bolt.limits import RESULTS
@@ -252,7 +253,11 @@ def test_the_log_stays_within_its_part_of_the_limit() -> None:
     assert kept_bytes < 10 * MIB
 
 
-def test_free_memory_answers_when_even_a_little_garbage_is_gone() -> None:
+@pytest.mark.parametrize("on_a_fork", [False, True])
+def test_free_memory_answers_when_even_a_little_garbage_is_gone(
+    monkeypatch: pytest.MonkeyPatch, on_a_fork: bool
+) -> None:
+    monkeypatch.setattr(reclaimer, "takes_long", lambda root: on_a_fork)
     cluster = limited_cluster()
     cluster.write("UNWIND range(1, 5000) AS i CREATE (:Kept {i: i, name: 'name' + i})")
     cluster.pass_time(0.2)

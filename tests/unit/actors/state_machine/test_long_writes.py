@@ -178,6 +178,16 @@ def test_a_unique_key_that_is_taken_meanwhile(key: int, outcome: Status) -> None
     assert bench.status(long) is outcome
 
 
+def test_long_writes_without_a_pause_leave_no_garbage_behind() -> None:
+    bench = Bench()
+    for number in range(8):
+        text = f"reduce(text = '{number:10}' + p.id, _ IN range(1, 16) | text + text)"
+        bench.write(f"MATCH (p:P) SET p.text = {text}" + LONG)
+    bench.finish()
+    head = bench.leader.database.head
+    assert head.node_columns[head.key_names.ids["text"]].heap.count < 3 * 3
+
+
 def test_the_older_of_two_long_writes_wins_and_the_younger_runs_again() -> None:
     older, younger = "MATCH (p:P) SET p.x = p.x * 10", "MATCH (q:Q) SET q.x = q.x + 1"
     bench = Bench()

@@ -12,12 +12,13 @@ import numpy as np
 import pytest
 
 from rayft.graph.engine import Engine, Transaction
-from rayft.graph.storage.compaction import compact
+from rayft.graph.storage.compaction import adopt_columns, compact
 from rayft.graph.storage.digest import digest
 from rayft.graph.storage.growth import copied_bytes, growth_bytes
 from rayft.graph.storage.spare_memory import SPARE_MEMORY
 from rayft.graph.storage.store import IdAllocator, Root
 from rayft.graph.storage.write_set import WriteSet
+from rayft.graph.storage.writes.entity_changes import NewNode, NodeValue
 
 ENGINE = Engine()
 MIB = 2**20
@@ -180,3 +181,20 @@ def test_the_estimate_of_growth_is_near_what_is_allocated(created: str, traced: 
     graph.run(statement, n=6_000)
     estimate, graph.written = growth_bytes(graph.root, graph.written), WriteSet()
     assert 0.8 < estimate / (held_bytes() - before) < 8
+
+
+def test_a_column_that_was_written_meanwhile_is_not_replaced_by_its_compacted_form() -> None:
+    def write(root: Root, key: str, value: str) -> None:
+        root.apply(WriteSet([NodeValue(0, key, value)]))
+
+    root = Root.empty()
+    root.apply(WriteSet([NewNode(0, (), {"quiet": "old", "busy": "old"})]))
+    start = root.fork()
+    compacted = start.fork()
+    for key in ("quiet", "busy"):
+        compacted.own_node_column(root.key_names.ids[key])
+    write(root, "busy", "new")
+    adopt_columns(root, start, compacted)
+    quiet = root.key_names.ids["quiet"]
+    assert root.node_columns[quiet] is compacted.node_columns[quiet]
+    assert root.node_properties(0) == {"quiet": "old", "busy": "new"}
