@@ -74,6 +74,7 @@ class Transaction:
         "_now",
         "_overlay",
         "_pending",
+        "_shared",
         "base",
         "code_generation",
         "failed",
@@ -94,6 +95,7 @@ class Transaction:
         read_only: bool = False,
         limits: QueryLimits = _DEFAULT_LIMITS,
         explicit: bool = False,
+        shared: bool = False,
         clock: Callable[[], Moment] | None = None,
     ) -> None:
         """
@@ -108,9 +110,12 @@ class Transaction:
             explicit: a later statement may complete what constraints require of an entity that an
                 earlier one made, so they are judged when ``write_set`` is applied as a whole, and
                 not after each statement.
+            shared: others read ``root``, so the transaction forks it before the first change. Most
+                small transactions never do.
         """
         self._engine = engine
         self._explicit = explicit
+        self._shared = shared
         # The root without the pending changes: enough for the schema and for estimates.
         self.base = root
         self._pending: WriteSet | None = None
@@ -146,7 +151,7 @@ class Transaction:
         """The graph as the transaction sees it. Pending changes are applied now."""
         pending, self._pending, self._overlay = self._pending, None, None
         if pending is not None:
-            self._leave_cursors()
+            self._own_root()
             self.base.apply(pending, partial=True)
         return self.base
 
@@ -314,7 +319,7 @@ class Transaction:
         elif self._pending is not None:
             self._pending.extend(write_set)
         else:
-            self._leave_cursors()
+            self._own_root()
             try:
                 self.base.apply(write_set)
             except GraphError:
@@ -354,10 +359,10 @@ class Transaction:
             return _result(prepared, executable, execution, _drained(cursor), None)
         return _result(prepared, executable, execution, cursor, None, cursor.next_vectors)
 
-    def _leave_cursors(self) -> None:
+    def _own_root(self) -> None:
         """Switch to a fork of the root if an open cursor may still read the present one."""
-        if self._cursors and any(_open(ref) for ref in self._cursors):
-            self.base = self.base.fork()
+        if self._shared or (self._cursors and any(_open(ref) for ref in self._cursors)):
+            self.base, self._shared = self.base.fork(), False
         self._cursors.clear()
 
     # ----------------------------------------------------------------- writes
@@ -365,8 +370,7 @@ class Transaction:
     def _write(
         self, prepared: Prepared, executable: Executable, parameters: Mapping[str, Any]
     ) -> Result:
-        if self._cursors:
-            self._leave_cursors()
+        self._own_root()
         assert self._allocator is not None, "a transaction that writes needs an allocator"
         execution = self._execution(prepared, parameters)
         writer = StatementWriter(
@@ -411,7 +415,7 @@ class Transaction:
         run = BatchedStatement(
             prepared, parameters, now=self._now, random=self.random, limits=self._limits
         )
-        self._leave_cursors()
+        self._own_root()
         self.untouched = False  # what fails may have begun on the root that the caller knows
         while (step := run.next(lambda: self.root.fork())) is not None:
             fallback, name = self.root.fork(), f"neo4j-transaction-{run.steps + 1}"
@@ -434,8 +438,7 @@ class Transaction:
                 " a transaction of its own.",
                 code=SCHEMA_AFTER_WRITE,
             )
-        if self._cursors:
-            self._leave_cursors()
+        self._own_root()
         command = prepared.schema_command
         execution = self._execution(prepared, parameters)
         given = evaluated_options(command, execution.context)

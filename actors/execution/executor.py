@@ -202,12 +202,13 @@ class Executor:
         else:
             work = Transaction(
                 database.engine,
-                view.root.fork(),
+                view.root,
                 view.ids,
                 now=runtime.now(),
                 random=runtime.rng,
                 limits=query_limits,
                 explicit=True,
+                shared=True,
                 clock=runtime.now,
             )
         transaction.work, transaction.locked_steps = work, 0

@@ -269,7 +269,7 @@ class Chunked:
         self._flat: _Flat | None = None
         self._debt = 0
         self._order: list[int] | None = None
-        self.on_new_chunk: Callable[[int], None] | None = None  # see ``occupancy.py``
+        self.on_new_chunk: Callable[[int], None] | None = None  # see ``single/occupancy.py``
 
     def _share(self, other: Chunked) -> None:
         """Become a shallow copy of ``other``; this array's epoch is not the other's."""

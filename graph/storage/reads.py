@@ -16,7 +16,7 @@ from rayft.graph.errors import GraphError
 from rayft.graph.storage.adjacency import Adjacency, Edges
 from rayft.graph.storage.chunked import CHUNK_BITS
 from rayft.graph.storage.columns import Column
-from rayft.graph.storage.occupancy import Occupancy
+from rayft.graph.storage.single.occupancy import Occupancy
 from rayft.graph.storage.state import RootState
 from rayft.graph.storage.value_codes import Coded
 from rayft.graph.values import Node, Relationship

@@ -19,9 +19,9 @@ from rayft.graph.storage.cdc.change_log import ChangeLog
 from rayft.graph.storage.chunked import Chunked, Epoch
 from rayft.graph.storage.columns import Column
 from rayft.graph.storage.index.sorted_entries import SortedEntries
-from rayft.graph.storage.occupancy import Occupancy
 from rayft.graph.storage.relationships import RelationshipTable
 from rayft.graph.storage.schema import Schema
+from rayft.graph.storage.single.occupancy import Occupancy
 
 __all__ = ["RootState"]
 

@@ -81,6 +81,7 @@ ALLOWED_IMPORTS: dict[str, str] = {
     "graph/storage/index/neighbours.py:threading": "large indexes are completed beside the writes",
     "graph/storage/index/upkeep.py:threading": "large indexes are filled beside the writes",
     "graph/values/values.py:uuid": "a UUID is a value; none is drawn there",
+    "graph/storage/single/occupancy.py:threading": "roots in several threads add to one table",
     "graph/storage/store.py:threading": "transactions in threads take ids from one allocator",
 }
 

@@ -18,8 +18,8 @@ from rayft.graph.storage.index.upkeep import (
     replace_entries,
     update_entries,
 )
-from rayft.graph.storage.occupancy import Occupancy
 from rayft.graph.storage.schema import RELATIONSHIP
+from rayft.graph.storage.single.occupancy import Occupancy
 from rayft.graph.storage.write_set import Counters
 from rayft.graph.storage.writes.entity_changes import (
     LabelAdded,

@@ -9,8 +9,9 @@ from typing import Any
 import pytest
 from engine_support import NOW, Graph
 
+from rayft.graph.cypher.codegen import ALWAYS, NEVER, Policy
 from rayft.graph.cypher.parser.parser import parse
-from rayft.graph.engine import Engine, QueryLimits, Result
+from rayft.graph.engine import Engine, QueryLimits, Result, Transaction
 from rayft.graph.errors import (
     ConflictError,
     ConstraintError,
@@ -19,6 +20,7 @@ from rayft.graph.errors import (
     SchemaError,
 )
 from rayft.graph.storage.digest import digest
+from rayft.graph.storage.store import IdAllocator
 
 
 def test_a_transaction_sees_its_own_writes_and_others_do_not() -> None:
@@ -35,6 +37,28 @@ def test_a_transaction_sees_its_own_writes_and_others_do_not() -> None:
     graph.root.apply(transaction.write_set)
     assert digest(graph.root) == digest(transaction.root)
     assert transaction.counters.nodes_created == 1
+
+
+@pytest.mark.parametrize("policy", [ALWAYS, NEVER])
+@pytest.mark.parametrize(
+    "write",
+    [
+        "MATCH (a:A) SET a.x = 2",
+        "CREATE INDEX FOR (a:A) ON (a.x)",
+        "MATCH (a:A) CALL (a) { DELETE a } IN TRANSACTIONS",
+    ],
+)
+def test_a_shared_root_is_forked_before_its_first_change(write: str, policy: Policy) -> None:
+    graph = Graph("CREATE (:A {x: 1})")
+    root, before = graph.root, digest(graph.root)
+    transaction = Transaction(
+        graph.engine, root, IdAllocator(1, 0), now=NOW, random=Random(0), explicit=True, shared=True
+    )
+    transaction.code_generation = policy
+    transaction.run(graph.engine.prepare("MATCH (a:A) RETURN a.x")).rows()
+    assert transaction.root is root
+    transaction.run(graph.engine.prepare(write)).rows()
+    assert digest(transaction.root) != before == digest(root)
 
 
 def test_writes_apply_to_a_head_that_has_moved_on() -> None:
