@@ -5,7 +5,7 @@
         index/reads.py lookups in indexes
           single/reads.py  one node or relationship at a time, for generated code
             store.py   Root: fork and apply
-    writes/, schema_changes.py   what ``Root.apply`` does
+    writes/            what ``Root.apply`` does
 
 ``Root.apply`` is the only function that changes a root. ``Root.fork`` gives a second root with
 the same contents in some microseconds; after it the two diverge by copy on write.

@@ -32,9 +32,9 @@ from rayft.graph.storage.schema import (
     Schema,
     shown,
 )
-from rayft.graph.storage.schema_changes import index_in_the_way
 from rayft.graph.storage.store import Root
 from rayft.graph.storage.write_set import WriteSet
+from rayft.graph.storage.writes.schema_changes import index_in_the_way
 from rayft.graph.values.vector import Chunk
 
 __all__ = ["schema_write_set"]

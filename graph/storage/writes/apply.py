@@ -24,7 +24,6 @@ from rayft.graph.storage.index.upkeep import (
     update_entries,
 )
 from rayft.graph.storage.schema import NODE, RELATIONSHIP
-from rayft.graph.storage.schema_changes import apply_schema
 from rayft.graph.storage.write_set import (
     AddLabel,
     Counters,
@@ -47,6 +46,7 @@ from rayft.graph.storage.writes.entity_changes import (
 )
 from rayft.graph.storage.writes.entity_checks import surely_valid
 from rayft.graph.storage.writes.scattered import with_single_changes
+from rayft.graph.storage.writes.schema_changes import apply_schema
 from rayft.graph.storage.writes.validate import dangling, validate
 from rayft.graph.values.vector import BoolArray, IntArray, Vector
 
