@@ -333,7 +333,7 @@ def _read_zone(
             f"this host does not know time zone {name!r}; update its time zone data"
         ) from error
     seconds, position = _unpack("<i", data, position)
-    return _pytz_variant(zone, ordinal, ticks, seconds), position
+    return zone if zone is pytz.utc else _pytz_variant(zone, ordinal, ticks, seconds), position
 
 
 def _pytz_variant(zone: Any, ordinal: int, ticks: int, offset_seconds: int) -> tzinfo:

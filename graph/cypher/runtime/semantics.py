@@ -24,7 +24,13 @@ from neo4j.spatial import Point, WGS84Point
 from neo4j.time import Date, DateTime, Duration, Time
 
 from rayft.graph.cypher.runtime.references import NodeRef, PathRef, RelationshipRef, Work
-from rayft.graph.cypher.temporal.values import epoch_nanos, offset_seconds, time_key, zone_name
+from rayft.graph.cypher.temporal.values import (
+    NANOS_PER_SECOND,
+    local_nanos,
+    offset_seconds,
+    time_key,
+    zone_name,
+)
 from rayft.graph.cypher.temporal.wide_dates import WideDate
 from rayft.graph.errors import CypherTypeError
 from rayft.graph.values import UUID, NumberVector
@@ -340,10 +346,10 @@ def _temporal_key(rank: int, value: Any) -> Any:
         return value.ticks
     if rank == ZONED_TIME:
         return time_key(value)
-    nanos = epoch_nanos(value)
-    if rank == LOCAL_DATETIME:
+    nanos, offset = local_nanos(value), offset_seconds(value)
+    if offset is None:
         return nanos
-    return nanos, offset_seconds(value), zone_name(value.tzinfo) or ""
+    return nanos - offset * NANOS_PER_SECOND, offset, zone_name(value.tzinfo) or ""
 
 
 def instant(rank: int, value: Any) -> int:

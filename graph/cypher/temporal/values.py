@@ -64,6 +64,7 @@ UNIX_EPOCH_ORDINAL = 719_163  # proleptic Gregorian ordinal of 1970-01-01
 _LIKE_MAX = 3_652_058  # ordinal of 9999-12-30
 OFFSET_SECONDS_MAX = 18 * 3600
 UTC: native.tzinfo = native.UTC
+_FIXED_ZONES = (native.timezone, type(pytz.FixedOffset(1)))
 # A time of day: nanoseconds since 1970 where few ever look at it, because a DateTime takes as long
 # to make as a short query.
 Moment = DateTime | int
@@ -142,8 +143,10 @@ def offset_seconds(value: Any) -> int | None:
     zone = value.tzinfo
     if zone is None:
         return None
+    if zone is UTC or zone is pytz.utc:
+        return 0
     if type(value) is DateTime:
-        if not isinstance(zone, native.timezone):
+        if not isinstance(zone, _FIXED_ZONES):
             offset = zone.utcoffset(_native_moment(value, zone))
         else:
             offset = zone.utcoffset(None)
