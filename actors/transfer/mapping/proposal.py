@@ -239,6 +239,8 @@ class _Proposer:
         clear = [n for n in ids[:1] if not names.stem(n) or names.likeness(n, draft.subject) == 3]
         if unique and (not clear or unique[0] == clear[0] or profile.distinct_share(*clear) < 0.5):
             draft.key = (unique[0],)
+        elif table.foreign_keys:  # its database declares keys, and has none for these rows
+            return
         elif clear and not draft.named.kind and not self._numbered_within(draft, clear[0]):
             draft.key = (clear[0],)  # so that other tables are judged as if it were the key
             choices = {
@@ -304,6 +306,8 @@ class _Proposer:
     @cached_property
     def _targets(self) -> list[Target]:
         labels = {target.label for target in self._table_targets}
+        # What an earlier import of the same tables has made must not change their mapping.
+        labels |= {label for draft in self._drafts if not draft.kind for label in draft.labels}
         of_graph = self._graph.targets(self._options.id)
         return self._table_targets + [target for target in of_graph if target.label not in labels]
 

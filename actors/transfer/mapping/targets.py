@@ -84,10 +84,12 @@ class GraphKeys:
             (subject,) = names.subjects([label])
             keys = [key[0] for owner, key in constrained if owner == label and len(key) == 1]
             keys = [name for name in properties if name in ids] or keys
+            parts = {name for owner, key in constrained if owner == label for name in key}
             keys = keys or [
                 name
                 for name in properties
-                if names.is_id_like(name)
+                if name not in parts  # of a composite key
+                and names.is_id_like(name)
                 and (not names.stem(name) or names.likeness(name, subject))
             ]
             found += [Target(label, key, subject) for key in keys]

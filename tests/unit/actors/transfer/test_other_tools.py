@@ -171,6 +171,18 @@ SCHEMAS: dict[str, tuple[dict[str, str], dict[str, int]]] = {
             "Return HAS_ORDER_LINE OrderLine": 1,
         },
     ),
+    "a part of a key is no key": (
+        {
+            "halls": "id 1 2",
+            "bins": "hall_id,bin_no 1,1 1,2 2,1",
+            "parcels": "id,hall_id,bin_no 1,2,1 2,1,2",
+        },
+        {"Bin HAS_HALL Hall": 3, "Parcel HAS_BIN Bin": 2},
+    ),
+    "a table without a key": (
+        {"jobs": "job_id a b", "job_history": "year,job_id 2020,a 2020,a 2021,b"},
+        {"JobHistory HAS_JOB Job": 3},
+    ),
     "prefixes of apps": (
         {
             "auth_user": "id 1 2",
@@ -203,8 +215,9 @@ def test_schemas(command: Command, name: str, has_index: bool) -> None:
         rows = enumerate(text.split(), -1)
         lines = [f"{n if n >= 0 else ''},{row}" if has_index else row for n, row in rows]
         command.write({f"d/{table}.csv": "\n".join(lines)})
-    command("d")
-    assert command.shape() == shape
+    for _ in range(2):
+        command("d")
+        assert command.shape() == shape
     assert not any("column 1" in node for node in command.nodes())
 
 
