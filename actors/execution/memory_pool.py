@@ -153,10 +153,8 @@ class _Chore:
 
     def run(self, rest_times: float) -> None:
         started = self._clock()
-        rest = max(
-            min(rest_times * self._seconds, _REST_SECONDS_MAX),
-            min(rest_times, _REST_TIMES_WHEN_SHORT) * self._seconds,
-        )
+        least = min(rest_times, _REST_TIMES_WHEN_SHORT) * self._seconds
+        rest = max(min(rest_times * self._seconds, _REST_SECONDS_MAX), least)
         if self.due and started - self._ended_at >= rest:
             self.due, self._ended_at = False, inf  # no other thread begins it meanwhile
             self._work()
@@ -194,7 +192,7 @@ class MemoryPool:
         self._loans: WeakSet[Loan] = WeakSet()
         self._trim = _Chore(process.trim, clock)
         self._collect = _Chore(process.collect, clock)
-        self._measured_at = self._stopped_at = -inf
+        self._measured_at = self._stopped_at = self._freed_at = -inf
         self._ending: WeakSet[Loan] = WeakSet()  # those of aborted transactions, at the last sweep
         self._returnably = True  # see ``ProcessMemory.allocate_returnably``
         self._growing_at = clock()
@@ -255,6 +253,8 @@ class MemoryPool:
         self._trim.due = True
         if more_bytes or self.resident_bytes() > self._swept[0] + _GROWING_BYTES:
             self.expect_growth()
+        if asking.total_bytes >= _LARGE_BYTES:
+            self._freed_at = now
         if self._excess(more_bytes) <= 0:
             self._measured_at = now
             return
@@ -351,6 +351,7 @@ class MemoryPool:
         self.log_bytes += entry_bytes
         if entry_bytes > _LARGE_ENTRY_BYTES:
             self.expect_growth()
+            self.freed()
 
     def expect_growth(self) -> None:
         """Allocate new objects so that their memory can be returned to the system later."""
@@ -375,37 +376,46 @@ class MemoryPool:
 
     def freed(self) -> None:
         """Record that much memory may have been freed, for the next sweeps to return."""
-        self._trim.due = True
+        self._freed_at = self._clock()
 
     def sweep(self, index: int) -> None:
         """Return freed memory to the system, and measure the data as of log index ``index``."""
         log_bytes, resident = self.log_bytes, self.resident_bytes()
+        self._choose_allocator(resident)
+        self._trim.due |= self._swept != (resident, log_bytes) or bool(self._loans)
+        self._return_freed(short=resident > LARGE_WRITES_PART * self.limit_bytes)
+        resident = self.resident_bytes()
+        self._swept = resident, log_bytes
+        self.measured = Measurement(self._data_bytes(resident, log_bytes), self.limit_bytes, index)
+        if resident > QUERIES_PART * self.limit_bytes:
+            self._evict(resident - self._ending_bytes() - QUERIES_PART * self.limit_bytes)
+
+    def _choose_allocator(self, resident: int) -> None:
+        is_calm = self._clock() - self._growing_at > _GROWING_SECONDS
         if resident > self._swept[0] + _GROWING_BYTES or resident > _FILLED_PART * self.limit_bytes:
             self.expect_growth()
-        elif (
-            self._clock() - self._growing_at > _GROWING_SECONDS and self.lent_bytes() < _LARGE_BYTES
-        ):
+        elif is_calm and self.lent_bytes() < _LARGE_BYTES:
             self._allocate_returnably(False)
-        self._trim.due |= self._swept != (resident, log_bytes) or bool(self._loans)
-        # A loan that outlasts its transaction is held by a cycle of references.
-        # So may be the graph that a stopped statement read.
-        short = resident > LARGE_WRITES_PART * self.limit_bytes
+
+    def _return_freed(self, *, short: bool) -> None:
+        # A loan that outlasts its transaction is held by a cycle of references. So may be the graph
+        # that a stopped statement read.
         self._collect.due |= bool(self._ending) or (short and self.stopped > self._swept_stopped)
         self._swept_stopped = self.stopped
         self._ending = WeakSet(filter(_is_ending, self._all_loans()))
-        self._release(_REST_TIMES_WHEN_SHORT if short else _REST_TIMES)
-        resident, loans = self.resident_bytes(), self._all_loans()
-        self._swept = resident, log_bytes
-        lent = sum(loan.total_bytes for loan in loans)
-        if not loans or resident < self._quiet[0]:
+        # What large work has freed would count as data until it is returned.
+        after_large_work = self._clock() - self._freed_at < _GROWING_SECONDS
+        self._trim.due |= after_large_work or self._collect.due
+        self._collect.run(_REST_TIMES_WHEN_SHORT if short else _REST_TIMES)
+        self._trim.run(_REST_TIMES_WHEN_SHORT if short or after_large_work else _REST_TIMES)
+
+    def _data_bytes(self, resident: int, log_bytes: int) -> int:
+        """Tell data from what queries hold: it has grown only as far as the log explains."""
+        if not self._loans or resident < self._quiet[0]:
             self._quiet = resident, log_bytes
         before, log_before = self._quiet
-        data = min(
-            max(resident - lent, before), before + _DATA_PER_LOG_BYTE * (log_bytes - log_before)
-        )
-        self.measured = Measurement(data, self.limit_bytes, index)
-        if resident > QUERIES_PART * self.limit_bytes:
-            self._evict(resident - self._ending_bytes() - QUERIES_PART * self.limit_bytes)
+        explained = before + _DATA_PER_LOG_BYTE * (log_bytes - log_before)
+        return min(max(resident - self.lent_bytes(), before), explained)
 
     def _evict(self, excess: float) -> None:
         """Stop large or old transactions that request no memory, to free ``excess`` bytes.
