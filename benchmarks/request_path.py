@@ -119,6 +119,8 @@ class Servers:
         leader.dispatcher.submit(7, decode_requests(data))
         leader.executor.scheduler.flush()
         leader.machine.turn()
+        if leader.machine.writer.long_writes.writes:  # it has run, and is taken in the next turn
+            leader.machine.turn()
         payloads = [payload for proposal in leader.posted for payload in proposal.payloads]
         first = leader.machine.replica.applied_index + 1
         entries = [Entry(index, 1, *payload) for index, payload in enumerate(payloads, first)]

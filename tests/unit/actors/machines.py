@@ -186,6 +186,7 @@ class Machines:
         """Commit whatever the leader proposes until it proposes nothing more."""
         while True:
             self.leader.machine.turn()
+            self.leader.machine.turn()  # takes a long write that the first turn has run
             proposals = self.leader.proposals()
             if not proposals:
                 return
