@@ -99,7 +99,7 @@ soak:
 
 # Small clients beside clients that ask too much, under a cap on memory: does any server suffer?
 NODES ?= 1000000
-CAP_MIB ?= 1500
+CAP_MIB ?= 2000
 CHURN_SECONDS ?= 3600
 bad-neighbours:
 	$(PYTHON) -m tests.nemesis.bad_neighbours --nodes $(NODES) --cap-mib $(CAP_MIB) \

@@ -22,25 +22,33 @@ _RUN_ITEMS = 8_192
 _SAMPLES = 32
 
 
-def sorted_in_pieces(items: Sequence[Item], key: Callable[[Item], Any] | None = None) -> list[Item]:
-    """Sort as ``sorted`` does, but let other threads run. The keys must be totally ordered."""
+def sorted_in_pieces(
+    items: Sequence[Item],
+    key: Callable[[Item], Any] | None = None,
+    check: Callable[[], None] = lambda: None,
+) -> list[Item]:
+    """Sort as ``sorted`` does, but let other threads run. The keys must be totally ordered.
+
+    ``check`` is called between the pieces. It may raise, or wait for the statement's next turn.
+    """
     if len(items) <= _RUN_ITEMS:
         return sorted(items, key=key)  # type: ignore[type-var, arg-type]
     keys = items if key is None else [key(item) for item in items]
-    return [items[row] for row in _order(len(items), keys.__getitem__)]
+    return [items[row] for row in _order(len(items), keys.__getitem__, check)]
 
 
-def _order(count: int, key_of: Callable[[int], Any]) -> list[int]:
+def _order(count: int, key_of: Callable[[int], Any], check: Callable[[], None]) -> list[int]:
     """The rows in the order of their keys; rows with equal keys keep their order."""
-    runs = [
-        sorted(range(start, min(start + _RUN_ITEMS, count)), key=key_of)
-        for start in range(0, count, _RUN_ITEMS)
-    ]
+    runs = []
+    for start in range(0, count, _RUN_ITEMS):
+        check()
+        runs.append(sorted(range(start, min(start + _RUN_ITEMS, count)), key=key_of))
     samples = [row for run in runs for row in run[:: _RUN_ITEMS // _SAMPLES]]
     cuts = sorted_in_pieces(samples, key_of)[_SAMPLES::_SAMPLES]
     taken = [0] * len(runs)
     order: list[int] = []
     for cut in map(key_of, cuts):
+        check()
         below: list[int] = []
         equal: list[int] = []  # any number of rows, which need no sorting
         for number, run in enumerate(runs):

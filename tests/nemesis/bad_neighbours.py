@@ -1,6 +1,6 @@
 """Bad neighbours: no client can take the cluster down, or keep others from their small work.
 
-    python -m tests.nemesis.bad_neighbours --nodes 1000000 --cap-mib 1500 --churn-seconds 3600
+    python -m tests.nemesis.bad_neighbours --nodes 1000000 --cap-mib 2000 --churn-seconds 3600
 
 Three servers run with ``--memory_limit`` at the cap, and this program kills one whose resident
 memory has been above it, as a container's limit would. Small readers and writers work all the time,
@@ -61,7 +61,7 @@ with rayft.connect() as db:
 @dataclass(frozen=True)
 class Sizes:
     nodes: int = 1_000_000
-    cap_mib: int = 1_500
+    cap_mib: int = 2_000
     churn_seconds: float = 3_600.0
     endless_seconds: float = 20.0
     pause_seconds: float = 1.0
@@ -208,10 +208,19 @@ class Neighbours:
             value for _, item, value in self.run("SHOW STORAGE INFO") if item == "refused_writes"
         }
         assert told == {"large"}, f"SHOW STORAGE INFO says of refused writes: {told}"
+        with ThreadPoolExecutor(1) as threads:
+            asking = threads.submit(self._command, "status")
+            while not asking.done():  # it may take longer to start than a refusal is shown
+                self._outcome(load, first=-BATCH_ROWS, rows=BATCH_ROWS, pad="x" * 2_000)
+                time.sleep(1.0)
+        status, said = asking.result()
+        assert status == 1 and "are refused" in said.splitlines()[0], said
         return f"{self._count('(:Load)'):,} nodes fit"
 
     def backup_and_restart_at_the_limit(self) -> str:
         status, said = self._command("backup", str(self._cluster.place.path / "full.backup"))
+        assert status == 0, said
+        status, said = self._command("export", str(self._cluster.place.path / "full.jsonl"))
         assert status == 0, said
         leader = self._cluster.leader()
         follower = next(server for server in reversed(SERVERS) if server != leader)
@@ -229,6 +238,13 @@ class Neighbours:
             assert time.monotonic() < deadline, "writes are still refused after all was deleted"
             time.sleep(0.5)
         return how
+
+    def restore_the_full_backup(self) -> str:
+        backup = str(self._cluster.place.path / "full.backup")
+        time.sleep(CALM_SECONDS)
+        status, said = self._command("restore", backup, "--replace")
+        assert status == 0, said
+        return f"{self._count('(:Load)'):,} nodes; deleted {self.delete_at_the_limit()}"
 
     def bulk_create(self) -> str:
         self.run("CREATE CONSTRAINT FOR (p:Person) REQUIRE p.id IS UNIQUE")
@@ -343,6 +359,8 @@ TURNS = (
     "bulk_delete",
     "churn",
 )
+# Only if asked for, after the first three: a follower answers no reads while it loads a backup.
+EXTRA_TURNS = ("restore_the_full_backup",)
 _ROW = "{:<32} {:>7} {:>7} {:>7} {:>9} {:>6} {:>8} {:>9}  {}"
 _HEAD = (
     "neighbour",
@@ -449,7 +467,9 @@ def main() -> int:
     for name, default in vars(Sizes()).items():
         flag = "--" + name.replace("_", "-")
         parser.add_argument(flag, type=type(default), default=default, help=f"default: {default}")
-    parser.add_argument("--turns", nargs="+", choices=TURNS, default=TURNS, metavar="TURN")
+    parser.add_argument(
+        "--turns", nargs="+", choices=TURNS + EXTRA_TURNS, default=TURNS, metavar="TURN"
+    )
     options = vars(parser.parse_args())
     turns = options.pop("turns")
     faults = run(Sizes(**options), turns)

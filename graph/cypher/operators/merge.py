@@ -50,7 +50,7 @@ __all__ = [
 
 SEMANTIC_ERROR = "Neo.ClientError.Statement.SemanticError"
 # What the keys, tables and lists of a MERGE of many rows take for each row.
-_ROW_BYTES = 700
+_ROW_BYTES = 850
 PathParts = tuple[str, tuple[str, ...], tuple[str, ...]]
 
 

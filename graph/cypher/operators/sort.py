@@ -41,9 +41,9 @@ _TOP_ROWS_HELD = 8192
 # An element of a list or map in an order key: a pair in a tuple.
 _KEY_BYTES = 64
 # What sorting takes for each row: for a key in NumPy, and to rank strings or other objects first.
-_SORTED_BYTES, _RANKED_BYTES = 24, 160
+_SORTED_BYTES, _RANKED_BYTES = 24, 220
 # Keys that are hashed in one call, during which no other thread runs.
-_HASHED_KEYS = 65_536
+_HASHED_KEYS = 16_384
 
 
 def permutation(chunk: Chunk, items: SortItems, partition: str | None, budget: Budget) -> IntArray:
@@ -73,20 +73,33 @@ def _keys(vector: Vector, descending: bool, budget: Budget) -> Keys:
         return [absent, np.where(vector.valid, key, np.zeros_like(key))]
     values = boxed(vector)
     if kind is Kind.STRING and None not in values:
-        ranks = _ranks(values)
+        ranks = _ranks(values, budget)
     elif any(type(value) is list or type(value) is dict for value in values):
         ranks = _nested_ranks(values, budget)
     else:
-        ranks = _ranks([order_key(value) for value in values])
+        ranks = _ranks([order_key(value) for value in values], budget)
     return [-ranks if descending else ranks]
 
 
-def _ranks(keys: list[Any]) -> IntArray:
+def _ranks(keys: list[Any], budget: Budget) -> IntArray:
     different: set[Any] = set()
+    for some in _slices(keys, budget):
+        different.update(some)
+    place: dict[Any, int] = {}
+    for some in _slices(sorted_in_pieces(list(different), check=budget.check), budget):
+        place.update(zip(some, range(len(place), len(place) + len(some)), strict=True))
+    ranks: list[int] = []
+    for some in _slices(keys, budget):
+        ranks += map(place.__getitem__, some)
+    return np.array(ranks, dtype=np.int64)
+
+
+def _slices(keys: list[Any], budget: Budget) -> Iterator[list[Any]]:
+    """The keys in slices, between which the statement may be stopped, or wait for its turn."""
     for start in range(0, len(keys), _HASHED_KEYS):
-        different.update(keys[start : start + _HASHED_KEYS])
-    place = {key: number for number, key in enumerate(sorted_in_pieces(list(different)))}
-    return np.array([place[key] for key in keys], dtype=np.int64)
+        if start:
+            budget.check()
+        yield keys[start : start + _HASHED_KEYS]
 
 
 def _nested_ranks(values: list[Any], budget: Budget) -> IntArray:
@@ -109,7 +122,7 @@ def _nested_ranks(values: list[Any], budget: Budget) -> IntArray:
                 charged += _KEY_BYTES * work.elements
                 budget.check()
         rows.append(number)
-    ranks = _ranks(keys)[np.array(rows, dtype=np.int64)]
+    ranks = _ranks(keys, budget)[np.array(rows, dtype=np.int64)]
     budget.release(charged)
     return ranks
 
