@@ -67,8 +67,10 @@ def table_lines(columns: Sequence[str], rows: Iterable[Row], width: int = 0) -> 
             wanted[place] = max(wanted[place], *map(_width, cells))
             needed[place] = max(needed[place], *map(_longest_word, cells))
         room = width - 3 * len(columns) - 1 if width else sum(wanted)
-        if sum(needed) > room and sample:
-            if widths:
+        if sum(needed) > room:
+            if not sample:
+                yield from _wrapped(", ".join(columns), width)
+            elif widths:
                 yield _rule(widths)
             yield from _record_lines(columns, chain(sample, texts), width, printed + 1)
             return

@@ -27,6 +27,7 @@ export class ClusterView {
     this.summary = h("p", { role: "status" });
     this.servers = h("div", { class: "servers" });
     this.refusal = h("p", { class: "card refusal", role: "alert", hidden: true });
+    this.unknown = h("p", { class: "faint", hidden: true });
     this.transactions = h("div");
     this.element = h(
       "div",
@@ -34,6 +35,7 @@ export class ClusterView {
       this.refusal,
       this.summary,
       this.servers,
+      this.unknown,
       this.transactions,
     );
   }
@@ -52,11 +54,16 @@ export class ClusterView {
   async refresh() {
     const [servers, storage, transactions, rate] = await Promise.all([
       listServers(),
-      ask("SHOW STORAGE INFO").catch(none),
+      ask("SHOW STORAGE INFO").catch((error) => error),
       ask("SHOW TRANSACTIONS").catch((error) => error),
       this.#rate(),
     ]);
-    const facts = new Map(storage.map((row) => [`${row["server id"]} ${row.item}`, row.value]));
+    const hasFacts = !(storage instanceof Error);
+    this.unknown.hidden = hasFacts;
+    this.unknown.textContent = `Memory, disks and refused writes are not shown. ${storage.message}`;
+    const facts = new Map(
+      (hasFacts ? storage : []).map((row) => [`${row["server id"]} ${row.item}`, row.value]),
+    );
     const leader = servers.find((server) => server.role === "leader");
     const up = servers.filter((server) => server.health === "up").length;
     const state = leader
@@ -126,8 +133,6 @@ export class ClusterView {
   }
 }
 
-const none = () => [];
-
 /** What the leader says of the servers; without one, or the right to ask, what this gateway knows. */
 async function listServers() {
   try {
@@ -147,10 +152,12 @@ async function listServers() {
 /** Without the right to ask the leader, nobody tells us the numbers of servers. */
 const nameOf = ({ id, bolt_address: address }) => (id ? `Server ${id}` : (address ?? "A server"));
 
-/** How much memory a server uses, with a bar if it has a limit. */
-function memory(used, limit) {
+/** How much memory a server uses, with a bar if it has a limit. The bar is red if `isShort`. */
+function memory(used, limit, isShort) {
   if (!used || !limit) return used ? bytes(used) : null;
-  const bar = { value: used, max: limit, low: 0.7 * limit, high: 0.85 * limit, optimum: 0 };
+  // Writes are refused well below the limit, for a server keeps room for queries and snapshots.
+  const full = isShort ? used - 1 : 0.85 * limit;
+  const bar = { value: used, max: limit, low: full, high: full, optimum: 0 };
   return [
     `${bytes(used)} of ${bytes(limit)}`,
     h("meter", { ...bar, "aria-label": "Share of the limit on memory" }),
@@ -162,7 +169,7 @@ function card(server, facts) {
   const fact = (item) => facts.get(`${id} ${item}`);
   const lines = [
     ["Behind", lag == null ? null : lag === 0 ? "no" : `${lag.toLocaleString()} log entries`],
-    ["Memory", memory(fact("memory_usage"), fact("memory_limit"))],
+    ["Memory", memory(fact("memory_usage"), fact("memory_limit"), /memory/.test(note))],
     ["Waiting queries", fact("waiting_queries")?.toLocaleString()],
     ["Disk", fact("disk_usage") && bytes(fact("disk_usage"))],
     ["Nodes", fact("vertex_count")?.toLocaleString()],

@@ -129,8 +129,7 @@ function outcome(result, milliseconds) {
   const warnings = (summary?.notifications ?? []).map(
     (note) => `${note.title} ${note.description}`,
   );
-  if (result.isClosed)
-    warnings.push("The further rows were not kept. Run the query again to get them.");
+  if (result.isClosed) warnings.push("The further rows were not kept.");
   return [
     h("span", {}, facts.filter(Boolean).join(" · ")),
     warnings.map((warning) => h("span", { class: "warning" }, warning)),

@@ -105,7 +105,7 @@ export class StatisticsView {
             title: "Put into the editor",
           }),
         ),
-      plan && folded("Plan of the last slow call", h("pre", { class: "sideways" }, plan)),
+      plan && folded("Plan of the last slow call", h("pre", {}, plan)),
     );
   }
 

@@ -74,6 +74,7 @@ def test_a_word_that_is_wider_than_the_terminal_loses_nothing() -> None:
 
 def test_a_table_without_rows_has_its_heading() -> None:
     assert list(table_lines(("a",), [], 80)) == ["+---+", "| a |", "+---+", "+---+"]
+    assert list(table_lines(("name", "type", "state"), [], 12)) == ["name, type,", "state"]
 
 
 @pytest.mark.parametrize("form", [plain_lines, csv_lines, json_lines, table_lines])
