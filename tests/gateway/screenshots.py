@@ -31,8 +31,7 @@ ROUTES = "MATCH (a:Airport {code: 'TDJ'})-[r:ROUTE]->(b)\nRETURN a, r, b LIMIT 2
 ALL_ROUTES = "MATCH (a:Airport)-[r:ROUTE]->(b) RETURN a, r, b"
 VALUES = """MATCH (a:Airport)
 RETURN a.code, a.postcode, a.passengers, a.latitude, a.description, a.embedding, a"""
-FOR_MANUAL = """MATCH path = (:Continent)-->(:Country)-[:CONTAINS]->(hub:Airport)
-WHERE hub.passengers > 20000000
+FOR_MANUAL = """MATCH path = (:Continent)-->(:Country)-[:CONTAINS]->(hub) WHERE hub.passengers > 2e7
 CALL (hub) { MATCH route = (hub)-[r:ROUTE]->() RETURN route ORDER BY r.miles LIMIT 5 }
 RETURN path, route"""
 

@@ -150,8 +150,10 @@ function drawTypes(context, curves, circles) {
         const along = (index / count - 0.5) * width;
         return { x: x + along * Math.cos(angle), y: y + along * Math.sin(angle), radius: 5 };
       });
-    const middles = [0.5, 0.62, 0.38, 0.74, 0.26].map((share) => pointOn(curve, share));
-    const middle = middles.find((point) => dotsAround(point).every(isFree));
+    const middles = [0.5, 0.44, 0.62, 0.38, 0.74, 0.26].map((share) => pointOn(curve, share));
+    const leavesArrowhead = (dot) => Math.hypot(dot.x - end.x, dot.y - end.y) > 9;
+    const fits = (dot) => isFree(dot) && leavesArrowhead(dot);
+    const middle = middles.find((point) => dotsAround(point).every(fits));
     if (!middle) return false;
     for (const dot of dotsAround(middle)) taken.add(dot);
     context.save();
