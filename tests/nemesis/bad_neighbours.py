@@ -183,6 +183,10 @@ class Neighbours:
     def _count(self, pattern: str) -> int:
         return int(self.run(f"MATCH {pattern} RETURN count(*)")[0][0])
 
+    def _data_mib(self) -> int:
+        rows = self.run("SHOW STORAGE INFO")
+        return int(max(value for _, item, value in rows if item == "data_memory") // MIB)
+
     def _command(self, *words: str) -> tuple[int, str]:
         address = f"--address={self._cluster.address(1)}"
         command = self._cluster.place.run_program(
@@ -234,8 +238,8 @@ class Neighbours:
         how = self._whole_or_in_batches("MATCH (n:Load)", "n", "DETACH DELETE n")
         assert self._count("(:Load)") == 0
         deadline = time.monotonic() + 60
-        while self._outcome("UNWIND range(1, 100000) AS i CREATE (n) DELETE n") != "done":
-            assert time.monotonic() < deadline, "writes are still refused after all was deleted"
+        while (data_mib := self._data_mib()) > 0.6 * self._sizes.cap_mib:
+            assert time.monotonic() < deadline, f"data takes {data_mib} MiB after all was deleted"
             time.sleep(0.5)
         return how
 
