@@ -42,6 +42,8 @@ class FakeMachine:
     def __init__(self) -> None:
         self.replica = Replica()
         self.archiving = SimpleNamespace(lost=0)
+        memory = SimpleNamespace(has_room_for_graph=lambda: True, expect_growth=lambda: None)
+        self.executor = SimpleNamespace(memory=memory)
 
     def apply(self, entries: list[Entry]) -> None:
         for entry in entries:
