@@ -288,6 +288,7 @@ def test_both_parts_of_a_union_without_rows_write() -> None:
     assert graph.value("MATCH (n) RETURN count(n)") == 2
 
 
+@pytest.mark.usefixtures("operators_only")
 def test_a_subquery_for_many_rows_runs_once_for_all() -> None:
     graph = Graph("CREATE INDEX FOR (n:N) ON (n.v)")
     rows = [{"v": number, "w": -number} for number in range(5000)]
