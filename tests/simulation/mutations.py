@@ -515,7 +515,6 @@ _ALL = (
         follower_reads_too_early,
         "a follower answers before it has applied the log up to the read index",
         "dissertation, 6.4, step 3",
-        quick=True,
     ),
     Mutation(
         old_configuration_commits,
