@@ -241,8 +241,8 @@ def check_information(db: Database) -> None:
     assert [s["server_id"] for s in servers] == [1, 2, 3]
     assert sorted(s["role"] for s in servers) == ["FOLLOWER", "FOLLOWER", "LEADER"]
     storage = db.storage_info()
-    assert len(storage) == 15
-    assert {record["server id"] for record in storage} == {1, 2, 3}
+    for item in ("vertex_count", "edge_count", "memory_usage", "memory_limit", "disk_usage"):
+        assert sorted(record[0] for record in storage if record[1] == item) == [1, 2, 3]
 
 
 def check_an_embedded_database_leaves_the_programs_ray_alone(db: Database) -> None:

@@ -240,9 +240,7 @@ def test_a_cancelled_transaction_function_writes_nothing(db: rayft.Database) -> 
         async def endless(tx: rayft.Transaction) -> None:
             await tx.aquery("CREATE ()")
             written.set()
-            await tx.aquery(
-                "UNWIND range(1, 100000) AS x UNWIND range(1, 100000) AS y RETURN max(x)"
-            )
+            await asyncio.Event().wait()
 
         task = asyncio.ensure_future(db.aexecute_write(endless))
         await written.wait()

@@ -54,7 +54,7 @@ def test_a_query_takes_two_requests(
         records, summary, _ = driver.execute_query(
             "CREATE (n:Begun {x: $x}) WITH n UNWIND range(1, 3) AS i RETURN n.x + i AS y", x=10
         )
-        asked_for = [type(each) for each in seen]
+        asked_for = [type(each) for each in seen if not isinstance(each, Release)]
         assert [record["y"] for record in records] == [11, 12, 13]
         assert summary.counters.nodes_created == 1
         records, _, _ = driver.execute_query("MATCH (n:Begun) RETURN n.x AS x ORDER BY x")
@@ -75,7 +75,10 @@ def test_a_transaction_that_only_reads_is_committed_at_the_gateway(asked, method
         assert session.last_bookmarks().raw_values == before
         rows = session.run("SHOW TRANSACTIONS").data()
         assert [row["currentQuery"] for row in rows] == ["SHOW TRANSACTIONS"]
-    assert [type(each) for each in seen if not isinstance(each, Run)] == [Begin, Release]
+    (begin,) = (each for each in seen if isinstance(each, Begin))
+    # The Release of an earlier transaction may arrive at any time.
+    ends = [each for each in seen if isinstance(each, Commit | Release)]
+    assert [type(end) for end in ends if end.transaction == begin.id] == [Release]
 
 
 def test_a_terminated_transaction_that_only_reads_is_not_committed(asked):
