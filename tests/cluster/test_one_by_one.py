@@ -63,8 +63,7 @@ def test_they_find_one_another(commands: Commands) -> None:
         for reader in SERVERS:
             assert f"from {writer}" in names(commands, reader, bookmarks)
     with commands.driver(3, "neo4j") as driver, driver.session() as session:
-        assert values(session, "SHOW STORAGE INFO")
-        assert len(values(session, "SHOW STORAGE INFO")) == 15
+        assert {row[0] for row in values(session, "SHOW STORAGE INFO")} == set(SERVERS)
 
 
 def test_a_program_joins_by_the_address_of_the_head(commands: Commands) -> None:
