@@ -11,7 +11,7 @@ import itertools
 import os
 import secrets
 import time
-from functools import cached_property
+from functools import cached_property, partial
 from pathlib import Path
 from typing import TYPE_CHECKING, Any
 
@@ -34,6 +34,7 @@ from rayft.actors.gateway.cluster.client import (
 from rayft.actors.gateway.cluster.router import Router
 from rayft.actors.gateway.cluster.server_channel import ServerChannel
 from rayft.actors.gateway.cluster.termination import stop_retries
+from rayft.actors.gateway.cluster.view import Server
 from rayft.actors.gateway.cluster.vouching import vouch_for
 from rayft.actors.gateway.connections.admission import Admission, Visitor, descriptors_for
 from rayft.actors.gateway.connections.bolt_protocol import BoltProtocol, Services
@@ -63,6 +64,8 @@ __all__ = ["Gateway"]
 log = structlog.get_logger()
 
 DRAIN_POLL_SECONDS = 0.02
+# With fewer processors, a client, its gateway and the leader leave none to a follower.
+SPREAD_READS_PROCESSORS_MIN = 4
 
 
 class Gateway:
@@ -287,7 +290,8 @@ class Gateway:
             return False
         if newcomer.kind == "server":
             self._close_channel(newcomer)
-            channel = ServerChannel(self.key, newcomer, next(self._streams), self.deliver)
+            local = partial(_note_local, self._view.servers.get(newcomer.server_id))
+            channel = ServerChannel(self.key, newcomer, next(self._streams), self.deliver, local)
             self._channels[newcomer.server_id] = newcomer, channel
             if newcomer.server_id == self._home and newcomer.pulse:
                 self._vouch_for(newcomer)
@@ -443,3 +447,9 @@ class Gateway:
                 os._exit(0)
             except PermissionError:
                 pass
+
+
+def _note_local(server: Server | None) -> None:
+    """Note that a server runs on the gateway's machine."""
+    if server is not None:
+        server.shares_processors = (os.cpu_count() or 1) < SPREAD_READS_PROCESSORS_MIN

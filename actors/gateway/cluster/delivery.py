@@ -422,7 +422,8 @@ class Delivery:
 
         A follower must ask the leader how far the log is before it answers a linearizable read.
         The leader answers a small statement sooner than that, so it is offered the read while it
-        is not busy. It declines what may take long, which then does not hold up writes.
+        is not busy, or if a follower would only compete with it for a processor. It declines what
+        may take long, which then does not hold up writes.
         """
         view = self.view
         request.linearizable = False
@@ -442,7 +443,10 @@ class Delivery:
             and isinstance(request, Begin)
             and request.statement is not None
             and view.has_format(leader, formats.TYPED_MESSAGES)
-            and view.servers[leader].waiting < LEADER_READS_MAX
+            and (
+                (known := view.servers[leader]).waiting < LEADER_READS_MAX
+                or known.shares_processors
+            )
         ):
             request.linearizable = request.only_if_small = True
             return leader

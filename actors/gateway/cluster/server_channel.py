@@ -126,12 +126,19 @@ class ServerChannel:
         server: the incarnation of the server at the other end.
         stream: higher than that of an earlier channel to the same incarnation.
         replied: takes messages of replies.
+        found_local: is called when the server turns out to run on this machine.
     """
 
     def __init__(
-        self, key: int, server: Introduction, stream: int, replied: Callable[[bytes], None]
+        self,
+        key: int,
+        server: Introduction,
+        stream: int,
+        replied: Callable[[bytes], None],
+        found_local: Callable[[], None] = lambda: None,
     ) -> None:
         self._key = key
+        self._found_local = found_local
         self._server = server
         self._replied = replied
         self._sender = Sender(self._call, stream)
@@ -217,6 +224,7 @@ class ServerChannel:
 
             if family == getattr(socket, "AF_UNIX", None):
                 _, protocol = await loop.create_unix_connection(new_protocol, sock=opened)
+                self._found_local()
             else:
                 encryption: dict[str, Any] = {}
                 if is_tls_wanted():

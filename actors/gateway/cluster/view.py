@@ -23,6 +23,8 @@ class Server:
     introduction: Introduction
     waiting: int = 0  # requests of this gateway that it has not answered
     avoided_until: float = 0.0  # it has refused a read, and gets none until then
+    # It runs on the gateway's machine, which has no processor to spare for a second busy server.
+    shares_processors: bool = False
 
 
 class ClusterView:

@@ -136,6 +136,9 @@ def test_an_idle_leader_is_offered_reads_and_declines_large_ones() -> None:
         under_way = [await read() for _ in range(4)]
         offered = [(to, sent.only_if_small) for to, sent, _ in under_way]
         assert offered == [(2, True), (2, True), (1, False), (1, False)]
+        servers.router.view.servers[2].shares_processors = True
+        under_way.append(await read())
+        assert under_way[-1][0] == 2, "a follower would compete with the leader for a processor"
         for _, sent, task in under_way:
             servers.answer(sent, Status.DONE)
             await task
