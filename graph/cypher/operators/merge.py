@@ -10,6 +10,7 @@ where ON CREATE and ON MATCH cannot change what later rows would find.
 
 from __future__ import annotations
 
+import sys
 from collections.abc import Collection, Iterator, Sequence
 from dataclasses import dataclass
 from typing import Any
@@ -181,8 +182,7 @@ class BatchMergeOperator(Operator):
         chunk = gathered(self.input, execution)
         if chunk is None:
             return
-        with execution.budget.reserving(_ROW_BYTES * chunk.length):
-            joined = self.joined(execution, chunk)
+        joined = self.joined(execution, chunk)
         if joined is None:
             yield from self.general.rows(execution, [chunk])
         else:
@@ -191,8 +191,36 @@ class BatchMergeOperator(Operator):
     def joined(self, execution: Execution, chunk: Chunk) -> tuple[Chunk, list[bool]] | None:
         """Each row with what it has found or created, and which rows have created it.
 
-        ``None``, with nothing done: the rows must go one by one.
+        ``None``, with nothing done: the rows must go one by one. Many rows are joined in parts,
+        since each makes several Python objects, and no other thread runs while those are freed.
         """
+        columns = self._pattern_values(execution, chunk)
+        if not self.actions.keep(execution, chunk, columns):
+            return None
+        parts: list[Chunk] = []
+        created: list[bool] = []
+        step = self._rows_at_once(execution, columns)
+        values = slices(Chunk(columns, chunk.length), step)
+        for rows, wanted in zip(slices(chunk, step), values, strict=True):
+            execution.budget.check()
+            with execution.budget.reserving(_ROW_BYTES * rows.length):
+                part, creators = self._joined_part(execution, rows, wanted.columns)
+            parts.append(part)
+            created += creators
+        return concat_chunks(parts), created
+
+    def _pattern_values(self, execution: Execution, chunk: Chunk) -> dict[str, Vector]:
+        """The pattern's properties for each row. Raises if one of them can equal nothing."""
+        raise NotImplementedError
+
+    def _rows_at_once(self, execution: Execution, columns: dict[str, Vector]) -> int:
+        """How many rows one call of ``_joined_part`` gets."""
+        return execution.chunk_rows
+
+    def _joined_part(
+        self, execution: Execution, chunk: Chunk, columns: dict[str, Vector]
+    ) -> tuple[Chunk, list[bool]]:
+        """Join some rows, whose values for the pattern's properties are ``columns``."""
         raise NotImplementedError
 
 
@@ -201,12 +229,20 @@ class MergeNodeOperator(BatchMergeOperator):
 
     __slots__ = ()
 
-    def joined(self, execution: Execution, chunk: Chunk) -> tuple[Chunk, list[bool]] | None:
-        node = self.blueprint.nodes[0]
-        columns = node.properties.columns(chunk, execution)
+    def _pattern_values(self, execution: Execution, chunk: Chunk) -> dict[str, Vector]:
+        columns = self.blueprint.nodes[0].properties.columns(chunk, execution)
         _refuse_unequal(columns, "a node")
-        if not self.actions.keep(execution, chunk, columns):
-            return None
+        return columns
+
+    def _rows_at_once(self, execution: Execution, columns: dict[str, Vector]) -> int:
+        """Without an index, each call scans the label, so all rows go in one."""
+        indexed = index_for(execution.context.root, self.blueprint.nodes[0].labels, columns)
+        return execution.chunk_rows if indexed else sys.maxsize
+
+    def _joined_part(
+        self, execution: Execution, chunk: Chunk, columns: dict[str, Vector]
+    ) -> tuple[Chunk, list[bool]]:
+        node = self.blueprint.nodes[0]
         keys = row_keys(columns, chunk.length)
         found = self._find(execution, columns, keys)
         existing = [found.get(key) for key in keys]
@@ -287,12 +323,15 @@ class MergeRelationshipOperator(BatchMergeOperator):
         super().__init__(general)
         self.undirected = undirected
 
-    def joined(self, execution: Execution, chunk: Chunk) -> tuple[Chunk, list[bool]] | None:
-        new = self.blueprint.relationships[0]
-        columns = new.properties.columns(chunk, execution)
+    def _pattern_values(self, execution: Execution, chunk: Chunk) -> dict[str, Vector]:
+        columns = self.blueprint.relationships[0].properties.columns(chunk, execution)
         _refuse_unequal(columns, "a relationship")
-        if not self.actions.keep(execution, chunk, columns):
-            return None
+        return columns
+
+    def _joined_part(
+        self, execution: Execution, chunk: Chunk, columns: dict[str, Vector]
+    ) -> tuple[Chunk, list[bool]]:
+        new = self.blueprint.relationships[0]
         sources = _bound_end(chunk, new.source)
         targets = _bound_end(chunk, new.target)
         keys = row_keys(columns, chunk.length)

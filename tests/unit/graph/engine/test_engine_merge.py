@@ -169,7 +169,7 @@ def test_fast_and_general_ways_agree(rows: list[tuple[Any, int]], index: bool) -
     prepared = [{"x": x, "y": y} for x, y in rows]
     dumps = []
     for force in ("", " ON MATCH SET n.x = n.x"):
-        graph = Graph("CREATE (:A {x: 1, y: 0}), (:A {x: 'a'})")
+        graph = Graph("CREATE (:A {x: 1, y: 0}), (:A {x: 'a'})", chunk_rows=5)  # in several parts
         if index:
             graph.run("CREATE INDEX FOR (n:A) ON (n.x)")
         text = (
@@ -183,3 +183,15 @@ def test_fast_and_general_ways_agree(rows: list[tuple[Any, int]], index: bool) -
         dumps.append((plain(found), plain(graph.run(_DUMP))))
         assert digest(graph.replayed()) == graph.digest()
     assert dumps[0] == dumps[1]
+
+
+def test_relationships_that_an_earlier_part_of_the_rows_has_merged_are_found() -> None:
+    graph = Graph("CREATE (:A), (:B)", chunk_rows=4)
+    text = (
+        "MATCH (a:A), (b:B) UNWIND range(0, 10) AS i MERGE (a)-[r:T {k: i % 3}]-(b) "
+        "ON CREATE SET r.first = i RETURN r.k, r.first"
+    )
+    assert _way(graph, text) == "relationship"
+    assert [list(row) for row in graph.run(text)] == [[i % 3, i % 3] for i in range(11)]
+    assert graph.root.relationship_count == 3
+    assert digest(graph.replayed()) == graph.digest()
