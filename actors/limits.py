@@ -72,6 +72,12 @@ FIRST_REPLY_BYTES_MAX = 16 * 1024
 SPECULATIONS_MAX = 4
 # Requests that must wait before a batch is executed while another one replicates.
 OVERLAPPING_BATCH_MIN = 128
+# Group commit, as with PostgreSQL's commit_delay and commit_siblings. While so many other young
+# transactions are open, a write waits for at most so long until the batch has so many writes.
+GROUP_COMMIT_SIBLINGS_MIN = 8
+GROUP_COMMIT_SIBLING_AGE_SECONDS_MAX = 0.1
+GROUP_COMMIT_SECONDS_MAX = 0.015
+GROUP_COMMIT_WRITES = 16
 # While batches of writes follow one another within this time, followers learn that one is committed
 # from the next one. After the last one they are told so much later.
 COMMIT_DELAY_MS = 10

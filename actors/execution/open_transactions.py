@@ -9,6 +9,7 @@ from __future__ import annotations
 import threading
 from collections import deque
 from collections.abc import Callable
+from itertools import islice
 
 from rayft.actors import limits
 from rayft.actors.execution.context import OpenTransaction, RequestContext, Stage
@@ -64,6 +65,12 @@ class OpenTransactions:
             self._explicit += not transaction.autocommit
             self._open[key] = context.transaction = transaction
         return transaction
+
+    def have_begun(self, count: int, since: float) -> bool:
+        """Whether at least ``count`` of the open transactions began after the time ``since``."""
+        with self._mutex:
+            oldest = next(islice(reversed(self._open.values()), count - 1, None), None)
+        return oldest is not None and oldest.began_at > since
 
     def find(self, gateway: int, identity: int) -> OpenTransaction | None:
         return self._open.get((gateway, identity))

@@ -38,6 +38,11 @@ class WriteLocks:
         self._queues: dict[int, _Queue] = {}
         self._awaited: dict[object, int] = {}
 
+    @property
+    def waiting(self) -> int:
+        """How many owners wait for a lock."""
+        return len(self._awaited)
+
     def acquire(self, owner: object, keys: set[int], resume: Resume) -> set[int] | None:
         """Lock exactly ``keys`` for ``owner``, and return those that it did not hold before.
 

@@ -219,10 +219,12 @@ class StateMachine:
             self.writer.propose(log_commands.encode_format(common))
 
     def turn(self) -> float:
-        """Execute the waiting commands and writes. It is called after each batch of tasks."""
+        """Execute the waiting commands and writes, after each batch of tasks.
+
+        Returns the seconds after which to call it again, or 0 if that is not needed.
+        """
         self.commands.turn()
-        self.writer.turn()
-        return 0.0
+        return self.writer.turn()
 
     def sweep(self, now: float) -> None:
         """Do the periodic work, and drop the requests that have waited for too long."""

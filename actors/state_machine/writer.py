@@ -158,11 +158,14 @@ class Writer:
         self._refuse(refused, Status.OVERLOADED)
         self._host.submit(lambda: None)
 
-    def turn(self) -> None:
-        """Execute and propose the waiting writes, as far as more batches may be in flight."""
+    def turn(self) -> float:
+        """Execute and propose the waiting writes, as far as more batches may be in flight.
+
+        Returns the seconds after which to call it again, or 0 if only an event can bring work.
+        """
         if self._replica.soft_state.role is not Role.LEADER:
             self._refuse(self._take(lambda _: True), Status.NOT_LEADER)
-        long_writes = self.long_writes
+        long_writes, delay = self.long_writes, 0.0
         while True:
             finished = long_writes.ready() if long_writes.writes else None
             if not ((finished or self.waiting) and self.has_room()):
@@ -170,6 +173,8 @@ class Writer:
             # A batch costs the same messages and syncs however small it is. So the next one gathers
             # while one is under way, unless it is large already.
             if self._replica.pending and len(self.waiting) < limits.OVERLAPPING_BATCH_MIN:
+                break
+            if finished is None and (delay := self._group_commit_delay()):
                 break
             if finished is not None:
                 long_writes.writes.remove(finished)
@@ -183,6 +188,22 @@ class Writer:
         # What one long write has held goes before the next one, or it might never have its turn.
         if long_writes.writes and not (self._released and self.waiting):
             long_writes.start_queued()
+        return delay
+
+    def _group_commit_delay(self) -> float:
+        """For how many seconds the waiting writes are to wait for further ones; 0 for none.
+
+        Among many reads, writes come one by one, and a batch for each would cost more than the
+        writes themselves. Transactions that wait for a lock cannot join the batch.
+        """
+        writes, now = len(self.waiting), self._clock()
+        wanted = writes + self._database.locks.waiting + limits.GROUP_COMMIT_SIBLINGS_MIN
+        since = now - limits.GROUP_COMMIT_SIBLING_AGE_SECONDS_MAX
+        if writes < limits.GROUP_COMMIT_WRITES and self._executor.transactions.have_begun(
+            wanted, since
+        ):
+            return max(self.waiting[0].received + limits.GROUP_COMMIT_SECONDS_MAX - now, 0.0)
+        return 0.0
 
     def _release(self) -> None:
         """Put the writes that were held at the front of the queue, since a long write has ended."""
