@@ -199,7 +199,8 @@ class BatchMergeOperator(Operator):
             return None
         parts: list[Chunk] = []
         created: list[bool] = []
-        step = self._rows_at_once(execution, columns)
+        in_parts = writer_of(execution).may_write_in_parts
+        step = self._rows_at_once(execution, columns) if in_parts else sys.maxsize
         values = slices(Chunk(columns, chunk.length), step)
         for rows, wanted in zip(slices(chunk, step), values, strict=True):
             execution.budget.check()

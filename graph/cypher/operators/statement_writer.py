@@ -109,6 +109,11 @@ class StatementWriter:
         self.applied = 0  # steps so far
         self.shared: SharedWrites | None = None
 
+    @property
+    def may_write_in_parts(self) -> bool:
+        """Whether an operator may divide its write set into several steps."""
+        return self._last is None and self.shared is None
+
     def apply(self, step: WriteSet) -> None:
         """Apply one step to the root. Raises what ``Root.apply`` raises, with nothing changed."""
         if step.empty:

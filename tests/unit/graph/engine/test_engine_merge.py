@@ -195,3 +195,11 @@ def test_relationships_that_an_earlier_part_of_the_rows_has_merged_are_found() -
     assert [list(row) for row in graph.run(text)] == [[i % 3, i % 3] for i in range(11)]
     assert graph.root.relationship_count == 3
     assert digest(graph.replayed()) == graph.digest()
+
+
+@pytest.mark.parametrize("rest", ["", " SET n.seen = true"])
+def test_more_rows_than_a_chunk_holds_are_merged(rest: str) -> None:
+    graph = Graph("CREATE INDEX FOR (n:A) ON (n.x)", chunk_rows=4)
+    graph.run(f"UNWIND range(0, 20) AS i MERGE (n:A {{x: i % 11}}){rest}")
+    assert graph.root.node_count == 11
+    assert digest(graph.replayed()) == graph.digest()
