@@ -16,7 +16,7 @@ from rayft.actors.rpc.requests import Request
 __all__ = ["RequestBatcher"]
 
 # A request for which no client waits stays in the outbox for at most so long.
-LINGER_SECONDS = 0.01
+LINGER_SECONDS = 0.004
 
 
 class RequestBatcher:

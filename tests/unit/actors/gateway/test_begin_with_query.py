@@ -2,11 +2,12 @@
 
 from __future__ import annotations
 
+import time
 from collections.abc import Iterator
 
 import bolt_cluster
 import pytest
-from bolt_cluster import BoltCluster
+from bolt_cluster import WAIT_SECONDS, BoltCluster
 from msgspec import structs
 from neo4j.exceptions import ClientError
 
@@ -44,6 +45,13 @@ def asked(request: pytest.FixtureRequest) -> Iterator[tuple[BoltCluster, list[Re
             yield cluster, seen
 
 
+def wait_until_none_is_open(session) -> None:
+    """Another gateway may still hold the Release of an earlier test's transaction."""
+    deadline = time.monotonic() + WAIT_SECONDS
+    while len(session.run("SHOW TRANSACTIONS").data()) > 1:
+        assert time.monotonic() < deadline, "an earlier transaction stays open"
+
+
 def test_a_query_takes_two_requests(
     asked: tuple[BoltCluster, list[Request]], request: pytest.FixtureRequest
 ) -> None:
@@ -68,6 +76,7 @@ def test_a_transaction_that_only_reads_is_committed_at_the_gateway(asked, method
     """In these, the driver waits for the answer to BEGIN before it sends the query."""
     cluster, seen = asked
     with cluster.driver(cluster.leader()) as driver, driver.session() as session:
+        wait_until_none_is_open(session)
         session.run("CREATE (:Read)").consume()
         before = session.last_bookmarks().raw_values
         seen.clear()
@@ -84,6 +93,7 @@ def test_a_transaction_that_only_reads_is_committed_at_the_gateway(asked, method
 def test_a_terminated_transaction_that_only_reads_is_not_committed(asked):
     cluster, _ = asked
     with cluster.driver() as driver, driver.session() as session:
+        wait_until_none_is_open(session)
         transaction = session.begin_transaction()
         transaction.run("RETURN 1").consume()
         rows = driver.execute_query("SHOW TRANSACTIONS").records
