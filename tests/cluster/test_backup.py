@@ -326,11 +326,13 @@ def test_one_at_a_time_and_who_gives_up_makes_room(saved: Saved, cluster: Cluste
 
 def test_no_more_backups_at_once_than_a_few(saved: Saved, cluster: Cluster) -> None:
     with cluster.driver(1) as driver:
-        sessions = [driver.session(fetch_size=1) for _ in range(limits.BACKUPS_MAX + 1)]
-        for session in sessions[:-1]:
-            assert session.run("BACKUP DATABASE").peek() is not None
+        # While the gateway's own server catches up, the backups go to the other servers.
+        sessions = []
         with pytest.raises(TransientError, match="backups"):
-            sessions[-1].run("BACKUP DATABASE").peek()
+            while len(sessions) <= len(SERVERS) * limits.BACKUPS_MAX:
+                sessions.append(driver.session(fetch_size=1))
+                assert sessions[-1].run("BACKUP DATABASE").peek() is not None
+        assert len(sessions) > limits.BACKUPS_MAX
         for session in sessions[:-1]:
             session.close()
         result = sessions[-1].run("BACKUP DATABASE")
