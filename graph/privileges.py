@@ -1,0 +1,183 @@
+"""Privileges on labels, types and property keys: what one user may see and change in one graph.
+
+``privileges`` turns a GRANT or DENY into single ``Privilege`` values, and ``restrictions_of`` makes
+one ``Restrictions`` of those of all the user's roles. It is immutable and hashable, and knows no
+graph; ``graph/restricted`` enforces it. The meaning is Neo4j's:
+
+* Nothing is allowed unless it is granted, and a denial wins over any grant.
+* A privilege covers a node if it names any one of its labels, or all nodes. So one granted label is
+  enough, and one denied label is too much. A node without labels is covered by ``NODES *`` only.
+* A relationship can be found only if its type and both of its ends can.
+* A property can be read only of an entity that can be found.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Collection, Iterable, Sequence
+from dataclasses import dataclass
+from enum import Enum
+from functools import cached_property
+from typing import NamedTuple
+
+__all__ = [
+    "COMPOUND_ACTIONS",
+    "Action",
+    "Privilege",
+    "Restrictions",
+    "Rule",
+    "privileges",
+    "restrictions_of",
+]
+
+
+class Action(Enum):
+    """What a privilege is about. The values are the words of GRANT."""
+
+    TRAVERSE = "TRAVERSE"
+    READ = "READ"
+    CREATE = "CREATE"
+    DELETE = "DELETE"
+    SET_PROPERTY = "SET PROPERTY"
+    SET_LABEL = "SET LABEL"
+    REMOVE_LABEL = "REMOVE LABEL"
+
+
+_READS = (Action.TRAVERSE, Action.READ)
+_WRITES = tuple(action for action in Action if action not in _READS)
+_WITH_KEYS = (Action.READ, Action.SET_PROPERTY)
+_OF_LABELS = (Action.SET_LABEL, Action.REMOVE_LABEL)
+COMPOUND_ACTIONS = {
+    "MATCH": _READS,
+    "MERGE": (*_READS, Action.CREATE, Action.SET_PROPERTY),
+    "WRITE": _WRITES,
+    "ALL": tuple(Action),
+}
+
+
+class Privilege(NamedTuple):
+    """One grant or denial."""
+
+    action: Action
+    of_nodes: bool  # or of relationships
+    name: str | None = None  # the label or type; None: all
+    key: str | None = None  # for READ and SET PROPERTY; None: all
+    denied: bool = False
+
+
+def privileges(
+    action: str,
+    *,
+    labels: Sequence[str] | None = None,
+    types: Sequence[str] | None = None,
+    keys: Sequence[str] | None = None,
+    denied: bool = False,
+) -> frozenset[Privilege]:
+    """The privileges that one GRANT or DENY stands for.
+
+    Args:
+        action: the value of an ``Action``, or a key of ``COMPOUND_ACTIONS``.
+        labels: the nodes that it is about; for SET LABEL and REMOVE LABEL, the labels to set or
+            remove. None stands for ``*``, and no label for no node, as after ``RELATIONSHIPS T``.
+        types: likewise, the relationships.
+        keys: the property keys in braces; None stands for ``*``.
+    """
+    actions = COMPOUND_ACTIONS.get(action) or (Action(action),)
+    if denied and keys is not None:
+        # DENY MATCH {key} hides the property, and not the entity.
+        actions = tuple(each for each in actions if each in _WITH_KEYS)
+    return frozenset(
+        Privilege(each, of_nodes, name, key, denied)
+        for each in actions
+        for of_nodes, names in ((True, labels), (False, types))
+        if of_nodes or each not in _OF_LABELS
+        for name in ((None,) if names is None else names)
+        for key in ((None,) if keys is None or each not in _WITH_KEYS else keys)
+    )
+
+
+@dataclass(frozen=True, slots=True)
+class Rule:
+    """For which labels, or types, one action is allowed."""
+
+    granted: frozenset[str] | None  # None: all
+    denied: frozenset[str]
+
+    @property
+    def allows_all(self) -> bool:
+        return self.granted is None and not self.denied
+
+    @property
+    def allows_none(self) -> bool:
+        return self.granted is not None and not self.granted
+
+    def allows(self, names: Collection[str]) -> bool:
+        """Whether the action is allowed for a node with these labels, or for this one type."""
+        if not self.denied.isdisjoint(names):
+            return False
+        return self.granted is None or not self.granted.isdisjoint(names)
+
+
+@dataclass(frozen=True)
+class Restrictions:
+    """The privileges of a user who may not do everything in a graph."""
+
+    privileges: frozenset[Privilege]
+
+    def rule(self, action: Action, *, of_nodes: bool, key: str | None = None) -> Rule:
+        """The rule for an action. ``key`` is for READ and SET PROPERTY; None: any key not named."""
+        rules = self._rules
+        return rules.get((action, of_nodes, key)) or rules[action, of_nodes, None]
+
+    def rules(self, action: Action, *, of_nodes: bool) -> list[Rule]:
+        """The rules for an action: one for each key that is named, and one for all others."""
+        return [rule for place, rule in self._rules.items() if place[:2] == (action, of_nodes)]
+
+    @cached_property
+    def hides(self) -> bool:
+        """Whether there can be a node, a relationship or a property that the user does not see."""
+        return not self._allows_all(_READS)
+
+    @cached_property
+    def limits_writes(self) -> bool:
+        """Whether there is a change of the graph that the user may not make."""
+        return not self._allows_all(_WRITES)
+
+    @cached_property
+    def may_write(self) -> bool:
+        """Whether there is a change of the graph that the user may make."""
+        rules = self._rules.items()
+        return any(place[0] in _WRITES and not rule.allows_none for place, rule in rules)
+
+    def _allows_all(self, actions: Collection[Action]) -> bool:
+        return all(rule.allows_all for place, rule in self._rules.items() if place[0] in actions)
+
+    @cached_property
+    def _rules(self) -> dict[tuple[Action, bool, str | None], Rule]:
+        places: dict[tuple[Action, bool, str | None], list[Privilege]] = {
+            (action, of_nodes, None): []
+            for action in Action
+            for of_nodes in (True, False)
+            if of_nodes or action not in _OF_LABELS
+        }
+        for each in self.privileges:
+            places.setdefault((each.action, each.of_nodes, each.key), []).append(each)
+        return {
+            place: _rule([*own, *places[place[0], place[1], None]]) for place, own in places.items()
+        }
+
+
+def _rule(given: Sequence[Privilege]) -> Rule:
+    granted = {each.name for each in given if not each.denied}
+    denied = {each.name for each in given if each.denied}
+    if None in denied:
+        return Rule(frozenset(), frozenset())
+    refused = frozenset(name for name in denied if name is not None)
+    if None in granted:
+        return Rule(None, refused)
+    return Rule(frozenset(name for name in granted if name is not None) - refused, refused)
+
+
+def restrictions_of(given: Iterable[Privilege]) -> Restrictions | None:
+    """The restrictions of a user with these privileges; None if the user may do everything."""
+    restrictions = Restrictions(frozenset(given))
+    return restrictions if restrictions.hides or restrictions.limits_writes else None
