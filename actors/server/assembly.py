@@ -52,6 +52,7 @@ from rayft.actors.state_machine.witness import WitnessMachine, WitnessReplica
 from rayft.actors.storage.data_directory import Identity
 from rayft.actors.storage.disk import Disk
 from rayft.actors.storage.neighbour_files import NeighbourFiles
+from rayft.actors.storage.roots import read_roots
 from rayft.actors.storage.snapshots import SnapshotMeta, SnapshotStore
 from rayft.actors.storage.wal import WriteAheadLog
 from rayft.graph.cypher.temporal.values import date_time_of
@@ -248,7 +249,8 @@ class Assembly:
             try:
                 meta, stream = self.snapshots.load(name)
                 files = self._around.neighbours
-                self.replica.load(meta, stream, files.load if files else None)
+                saved, graphs = files.load if files else None, self.replica.loads_graphs
+                self.replica.restore(meta, read_roots(meta, stream, saved, graphs))
                 return SnapshotMark(meta.index, meta.term), meta.decoded_membership()
             except DirectoryRefused as error:
                 self._enter_quarantine(self.snapshots.meta(name), error)

@@ -39,11 +39,11 @@ from rayft.actors.state_machine.state_machine import StateMachine
 from rayft.actors.state_machine.witness import WitnessMachine
 from rayft.actors.storage.compaction import Compaction
 from rayft.actors.storage.neighbour_files import NeighbourFiles
+from rayft.actors.storage.roots import read_roots, write_roots
 from rayft.actors.storage.snapshots import SnapshotMeta, SnapshotStore, mark_of
 from rayft.actors.storage.wal import WriteAheadLog
 from rayft.graph.errors import CorruptionError
 from rayft.graph.storage.index.vectors import VectorIndex
-from rayft.graph.storage.snapshot import write_snapshot
 
 __all__ = ["LogThread", "MachineThread", "start_thread"]
 
@@ -340,12 +340,12 @@ class MachineThread:
             return
         self._saving = True
         self._compaction.begin()
-        meta, root = captured
+        meta, roots = captured
 
         def save() -> None:
             try:
                 started = self._clock()
-                name = self._snapshots.save(meta, self._paced(write_snapshot(root)))
+                name = self._snapshots.save(meta, self._paced(write_roots(meta, roots)))
                 seconds = round(self._clock() - started, 3)
                 log.info("snapshot saved", index=meta.index, name=name, seconds=seconds)
                 self.worker.submit(lambda: self._saved(meta))
@@ -424,7 +424,8 @@ class MachineThread:
             try:
                 meta, stream = self._snapshots.load(name)
                 membership = meta.decoded_membership()
-                self.machine.replica.load(meta, stream, files.load if files else None)
+                replica, saved = self.machine.replica, files.load if files else None
+                replica.restore(meta, read_roots(meta, stream, saved, replica.loads_graphs))
             except (DirectoryRefused, CorruptionError, CodecError) as error:
                 log.warning("a snapshot from the leader cannot be loaded", error=str(error))
                 self._snapshots.remove(name)  # or the next start would begin from it

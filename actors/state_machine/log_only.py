@@ -19,8 +19,8 @@ from rayft.actors.rpc.peer_messages import ImageChunk, ImageWanted, SendNote
 from rayft.actors.state_machine.replica import Replica, Speculation
 from rayft.actors.state_machine.state_machine import StateMachine
 from rayft.actors.storage.disk import Disk
+from rayft.actors.storage.roots import Roots
 from rayft.actors.storage.snapshots import SnapshotMeta, SnapshotStore
-from rayft.graph.storage.store import Root
 
 __all__ = ["LogOnlyMachine", "LogOnlyReplica", "SnapshotFetch"]
 
@@ -40,7 +40,7 @@ class LogOnlyReplica(Replica):
             self.membership = entry.data
         return None
 
-    def capture(self) -> tuple[SnapshotMeta, Root] | None:
+    def capture(self) -> tuple[SnapshotMeta, Roots] | None:
         return None
 
 

@@ -32,9 +32,9 @@ from rayft.actors.state_machine.quarantine import is_open_case
 from rayft.actors.state_machine.replica import Replica
 from rayft.actors.storage.data_directory import FORMAT_VERSION, DataDirectory, Identity
 from rayft.actors.storage.disk import FileDisk
+from rayft.actors.storage.roots import read_roots, write_roots
 from rayft.actors.storage.snapshots import SnapshotStore
 from rayft.actors.storage.wal import Recovered, WriteAheadLog
-from rayft.graph.storage.snapshot import read_snapshot, write_snapshot
 
 __all__ = ["RECOVERING", "Findings", "Recovery"]
 
@@ -189,10 +189,10 @@ class Recovery:
         head.changes = head.changes.branched(int(plan.cluster_id[:8], 16))
         captured = replica.capture()
         assert captured is not None
-        meta, root = captured
+        meta, roots = captured
         for part in ("", *_PARTS):
             _empty(disk, f"{RECOVERING}/{part}".rstrip("/"))
-        SnapshotStore(disk, f"{RECOVERING}/snapshots").save(meta, write_snapshot(root))
+        SnapshotStore(disk, f"{RECOVERING}/snapshots").save(meta, write_roots(meta, roots))
         wal = WriteAheadLog(disk, f"{RECOVERING}/raft")
         wal.open()
         wal.append(HardState(term, me), (), SnapshotMark(meta.index, meta.term))
@@ -206,7 +206,7 @@ class Recovery:
         name = snapshots.newest()
         if name is not None:
             meta, stream = snapshots.load(name)
-            replica.restore(meta, read_snapshot(stream))
+            replica.restore(meta, read_roots(meta, stream))
         for entry in restored.entries:
             replica.apply(entry)
         return replica

@@ -17,7 +17,7 @@ format 3 of the log on (``formats.ELEMENT_IDS``), on all servers from the same e
 from __future__ import annotations
 
 from collections import deque
-from collections.abc import Iterable, Mapping, Sequence
+from collections.abc import Mapping, Sequence
 from dataclasses import dataclass
 from typing import Any
 from uuid import UUID
@@ -49,10 +49,9 @@ from rayft.actors.state_machine.log_commands import (
 from rayft.actors.state_machine.outcomes import OutcomeTable
 from rayft.actors.state_machine.restore_parts import RestoreParts
 from rayft.actors.storage.backup_file import load_backup
+from rayft.actors.storage.roots import Roots, opened
 from rayft.actors.storage.snapshots import FORMATS, SnapshotMeta
 from rayft.graph.errors import CorruptionError
-from rayft.graph.storage.index.upkeep import Saved
-from rayft.graph.storage.snapshot import read_snapshot
 from rayft.graph.storage.store import Root
 from rayft.graph.storage.write_set_codec import decode as decode_write_set
 
@@ -77,6 +76,8 @@ class Replica:
 
     ``newest_format`` is the newest format of log entries that it reads (``formats.py``).
     """
+
+    loads_graphs = True  # whether ``restore`` uses a snapshot's roots
 
     def __init__(self, newest_format: int = formats.NEWEST) -> None:
         self.newest_format = newest_format
@@ -306,7 +307,7 @@ class Replica:
 
     # ----------------------------------------------------------------- snapshots
 
-    def capture(self) -> tuple[SnapshotMeta, Root] | None:
+    def capture(self) -> tuple[SnapshotMeta, Roots] | None:
         """The contents of a snapshot of this moment; None amid a command or a restore."""
         if self._fragments or self.restore_parts.name:
             return None
@@ -324,20 +325,12 @@ class Replica:
             archived=(self.archived.index, self.archived.time_ms),
             language=self.language,
         )
-        return meta, self.database.view()
+        return meta, {0: self.database.view()}
 
-    def load(self, meta: SnapshotMeta, stream: Iterable[bytes], saved: Saved | None = None) -> None:
-        """Load the state from a snapshot's file. ``saved`` finds the saved HNSW indexes.
-
-        Raises ``DirectoryRefused`` or ``CorruptionError``, and nothing was changed, if it is
-        damaged.
-        """
-        self.restore(meta, read_snapshot(stream, saved))
-
-    def restore(self, meta: SnapshotMeta, root: Root) -> None:
+    def restore(self, meta: SnapshotMeta, roots: Roots) -> None:
         """Replace this replica's state by that of a snapshot."""
         assert not self.leading_term
-        self.database.head = root
+        self.database.head = root = opened(roots[0])
         root.database = meta.database
         self.database.set_view_to_head()
         self._fragments.clear()

@@ -10,8 +10,7 @@ It leads only to bring another server up to date (``raft/handover.py``), and ser
 
 from __future__ import annotations
 
-from collections.abc import Callable, Iterable, Sequence
-from typing import Any
+from collections.abc import Callable, Sequence
 
 import structlog
 
@@ -23,6 +22,7 @@ from rayft.actors.state_machine.log_commands import ClusterNamed, FormatRaised
 from rayft.actors.state_machine.log_only import LogOnlyMachine, LogOnlyReplica, SnapshotFetch
 from rayft.actors.state_machine.replica import Speculation
 from rayft.actors.storage.disk import Disk
+from rayft.actors.storage.roots import Roots
 from rayft.actors.storage.snapshots import SnapshotMeta, SnapshotStore, mark_of
 
 __all__ = ["WitnessMachine", "WitnessReplica"]
@@ -35,6 +35,7 @@ _FETCHED = "fetched"  # folder for files that are on their way
 class WitnessReplica(LogOnlyReplica):
     """A replica that tracks only the membership, the cluster's id and the log's format."""
 
+    loads_graphs = False
     _amid_command = False
 
     def apply(self, entry: Entry) -> Speculation | None:
@@ -49,10 +50,8 @@ class WitnessReplica(LogOnlyReplica):
             self._amid_command = entry.kind is EntryKind.FRAGMENT
         return None
 
-    def load(self, meta: SnapshotMeta, stream: Iterable[bytes], saved: Any = None) -> None:
-        """Take a snapshot's metadata, and read its graph only to verify it for other servers."""
-        for _ in stream:
-            pass
+    def restore(self, meta: SnapshotMeta, roots: Roots) -> None:
+        """Take a snapshot's metadata, and none of its graphs."""
         self.applied_index, self.applied_term = meta.index, meta.term
         self.cluster_id, self.format = meta.cluster_id, meta.log_format
         self.membership = bytes.fromhex(meta.membership)

@@ -19,7 +19,7 @@ from __future__ import annotations
 import threading
 import time
 from collections.abc import Callable, Iterable, Iterator, Mapping, Sequence
-from dataclasses import asdict, dataclass, field
+from dataclasses import dataclass, field, fields
 from functools import partial
 from typing import Any
 
@@ -32,9 +32,9 @@ from rayft.graph.errors import CorruptionError
 
 __all__ = ["FORMATS", "FORMAT_VERSION", "SnapshotMeta", "SnapshotStore", "mark_of"]
 
-FORMAT_VERSION = 5
+FORMAT_VERSION = 6
 # The format of files by that of the log.
-FORMATS = {1: 3, 2: 4, 3: FORMAT_VERSION, 4: FORMAT_VERSION}
+FORMATS = {1: 3, 2: 4, 3: 5, 4: FORMAT_VERSION}
 
 _MAGIC = b"RFTSNAP1"
 # A file is synced each time that it has grown by this: the log's own syncs, on the same disk, must
@@ -54,7 +54,7 @@ class SnapshotMeta:
     term: int
     cluster_id: str
     outcomes: str  # rayft.actors.state_machine.outcomes.OutcomeTable, hexadecimal
-    format: int = FORMAT_VERSION
+    format: int = FORMATS[3]
     # actors.raft.membership.Membership as of ``index``, hexadecimal; "" if no entry held one yet.
     membership: str = ""
     # What users have registered (``user_code.py``), by name, hexadecimal.
@@ -64,12 +64,16 @@ class SnapshotMeta:
     database: str = ""  # the UUID in element ids
     archived: Sequence[int] = (0, 0)  # ``log_commands.LogArchived``
     language: int = 5  # the default version of Cypher
+    # From format 6 on: the directory of databases, and the roles, as records that JSON can hold.
+    databases: Sequence[Mapping[str, Any]] = ()
+    roles: Sequence[Mapping[str, Any]] = ()
 
     def fields(self) -> dict[str, Any]:
         """The metadata as the head of a snapshot file of its ``format``."""
-        found = asdict(self)
-        if not found.get("users"):
-            found.pop("users", None)
+        found = {entry.name: getattr(self, entry.name) for entry in fields(self)}
+        for name in ("users", "databases", "roles"):
+            if not found[name]:
+                del found[name]
         if self.format < FORMATS[2]:
             del found["log_format"]
         if self.format < FORMATS[3]:
@@ -256,15 +260,15 @@ class SnapshotStore:
         path = self._path(name)
         reader = FileReader(partial(self._disk.read, path), self._disk.size(path), _MAGIC)
         try:
-            fields = reader.head()
+            head = reader.head()
         except CorruptionError as error:
             raise _damaged(path, error) from error
-        if not 1 <= fields["format"] <= self._format_max:
+        if not 1 <= head["format"] <= self._format_max:
             raise DirectoryRefused(
-                f"{path} has format {fields['format']}, this version reads formats up to "
+                f"{path} has format {head['format']}, this version reads formats up to "
                 f"{self._format_max}. Start the version that wrote it."
             )
-        return SnapshotMeta(**fields), reader
+        return SnapshotMeta(**head), reader
 
     def _stream(self, name: str, reader: FileReader) -> Iterator[bytes]:
         try:

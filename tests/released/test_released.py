@@ -179,7 +179,7 @@ def test_the_data_of_a_release_opens_whole(release: str, tmp_path: Path) -> None
     assert newest is not None
     meta, stream = snapshots.load(newest)
     replica = Replica()
-    replica.restore(meta, read_snapshot(stream))
+    replica.restore(meta, {0: read_snapshot(stream)})
     backup = load_backup([(HERE / release / "graph.backup").read_bytes()])
     assert digest(replica.database.view()) == digest(backup)
     assert [user.name for user in replica.users.all()] == ["ada"]

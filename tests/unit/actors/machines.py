@@ -24,9 +24,9 @@ from rayft.actors.server.dispatch import Dispatcher
 from rayft.actors.state_machine.events import Proposal
 from rayft.actors.state_machine.replica import Replica
 from rayft.actors.state_machine.state_machine import StateMachine
+from rayft.actors.storage.roots import read_roots, write_roots
 from rayft.bolt.records import decode_messages
 from rayft.graph.engine import Engine
-from rayft.graph.storage.snapshot import read_snapshot, write_snapshot
 from tests.make_request import Autocommit, make_request
 
 __all__ = ["GATEWAY", "Machines", "OneMachine", "metadata"]
@@ -138,9 +138,9 @@ class OneMachine:
         """As if started from a snapshot that ``other`` takes now."""
         captured = other.machine.replica.capture()
         assert captured is not None
-        meta, root = captured
+        meta, roots = captured
         replica = Replica()
-        replica.restore(meta, read_snapshot(iter(list(write_snapshot(root)))))
+        replica.restore(meta, read_roots(meta, write_roots(meta, roots)))
         self._start(replica)
 
 

@@ -88,5 +88,5 @@ def test_a_snapshot_keeps_it() -> None:
     captured = replica.capture()
     assert captured is not None
     later = Replica()
-    later.restore(SnapshotMeta(**captured[0].fields()), Root.empty())
+    later.restore(SnapshotMeta(**captured[0].fields()), {0: Root.empty()})
     assert later.database.view().database == str(UUID(ELSEWHERE))

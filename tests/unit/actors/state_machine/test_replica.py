@@ -366,9 +366,9 @@ def test_no_snapshot_is_taken_in_the_middle_of_a_large_command() -> None:
 def restored(replica: Replica) -> Replica:
     captured = replica.capture()
     assert captured is not None
-    meta, root = captured
+    meta, roots = captured
     twin = Replica()
-    twin.restore(meta, read_snapshot(write_snapshot(root)))
+    twin.restore(meta, {0: read_snapshot(write_snapshot(roots[0]))})
     return twin
 
 
@@ -404,7 +404,7 @@ def test_restore_takes_the_place_of_everything() -> None:
     behind.database.view()
     captured = leader.capture()
     assert captured is not None
-    behind.restore(captured[0], read_snapshot(write_snapshot(captured[1])))
+    behind.restore(captured[0], {0: read_snapshot(write_snapshot(captured[1][0]))})
     assert same(leader, behind)
 
 

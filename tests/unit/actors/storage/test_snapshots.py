@@ -178,7 +178,9 @@ def test_sections_in_another_order_are_noticed(monkeypatch: pytest.MonkeyPatch) 
 def test_a_newer_format_says_what_to_do(monkeypatch: pytest.MonkeyPatch) -> None:
     disk, store, _ = saved()
     monkeypatch.setattr(
-        snapshots, "asdict", lambda m: {**json.loads('{"format": 99, "more": 1}'), "index": m.index}
+        SnapshotMeta,
+        "fields",
+        lambda m: {**json.loads('{"format": 99, "more": 1}'), "index": m.index},
     )
     name = store.save(meta(9), STREAM)
     monkeypatch.undo()
@@ -190,7 +192,7 @@ def test_a_file_of_format_1_is_read(monkeypatch: pytest.MonkeyPatch) -> None:
     """It knew nothing of members."""
     disk = MemoryDisk()
     fields = {"index": 9, "term": 2, "cluster_id": "ab" * 16, "outcomes": "00ff", "format": 1}
-    monkeypatch.setattr(snapshots, "asdict", lambda _: fields)
+    monkeypatch.setattr(SnapshotMeta, "fields", lambda _: fields)
     name = SnapshotStore(disk).save(meta(9), STREAM)
     monkeypatch.undo()
     found, data = contents(SnapshotStore(disk), name)
