@@ -26,7 +26,8 @@ format
          rows by columns (``bolt/columns.py``); leases for reads; witnesses; a change log;
          serializable transactions; a default language
 4        users' functions that require a right; addresses and nested metadata in the change log;
-         typed requests between gateways and servers (``rpc/codec.py``); reports of memory; vouching
+         typed requests between gateways and servers (``rpc/codec.py``); reports of memory;
+         vouching; several databases
 =======  ===========================================================================================
 
 What travels as a Python object, because it holds handles of actors, is a dataclass whose fields are
@@ -53,6 +54,7 @@ __all__ = [
     "CHANGE_METADATA",
     "COLUMNS",
     "COMMITTED_RECORDS",
+    "DATABASES",
     "DEFAULT_LANGUAGE",
     "ELEMENT_IDS",
     "MEMORY_REPORTS",
@@ -112,6 +114,8 @@ TYPED_MESSAGES = 4
 MEMORY_REPORTS = 4
 # From here on a server understands a gateway that vouches for another one (``raft/stalls.py``).
 VOUCHING = 4
+# From here on the log and snapshots may hold several databases.
+DATABASES = 4
 
 
 def require(needed: int, in_force: int, what: str) -> None:

@@ -6,6 +6,7 @@ from typing import Any
 
 from rayft.actors import formats
 from rayft.actors.compat.binary_messages import BinaryRequest, Op
+from rayft.actors.databases.directory import FIRST, SYSTEM_DATABASE
 from rayft.actors.rpc import requests
 from rayft.actors.rpc.dialects import COLUMNS_DIALECT, ROWS_DIALECT
 from rayft.actors.rpc.requests import Request, Statement, StateRequest
@@ -66,6 +67,8 @@ _PACKED: dict[type[Request], tuple[str, ...]] = {
     requests.SetLanguage: ("version",),
     requests.Identify: ("name",),
 }
+# An older server has one graph, and would run a request for any other database there.
+_OLD_DATABASES = ("", *FIRST.names, SYSTEM_DATABASE)
 _PART = ("gateway", "transaction", "part", "parts")
 
 
@@ -77,7 +80,7 @@ def _copied_fields(kind: type[Request]) -> dict[str, str]:
 def to_binary(request: Request, server_format: int) -> BinaryRequest:
     """The request for a server of that format. One that it cannot know becomes UNKNOWN."""
     kind = type(request)
-    if kind not in _FORMS:
+    if kind not in _FORMS or request.database.lower() not in _OLD_DATABASES:
         return BinaryRequest(request.id, Op.UNKNOWN, attempt=request.attempt)
     fields = {old: getattr(request, new) for new, old in _copied_fields(kind).items()}
     binary = BinaryRequest(op=_FORMS[kind][0], **fields)

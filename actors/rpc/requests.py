@@ -20,11 +20,13 @@ __all__ = [
     "BackupLog",
     "Begin",
     "Cancel",
+    "ChangeDatabases",
     "ChangeLog",
     "ChangeOwnPassword",
     "ChangeUsers",
     "Commit",
     "Discard",
+    "FindDatabase",
     "FreeMemory",
     "Identify",
     "Outcome",
@@ -41,6 +43,7 @@ __all__ = [
     "Run",
     "SetLanguage",
     "Settle",
+    "ShowDatabases",
     "ShowLanguage",
     "ShowMyself",
     "ShowTransactions",
@@ -81,6 +84,9 @@ class Request(Struct, kw_only=True, omit_defaults=True, gc=False, tag_field="kin
     connection: int = 0  # the client's connection, which owns its cursors and transactions
     timeout_ms: int = 0  # 0 means the server's limit
     legacy: bool = False  # the request came in the form of format 3, and its reply must have it
+    # For requests about one database: its name or alias. Empty means the user's home database.
+    # Requests that continue a transaction are in that transaction's database.
+    database: str = ""
 
     @property
     def size(self) -> int:
@@ -255,7 +261,30 @@ class Vouch(Request, kw_only=True, tag=24):
     leader: int
 
 
-# --- The database as a whole ----------------------------------------------------------------------
+# --- Databases ------------------------------------------------------------------------------------
+
+
+class FindDatabase(StateRequest, tag=37):
+    """Resolve ``database`` as Begin would, and fail as that would.
+
+    The reply's value is the one record, as ``directory.encode_records`` writes it.
+    """
+
+
+class ShowDatabases(StateRequest, kw_only=True, tag=38):
+    """List the databases that the user may see, or those of them that have one of ``names``.
+
+    The reply's value is a map: ``records`` (``directory.encode_records``), the name of the user's
+    ``home`` database, and whether the directory is ``inherited``.
+    """
+
+    names: list[str] | None = None  # an empty name stands for the home database
+
+
+class ChangeDatabases(Request, kw_only=True, tag=39):
+    """Have the leader create, alter or drop a database or an alias."""
+
+    change: bytes  # see ``databases/changes.py``
 
 
 class Backup(StateRequest, kw_only=True, tag=30):

@@ -318,5 +318,8 @@ _HANDLERS: dict[type[Request], Callable[[Dispatcher, RequestContext], Reply | No
     requests.ShowMyself: Dispatcher._show_users,
     requests.ChangeUsers: Dispatcher._command,
     requests.ChangeOwnPassword: Dispatcher._command,
+    requests.FindDatabase: Dispatcher._unknown,
+    requests.ShowDatabases: Dispatcher._unknown,
+    requests.ChangeDatabases: Dispatcher._unknown,
     requests.Unknown: Dispatcher._unknown,
 }

@@ -1,0 +1,165 @@
+"""The directory of a cluster's databases: an immutable value in the replicated state.
+
+Clients know a database by its name or an alias. Servers and the log know it by its *number*, which
+is never used again. So a late COMMIT cannot land in a new database that has the name of an old one.
+
+There is always a database called ``neo4j``, the default. It has the number 0 until it is replaced.
+``system`` has no graph, and is not in the directory.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Iterable, Iterator, Sequence
+from typing import Final
+
+from msgspec import MsgspecError, Struct, json
+
+__all__ = [
+    "DEFAULT_ALIAS",
+    "DEFAULT_DATABASE",
+    "FIRST",
+    "SYSTEM",
+    "SYSTEM_DATABASE",
+    "DatabaseRecord",
+    "Directory",
+    "DirectoryChange",
+    "decode_records",
+    "encode_records",
+]
+
+DEFAULT_DATABASE: Final = "neo4j"
+DEFAULT_ALIAS: Final = "memgraph"
+SYSTEM_DATABASE: Final = "system"
+
+
+class DatabaseRecord(Struct, frozen=True, array_like=True, gc=False):
+    """A database's entry in the directory. Fields are stored by position: append new ones."""
+
+    number: int
+    name: str  # in lower case, as aliases are
+    uuid: str = ""  # empty for number 0 until the cluster has an id
+    created_ms: int = 0  # since 1970; 0 if that is not known
+    aliases: tuple[str, ...] = ()
+    online: bool = True  # false after STOP DATABASE
+    read_only: bool = False
+    language: int = 5  # the default version of Cypher
+    memory_bytes_max: int = 0  # 0 means no limit of its own
+    capture: str = "OFF"  # the mode of change data capture (txLogEnrichment)
+
+    @property
+    def names(self) -> tuple[str, ...]:
+        """The database's name and its aliases."""
+        return (self.name, *self.aliases)
+
+
+# The database that every cluster begins with, and the only one that formats 1 to 3 know.
+FIRST: Final = DatabaseRecord(0, DEFAULT_DATABASE, aliases=(DEFAULT_ALIAS,))
+SYSTEM: Final = DatabaseRecord(-1, SYSTEM_DATABASE)
+
+
+class DirectoryChange(Struct, frozen=True, array_like=True, gc=False):
+    """The result of a statement about databases, as it goes through the log."""
+
+    stored: tuple[DatabaseRecord, ...] = ()  # new or altered
+    dropped: tuple[int, ...] = ()
+
+    def encode(self) -> bytes:
+        return json.encode(self)
+
+    @staticmethod
+    def decode(data: bytes) -> DirectoryChange:
+        """Decode a change. Raises ``ValueError`` if it is damaged."""
+        try:
+            return json.decode(data, type=DirectoryChange)
+        except MsgspecError as error:
+            raise ValueError(f"a change of databases is damaged: {error}") from error
+
+
+class _Stored(Struct, array_like=True):
+    records: list[DatabaseRecord]
+    next_number: int
+    inherited: bool
+
+
+class Directory:
+    """The databases of a cluster, by number and by name. Any thread may read it.
+
+    ``inherited`` says that the default database had data when the cluster was upgraded to several
+    databases, and that no other database has been created since.
+    """
+
+    __slots__ = ("_by_name", "_by_number", "inherited", "next_number")
+
+    def __init__(
+        self,
+        records: Iterable[DatabaseRecord] = (FIRST,),
+        next_number: int = 1,
+        inherited: bool = False,
+    ) -> None:
+        self._by_number = {record.number: record for record in records}
+        self._by_name = {name: record for record in self for name in record.names}
+        self.next_number = next_number
+        self.inherited = inherited
+
+    def __len__(self) -> int:
+        return len(self._by_number)
+
+    def __iter__(self) -> Iterator[DatabaseRecord]:
+        """Yield the records by ascending number."""
+        return iter(self._by_number.values())
+
+    @property
+    def default(self) -> DatabaseRecord:
+        return self._by_name[DEFAULT_DATABASE]
+
+    @property
+    def name_count(self) -> int:
+        """The number of names and aliases."""
+        return len(self._by_name)
+
+    def named(self, name: str) -> DatabaseRecord | None:
+        """The database with a name or alias, in any case."""
+        return self._by_name.get(name) or self._by_name.get(name.lower())
+
+    def numbered(self, number: int) -> DatabaseRecord | None:
+        return self._by_number.get(number)
+
+    def changed(self, change: DirectoryChange) -> Directory:
+        """The directory after a change."""
+        new = Directory((), self.next_number, self.inherited)
+        new._by_number, new._by_name = self._by_number.copy(), self._by_name.copy()
+        for number in (*change.dropped, *(record.number for record in change.stored)):
+            if (before := self._by_number.get(number)) is not None:
+                for name in before.names:
+                    del new._by_name[name]
+        for number in change.dropped:
+            new._by_number.pop(number, None)
+        for record in change.stored:
+            new._by_number[record.number] = record
+            new._by_name.update(dict.fromkeys(record.names, record))
+            if record.number >= new.next_number:
+                new.next_number, new.inherited = record.number + 1, False
+        return new
+
+    def encode(self) -> str:
+        """The directory as JSON, for a snapshot or a backup."""
+        return json.encode(_Stored(list(self), self.next_number, self.inherited)).decode()
+
+    @staticmethod
+    def decode(text: str) -> Directory:
+        """The directory that ``encode`` wrote. Raises ``ValueError`` if the text is damaged."""
+        try:
+            stored = json.decode(text, type=_Stored)
+        except MsgspecError as error:
+            raise ValueError(f"the directory of databases is damaged: {error}") from error
+        return Directory(stored.records, stored.next_number, stored.inherited)
+
+
+def encode_records(records: Sequence[DatabaseRecord]) -> bytes:
+    """Encode records for a server's reply to a gateway."""
+    return json.encode(records)
+
+
+def decode_records(data: bytes) -> list[DatabaseRecord]:
+    """The records that ``encode_records`` wrote."""
+    return json.decode(data, type=list[DatabaseRecord])
