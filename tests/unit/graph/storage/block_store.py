@@ -1,0 +1,60 @@
+"""Blocks in a dictionary: the sink and the source of the tests of stored roots."""
+
+from __future__ import annotations
+
+from rayft.graph.errors import CorruptionError
+from rayft.graph.storage.store import Root
+from rayft.graph.storage.stored.blocks import block_name
+from rayft.graph.storage.stored.roots import open_root, write_root
+
+
+class Held:
+    """One block, which is verified at its first read."""
+
+    def __init__(self, name: bytes, data: bytes) -> None:
+        self.name, self.data = name, data
+        self.moved = self.verified = False
+
+    def read(self) -> memoryview:
+        if not self.verified and block_name(self.data) != self.name:
+            raise CorruptionError(f"block {self.name.hex()} is damaged")
+        self.verified = True
+        return memoryview(self.data)
+
+
+class BlockStore:
+    """``used`` has the names of the root written last, and ``written`` the bytes that it added."""
+
+    def __init__(self) -> None:
+        self.blocks: dict[bytes, Held] = {}
+        self.used: set[bytes] = set()
+        self.written = 0
+
+    def keep(self, name: bytes) -> bool:
+        self.used.add(name)
+        return name in self.blocks
+
+    def put(self, name: bytes, data: bytes) -> None:
+        assert name == block_name(data)
+        self.blocks[name] = Held(name, data)
+        self.written += len(data)
+
+    def find(self, name: bytes) -> Held | None:
+        return self.blocks.get(name)
+
+    def write(self, root: Root) -> bytes:
+        """Write a fork of ``root``, and return the name of its top block."""
+        self.used, self.written = set(), 0
+        steps = write_root(root.fork(), self)
+        while True:
+            try:
+                next(steps)
+            except StopIteration as end:
+                top: bytes = end.value
+                return top
+
+    def reopened(self, root: Root) -> Root:
+        """Write ``root``, and open it from its blocks."""
+        twin = open_root(self.write(root), self)
+        twin.database = root.database
+        return twin
