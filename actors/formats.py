@@ -62,6 +62,7 @@ __all__ = [
     "OLDEST",
     "READ_LEASES",
     "RESTRICTED_FUNCTIONS",
+    "ROLES",
     "SEARCHED_INDEXES",
     "SERIALIZABLE_TRANSACTIONS",
     "TIMED_ENTRIES",
@@ -114,6 +115,8 @@ TYPED_MESSAGES = 4
 MEMORY_REPORTS = 4
 # From here on a server understands a gateway that vouches for another one (``raft/stalls.py``).
 VOUCHING = 4
+# From here on there are users' own roles, home databases, impersonation and logins with tokens.
+ROLES = 4
 # From here on the log and snapshots may hold several databases.
 DATABASES = 4
 

@@ -55,6 +55,7 @@ __all__ = [
     "STATEMENT_EXECUTION_FAILED",
     "STATEMENT_SYNTAX_ERROR",
     "STATEMENT_TYPE_ERROR",
+    "TOKEN_EXPIRED",
     "TRANSACTION_NOT_FOUND",
     "TRANSACTION_TERMINATED",
     "TRANSACTION_TIMED_OUT",
@@ -75,6 +76,7 @@ UNAUTHORIZED = "Neo.ClientError.Security.Unauthorized"
 AUTHORIZATION_EXPIRED = "Neo.ClientError.Security.AuthorizationExpired"
 FORBIDDEN_IN_TRANSACTION = "Neo.ClientError.Transaction.ForbiddenDueToTransactionType"
 FORBIDDEN = "Neo.ClientError.Security.Forbidden"
+TOKEN_EXPIRED = "Neo.ClientError.Security.TokenExpired"  # noqa: S105  # drivers fetch a new token
 CREDENTIALS_EXPIRED = "Neo.ClientError.Security.CredentialsExpired"
 AUTHENTICATION_RATE_LIMIT = "Neo.ClientError.Security.AuthenticationRateLimit"
 
@@ -148,6 +150,7 @@ GQL_STATUSES: dict[str, tuple[str, str]] = {
     REQUEST_INVALID_FORMAT: ("08N06", "protocol error"),
     UNAUTHORIZED: ("42NFF", "permission/access denied"),
     AUTHORIZATION_EXPIRED: ("42NFE", "auth info expired"),
+    TOKEN_EXPIRED: ("42NFE", "auth info expired"),
     FORBIDDEN: ("42NFF", "permission/access denied"),
     CREDENTIALS_EXPIRED: ("42NFD", "credentials expired"),
     AUTHENTICATION_RATE_LIMIT: ("42NFF", "permission/access denied"),

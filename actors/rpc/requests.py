@@ -52,6 +52,7 @@ __all__ = [
     "Statement",
     "StorageInfo",
     "Terminate",
+    "TokenUser",
     "Unknown",
     "Vouch",
 ]
@@ -71,6 +72,13 @@ class Statement(Struct, omit_defaults=True, gc=False):
     notifications: int = 0  # those that the client does not want (``bolt.notifications``)
 
 
+class TokenUser(Struct, frozen=True, gc=False):
+    """A user who has logged on with a token, which the gateway has verified."""
+
+    name: str
+    roles: tuple[str, ...] = ()
+
+
 class Request(Struct, kw_only=True, omit_defaults=True, gc=False, tag_field="kind", tag=0):
     """The fields that all requests have. The gateway fills them in when it sends a request."""
 
@@ -81,6 +89,8 @@ class Request(Struct, kw_only=True, omit_defaults=True, gc=False, tag_field="kin
     term: int = 0  # the term in which the server must lead; 0 if it need not lead
     acknowledged: int = 0  # the gateway has answered its clients for all ids below this one
     login: int = CLUSTER  # who asks, as in ``auth/users.py``
+    token_user: TokenUser | None = None  # who asks, if ``login`` is NOBODY
+    impersonated: str = ""  # the user with whose rights the request is to run
     connection: int = 0  # the client's connection, which owns its cursors and transactions
     timeout_ms: int = 0  # 0 means the server's limit
     legacy: bool = False  # the request came in the form of format 3, and its reply must have it

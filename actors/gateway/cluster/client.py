@@ -8,7 +8,10 @@ from typing import Any
 
 from rayft.actors import limits
 from rayft.actors.auth import users
+from rayft.actors.rpc.requests import TokenUser
+from rayft.bolt import status as codes
 from rayft.bolt.packer import Packer
+from rayft.graph.errors import GraphError
 
 __all__ = [
     "CLUSTER",
@@ -32,6 +35,8 @@ class Login:
     number: int
     name: str = ""  # the user's; empty if the login is no user's
     trusted: bool = False  # the client may run code on the servers: see ``handle_access.py``
+    token_user: TokenUser | None = None  # set, with the number of NOBODY, after a login by token
+    expires: float = 0.0  # when that token ends, by the gateway's clock
 
 
 NOBODY = Login(users.NOBODY)
@@ -45,6 +50,7 @@ class Client:
 
     number: int = 0  # names the connection in requests; 0 stands for the gateway itself
     login: Login = NOBODY
+    impersonated: str = ""  # the user as whom its newest transaction or ROUTE runs
     address: str = ""  # host:port; empty for a Unix socket
     routed: bool = False  # its driver has a routing table, and so can turn to another gateway
     metadata: bytes = b""  # of its newest transaction, as a PackStream map
@@ -53,6 +59,18 @@ class Client:
     agent: str = ""  # what its driver calls itself
     connected: float = 0.0  # seconds since 1970
     close: Callable[[], None] | None = None  # ends the connection at once
+
+    def act_as(self, impersonated: str | None, now: float) -> None:
+        """Begin a transaction or ROUTE, as another user if one is named. Servers check that right.
+
+        Raises ``GraphError`` if the client's token has expired.
+        """
+        self.impersonated = impersonated or ""
+        if self.login.token_user is not None and now >= self.login.expires:
+            raise GraphError(
+                "The token has expired. Nothing was done; log on with a new one.",
+                code=codes.TOKEN_EXPIRED,
+            )
 
     def set_metadata(self, metadata: dict[str, Any] | None) -> None:
         """Keep a transaction's metadata for SHOW TRANSACTIONS, unless it is too large."""

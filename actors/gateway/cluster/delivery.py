@@ -337,6 +337,10 @@ class Delivery:
             raise ServerLost
         request.term, request.acknowledged = term, next(iter(self._open))
         request.login, request.connection = client.login.number, client.number
+        if client.impersonated or client.login.token_user:
+            if known.introduction.format < formats.ROLES:  # it would overlook both fields
+                raise NotLeader(error_texts.NO_ROLES)
+            request.impersonated, request.token_user = client.impersonated, client.login.token_user
         if type(request) is Begin:
             format = known.introduction.format
             if request.serializable and format < formats.SERIALIZABLE_TRANSACTIONS:

@@ -21,6 +21,7 @@ __all__ = [
     "NO_PARTS",
     "NO_READER",
     "NO_RESULT",
+    "NO_ROLES",
     "OUT_OF_TIME",
     "OVERLOADED",
     "PARTS_LOST",
@@ -127,4 +128,8 @@ NOT_BEGUN = "{}: there is no transaction open on this connection. Nothing was do
 NO_GRAPH = (
     "The database 'system' has no graph: it answers SHOW commands and statements about servers. "
     "Open the session on 'neo4j' for this query. Nothing was done."
+)
+NO_ROLES = (
+    "A server of this cluster runs an older version, which knows neither impersonation nor logins "
+    "with tokens. Try again when it has been upgraded. Nothing was done."
 )
