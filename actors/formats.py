@@ -60,6 +60,7 @@ __all__ = [
     "MEMORY_REPORTS",
     "NEWEST",
     "OLDEST",
+    "PROJECTIONS",
     "READ_LEASES",
     "RESTRICTED_FUNCTIONS",
     "ROLES",
@@ -119,6 +120,8 @@ VOUCHING = 4
 ROLES = 4
 # From here on the log and snapshots may hold several databases.
 DATABASES = 4
+# From here on write sets and snapshots may hold projections (``graph/storage/projections.py``).
+PROJECTIONS = 4
 
 
 def require(needed: int, in_force: int, what: str) -> None:

@@ -12,6 +12,9 @@ A statement comes by entities through its patterns:
 
 Of those it reads the labels, and the properties that it names. The answer may be too large, never
 too small: a procedure, a user's function and any syntax that is not listed here read everything.
+
+The procedures of ``gds`` are the exception. They work on a picture of an earlier moment, so no
+write disturbs them, or a statement that writes through them alone.
 """
 
 from __future__ import annotations
@@ -27,6 +30,7 @@ from rayft.graph.cypher.prepared import Prepared
 from rayft.graph.cypher.procedures.load_csv import LOAD_CSV
 from rayft.graph.cypher.rules.effects import read_by_function
 from rayft.graph.cypher.syntax.label_logic import alternatives
+from rayft.graph.gds.names import GDS
 from rayft.graph.in_transactions import PieceShape
 from rayft.graph.storage import write_set as w
 from rayft.graph.storage.store import Root
@@ -184,7 +188,7 @@ def _has(names: Names, name: str) -> bool:
 def read_set_of(prepared: Prepared) -> ReadSet:
     """The read set of a statement that writes, or of one batch of such a statement."""
     shape, statement = prepared.shape, prepared.shape.statement
-    if not isinstance(statement, s.Query):
+    if not isinstance(statement, s.Query) or shape.analysed.only_gds_writes:
         return ReadSet()
     found = ReadSet(given=isinstance(shape, PieceShape), mentioned={_ANY})
     if found.given or not all(_returns_no_entity(part) for part in statement.parts):
@@ -258,6 +262,8 @@ def _note(node: Any, found: ReadSet) -> None:
     elif isinstance(node, s.Delete):
         found.deletes = True
         found.keys.add(_ANY)
+    elif isinstance(node, s.FunctionCall | s.CallProcedure) and node.name.startswith(GDS):
+        found.given = True
     elif isinstance(node, s.FunctionCall):
         for kind, name in read_by_function(node):
             found.everything |= kind == "node"

@@ -61,6 +61,7 @@ class OpenTransaction:
     cursors: set[int] = field(default_factory=set)
     peak_bytes: int = 0  # the greatest loan of memory since the query log has looked
     parameters_loan: object = None  # of the memory that its last large request takes
+    job: Any = None  # the algorithm or projection that it runs (``graph/gds/jobs.py``)
     mutex: threading.Lock = field(default_factory=threading.Lock)  # held while a statement runs
 
     def needs_log(self) -> bool:

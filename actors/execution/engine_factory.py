@@ -194,7 +194,9 @@ def _read(
         budget.check()  # raises
         return False
 
-    limits = QueryLimits(cancelled=cancelled, authorize=budget.require)
+    limits = QueryLimits(
+        cancelled=cancelled, authorize=budget.require, caller=lambda _: budget.caller
+    )
     transaction = Transaction(engine, root, None, read_only=True, limits=limits, **surroundings)
     result = transaction.run(engine.prepare(text), parameters)
     for count, columns in result.chunks():

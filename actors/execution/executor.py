@@ -25,6 +25,7 @@ from rayft.actors.execution.engine_factory import NewEngine, library_engine
 from rayft.actors.execution.failures import failure, for_client, rows_lost, terminated
 from rayft.actors.execution.memory_pool import MemoryPool
 from rayft.actors.execution.open_transactions import OpenTransactions
+from rayft.actors.execution.projections import caller_of, check_catalog_access
 from rayft.actors.execution.query_log import QueryLog
 from rayft.actors.execution.query_settings import DEFAULT_QUERIES, QuerySettings
 from rayft.actors.execution.recording import Recording
@@ -36,7 +37,7 @@ from rayft.actors.rpc.dialects import DIALECTS
 from rayft.actors.rpc.replies import Reply, Status
 from rayft.actors.rpc.requests import Begin, Commit, Discard, Pull, ReadPart, Rollback
 from rayft.bolt.records import decode_parameters
-from rayft.graph.cypher.runtime.budget import TERMINATED, QueryLimits
+from rayft.graph.cypher.runtime.budget import TERMINATED, Caller, QueryLimits
 from rayft.graph.engine import BatchOutcome, Engine, Prepared, Result, Transaction, run_batch
 from rayft.graph.errors import GraphError
 from rayft.graph.rights import Right
@@ -109,6 +110,8 @@ class Executor:
         prepared = context.database.engine.prepare(context.statement.query)
         for right, procedure in rights_for(prepared).items():
             self._authorize(context.transaction, context.request.login, right, procedure)
+        if prepared.kind != "read":
+            check_catalog_access(prepared, context)
         if context.request.size > limits.SHORT_REQUEST_BYTES_MAX:
             context.parameters = self.memory.decode(context, self.parameters)
         else:
@@ -347,7 +350,11 @@ class Executor:
             memory=self.memory,
             owner=transaction,
             before_rows=before_rows,
+            caller=self._caller,
         )
+
+    def _caller(self, transaction: OpenTransaction) -> Caller:
+        return caller_of(transaction, self.guard)
 
     def _authorize(
         self, transaction: OpenTransaction | None, login: int, right: Right, procedure: str

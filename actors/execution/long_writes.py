@@ -126,6 +126,8 @@ class LongWrites:
         assert prepared is not None, "the dispatcher has prepared it"
         if prepared.kind == "schema":
             return prepared.schema_command.action == "create" and self._is_large_graph()
+        if prepared.shape.analysed.uses_gds:
+            return True
         size = self._was_long.get(prepared.plan_key) if self._was_long else None
         return size is not None and 2 * context.request.size >= size
 
@@ -136,7 +138,7 @@ class LongWrites:
             return False
         if work.write_set.has_schema:
             return self._is_large_graph()
-        return work.write_set.rows > limits.LONG_WRITE_ROWS_MIN
+        return bool(work.write_set.projections) or work.write_set.rows > limits.LONG_WRITE_ROWS_MIN
 
     def _is_large_graph(self) -> bool:
         head = self._database.head
@@ -217,7 +219,7 @@ class LongWrites:
                 # The head is not compacted meanwhile, and the next long write may begin at once.
                 if compact(root):
                     self._executor.memory.freed()
-                attempt.branch = Branch(root)
+                attempt.branch = Branch(root, attempt.write_set)
             for _ in range(CATCH_UP_ROUNDS):
                 attempt.catch_up()
         except Exception as error:

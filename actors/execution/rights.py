@@ -96,7 +96,7 @@ def rights_for(prepared: Prepared) -> Mapping[Right, str]:
         return _KINDS[prepared.kind]
     needed = {shape.procedures[name].right: name for name in shape.analysed.calls}
     needed.pop(Right.READ, None)
-    return _KINDS[prepared.kind] | needed
+    return _KINDS["read" if prepared.only_catalog else prepared.kind] | needed
 
 
 _KINDS = {

@@ -80,4 +80,5 @@ def _row(executor: Executor, transaction: OpenTransaction) -> list[Any]:
         "Terminated" if transaction.is_aborted() else transaction.stage.value,
         transaction.idempotency_key.decode("utf-8", "replace"),
         executor.guard.name(request.login),
+        None if (job := transaction.job) is None else job.shown(),
     ]

@@ -133,6 +133,7 @@ class Begin(StateRequest, kw_only=True, tag=1):
     client_address: str = ""  # both ends of the client's connection, for the change log
     gateway_address: str = ""
     only_if_small: bool = False  # the server answers DECLINED if the statement may take long
+    catalog_only: bool = False  # the client is in read mode: only projections may be changed
 
     @property
     def size(self) -> int:

@@ -30,7 +30,7 @@ from rayft.actors.execution.context import RequestContext
 from rayft.actors.execution.executor import Executor
 from rayft.actors.execution.failures import no_room
 from rayft.actors.execution.memory_pool import QUERIES_PART
-from rayft.actors.formats import CHANGE_LOG, SEARCHED_INDEXES, require
+from rayft.actors.formats import CHANGE_LOG, PROJECTIONS, SEARCHED_INDEXES, require
 from rayft.actors.rpc.replies import Status
 from rayft.actors.rpc.requests import Restore
 from rayft.actors.state_machine import log_commands
@@ -208,6 +208,8 @@ class Restorer:
                 require(SEARCHED_INDEXES, self._replica.format, "Vector and full-text indexes")
             if found.changes != ChangeLog():
                 require(CHANGE_LOG, self._replica.format, "A backup with a change log")
+            if found.projections.entries:
+                require(PROJECTIONS, self._replica.format, "A backup with projections")
         except Exception as error:
             self._drop(upload.name)
             self._executor.fail(context, error)

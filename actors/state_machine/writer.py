@@ -616,6 +616,8 @@ def _encode(write_set: WriteSet, format: int, encoded: bytes = b"") -> bytes:
         formats.require(_NEW_VALUES_SINCE, format, "VECTOR and UUID values")
     if format < formats.SEARCHED_INDEXES and write_set.creates_searched:
         formats.require(formats.SEARCHED_INDEXES, format, "Vector and full-text indexes")
+    if format < formats.PROJECTIONS and write_set.projections:
+        formats.require(formats.PROJECTIONS, format, "Projections")
     encoded = encoded or encode(write_set)
     _check_size(len(encoded))
     return encoded

@@ -20,6 +20,7 @@ ROW = (
     "status",
     "name",
     "username",
+    "job",  # for gds.listProgress: id, name and progress, or None
 )
 
 

@@ -131,9 +131,12 @@ class Shape:
         statistics = statistics_of(root)
         planned = plan_query(self.statement, statistics, self.procedures)
         plan = rewrite_plan(planned.plan, planned.fields, statistics)
+        operator = compile_plan(plan, self.procedures, self.functions)
+        if self.analysed.uses_gds:  # it needs its own caller, and may write in an aggregation
+            return Executable(plan, operator, planned.fields, False, False, multiplies(plan))
         return Executable(
             plan,
-            compile_plan(plan, self.procedures, self.functions),
+            operator,
             planned.fields,
             batchable(plan, returns=bool(planned.fields)),
             one_step(plan),
@@ -165,6 +168,14 @@ class Prepared:
     def in_transactions(self) -> bool:
         """Whether it commits as it goes, and so cannot be a part of another transaction."""
         return bool(self.shape.pieces) and self.mode is not Mode.EXPLAIN
+
+    @property
+    def only_catalog(self) -> bool:
+        """Whether the statement changes projections, and nothing else."""
+        analysed, procedures = self.shape.analysed, self.shape.procedures
+        return analysed.only_gds_writes and all(
+            procedures[name].only_catalog for name in analysed.calls if procedures[name].writes
+        )
 
     @property
     def plan_key(self) -> Hashable:

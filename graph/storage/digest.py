@@ -88,6 +88,9 @@ def _digest(root: Reads, anew: Callable[[int], bool]) -> bytes:
     # Uniqueness is told by its index: servers of older releases agree while there is nothing else.
     for rule in root.schema.required:
         _text(state, rule.name, rule.kind, rule.entity, rule.label, rule.type, *rule.properties)
+    for projection in root.projections.entries.values():
+        _text(state, projection.owner, projection.name)
+        _numbers(state, projection.identity, projection.checksum)
     return state.digest()
 
 

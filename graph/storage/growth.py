@@ -61,7 +61,10 @@ _SAMPLE_ROWS = 256
 
 def growth_bytes(root: RootState, write_set: WriteSet) -> int:
     """Bytes that ``root`` and the log grow by; 0 if and only if the write set adds nothing."""
-    return sum([_step_bytes(root, step) for step in write_set.steps])
+    size = sum([_step_bytes(root, step) for step in write_set.steps])
+    for change in write_set.projections:
+        size += 2 * change.size_bytes
+    return size
 
 
 def copied_bytes(root: RootState, nodes: IntArray, relationships: IntArray) -> int:

@@ -467,6 +467,7 @@ class Reads(RootState):
         for adjacency in (*self.outgoing, *self.incoming):
             total += adjacency.memory_bytes()
         total += sum([len(segment.packed) for segment in self.changes.segments])
+        total += self.projections.size_bytes
         total += sum([entries.memory_bytes for entries in self.ranges.values()])
         return total + sum([index.memory_bytes for index in self.schema.indexes.values()])
 

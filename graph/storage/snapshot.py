@@ -24,6 +24,7 @@ in META; it is written only if there is an index or constraint that version 2 ca
 server of an older release can take an image for as long as nobody uses what it does not know.
 Version 4 adds labels and options of vector and full-text indexes, and is written if there is one.
 Version 5 has the change log in CHANGES, if there is one: where it stands, and then its segments.
+Version 6 has the graph catalog in PROJECTIONS, and is written if that is not empty.
 
 An image is the same graph whatever its bytes: two servers may write different images of equal
 roots. ``digest.py`` compares roots.
@@ -49,6 +50,7 @@ from rayft.graph.storage.chunked import CHUNK_BITS, CHUNK_IDS, Chunked
 from rayft.graph.storage.columns import NULL, OBJECT, STRING, TAGS, Column
 from rayft.graph.storage.distinct import distinct
 from rayft.graph.storage.index.upkeep import Saved, build_index, range_entries
+from rayft.graph.storage.projections import catalog_parts, with_catalog_part
 from rayft.graph.storage.relationships import DEAD
 from rayft.graph.storage.schema import (
     LABEL,
@@ -66,9 +68,9 @@ from rayft.graph.values.vector import IntArray, Kind, Vector
 
 __all__ = ["VERSION", "read_snapshot", "write_snapshot"]
 
-VERSION = 5
+VERSION = 6
 
-_READABLE = (1, 2, 3, 4, VERSION)
+_READABLE = (1, 2, 3, 4, 5, VERSION)
 _MAGIC = b"RAYFTGRF"
 _HEADER = struct.Struct("<8sHH")
 _SECTION = struct.Struct("<BBII")
@@ -90,6 +92,7 @@ class _Tag(IntEnum):
     RELATIONSHIP_COLUMN = 6
     END = 7
     CHANGES = 8
+    PROJECTIONS = 9
 
 
 # writing
@@ -120,8 +123,10 @@ def _framed(tag: _Tag, raw: bytes, *, goes_on: bool) -> bytes:
 
 def _version(root: Root) -> int:
     """The oldest version of the image format that can represent a root."""
-    if root.changes != ChangeLog():
+    if root.projections.entries:
         return VERSION
+    if root.changes != ChangeLog():
+        return 5
     rules: list[IndexInfo | ConstraintInfo] = [*root.indexes(), *root.constraints()]
     if any(rule.kind in SEARCHED for rule in rules):
         return 4
@@ -150,6 +155,7 @@ def _sections(root: Root, version: int) -> Iterator[tuple[_Tag, bytes]]:
         yield from _column_sections(_Tag.RELATIONSHIP_COLUMN, number, column)
     if version >= 5:
         yield from ((_Tag.CHANGES, part) for part in log_parts(root.changes))
+    yield from ((_Tag.PROJECTIONS, part) for part in catalog_parts(root.projections))
 
 
 def _batches(table: Chunked) -> Iterator[list[int]]:
@@ -358,6 +364,9 @@ class _Loader:
         elif tag == _Tag.CHANGES:
             data = reader.raw(reader.end - reader.position)
             self.root.changes = with_part(self.root.changes, data)
+        elif tag == _Tag.PROJECTIONS:
+            data = reader.raw(reader.end - reader.position)
+            self.root.projections = with_catalog_part(self.root.projections, data)
         else:
             columns = self.root.node_columns
             if tag == _Tag.RELATIONSHIP_COLUMN:

@@ -19,6 +19,7 @@ from rayft.graph.storage.cdc.change_log import ChangeLog
 from rayft.graph.storage.chunked import Chunked, Epoch
 from rayft.graph.storage.columns import Column
 from rayft.graph.storage.index.sorted_entries import SortedEntries
+from rayft.graph.storage.projections import Catalog
 from rayft.graph.storage.relationships import RelationshipTable
 from rayft.graph.storage.schema import Schema
 from rayft.graph.storage.single.occupancy import Occupancy
@@ -26,6 +27,7 @@ from rayft.graph.storage.single.occupancy import Occupancy
 __all__ = ["RootState"]
 
 _NO_CHANGES = ChangeLog()
+_NO_PROJECTIONS = Catalog()
 
 
 @dataclass(frozen=True, slots=True)
@@ -61,6 +63,7 @@ class RootState:
         "node_columns",
         "occupied",
         "outgoing",
+        "projections",
         "ranges",
         "relationship_columns",
         "schema",
@@ -92,6 +95,7 @@ class RootState:
         self.database = ""
         # Whoever applies a committed write set enters it here.
         self.changes = _NO_CHANGES
+        self.projections = _NO_PROJECTIONS
         # Nodes that a transaction half-way has deleted before their relationships.
         self.dangling: tuple[int, ...] = ()
 
@@ -122,6 +126,7 @@ class RootState:
         self.next_relationship_id = parent.next_relationship_id
         self.database = parent.database
         self.changes = parent.changes
+        self.projections = parent.projections
         self.dangling = parent.dangling
         self.epoch = Epoch()
         parent.epoch = Epoch()

@@ -87,7 +87,12 @@ class Root(SingleReads):
         ``SchemaError`` for schema that exists already or is missing, ``GraphError`` for a write
         set that makes no sense (an id used twice, schema and data mixed).
         """
-        return apply(self, write_set, partial)
+        if not write_set.projections:
+            return apply(self, write_set, partial)
+        projections = self.projections.changed(write_set.projections)
+        counters = apply(self, write_set, partial)
+        self.projections = projections
+        return counters
 
     def check(self, write_set: WriteSet) -> None:
         """Run the deferred checks of a transaction whose steps were applied as ``partial``.

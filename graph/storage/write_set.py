@@ -15,7 +15,7 @@ Arrays and vectors handed in are kept, not copied: the caller must not change th
 from __future__ import annotations
 
 from collections.abc import Callable, Iterator, Mapping, Sequence
-from dataclasses import dataclass, field
+from dataclasses import dataclass, field, replace
 from operator import is_not
 from typing import Any, NamedTuple
 
@@ -31,6 +31,7 @@ from rayft.graph.limits import (
 )
 from rayft.graph.storage.distinct import distinct, without
 from rayft.graph.storage.keys import property_value
+from rayft.graph.storage.projections import CatalogChange
 from rayft.graph.storage.schema import LOOKUP, SEARCHED, ConstraintSpec, IndexSpec
 from rayft.graph.storage.writes.entity_changes import (
     ENTITY_CHANGES,
@@ -131,6 +132,9 @@ class SetNodeProperty:
     ids: IntArray
     key: str
     values: Vector
+    # The values depend on nothing that other writes change, so the write conflicts with none, and
+    # the one that commits last wins. Not in the log.
+    blind: bool = field(default=False, compare=False)
 
 
 @dataclass(slots=True)
@@ -230,10 +234,12 @@ class WriteSet:
     # For the change log: what was there before (``change_capture.py``), and other settings.
     capture: bytes = b""
     log_settings: bytes = b""
+    # Changes of the graph catalog, which are independent of the steps.
+    projections: tuple[CatalogChange, ...] = ()
 
     @property
     def empty(self) -> bool:
-        return not self.steps
+        return not (self.steps or self.projections)
 
     @property
     def operations(self) -> Sequence[Operation]:
@@ -288,12 +294,13 @@ class WriteSet:
         """Append the steps of a later write set."""
         self.steps += other.steps
         self.merged += other.merged
+        self.projections += other.projections
         if len(self.steps) > WRITE_SET_OPERATIONS_MAX:
             raise _too_many_steps()
 
     def copy(self) -> WriteSet:
         """A write set with the same steps, to which others can be appended."""
-        return WriteSet(self.steps.copy(), self.merged.copy(), self.capture, self.log_settings)
+        return replace(self, steps=self.steps.copy(), merged=self.merged.copy())
 
     # one entity
 
@@ -369,10 +376,12 @@ class WriteSet:
         columns = _checked(properties, len(rows))
         self._append(CreateRelationships(rows, type, starts, ends, columns), rows)
 
-    def set_node_property(self, ids: npt.ArrayLike, key: str, values: Vector) -> None:
+    def set_node_property(
+        self, ids: npt.ArrayLike, key: str, values: Vector, *, blind: bool = False
+    ) -> None:
         rows = _ids(ids)
         columns = _checked({key: values}, len(rows))
-        self._append(SetNodeProperty(rows, key, columns[key]), rows)
+        self._append(SetNodeProperty(rows, key, columns[key], blind), rows)
 
     def set_relationship_property(self, ids: npt.ArrayLike, key: str, values: Vector) -> None:
         rows = _ids(ids)
@@ -420,7 +429,8 @@ class WriteSet:
                 f"one operation may touch {OPERATION_ROWS_MAX} rows, this one has {len(rows)}; "
                 "write in smaller batches"
             )
-        self._add(_AS_CHANGE[type(operation)](operation) if len(rows) == 1 else operation)
+        single = len(rows) == 1 and not (type(operation) is SetNodeProperty and operation.blind)
+        self._add(_AS_CHANGE[type(operation)](operation) if single else operation)
 
     def _add(self, step: Step) -> None:
         self.steps.append(step)
@@ -451,7 +461,9 @@ class WriteSet:
             elif isinstance(op, CreateRelationships):
                 new_relationships.append(op.ids)
                 attached += (op.sources, op.targets)
-            elif isinstance(op, (SetNodeProperty, AddLabel, RemoveLabel)):
+            elif isinstance(op, SetNodeProperty):
+                nodes += () if op.blind else (op.ids,)
+            elif isinstance(op, (AddLabel, RemoveLabel)):
                 nodes.append(op.ids)
             elif isinstance(op, DeleteNodes):
                 deleted.append(op.ids)

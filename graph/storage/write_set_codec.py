@@ -11,7 +11,7 @@ may add operations and column forms under new tags; an unknown tag or version is
 guessed. So it was with indexes and constraints: what the first servers did not know of them (those
 on relationships, text indexes, constraints other than uniqueness) stands under tags of its own, and
 all that they did know is written as they wrote it. Vector and full-text indexes have a third tag.
-What is for the change log stands behind the operations, under tags of its own.
+What is for the change log or the graph catalog stands behind the operations, under further tags.
 
 The change of one entity has the bytes of an operation with one row, and is read back as a change.
 """
@@ -30,6 +30,7 @@ import numpy.typing as npt
 
 from rayft.graph.errors import CorruptionError, LimitError, write_set_too_large
 from rayft.graph.limits import OPERATION_ROWS_MAX, WRITE_SET_BYTES_MAX, WRITE_SET_OPERATIONS_MAX
+from rayft.graph.storage.projections import CatalogChange
 from rayft.graph.storage.schema import (
     LABEL,
     NODE,
@@ -131,7 +132,7 @@ _CHANGE_TAGS: dict[type, int] = {
 }
 _CHANGE_TYPES = {tag: kind for kind, tag in _CHANGE_TAGS.items()}
 _LATER_INDEX, _LATER_CONSTRAINT, _SEARCHED_INDEX = 13, 14, 15
-_CAPTURE, _LOG_SETTINGS = 16, 17
+_CAPTURE, _LOG_SETTINGS, _CATALOG_CHANGE = 16, 17, 18
 _TYPES = {
     **{tag: kind for kind, tag in _TAGS.items()},
     _LATER_INDEX: CreateIndex,
@@ -153,6 +154,8 @@ def encode(write_set: WriteSet) -> bytes:
     annexes = [(_CAPTURE, write_set.capture)] if write_set.capture else []
     if write_set.log_settings:
         annexes.append((_LOG_SETTINGS, write_set.log_settings))
+    for change in write_set.projections:
+        annexes.append((_CATALOG_CHANGE, change.encode()))  # noqa: PERF401 - mostly there is none
     out = bytearray(_HEADER.pack(_MAGIC, VERSION, 0, len(steps) + len(annexes)))
     for step in steps:
         try:
@@ -458,12 +461,14 @@ def _read_property(data: bytes, position: int) -> tuple[str, Any, int]:
 
 
 def _read_other(reader: Reader, write_set: WriteSet) -> int:
-    """Read a columnar operation, or an annex for the change log, into ``write_set``."""
+    """Read a columnar operation, or an annex, into ``write_set``."""
     tag = reader.u8()
     if tag == _CAPTURE:
         write_set.capture = reader.raw(reader.u32())
     elif tag == _LOG_SETTINGS:
         write_set.log_settings = reader.raw(reader.u32())
+    elif tag == _CATALOG_CHANGE:
+        write_set.projections += (CatalogChange.decode(reader.raw(reader.u32())),)
     else:
         write_set.steps.append(_read_operation(reader, tag))
     return reader.position

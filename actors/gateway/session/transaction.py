@@ -35,6 +35,7 @@ from rayft.actors.rpc.requests import (
     Statement,
 )
 from rayft.bolt import status as codes
+from rayft.graph.gds.names import CHANGES_CATALOG
 
 __all__ = ["Result", "Transaction"]
 
@@ -91,6 +92,20 @@ class Transaction:
 
     def run(self, statement: Statement) -> Steps[Result]:
         """Run a statement, and fetch the first rows that it asks for."""
+        try:
+            return (yield from self._run(statement))
+        except RequestFailed as error:
+            if error.detail != CHANGES_CATALOG or not self.begin.read_only:
+                raise
+        # Clients change projections in read mode, too. Only the leader can do that. The server
+        # that has refused has closed the transaction, which had written nothing.
+        self.forget()
+        begin, self.server = self.begin, 0
+        begin.read_only = begin.linearizable = begin.only_if_small = False
+        begin.catalog_only = True
+        return (yield from self._run(statement))
+
+    def _run(self, statement: Statement) -> Steps[Result]:
         self.used = True
         if not self.server:
             reply = yield from self.open(statement)

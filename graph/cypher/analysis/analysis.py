@@ -55,6 +55,7 @@ from rayft.graph.cypher.syntax import (
     With,
 )
 from rayft.graph.cypher.syntax.trees import PATTERNS, UPDATING, concludes, walk
+from rayft.graph.gds.names import GDS
 
 __all__ = ["Access", "Analysed", "ProcedureSignature", "analyse"]
 
@@ -94,6 +95,8 @@ class Analysed:
     in_transactions: bool = False
     calls: frozenset[str] = frozenset()  # names of procedures, wherever in it
     remarks: tuple[Remark, ...] = ()
+    uses_gds: bool = False  # it calls a procedure of ``gds``, or a function that reads the catalog
+    only_gds_writes: bool = False  # it writes, and by such calls alone
 
 
 def analyse(
@@ -126,12 +129,27 @@ def analyse(
         return Analysed(statement, columns, Access.SHOW, frozenset(analysis.parameters))
     analysis.version = statement.version
     columns = analysis.query(statement, {}, Place.STATEMENT)
-    access = Access.WRITE if analysis.writes else Access.READ
+    gds_writes = any(
+        name.startswith(GDS) and procedures is not None and procedures[name].writes
+        for name in analysis.called
+    )
+    access = Access.WRITE if analysis.writes or gds_writes else Access.READ
     parameters = frozenset(analysis.parameters)
     called = frozenset(analysis.called)
     remarks = (*analysis.remarks.values(), *old_alternatives(text))
     batches = analysis.in_transactions
-    return Analysed(statement, columns, access, parameters, batches, called, remarks)
+    only_gds_writes = gds_writes and not analysis.writes
+    return Analysed(
+        statement,
+        columns,
+        access,
+        parameters,
+        batches,
+        called,
+        remarks,
+        analysis.uses_gds,
+        only_gds_writes,
+    )
 
 
 class _Analysis(SubqueryAnalysis):
@@ -147,7 +165,6 @@ class _Analysis(SubqueryAnalysis):
         super().__init__(text, functions, procedures, literals)
         self.scope: Scope = {}
         self.imported: Scope = {}
-        self.called: set[str] = set()
 
     # ------------------------------------------------------------------ queries
 
@@ -302,7 +319,10 @@ class _Analysis(SubqueryAnalysis):
                     f"{clause.name} changes the graph, which an expression must not do",
                     clause.position,
                 )
-            self.writes = self.writes or signature.writes
+            if clause.name.startswith(GDS):
+                self.uses_gds = True
+            elif signature.writes:
+                self.writes = True
         outputs = dict(signature.outputs) if signature is not None else {}
         if clause.yields is not None:
             for column, name in clause.yields:

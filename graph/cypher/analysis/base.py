@@ -12,6 +12,7 @@ from rayft.graph.cypher.parser.did_you_mean import nearest
 from rayft.graph.cypher.parser.lexer import locate
 from rayft.graph.cypher.syntax import PathPattern
 from rayft.graph.errors import CypherSemanticError
+from rayft.graph.gds.names import GDS, missing_gds_name
 
 __all__ = ["Base", "ProcedureSignature", "Scope"]
 
@@ -62,6 +63,8 @@ class Base:
         self.parameters: set[str] = set()
         self.remarks: dict[tuple[str, str, int], Remark] = {}
         self.dropped: set[str] = set()  # variables that a WITH has not passed on
+        self.called: set[str] = set()  # procedures
+        self.uses_gds = False
         self._entries_copied = 0
 
     def fail(self, detail: str, message: str, position: int, code: str | None = None) -> NoReturn:
@@ -139,6 +142,8 @@ class Base:
         if found is None:
             meant = nearest(name, sorted(p for p in self.procedures if not p.startswith("@")))
             hint = "" if meant is None else f": did you mean `{meant}`?"
+            if name.lower().startswith(GDS):
+                hint = missing_gds_name(name, self.procedures)
             self.fail(
                 "ProcedureNotFound",
                 f"There is no procedure with the name `{name}` registered for this database{hint}",

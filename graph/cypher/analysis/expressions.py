@@ -37,6 +37,7 @@ from rayft.graph.cypher.parser.patterns import SHORTEST_VALUE
 from rayft.graph.cypher.syntax import Expression
 from rayft.graph.cypher.syntax.label_logic import dynamic_terms, mentioned
 from rayft.graph.cypher.syntax.trees import AGGREGATES
+from rayft.graph.gds.names import CATALOG_FUNCTIONS, GDS, PROJECT, missing_gds_name
 
 __all__ = ["Aggregation", "ExpressionAnalysis"]
 
@@ -382,6 +383,10 @@ class ExpressionAnalysis(Base):
 
     def _call(self, expression: syntax.FunctionCall, scope: Scope) -> str:
         name, position = expression.name, expression.position
+        if name.startswith(CATALOG_FUNCTIONS):
+            self.uses_gds = True
+            if name == PROJECT:  # it has the effect of the procedure of that name
+                self.called.add(name)
         if name in AGGREGATES:
             self._enter_aggregate(name, position)
             self._check_arity(expression)
@@ -448,6 +453,8 @@ class ExpressionAnalysis(Base):
         if self.functions is not None and name not in self.functions:
             meant = nearest(name, sorted(f for f in self.functions if not f.startswith("@")))
             hint = "" if meant is None else f": did you mean {meant}(...)?"
+            if name.startswith(GDS):
+                hint = missing_gds_name(name, self.functions)
             if name in _WITH_VARIABLE:
                 hint = f": write {name}({_WITH_VARIABLE[name]})"
             self.fail("UnknownFunction", f"Unknown function '{name}'{hint}", position)

@@ -101,6 +101,7 @@ class Procedure:
     description: str = ""
     writes: bool = False
     right: Right = Right.READ
+    only_catalog: bool = False  # it ``writes`` nothing but projections, which readers may do
 
     @property
     def columns(self) -> tuple[str, ...]:

@@ -20,13 +20,13 @@ from collections.abc import Callable, Iterator
 from contextlib import contextmanager
 from dataclasses import dataclass
 from math import inf
-from typing import Protocol
+from typing import Any, NamedTuple, Protocol
 
 from rayft.graph.errors import LimitError
 from rayft.graph.rights import Authorize, Right
 from rayft.graph.values.vector import CHUNK_ROWS, Chunk, Kind, Vector
 
-__all__ = ["Budget", "Loan", "QueryLimits", "SharedMemory", "chunk_bytes", "vector_bytes"]
+__all__ = ["Budget", "Caller", "Loan", "QueryLimits", "SharedMemory", "chunk_bytes", "vector_bytes"]
 
 TIMED_OUT = "Neo.ClientError.Transaction.TransactionTimedOut"
 TERMINATED = "Neo.ClientError.Transaction.Terminated"
@@ -61,6 +61,16 @@ class SharedMemory(Protocol):
     def borrow(self, owner: object, /) -> Loan: ...
 
 
+class Caller(NamedTuple):
+    """Whom a statement runs for. Without a server, that is an administrator who has no name."""
+
+    user: str = ""
+    administers: bool = True
+    database: str = "neo4j"
+    # Takes the job that the statement has begun (``graph/gds/jobs.py``), and None at its end.
+    show_job: Callable[[Any], None] = lambda job: None
+
+
 @dataclass(slots=True, eq=False)  # a frozen one takes five times as long to make
 class QueryLimits:
     """What one statement may use, and what it may call."""
@@ -82,6 +92,8 @@ class QueryLimits:
     owner: object = None
     # Told how many rows a step is about to work on at once. It may raise ``LimitError``.
     before_rows: Callable[[int], None] | None = None
+    # Finds the caller by ``owner``, for the few procedures that ask.
+    caller: Callable[[Any], Caller] | None = None
 
     def validate(self) -> None:
         """Raises ValueError for limits that make no sense."""
@@ -99,6 +111,7 @@ class Budget:
     __slots__ = (
         "_authorize",
         "_before_rows",
+        "_caller",
         "_cancelled",
         "_checks",
         "_clock",
@@ -112,11 +125,13 @@ class Budget:
         "holdings",
         "lent_bytes",
         "loan",
+        "progress",
         "used_bytes",
     )
 
     def __init__(self, limits: QueryLimits) -> None:
         self._authorize = limits.authorize
+        self._caller = limits.caller
         self._time = limits.clock
         self._clock = limits.clock if limits.deadline_s is not None else None
         self._deadline = limits.deadline_s or 0.0
@@ -129,6 +144,16 @@ class Budget:
         self.used_bytes = self._reported = self._written = self._checks = 0
         self.holdings = 0  # how often something was charged
         self.lent_bytes = 0  # of all values that expressions have made
+        self.progress = 0.0  # the fraction of its work that the running algorithm has done
+
+    @property
+    def caller(self) -> Caller:
+        """Whom the statement runs for."""
+        return Caller() if self._caller is None else self._caller(self._owner)
+
+    def seconds(self) -> float:
+        """The time on the statement's clock, for measuring durations; 0 if it has none."""
+        return 0.0 if self._time is None else self._time()
 
     @property
     def left_bytes(self) -> int:

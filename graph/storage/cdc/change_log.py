@@ -25,6 +25,7 @@ import zstandard
 from rayft.graph.errors import CorruptionError
 from rayft.graph.limits import CHANGE_LOG_BYTES_MAX
 from rayft.graph.storage.value_codec import decode_value, encode_value
+from rayft.graph.storage.write_set_codec import encode
 
 if TYPE_CHECKING:
     from rayft.graph.storage.write_set import WriteSet
@@ -144,7 +145,14 @@ class ChangeLog:
         """Return the log as it is after a write set, whose bytes are ``encoded``, was applied."""
         if write_set.log_settings:
             return self.set(LogSettings.decode(write_set.log_settings))
-        return self.appended(encoded) if write_set.capture else self
+        if not write_set.capture:
+            return self
+        if not write_set.projections:
+            return self.appended(encoded)
+        # Projections are no changes of the graph, and a database that follows has its own.
+        return (
+            self.appended(encode(replace(write_set, projections=()))) if write_set.steps else self
+        )
 
     def set(self, settings: LogSettings) -> ChangeLog:
         """Return the log with new settings. Switching it off drops its transactions."""

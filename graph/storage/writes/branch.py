@@ -6,7 +6,8 @@ are small, are applied to the branch, and the branch becomes the head.
 
 The two orders give the same graph if the writes change different cells, which the caller must see
 to. Constraints are judged by the outcome of a write set, so they hold in both orders or in neither.
-But names are numbered in the order in which they are first used, which is checked here.
+But names are numbered in the order in which they are first used, which is checked here. So
+are blind writes and changes of the graph catalog, for which nobody holds other writes back.
 """
 
 from __future__ import annotations
@@ -16,7 +17,8 @@ from collections.abc import Iterable
 from rayft.graph.errors import GraphError
 from rayft.graph.storage.catalog import Names
 from rayft.graph.storage.store import Root
-from rayft.graph.storage.write_set import WriteSet
+from rayft.graph.storage.write_set import DeleteNodes, SetNodeProperty, WriteSet
+from rayft.graph.storage.writes.entity_changes import NodeDeleted, NodeValue
 
 __all__ = ["Branch"]
 
@@ -27,18 +29,33 @@ class Branch:
     One thread uses it at a time.
     """
 
-    def __init__(self, root: Root) -> None:
+    def __init__(self, root: Root, write_set: WriteSet) -> None:
         self._root: Root | None = root
+        self._changes_catalog = bool(write_set.projections)
+        self._blind_keys = {
+            step.key for step in write_set.steps if type(step) is SetNodeProperty and step.blind
+        }
         self._names = _names(root)
 
     def catch_up(self, write_sets: Iterable[WriteSet]) -> None:
         """Apply the write sets that the head has taken since the fork, or since the last call."""
         try:
             for write_set in write_sets:
+                if not self._commutes_with(write_set):
+                    self._root = None
                 if self._root is not None:
                     self._root.apply(write_set)
         except GraphError:
             self._root = None
+
+    def _commutes_with(self, write_set: WriteSet) -> bool:
+        if self._changes_catalog and write_set.projections:
+            return False
+        return not self._blind_keys or not any(
+            isinstance(step, DeleteNodes | NodeDeleted)
+            or (isinstance(step, SetNodeProperty | NodeValue) and step.key in self._blind_keys)
+            for step in write_set.steps
+        )
 
     def in_place_of(self, head: Root) -> Root | None:
         """A root that equals ``head`` with the large write applied; None if there is none.

@@ -1,0 +1,48 @@
+"""What a server adds to the procedures of ``gds``: who calls them, and in which access mode.
+
+Projections are replicated, so only the leader can change them. But clients do that in read mode,
+too. A server refuses such a statement with ``CHANGES_CATALOG``, and the gateway begins the
+transaction again on the leader, with ``Begin.catalog_only``.
+"""
+
+from __future__ import annotations
+
+from functools import partial
+
+from rayft.actors.execution.context import OpenTransaction, RequestContext
+from rayft.actors.execution.rights import Guard
+from rayft.actors.rpc.requests import Begin
+from rayft.graph.cypher.runtime.budget import Caller
+from rayft.graph.cypher.syntax import Mode
+from rayft.graph.engine import Prepared
+from rayft.graph.errors import CypherError, GraphError
+from rayft.graph.gds.names import CHANGES_CATALOG
+from rayft.graph.transaction import ACCESS_MODE
+
+__all__ = ["caller_of", "check_catalog_access"]
+
+_READ_MODE = (
+    "Writing in read access mode is not allowed. Use a session or transaction with write access."
+)
+
+
+def caller_of(transaction: OpenTransaction, guard: Guard) -> Caller:
+    """The user and the database of a transaction."""
+    request = transaction.request
+    return Caller(
+        guard.name(request.login),
+        guard.administers(request),
+        transaction.database.name,
+        partial(setattr, transaction, "job"),
+    )
+
+
+def check_catalog_access(prepared: Prepared, context: RequestContext) -> None:
+    """Raise ``GraphError`` if a statement must go to the leader, or writes more than it may."""
+    begin = None if context.transaction is None else context.transaction.request
+    if type(begin) is not Begin or prepared.mode is Mode.EXPLAIN:
+        return
+    if begin.read_only and prepared.only_catalog:
+        raise CypherError(_READ_MODE, detail=CHANGES_CATALOG, code=ACCESS_MODE)
+    if begin.catalog_only and prepared.kind in ("write", "schema") and not prepared.only_catalog:
+        raise GraphError(_READ_MODE, code=ACCESS_MODE)

@@ -1,0 +1,31 @@
+"""The names by which the parser, servers and gateways recognise calls of ``gds``."""
+
+from __future__ import annotations
+
+from collections.abc import Iterable
+from difflib import get_close_matches
+
+__all__ = ["CATALOG_FUNCTIONS", "CHANGES_CATALOG", "GDS", "PROJECT", "missing_gds_name"]
+
+GDS = "gds."
+# Both a procedure and an aggregating function.
+PROJECT = "gds.graph.project"
+# How the names of the functions begin that read or change the catalog, in lower case.
+CATALOG_FUNCTIONS = ("gds.graph.", "gds.util.nodeproperty")
+# The ``detail`` of the error by which a server in read mode sends a statement to the leader.
+CHANGES_CATALOG = "ChangesCatalog"
+
+_NAME_CHARS_MAX = 100
+# Names of older releases of the library, and what stands in their place.
+_RENAMED = (("alpha.", ""), ("beta.", ""), ("graph.create", "graph.project"))
+
+
+def missing_gds_name(name: str, known: Iterable[str]) -> str:
+    """The end of the message about a name in ``gds`` that is not known: it gives the nearest."""
+    names = {each.lower(): each for each in known if each.startswith(GDS)}
+    wanted = name[:_NAME_CHARS_MAX].lower()
+    for old, new in _RENAMED:
+        wanted = wanted.replace(old, new)
+    nearest = get_close_matches(wanted, sorted(names), 1, 0.0)
+    hint = f" The nearest name is `{names[nearest[0]]}`." if nearest else ""
+    return f". Rayft has a part of Graph Data Science, which gds.list() shows.{hint}"

@@ -1,0 +1,183 @@
+"""The graph catalog: the projections that users have made for algorithms (``graph/gds/``).
+
+The catalog is a part of the root, so it is forked, committed, replicated and saved with the graph.
+It is immutable. A projection consists of named *parts*, which are opaque bytes here. A server that
+applies a change therefore only stores the bytes, however large the projection is.
+"""
+
+from __future__ import annotations
+
+import struct
+import zlib
+from collections.abc import Iterable, Iterator, Mapping
+from dataclasses import dataclass, field
+from enum import IntEnum
+from functools import cached_property
+
+from rayft.graph.errors import ConflictError, CorruptionError, LimitError
+
+__all__ = [
+    "Action",
+    "Catalog",
+    "CatalogChange",
+    "StoredProjection",
+    "catalog_parts",
+    "with_catalog_part",
+]
+
+# Each change copies the table that it concerns, so the tables must stay small.
+PROJECTIONS_MAX = 1_000
+PARTS_MAX = 10_000
+
+_HEAD = struct.Struct("<BqqII")
+_LENGTH = struct.Struct("<I")
+
+
+class Action(IntEnum):
+    """What a change does to a projection."""
+
+    CREATE = 1
+    ALTER = 2
+    DROP = 3
+
+
+@dataclass(frozen=True, slots=True)
+class CatalogChange:
+    """A change of one projection. ``identity`` tells it from earlier ones of the same name."""
+
+    action: Action
+    owner: str
+    name: str
+    identity: int
+    time_ms: int
+    added: Mapping[str, bytes] = field(default_factory=dict)
+    removed: tuple[str, ...] = ()
+
+    @property
+    def size_bytes(self) -> int:
+        return sum(map(len, self.added.values()))
+
+    def encode(self) -> bytes:
+        """The bytes of the change, for the log and for snapshots."""
+        head = _HEAD.pack(
+            self.action, self.identity, self.time_ms, len(self.added), len(self.removed)
+        )
+        texts = (self.owner, self.name, *self.removed, *self.added)
+        fields = [*[text.encode("utf-8", "surrogatepass") for text in texts], *self.added.values()]
+        return b"".join([head, *[_LENGTH.pack(len(each)) for each in fields], *fields])
+
+    @staticmethod
+    def decode(data: bytes) -> CatalogChange:
+        """Read what ``encode`` has written. Raises ``CorruptionError``."""
+        try:
+            action, identity, time_ms, added, removed = _HEAD.unpack_from(data)
+            count = 2 + removed + 2 * added
+            position, fields = _HEAD.size + _LENGTH.size * count, []
+            for length in struct.unpack_from(f"<{count}I", data, _HEAD.size):
+                fields.append(data[position : position + length])
+                position += length
+            if position != len(data):
+                raise ValueError("its length does not fit")
+            texts = [text.decode("utf-8", "surrogatepass") for text in fields[: count - added]]
+            parts = dict(zip(texts[2 + removed :], fields[count - added :], strict=True))
+            names = tuple(texts[2 : 2 + removed])
+            return CatalogChange(
+                Action(action), texts[0], texts[1], identity, time_ms, parts, names
+            )
+        except (struct.error, ValueError) as error:
+            raise CorruptionError(f"a change of the graph catalog is damaged: {error}") from error
+
+
+@dataclass(frozen=True)
+class StoredProjection:
+    """A projection as the catalog keeps it."""
+
+    owner: str
+    name: str
+    identity: int
+    modified_ms: int
+    parts: Mapping[str, bytes]
+
+    @cached_property
+    def size_bytes(self) -> int:
+        return sum(map(len, self.parts.values()))
+
+    @cached_property
+    def checksum(self) -> int:
+        """A CRC-32 of all parts, for the digest of the root."""
+        checksum = 0
+        for name, data in self.parts.items():
+            checksum = zlib.crc32(data, zlib.crc32(name.encode("utf-8", "surrogatepass"), checksum))
+        return checksum
+
+
+@dataclass(frozen=True, slots=True)
+class Catalog:
+    """The projections of one database, by owner and name, in the order of their creation."""
+
+    entries: Mapping[tuple[str, str], StoredProjection] = field(default_factory=dict)
+
+    @property
+    def size_bytes(self) -> int:
+        return sum([projection.size_bytes for projection in self.entries.values()])
+
+    def changed(self, changes: Iterable[CatalogChange]) -> Catalog:
+        """Return the catalog after some changes.
+
+        Raises ``ConflictError`` if one was made for another state of its projection, or
+        ``LimitError``.
+        """
+        entries = dict(self.entries)
+        for change in changes:
+            key = change.owner, change.name
+            changed = _changed(entries.get(key), change)
+            if changed is None:
+                del entries[key]
+            else:
+                entries[key] = changed
+        if len(entries) > PROJECTIONS_MAX:
+            raise LimitError(
+                f"A database has at most {PROJECTIONS_MAX} projections. Nothing was done. Drop "
+                "some with gds.graph.drop."
+            )
+        return Catalog(entries)
+
+
+def _changed(before: StoredProjection | None, change: CatalogChange) -> StoredProjection | None:
+    parts = {} if before is None else before.parts
+    expected = None if change.action is Action.CREATE else change.identity
+    if (
+        (None if before is None else before.identity) != expected
+        or not parts.keys() >= set(change.removed)
+        or not parts.keys().isdisjoint(change.added)
+    ):
+        raise ConflictError(
+            f"Another transaction has created, changed or dropped the projection `{change.name}` "
+            "since this one began. Nothing of it was done; run it again."
+        )
+    if change.action is Action.DROP:
+        return None
+    parts = {name: data for name, data in parts.items() if name not in change.removed}
+    parts.update(change.added)
+    if len(parts) > PARTS_MAX:
+        raise LimitError(
+            f"A projection has at most {PARTS_MAX} labels, types and properties. Nothing was done."
+        )
+    return StoredProjection(change.owner, change.name, change.identity, change.time_ms, parts)
+
+
+def catalog_parts(catalog: Catalog) -> Iterator[bytes]:
+    """Yield a catalog as pieces of bytes, from which ``with_catalog_part`` builds it again."""
+    for each in catalog.entries.values():
+        which = each.owner, each.name, each.identity, each.modified_ms
+        yield CatalogChange(Action.CREATE, *which).encode()
+        for name, data in each.parts.items():
+            yield CatalogChange(Action.ALTER, *which, {name: data}).encode()
+
+
+def with_catalog_part(catalog: Catalog, data: bytes) -> Catalog:
+    """Return a catalog with the next piece of ``catalog_parts``. Raises ``CorruptionError``."""
+    try:
+        return catalog.changed([CatalogChange.decode(data)])
+    except (ConflictError, LimitError) as error:
+        raise CorruptionError("the parts of the graph catalog do not fit together") from error
