@@ -16,6 +16,7 @@ from rayft.actors.rpc.codec import (
     encode_requests,
 )
 from rayft.actors.rpc.replies import Reply, Status
+from rayft.actors.rpc.requests import TokenUser
 
 PREFIX = bytes(8)
 STATEMENT = requests.Statement("RETURN 'é'", b"\xa0", 3, 1000, 2, 5)
@@ -26,6 +27,7 @@ def filled(kind, **given):
     values = {}
     for number, field in enumerate(structs.fields(kind), 1):
         other = {bool: True, int: number + 10, bytes: b"\xa0", str: field.name, list[str]: ["a"]}
+        other |= {list[str] | None: ["b"], TokenUser | None: TokenUser("ada", ("reader",))}
         values[field.name] = other.get(field.type, STATEMENT)
     return kind(**{**values, "legacy": False, **given})
 
@@ -35,18 +37,22 @@ def test_every_field_arrives(kind):
     assert decode_requests(encode_requests([filled(kind)] * 2)) == [filled(kind)] * 2
 
 
-@pytest.mark.parametrize(
-    "kind",
-    [
-        k
-        for k in KINDS
-        if k
-        not in (requests.Release, requests.QueryStatistics, requests.Vouch, requests.FreeMemory)
-    ],
+SINCE_FORMAT_4 = (
+    requests.Release,
+    requests.QueryStatistics,
+    requests.Vouch,
+    requests.FreeMemory,
+    requests.FindDatabase,
+    requests.ShowDatabases,
+    requests.ChangeDatabases,
 )
+
+
+@pytest.mark.parametrize("kind", [kind for kind in KINDS if kind not in SINCE_FORMAT_4])
 def test_a_server_of_format_3_is_asked_the_same(kind):
     since_format_4 = {"only_if_small": False, "client_address": "", "gateway_address": ""}
-    request = filled(kind, **(since_format_4 if kind is requests.Begin else {}))
+    of_all = {"database": "", "impersonated": "", "token_user": None}
+    request = filled(kind, **of_all, **(since_format_4 if kind is requests.Begin else {}))
     data = encode_requests([request], 3)
     assert not data.startswith(PREFIX)
     assert decode_requests(data) == [structs.replace(request, legacy=True)]
@@ -67,7 +73,7 @@ def test_what_a_newer_version_adds_is_skipped():
         requests.Pull(id=1, cursor=2),
         requests.Unknown(id=2, attempt=5),
     ]
-    fields = [1, 0, 2, 0, b"", b"", b"", 3, False, False, False, False, "new"]
+    fields = [1, 0, 2, 0, b"", b"", b"", 3, False, False, False, False, "", 0, "new"]
     assert decode_replies(PREFIX + msgpack.encode([fields])) == [
         Reply(1, Status.DONE, 2, attempt=3)
     ]
@@ -97,5 +103,6 @@ def test_tags_on_the_wire_do_not_change():
         "20:RaftInfo 21:StorageInfo 22:Administer "
         "23:Restart 24:Vouch 28:FreeMemory "
         "30:Backup 31:BackupLog 32:Restore 33:ChangeLog 34:Register 35:SetLanguage "
-        "36:ShowLanguage 40:Identify 41:ShowUsers 42:ShowMyself 43:ChangeUsers 44:ChangeOwnPassword"
+        "36:ShowLanguage 37:FindDatabase 38:ShowDatabases 39:ChangeDatabases "
+        "40:Identify 41:ShowUsers 42:ShowMyself 43:ChangeUsers 44:ChangeOwnPassword"
     )
