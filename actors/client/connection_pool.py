@@ -31,6 +31,7 @@ class ConnectionPool:
     def __init__(self, place: Place, first: BoltConnection | None = None) -> None:
         self.place = place
         self.closed = False
+        self.bookmark = 0  # the newest log index that any of the connections has seen
         self._idle: deque[BoltConnection] = deque()
         self._learnt: tuple[Endpoint, ...] = ()
         self._last: Endpoint | None = None

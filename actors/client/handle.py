@@ -9,6 +9,7 @@
         print(record["name"])
     with db.transaction() as tx:             # commits at the end, rolls back on an exception
         tx.query("CREATE (:User {name: $name})", name="Ada")
+    db.use("sales").query("MATCH (n) RETURN count(n)")    # another database of the cluster
 
 A handle talks Bolt to a gateway of the cluster, as drivers do (``query_runner.py``), and finds
 another one when that is gone (``discovery.py``). It remembers the newest log index that it has
@@ -153,15 +154,40 @@ class Database:
     _aside: Aside
     _runner: QueryRunner
     _owned: Any
+    _origin: Database | None = None  # the handle whose connections this one shares
 
     @classmethod
-    def _made(cls, pool: ConnectionPool, owned: Any = None) -> Database:
+    def _made(cls, pool: ConnectionPool, name: str | None = None, owned: Any = None) -> Database:
         self = cls()
         self._pool = pool
         self._aside = Aside()
-        self._runner = QueryRunner(pool, self._aside)
+        self._runner = QueryRunner(pool, self._aside, name)
         self._owned = owned  # an embedded database to be stopped with the handle
         return self
+
+    @property
+    def name(self) -> str | None:
+        """The name of the database that this handle uses; None for the user's home database."""
+        return self._runner.database
+
+    def use(self, name: str | None) -> Database:
+        """Return a handle to another database of the same cluster, or with None to the home one.
+
+        ::
+
+            db.query("CREATE DATABASE sales IF NOT EXISTS")
+            sales = db.use("sales")
+
+        This handle goes on using its own database. The new one shares its connections and its
+        ``bookmark``, so it costs next to nothing, need not be closed, and ends when this one is
+        closed. No server is asked: if the database does not exist, its queries raise
+        ``QueryError``.
+        """
+        self.check_open()
+        other = type(self)()
+        other._pool, other._aside, other._origin = self._pool, self._aside, self._origin or self
+        other._runner = QueryRunner(self._pool, self._aside, _checked_name(name))
+        return other
 
     @property
     def bookmark(self) -> int:
@@ -170,11 +196,11 @@ class Database:
         Set it to another handle's bookmark to be sure to read that handle's writes. ``outcome``
         takes it as ``since``.
         """
-        return self._runner.bookmark
+        return self._pool.bookmark
 
     @bookmark.setter
     def bookmark(self, index: int) -> None:
-        self._runner.bookmark = operator.index(index)
+        self._pool.bookmark = operator.index(index)
 
     def seen(self, index: int) -> None:
         """Advance ``bookmark`` to at least ``index``, so that later reads are at least that new."""
@@ -455,7 +481,7 @@ class Database:
     ) -> Changes:
         """Iterate over the committed changes of the graph, each once despite failovers.
 
-        Change data capture must be on: ``ALTER DATABASE neo4j SET OPTION txLogEnrichment 'FULL'``.
+        Change data capture must be on: ``ALTER DATABASE name SET OPTION txLogEnrichment 'FULL'``.
 
         Args:
             since: the ``id`` of the last change that was seen, or ``"earliest"`` for all that are
@@ -588,7 +614,12 @@ class Database:
         return str(self.query(str(statement)).single()["result"])
 
     def close(self) -> None:
-        """Close the handle's connections, and stop the database if ``connect`` started it."""
+        """Close the handle's connections, and stop the database if ``connect`` started it.
+
+        A handle that ``use`` has returned has no connections of its own, so this does nothing.
+        """
+        if self._origin is not None:
+            return
         self._pool.close()
         self._aside.close()
         owned, self._owned = self._owned, None
@@ -851,27 +882,36 @@ class Database:
 
     def __reduce__(self) -> tuple[Any, ...]:
         """Pickle the handle so that a process on any host gets a handle to the same database."""
-        return _reconnected, (self._pool.portable_place(self._access), self.bookmark)
+        state = self._pool.portable_place(self._access), self.bookmark
+        return _reconnected, state if self.name is None else (*state, self.name)
 
     def _access(self) -> Endpoint | None:
         """Ask for an endpoint with a secret, which only clients without a password get."""
         try:
-            row = self.query("CALL rayft.handle.access()", read=True).single()
+            row = self.use(None).query("CALL rayft.handle.access()", read=True).single()
         except QueryError:
             return None
         return secret_endpoint(*row)
 
 
-def _reconnected(place: Place, bookmark: int) -> Database:
-    database = Database._made(ConnectionPool(place))
+def _reconnected(place: Place, bookmark: int, name: str | None = None) -> Database:
+    database = Database._made(ConnectionPool(place), name)
     database.bookmark = bookmark
     return database
+
+
+def _checked_name(name: str | None) -> str | None:
+    """Refuse an empty name, which Bolt would take for the home database."""
+    if name is not None and not (isinstance(name, str) and name):
+        raise ValueError(f"{name!r} is not the name of a database; None means the home database")
+    return name
 
 
 def connect(
     address: str | None = None,
     *,
     auth: Any = None,
+    database: str | None = None,
     directory: str | Path | None = None,
     port: int = 7687,
     namespace: str = "rayft",
@@ -889,6 +929,8 @@ def connect(
         auth: (user, password), where the database asks for them. By default they are read from
             NEO4J_USERNAME and NEO4J_PASSWORD. Programs of the user who runs it need none on its
             own host, nor do programs inside its Ray cluster.
+        database: the name of the database to use, if the cluster has several. By default it is the
+            user's home database, which is ``neo4j`` unless it was changed. See ``Database.use``.
         directory: start a database inside this program instead, three servers with their data
             there; it is stopped by ``close``, and when the program ends.
         port: of the embedded servers: Bolt listens on 127.0.0.1 at this port and the next two.
@@ -900,13 +942,14 @@ def connect(
         QueryError: the database rejected the login.
         ConfigurationError, DirectoryRefused: the embedded database cannot be started.
     """
+    name = _checked_name(database)
     if directory is None:
         place, connection = find(address, auth)
-        return Database._made(ConnectionPool(place, connection))
+        return Database._made(ConnectionPool(place, connection), name)
     if address is not None:
         raise TypeError("connect takes an address or a directory, not both")
     from rayft.actors.launch.embedded import EmbeddedDatabase
 
     embedded = EmbeddedDatabase(directory, port, allow_user_functions)
     embedded_registry.register(embedded.name)
-    return Database._made(ConnectionPool(HostPlace(embedded.name)), embedded)
+    return Database._made(ConnectionPool(HostPlace(embedded.name)), name, embedded)

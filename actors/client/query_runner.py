@@ -89,11 +89,17 @@ class Options(NamedTuple):
 
 
 class QueryRunner:
-    """Runs a handle's queries, and keeps its bookmark. Threads may share it."""
+    """Runs a handle's queries in one database. Threads may share it.
 
-    def __init__(self, pool: ConnectionPool, asynchronous: Runner) -> None:
+    ``database`` is None for the user's home database. All databases share one log, so the runners
+    of one pool share its bookmark.
+    """
+
+    def __init__(
+        self, pool: ConnectionPool, asynchronous: Runner, database: str | None = None
+    ) -> None:
         self.pool = pool
-        self.bookmark = 0  # the newest log index that was seen
+        self.database = database
         self.asynchronous = asynchronous
         self._names = itertools.count(1)
         self._prefix = ""
@@ -172,13 +178,13 @@ class QueryRunner:
     def saw(self, summary: Mapping[str, Any]) -> None:
         """Advance the bookmark to the one in a result's summary."""
         index = index_of(summary.get("bookmark", ""))
-        if index is not None and index > self.bookmark:
-            self.bookmark = index
+        if index is not None and index > self.pool.bookmark:
+            self.pool.bookmark = index
 
     def request_fields(self, options: Options) -> dict[str, Any]:
         """Build the ``extra`` map of a RUN or BEGIN message from the options and the bookmark."""
         metadata: dict[str, Any] = {}
-        extra: dict[str, Any] = {}
+        extra: dict[str, Any] = {"db": self.database} if self.database else {}
         if options.read or options.max_staleness is not None:
             extra["mode"] = "r"
             if isinstance(options.read, str):
@@ -196,8 +202,8 @@ class QueryRunner:
             metadata[_PART_KEY] = list(options.part)
         if metadata:
             extra["tx_metadata"] = metadata
-        if self.bookmark:
-            extra["bookmarks"] = [bookmark_of(self.bookmark)]
+        if self.pool.bookmark:
+            extra["bookmarks"] = [bookmark_of(self.pool.bookmark)]
         if options.timeout:
             extra["tx_timeout"] = max(1, int(options.timeout * 1000))
         return extra
@@ -239,7 +245,7 @@ class Session:
         self._failed: QueryError | None = None
         self._ended = False
         self.queries = 0  # how many were run
-        self._since = runner.bookmark
+        self._since = runner.pool.bookmark
         self._name = options.transaction_id or runner.new_name()
         self._open: list[Rows] = []  # results that have rows left
         if not options.read and options.max_staleness is None:

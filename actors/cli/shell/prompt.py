@@ -45,11 +45,12 @@ def converse(session: ShellSession) -> None:
     )
     click.echo("Type Cypher, and end it with a semicolon. :help lists commands, :exit leaves.")
     names.refresh()
+    home = session.home_database()
     while True:
         mark = "#" if session.in_transaction else ">"
         try:
             with patch_stdout():
-                text = prompt.prompt(f"{session.database or 'neo4j'}{mark} ")
+                text = prompt.prompt(f"{session.database or home}{mark} ")
         except KeyboardInterrupt:
             continue  # what was typed is dropped
         except EOFError:

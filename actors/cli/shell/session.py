@@ -7,6 +7,7 @@ no part of a transaction is ever done on its own.
 
 from __future__ import annotations
 
+import re
 import time
 from collections.abc import Callable, Iterable, Iterator
 from dataclasses import dataclass, field
@@ -34,6 +35,7 @@ RETRY_PAUSE_SECONDS: Final = 0.5
 FETCH_ROWS: Final = 1_000
 SOURCES_DEPTH_MAX: Final = 20  # scripts that run scripts
 _PIECE_CHARS: Final = 1 << 16
+_USE_DATABASE: Final = re.compile(r"\s*USE\s+DATABASE\s+([^\s;]+)[\s;]*", re.IGNORECASE)
 
 COMMANDS: Final = {
     ":begin": "begin a transaction",
@@ -43,7 +45,7 @@ COMMANDS: Final = {
     ":param clear forgets all",
     ":params": "show the parameters",
     ":source": ":source FILE runs a script",
-    ":use": ":use NAME changes the database",
+    ":use": ":use NAME changes the database; without a name, to your home database",
     ":help": "show this list",
     ":exit": "leave; so do :quit and Ctrl-D",
 }
@@ -88,6 +90,8 @@ class ShellSession:
         try:
             if statement.is_command:
                 self._command(statement.text)
+            elif name := _database_switched_to(statement.text):
+                self._use(name)
             else:
                 self._query(statement.text)
         except (Neo4jError, DriverError, Interrupted) as error:
@@ -108,7 +112,8 @@ class ShellSession:
     def evaluate(self, expression: str) -> Any:
         """The value of a Cypher expression, which may use the parameters."""
         query = neo4j.Query(f"RETURN {expression} AS value")
-        with self.driver.session(database=self.database) as session:
+        database = None if (self.database or "").lower() == "system" else self.database
+        with self.driver.session(database=database) as session:
             return session.run(query, self.parameters).single(strict=True)["value"]
 
     # ----------------------------------------------------------------- queries
@@ -249,13 +254,23 @@ class ShellSession:
         if self.in_transaction:
             raise Failed("A transaction is open; :commit or :rollback ends it.")
         self.close()
-        before, self.database = self.database, name.strip("`") or None
+        before, self.database = self.database, name.rstrip("; ").strip("`") or None
         try:
-            self._opened().run("RETURN 1").consume()
+            self._opened().run("CALL db.ping()").consume()
         except (Neo4jError, DriverError):
             self.close()
             self.database = before
             raise
+        self.schema_changed = True
+
+    def home_database(self) -> str:
+        """Ask for the name of the user's home database; empty if there is no answer."""
+        try:
+            with self.driver.session(database="system", default_access_mode="READ") as session:
+                row = session.run("SHOW HOME DATABASE YIELD name").peek()
+        except (Neo4jError, DriverError):
+            return ""
+        return str(row["name"]) if row else ""
 
     def _help(self) -> None:
         self.echo("A statement ends with a semicolon and may have several lines.")
@@ -286,6 +301,12 @@ def script_pieces(file: Any) -> Iterator[str]:
     """Whole lines of a text file, as many at a time as are read at once."""
     while lines := file.readlines(_PIECE_CHARS):
         yield "".join(lines)
+
+
+def _database_switched_to(text: str) -> str:
+    """The name in Memgraph's USE DATABASE, which the shell treats as ``:use``; else empty."""
+    found = _USE_DATABASE.fullmatch(text)
+    return found[1] if found else ""
 
 
 def _assignment(text: str) -> tuple[str, str]:
