@@ -5,7 +5,10 @@
 
 import { plain, toTyped } from "./values.js";
 
-export const DEFAULT_DATABASE = "neo4j";
+/** The options of a statement about users, servers or databases, which needs no graph. */
+export const ON_SYSTEM = { database: "system" };
+/** The database that queries go to unless they name another. `databases.js` sets it. */
+export const chosen = { database: "system" };
 const TYPED_JSON = "application/vnd.neo4j.query.v1.2";
 
 /** The database refused; `code` is one of Neo4j's. */
@@ -45,7 +48,7 @@ async function send(path, options) {
 
 /** Begins a query. Raises QueryFailed, ServerLost, or, if `signal` ends it, an AbortError. */
 export async function run(statement, values = {}, options = {}) {
-  const { read, counters = false, signal, database = DEFAULT_DATABASE } = options;
+  const { read, counters = false, signal, database = chosen.database } = options;
   const parameters = Object.fromEntries(
     Object.entries(values).map(([name, value]) => [name, toTyped(value)]),
   );

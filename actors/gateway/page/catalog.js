@@ -1,20 +1,27 @@
 // The names that the database has, for completion, for the sidebar and for the choice of colours.
 
-import { ask } from "./api.js";
+import { ask, chosen } from "./api.js";
 
-export const catalog = {
+const EMPTY = {
   nodeCount: 0,
   relationshipCount: 0,
   labels: new Map(), // how many nodes have each label
   types: new Map(), // how many relationships have each type
   keys: [],
-  functions: [],
-  procedures: [],
 };
+export const catalog = { ...EMPTY, functions: [], procedures: [] };
+
+let described = ""; // the database that the catalog is about
 
 /** Reads the names and counts from the database again. */
 export async function refreshCatalog() {
-  const read = (statement) => ask(statement, {}, { read: true });
+  const { database } = chosen;
+  if (database !== described) {
+    Object.assign(catalog, EMPTY); // so that a failure leaves no names of the database before
+    described = database;
+  }
+  if (database === "system") return; // it has no graph
+  const read = (statement) => ask(statement, {}, { read: true, database });
   const names = async (statement) => (await read(statement)).map((row) => row.name);
   const [[{ data }], keys, functions, procedures] = await Promise.all([
     read("CALL db.stats.retrieve('GRAPH COUNTS') YIELD data"),
@@ -22,6 +29,7 @@ export async function refreshCatalog() {
     catalog.functions.length ? catalog.functions : names("SHOW FUNCTIONS YIELD name"),
     catalog.procedures.length ? catalog.procedures : names("SHOW PROCEDURES YIELD name"),
   ]);
+  if (database !== described) return; // another one has been chosen meanwhile
   const counts = (rows, key) =>
     new Map(rows.filter((row) => row[key]).map((row) => [row[key], row.count]));
   Object.assign(catalog, {

@@ -1,6 +1,6 @@
 // How the servers are, and which queries run. Asked again every few seconds while it is looked at.
 
-import { QueryFailed, ask, metrics } from "./api.js";
+import { ON_SYSTEM, QueryFailed, ask, metrics } from "./api.js";
 import { button, fill, h } from "./dom.js";
 import { pageAt, session } from "./session.js";
 import { tableCard } from "./table.js";
@@ -55,7 +55,7 @@ export class ClusterView {
     const [servers, storage, transactions, rate] = await Promise.all([
       listServers(),
       ask("SHOW STORAGE INFO").catch((error) => error),
-      ask("SHOW TRANSACTIONS").catch((error) => error),
+      ask("SHOW TRANSACTIONS", {}, ON_SYSTEM).catch((error) => error),
       this.#rate(),
     ]);
     const hasFacts = !(storage instanceof Error);
@@ -128,7 +128,7 @@ export class ClusterView {
   }
 
   async #end(id) {
-    await ask("TERMINATE TRANSACTIONS $id", { id }).catch(this.tell);
+    await ask("TERMINATE TRANSACTIONS $id", { id }, ON_SYSTEM).catch(this.tell);
     await this.refresh();
   }
 }
@@ -136,11 +136,11 @@ export class ClusterView {
 /** What the leader says of the servers; without one, or the right to ask, what this gateway knows. */
 async function listServers() {
   try {
-    return await ask("SHOW SERVERS");
+    return await ask("SHOW SERVERS", {}, ON_SYSTEM);
   } catch (error) {
     if (!(error instanceof QueryFailed)) throw error;
   }
-  const rows = await ask("SHOW DATABASE neo4j");
+  const rows = await ask("SHOW DATABASE system", {}, ON_SYSTEM);
   return rows.map((row) => ({
     bolt_address: row.address,
     role: row.writer ? "leader" : "",

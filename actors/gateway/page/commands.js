@@ -1,7 +1,8 @@
 // The editor's commands, which begin with a colon, as in Neo4j Browser and in the shell.
 
-import { DEFAULT_DATABASE, ask, readAll } from "./api.js";
+import { chosen, readAll } from "./api.js";
 import { pieces, quoted } from "./cypher.js";
+import { choose, findDatabase } from "./databases.js";
 import { h } from "./dom.js";
 import { indexCards } from "./schema_view.js";
 import { simpleTable } from "./table.js";
@@ -13,7 +14,7 @@ const HELP = [
   [":params", "Shows the parameters."],
   [":param clear", "Forgets all parameters."],
   [":schema", "Shows the indexes and constraints."],
-  [":use name", "Sends the following queries to this database."],
+  [":use name", "Shows this database, and sends the following queries to it."],
   [":clear", "Removes the earlier results."],
   [":help", "Shows this list."],
 ];
@@ -26,14 +27,11 @@ const KEYS = [
   ["Wheel", "Zooms a picture that has been clicked."],
   ["Escape", "Leaves the full screen."],
 ];
-const DATABASES =
-  'Rayft has one database with a graph: "neo4j", also called "memgraph". ' +
-  'The database "system" answers only SHOW commands and statements about users and servers.';
 const ASSIGNMENT = /^(?:`(?<quotedName>[^`]+)`|(?<name>[\p{L}\w]+))\s*(?:=>|:|\s)(?<value>[^]+)$/u;
 
 /**
  * Runs a command, and returns the element that shows its outcome. Raises an error for the user.
- * `state` is {parameters, database, clear()} of the view, which the command may change.
+ * `state` is {parameters, clear()} of the view, which the command may change.
  */
 export async function runCommand(text, state, signal) {
   const [, name, rest] = /^:(\w*)\s*([^]*)$/.exec(text);
@@ -100,16 +98,14 @@ function asMap(text) {
     .join("");
 }
 
-async function use(text, state, signal) {
-  const database = text.replace(/^`(.*)`$/, "$1") || DEFAULT_DATABASE;
-  try {
-    await ask("SHOW CURRENT USER", {}, { database, signal });
-  } catch (error) {
-    if (!/DatabaseNotFound|Request\.Invalid/.test(error.code)) throw error;
+async function use(text, _, signal) {
+  const name = text.replace(/^`(.*)`$/, "$1");
+  const database = await findDatabase(name, signal);
+  if (!database) {
     throw new Error(
-      `There is no database "${database}". ${DATABASES} Queries still go to "${state.database}".`,
+      `There is no ${name ? `database "${name}"` : "home database"}. SHOW DATABASES lists those that you may use. Queries still go to "${chosen.database}".`,
     );
   }
-  state.database = database;
-  return `Queries now go to "${database}". ${DATABASES}`;
+  choose(database);
+  return `Queries now go to "${database}".`;
 }

@@ -1,7 +1,7 @@
 // A graph with its tools. It draws what it was given, fetches neighbours and further relationships
 // when it is asked to, and says above the picture what is left out.
 
-import { ask, readAll } from "./api.js";
+import { ask, chosen, readAll } from "./api.js";
 import { button, fill, h } from "./dom.js";
 import { GraphCanvas } from "./graph_canvas.js";
 import { entityDetails, overview, styleEditor } from "./graph_inspector.js";
@@ -22,6 +22,7 @@ export class GraphPanel {
   #styledLabel = null; // the label whose style is being chosen
   #work = Promise.resolve(); // changes of the graph run one after another
   #failure = "";
+  #source = { database: chosen.database }; // the user may choose another one meanwhile
 
   /**
    * `remainder(model)` returns what the owner has not given to the panel, as {text, load}, or
@@ -144,10 +145,11 @@ export class GraphPanel {
     const ids = model.drawnNodes.map((node) => node.id);
     const known = model.drawnLinks.map((link) => link.id);
     const { limit } = this.#others;
-    const rows = await readAll(`${AMONG} RETURN r LIMIT $limit`, { ids, known, limit });
+    const statement = `${AMONG} RETURN r LIMIT $limit`;
+    const rows = await readAll(statement, { ids, known, limit }, this.#source);
     model.add(rows, { links: model.otherLinks });
     if (rows.length === limit)
-      this.#others.left = (await count(AMONG, "r", { ids, known })) - limit;
+      this.#others.left = (await count(AMONG, "r", { ids, known }, this.#source)) - limit;
   }
 
   /** Fetches up to `more` further neighbours of a node, with their relationships to it. */
@@ -159,9 +161,10 @@ export class GraphPanel {
         readAll(
           `${NEIGHBOURS} WITH DISTINCT n, m LIMIT $limit RETURN m, [(n)-[r]-(m) | r] AS links`,
           { id, limit },
+          this.#source,
         ),
-        readAll(`${LOOPS} RETURN r`, { id }),
-        count(NEIGHBOURS, "DISTINCT m", { id }),
+        readAll(`${LOOPS} RETURN r`, { id }, this.#source),
+        count(NEIGHBOURS, "DISTINCT m", { id }, this.#source),
       ]);
       this.#model.add([...rows, ...loops], { asked: true });
       this.#neighbours.set(node, { fetched: rows.length, total });
@@ -172,7 +175,8 @@ export class GraphPanel {
     const model = this.#model;
     const ends = new Set(model.looseLinks().flatMap((link) => [link.start, link.end]));
     const ids = [...ends].filter((id) => !model.nodes.has(id)).slice(0, NODES_MAX);
-    const rows = await readAll("MATCH (n) WHERE elementId(n) IN $ids RETURN n", { ids });
+    const statement = "MATCH (n) WHERE elementId(n) IN $ids RETURN n";
+    const rows = await readAll(statement, { ids }, this.#source);
     if (!rows.length) throw new Error("These nodes are not in the database.");
     model.add(rows);
   }
@@ -323,7 +327,8 @@ export class GraphPanel {
 
 const link = (title, action) => button(title, action, { class: "link" });
 
-async function count(match, what, parameters) {
-  const [row] = await ask(`${match} RETURN count(${what}) AS total`, parameters, { read: true });
+async function count(match, what, parameters, source) {
+  const statement = `${match} RETURN count(${what}) AS total`;
+  const [row] = await ask(statement, parameters, { ...source, read: true });
   return row.total;
 }

@@ -2,6 +2,7 @@
 
 import { QueryFailed, ServerLost, logOut } from "./api.js";
 import { ClusterView } from "./cluster_view.js";
+import { choice, chooseAtFirst, databaseList } from "./databases.js";
 import { button, h } from "./dom.js";
 import { GraphView } from "./graph_view.js";
 import { QueryView } from "./query_view.js";
@@ -19,8 +20,8 @@ const RETRY_MS = 2_000;
 
 let views = {};
 
-function newViews() {
-  const query = new QueryView();
+/** Makes all views anew, except the editor's if one is given. */
+function newViews(query = new QueryView()) {
   const open = (text) => {
     location.hash = "#query";
     query.open(text).catch(tell);
@@ -76,6 +77,7 @@ async function show() {
 async function start() {
   links.replaceChildren();
   who.replaceChildren();
+  let remark;
   try {
     const known = await recognise();
     tell(null);
@@ -84,6 +86,7 @@ async function start() {
       main.querySelector("input").focus();
       return;
     }
+    remark = await chooseAtFirst();
   } catch (error) {
     tell(error);
     setTimeout(start, RETRY_MS);
@@ -97,12 +100,18 @@ async function start() {
     logOut();
     start();
   };
+  who.append(databaseList);
   if (session.name) who.append(h("span", {}, session.name), button("Log out", leave));
   else who.append(h("span", { class: "faint" }, location.host));
   findServers();
   await show();
+  if (remark) tell(new Error(remark));
 }
 
+choice.addEventListener("change", () => {
+  newViews(views.query.view);
+  show();
+});
 addEventListener("hashchange", () => links.children.length && show());
 addEventListener("unhandledrejection", (event) => {
   event.preventDefault();

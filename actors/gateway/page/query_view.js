@@ -1,9 +1,10 @@
 // The view "Query": the editor, the sidebar, and a frame for each run with the newest on top.
 
-import { DEFAULT_DATABASE, ask, run } from "./api.js";
+import { ask, chosen, run } from "./api.js";
 import { catalog, refreshCatalog } from "./catalog.js";
 import { runCommand } from "./commands.js";
 import { quoted, statements } from "./cypher.js";
+import { refreshDatabases } from "./databases.js";
 import { button, fill, h } from "./dom.js";
 import { Editor } from "./editor.js";
 import { EXAMPLE, QUERIES } from "./example.js";
@@ -15,6 +16,8 @@ import { counted, shorten } from "./values.js";
 // Older frames are removed, because each holds its rows in memory.
 const FRAMES_MAX = 20;
 const PROFILED_ROWS_MAX = 100_000;
+// Memgraph's statement lasts as long as its connection, and each request has one of its own.
+const USE_DATABASE = /^USE\s+DATABASE\s+(\S+)$/i;
 
 export class QueryView {
   #running = new AbortController(); // ends the statements of the latest run
@@ -23,7 +26,6 @@ export class QueryView {
   #closeResult = () => {};
   #state = {
     parameters: {},
-    database: DEFAULT_DATABASE,
     clear: () => fill(this.results, this.results.firstChild),
   };
 
@@ -71,7 +73,7 @@ export class QueryView {
 
   /** Brings the sidebar up to date, and offers the example graph or its queries. */
   async #refresh() {
-    await refreshCatalog();
+    await Promise.all([refreshDatabases(), refreshCatalog()]);
     this.sidebar.refresh();
     const queries = QUERIES.map(([title, query]) =>
       button(title, () => this.open(query), { class: "chip" }),
@@ -88,6 +90,7 @@ export class QueryView {
     fill(
       this.start,
       !catalog.nodeCount &&
+        chosen.database !== "system" &&
         h("div", { class: "card" }, h("h2", {}, "This database is empty"), invitation),
       hasExample && h("div", { class: "bar" }, "Try:", queries),
     );
@@ -145,13 +148,13 @@ export class QueryView {
   async #execute(statement, runSignal) {
     this.#closeResult();
     // Neo4j Browser wants :auto before a statement that commits by itself. Here all do.
-    const text = statement.text.replace(/^:auto\b/i, "     ");
+    const text = statement.text.replace(/^:auto\b/i, "     ").replace(USE_DATABASE, ":use $1");
     if (text.startsWith(":")) return runCommand(text, this.#state, runSignal);
-    const { parameters, database } = this.#state;
+    const { parameters } = this.#state;
     const closing = new AbortController();
     const signal = AbortSignal.any([runSignal, closing.signal]);
     const begun = performance.now();
-    const result = await run(text, parameters, { counters: true, database, signal });
+    const result = await run(text, parameters, { counters: true, signal });
     const milliseconds = performance.now() - begun;
     // A profile comes after the last row.
     const isProfile = /^\s*(CYPHER\s+\w+\s+)?PROFILE\b/i.test(text);
@@ -208,14 +211,8 @@ export class QueryView {
     else this.results.removeAttribute("aria-busy");
     this.runButton.disabled = isBusy;
     this.stopButton.disabled = !isBusy;
-    const { parameters, database } = this.#state;
-    const names = Object.keys(parameters).map((name) => `$${quoted(name)}`);
-    this.settings.textContent = [
-      database !== DEFAULT_DATABASE && `Database: ${database}`,
-      names.length > 0 && `Parameters: ${names.join(", ")}`,
-    ]
-      .filter(Boolean)
-      .join(" · ");
+    const names = Object.keys(this.#state.parameters).map((name) => `$${quoted(name)}`);
+    this.settings.textContent = names.length ? `Parameters: ${names.join(", ")}` : "";
   }
 
   async #save() {

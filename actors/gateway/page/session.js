@@ -1,6 +1,6 @@
 // Who uses this page, what they may do, and which other servers there are.
 
-import { QueryFailed, ask, logIn, logOut, run } from "./api.js";
+import { ON_SYSTEM, QueryFailed, ask, logIn, logOut, run } from "./api.js";
 import { h } from "./dom.js";
 
 const ANSWER_MS = 10_000;
@@ -17,7 +17,8 @@ export const session = {
 export async function recognise() {
   let user;
   try {
-    [user] = await ask("SHOW CURRENT USER", {}, { signal: AbortSignal.timeout(ANSWER_MS) });
+    const signal = AbortSignal.timeout(ANSWER_MS);
+    [user] = await ask("SHOW CURRENT USER", {}, { ...ON_SYSTEM, signal });
   } catch (error) {
     if (error instanceof QueryFailed && error.code.includes(".Security.")) return false;
     throw error;
@@ -32,11 +33,12 @@ export async function recognise() {
 
 /** Remember where else this page can be opened; whoever may not know goes without. */
 export async function findServers() {
-  const rows = await ask("SHOW DATABASES YIELD address").catch(() => []);
+  const rows = await ask("SHOW DATABASE system YIELD address", {}, ON_SYSTEM).catch(() => []);
   session.servers = [...new Set(rows.map((row) => row.address).filter(Boolean))];
 }
 
-export const pageAt = (address) => `${location.protocol}//${address}/${location.hash}`;
+export const pageAt = (address) =>
+  `${location.protocol}//${address}/${location.search}${location.hash}`;
 
 /** A form that calls `done()` once somebody has logged in. */
 export function loginForm(done) {
@@ -57,12 +59,12 @@ export function loginForm(done) {
     try {
       if (renewed.value) {
         const passwords = { old: password.value, new: renewed.value };
-        await run("ALTER CURRENT USER SET PASSWORD FROM $old TO $new", passwords);
+        await run("ALTER CURRENT USER SET PASSWORD FROM $old TO $new", passwords, ON_SYSTEM);
         password.value = renewed.value;
         renewed.value = "";
         logIn(name.value, password.value);
       }
-      const [user] = await ask("SHOW CURRENT USER");
+      const [user] = await ask("SHOW CURRENT USER", {}, ON_SYSTEM);
       if (!user.passwordChangeRequired) return done();
       newPassword.hidden = false;
       renewed.required = true;

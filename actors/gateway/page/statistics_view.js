@@ -1,6 +1,6 @@
 // The view "Statistics": the totals for each statement text, summed over all servers.
 
-import { ask } from "./api.js";
+import { ON_SYSTEM, ask } from "./api.js";
 import { button, fill, h } from "./dom.js";
 import { simpleTable } from "./table.js";
 import { bytes, counted, duration, shorten } from "./values.js";
@@ -47,7 +47,7 @@ export class StatisticsView {
   }
 
   async shown() {
-    this.#rows = await ask("SHOW QUERY STATISTICS");
+    this.#rows = await ask("SHOW QUERY STATISTICS", {}, ON_SYSTEM);
     this.#list();
   }
 
@@ -111,7 +111,8 @@ export class StatisticsView {
 
   async #reset() {
     if (!confirm("Forget the totals on all servers?")) return;
-    const silent = (await ask("RESET QUERY STATISTICS")).filter((row) => !row.reset);
+    const servers = await ask("RESET QUERY STATISTICS", {}, ON_SYSTEM);
+    const silent = servers.filter((row) => !row.reset);
     await this.shown();
     if (!silent.length) return;
     const servers = silent.map((row) => row.server).join(", ");
