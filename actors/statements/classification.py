@@ -13,6 +13,7 @@ from itertools import pairwise
 from typing import Final
 
 from rayft.actors.statements.rules import PROCEDURE_RULES, RULES, Rule
+from rayft.actors.statements.use_clauses import without_use
 from rayft.graph.cypher.parser.commands.grammar import opening
 from rayft.graph.cypher.parser.lexer import tokenize
 from rayft.graph.cypher.parser.parser import parse
@@ -91,7 +92,7 @@ def classify(text: str) -> Command | None:
     """Parse ``text`` if it is a command; return None for a query that a server runs as it is."""
     if text in _queries:
         return None
-    command = _classify(text)
+    command = _classify(without_use(text))
     if command is None and len(text) <= QUERY_CHARS_MAX:
         if len(_queries) >= QUERIES_MAX:
             _queries.clear()
@@ -126,7 +127,7 @@ def transaction_use(text: str) -> TransactionUse:
     if not _MAY_NEED_ITS_OWN.search(text.lower()):
         return TransactionUse.SHARED
     try:
-        statement = parse(text)
+        statement = parse(without_use(text))
     except CypherError:
         return TransactionUse.OWN
     if not isinstance(statement, Query):
