@@ -117,6 +117,8 @@ RULES: Final[Mapping[type[c.Action], Rule]] = {
     c.BackupLog: _ALONE,
     c.RestoreDatabase: _ALONE,
     c.RestorePart: replace(_ALONE, audited=False),
+    c.UseDatabase: _FOR_EVERYBODY,
+    c.ShowCurrentDatabase: _FOR_EVERYBODY,
     c.NoEffect: _FOR_EVERYBODY,
 }
 

@@ -20,10 +20,12 @@ __all__ = ["Caller", "value_of"]
 class Caller:
     """Sends requests to servers for one client, or for the gateway, which has all rights.
 
-    The methods raise what those of ``Delivery`` raise, and ``GraphError`` if a server refuses.
+    The methods raise what those of ``Delivery`` raise, and ``GraphError`` if a server refuses. A
+    request that names no database is about ``database``, which is empty for the user's home one.
     """
 
-    def __init__(self, router: Router, client: Client | None = None) -> None:
+    def __init__(self, router: Router, client: Client | None = None, database: str = "") -> None:
+        self.database = database
         self.router = router
         self.view = router.view
         self.client = client or Client(login=CLUSTER)
@@ -32,12 +34,15 @@ class Caller:
     async def write(self, request: Request) -> Reply:
         """Have the leader execute a request exactly once, and return its reply."""
         self._delivery.check_open()
+        request.database = request.database or self.database
         answer = await self.router.run(self._delivery.write(self.client, request))
+        self._delivery.database_names.clear()  # the request may have changed what a name means
         return _checked(answer.reply)
 
     async def read(self, request: StateRequest) -> Any:
         """Send a read request to the leader, or any server if allowed, and return its value."""
         self._delivery.check_open()
+        request.database = request.database or self.database
         answer = await self.router.run(self._delivery.read(self.client, request))
         return value_of(_checked(answer.reply))
 
@@ -45,6 +50,7 @@ class Caller:
         self, server: int, request: Request, seconds: float = limits.INFORMATION_SECONDS_MAX
     ) -> Any:
         """Send a request to one server, and return the value of its reply within ``seconds``."""
+        request.database = request.database or self.database
         reply = await self.router.run(self._delivery.ask(self.client, request, server, 0, seconds))
         # The server does not know the client's login yet.
         if _checked(reply).status is not Status.DONE:
@@ -53,6 +59,7 @@ class Caller:
 
     async def settle(self, request: Settle) -> Reply:
         """Ask the leader what became of a transaction."""
+        request.database = request.database or self.database
         return _checked(await self.router.run(self._delivery.settle(self.client, request)))
 
     async def administer(self, request: Administer, *, changes: bool) -> Any:

@@ -51,6 +51,7 @@ class Client:
     number: int = 0  # names the connection in requests; 0 stands for the gateway itself
     login: Login = NOBODY
     impersonated: str = ""  # the user as whom its newest transaction or ROUTE runs
+    database: str = ""  # what USE DATABASE has chosen for the transactions that name none
     address: str = ""  # host:port; empty for a Unix socket
     routed: bool = False  # its driver has a routing table, and so can turn to another gateway
     metadata: bytes = b""  # of its newest transaction, as a PackStream map

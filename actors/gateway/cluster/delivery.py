@@ -29,6 +29,7 @@ from rayft.actors.errors import NoLeader, NotDone, NotLeader, OutcomeUnknown, Ov
 from rayft.actors.execution.query_settings import DEFAULT_QUERIES, QuerySettings
 from rayft.actors.gateway.cluster import error_texts
 from rayft.actors.gateway.cluster.client import Client
+from rayft.actors.gateway.cluster.database_names import DatabaseNames
 from rayft.actors.gateway.cluster.steps import AnswerLost, Ask, Pause, ServerLost, Steps
 from rayft.actors.gateway.cluster.suspects import Suspects
 from rayft.actors.gateway.cluster.view import ClusterView
@@ -84,6 +85,7 @@ class Delivery:
         self.queries = queries
         # The ids of explicit transactions that are open, and that their servers have not aborted.
         self.open_transactions: set[int] = set()
+        self.database_names = DatabaseNames()
         self._clock = view.clock
         self._timeout = replication_timeout_s
         self._ids = itertools.count(1)
@@ -397,7 +399,7 @@ class Delivery:
         ``_admit``: to refuse it would be to say "not done" of what may have been done.
         """
         after = write.term - 1 if isinstance(lost, AnswerLost) else write.term
-        question = Outcome(write=write.id)
+        question = Outcome(write=write.id, database=write.database)
         if isinstance(write, Begin) and write.statement is not None:
             question.statement = structs.replace(write.statement, parameters=b"")
         self.in_doubt.add(write.id)

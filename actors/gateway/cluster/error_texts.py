@@ -17,6 +17,7 @@ __all__ = [
     "NO_ANSWER",
     "NO_CURRENT_READ",
     "NO_GRAPH",
+    "NO_HOME",
     "NO_LEADER",
     "NO_PARTS",
     "NO_READER",
@@ -33,6 +34,7 @@ __all__ = [
     "UNKNOWN_CHANGE",
     "gateway_full",
     "no_leader_because",
+    "two_databases",
 ]
 
 NO_LEADER = (
@@ -127,9 +129,18 @@ BEGUN_ALREADY = "BEGIN: there is a transaction open already on this connection. 
 NOT_BEGUN = "{}: there is no transaction open on this connection. Nothing was done."
 NO_GRAPH = (
     "The database 'system' has no graph: it answers SHOW commands and statements about servers. "
-    "Open the session on 'neo4j' for this query. Nothing was done."
+    "Open the session on another database for this query. Nothing was done."
 )
 NO_ROLES = (
     "A server of this cluster runs an older version, which knows neither impersonation nor logins "
     "with tokens. Try again when it has been upgraded. Nothing was done."
 )
+NO_HOME = "No server answers that could name your home database. Nothing was done; try again."
+
+
+def two_databases(one: str, another: str) -> str:
+    """The message for a query or a transaction that asks for two databases."""
+    return (
+        f"A transaction uses one database, and this one asks for both '{one}' and '{another}'. A "
+        "query without USE asks for the database of its session. Nothing was done."
+    )

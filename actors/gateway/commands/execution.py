@@ -4,6 +4,7 @@ from __future__ import annotations
 
 from collections.abc import Awaitable, Callable, Mapping
 from contextlib import suppress
+from functools import partial
 from typing import Any, Final
 
 from msgspec import structs
@@ -11,6 +12,7 @@ from msgspec import structs
 from rayft.actors.gateway.cluster.caller import Caller
 from rayft.actors.gateway.cluster.steps import ServerLost
 from rayft.actors.gateway.commands import (
+    current_database,
     databases,
     query_statistics,
     servers,
@@ -63,6 +65,7 @@ FUNCTIONS: Final[Mapping[type, Callable[[Context, Any], Awaitable[Table | None]]
     **transactions.FUNCTIONS,
     **query_statistics.FUNCTIONS,
     **databases.FUNCTIONS,
+    **current_database.FUNCTIONS,
     ProcedureCalls: call_procedures,
     c.NoEffect: _no_effect,
 }
@@ -91,14 +94,17 @@ async def _execute(context: Context) -> Reply | requests.Statement:
         _check_place(context.step, rule)
         await _check_need(context.caller, rule)
     table = await FUNCTIONS[type(action)](context, action)
+    reply = partial(
+        table_reply, dialect=dialect, qid=statement.qid, database=context.step.shown_database
+    )
     if table is None:
-        return table_reply(([], []), dialect, statement.qid, _SYSTEM_UPDATE)
+        return reply(([], []), more=_SYSTEM_UPDATE)
     shown = SHOWN_COLUMNS["databases"] if isinstance(action, c.ShowDatabases) else ()
     table = await select(command.selection, table, context.parameters, shown)
     if command.mode is Mode.RUN:
-        return table_reply(table, dialect, statement.qid)
+        return reply(table)
     rows = table[1] if command.mode is Mode.PROFILE else []
-    return table_reply((table[0], rows), dialect, statement.qid, plan_summary(command, table))
+    return reply((table[0], rows), more=plan_summary(command, table))
 
 
 def _check_place(step: Execute, rule: Rule) -> None:

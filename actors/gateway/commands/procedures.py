@@ -18,11 +18,12 @@ from rayft.actors.gateway.cluster.routing_table import routing_table
 from rayft.actors.gateway.commands import connections
 from rayft.actors.gateway.commands.clients import call_actor, client_addresses
 from rayft.actors.gateway.commands.context import Context
+from rayft.actors.gateway.commands.current_database import resolved
 from rayft.actors.gateway.commands.databases import change_log
 from rayft.actors.gateway.commands.tables import ENGINE_SECONDS_MAX, Table, run_engine
 from rayft.actors.gateway.commands.user_tables import own_user
 from rayft.actors.gateway.commands.users import catch_up
-from rayft.actors.gateway.session.options import checked_database
+from rayft.actors.gateway.session.databases import requested_name
 from rayft.actors.rpc import requests
 from rayft.actors.statements.classification import ProcedureCalls
 from rayft.bolt import status as codes
@@ -113,7 +114,8 @@ def _run(
 
 async def _routing_table(context: Context, routing: Any, database: str | None = None) -> Rows:
     """Return the routing table as a row, for drivers before Bolt 4.3, which lack ROUTE."""
-    table = routing_table(context.caller.view, checked_database(database))
+    name = await resolved(context, requested_name(database))
+    table = routing_table(context.caller.view, name)
     return [[table["ttl"], table["servers"]]]
 
 

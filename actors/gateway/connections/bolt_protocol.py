@@ -146,7 +146,7 @@ class BoltProtocol(asyncio.Protocol):
         if isinstance(step, LogOn):
             return self._log_on(step.token)
         if isinstance(step, Execute):
-            return execute(Caller(self._router, self.session.client), step)
+            return execute(Caller(self._router, self.session.client, step.database), step)
         assert isinstance(step, Apply)
         return step.change()
 
@@ -188,7 +188,7 @@ class BoltProtocol(asyncio.Protocol):
         outcome = "Ignored" if answered.interrupted else code.split(".")[1] if code else "Success"
         self._services.measure(type(request).__name__, outcome, answered.seconds)
         if self._trail is not None:
-            self._trail.answered(request, code, answered.user)
+            self._trail.answered(request, code, answered.user, answered.database)
 
     # ----------------------------------------------------------------- housekeeping
 

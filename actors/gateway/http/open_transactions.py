@@ -14,6 +14,7 @@ from dataclasses import dataclass
 from datetime import UTC, datetime, timedelta
 
 from rayft.actors import limits
+from rayft.actors.databases.directory import DEFAULT_ALIAS, DEFAULT_DATABASE
 from rayft.actors.gateway.http.bolt_client import BoltClient
 from rayft.actors.gateway.http.exchange import Refused
 from rayft.bolt import status as codes
@@ -28,6 +29,7 @@ class OpenTransaction:
     id: str
     client: BoltClient
     credentials: bytes
+    database: str  # as the path that began it has the name
     timer: asyncio.TimerHandle | None = None  # none while a request uses it
 
     def described(self) -> dict[str, str]:
@@ -43,7 +45,7 @@ class OpenTransactions:
         self._key = secrets.token_bytes(32)
         self._open: dict[str, OpenTransaction] = {}
 
-    def add(self, client: BoltClient, authorization: str) -> OpenTransaction:
+    def add(self, client: BoltClient, authorization: str, database: str) -> OpenTransaction:
         """Register a transaction that is about to begin. Raises ``Refused`` at the limit."""
         if len(self._open) >= limits.HTTP_TRANSACTIONS_MAX:
             raise Refused(
@@ -52,11 +54,13 @@ class OpenTransactions:
                 f"{len(self._open)} transactions of the Query API are open at this server already. "
                 "Nothing was done. Commit or roll back others, or try again.",
             )
-        opened = OpenTransaction(secrets.token_hex(8), client, self._digest(authorization))
+        opened = OpenTransaction(
+            secrets.token_hex(8), client, self._digest(authorization), database
+        )
         self._open[opened.id] = opened
         return opened
 
-    def take(self, transaction_id: str, authorization: str) -> OpenTransaction:
+    def take(self, transaction_id: str, authorization: str, database: str) -> OpenTransaction:
         """Reserve a transaction for a request. Raises ``Refused`` if it is unknown or in use."""
         opened = self._open.get(transaction_id)
         if opened is None or not hmac.compare_digest(
@@ -68,6 +72,13 @@ class OpenTransactions:
                 f'Transaction with Id: "{transaction_id:.40}" was not found. It has ended, was not '
                 "used for too long and was rolled back, or was begun at another server: send all "
                 "requests of a transaction to the same one.",
+            )
+        if _plain(database) != _plain(opened.database):
+            raise Refused(
+                404,
+                codes.REQUEST_INVALID,
+                f"This transaction was begun in the database '{opened.database}'. Send its requests "
+                "to the path with that name. Nothing was done.",
             )
         if opened.timer is None:
             raise Refused(
@@ -93,3 +104,8 @@ class OpenTransactions:
 
     def _digest(self, authorization: str) -> bytes:
         return hashlib.blake2b(authorization.encode(), key=self._key).digest()
+
+
+def _plain(database: str) -> str:
+    name = database.lower()
+    return DEFAULT_DATABASE if name == DEFAULT_ALIAS else name

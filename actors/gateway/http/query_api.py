@@ -62,7 +62,10 @@ class QueryApi:
         """Route and answer one HTTP request. Raises ``Refused`` for an error response."""
         path = _PATH.fullmatch(exchange.path)
         if path is None:
-            raise _invalid(404, "There is nothing here. Queries go to /db/neo4j/query/v2.")
+            raise _invalid(
+                404,
+                "There is nothing here. Queries go to /db/neo4j/query/v2, or with another name.",
+            )
         database, explicit, transaction_id, commits = path.groups()
         rolls_back = exchange.method == "DELETE" and transaction_id and not commits
         if exchange.method != "POST" and not rolls_back:
@@ -96,11 +99,14 @@ class QueryApi:
         A failure also ends the transaction. Without an id, a transaction is begun on ``client``.
         Returns whether ``client`` is still needed.
         """
-        authorization = answer.exchange.header("Authorization")
+        authorization, database = (
+            answer.exchange.header("Authorization"),
+            answer.query.transaction["db"],
+        )
         if transaction_id is None:
-            opened = self._transactions.add(client, authorization)
+            opened = self._transactions.add(client, authorization, database)
         else:
-            opened = self._transactions.take(transaction_id, authorization)
+            opened = self._transactions.take(transaction_id, authorization, database)
         try:
             if transaction_id is None:
                 await client.begin(answer.query.transaction)

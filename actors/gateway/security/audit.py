@@ -20,14 +20,26 @@ from pathlib import Path
 from typing import Any
 
 from rayft.actors.logs import event_file
-from rayft.actors.statements.classification import Invalid, QueryWithTables, classify, rules_of
+from rayft.actors.statements.classification import (
+    Invalid,
+    ProcedureCalls,
+    QueryWithTables,
+    classify,
+    rules_of,
+)
 from rayft.bolt import status as codes
 from rayft.bolt.messages import Begin, Commit, Hello, Logoff, Logon, Reset, Rollback, Run
 from rayft.graph.cypher.masking import masked_text
 from rayft.graph.cypher.parser.commands.grammar import opening
 from rayft.graph.cypher.parser.lexer import tokenize
 from rayft.graph.cypher.syntax import Mode
-from rayft.graph.cypher.syntax.commands import Command, TerminateTransactions, TransactionControl
+from rayft.graph.cypher.syntax.commands import (
+    BackupDatabase,
+    Command,
+    RestoreDatabase,
+    TerminateTransactions,
+    TransactionControl,
+)
 from rayft.graph.errors import CypherError
 
 __all__ = ["AuditLog", "AuditTrail", "open_audit_log", "statement_text"]
@@ -48,6 +60,8 @@ _INDEX_PROCEDURES = {
     for entity in ("Node", "Relationship")
 }
 _LOG = "BACKUP LOG"
+# The commands that work on the database of their session. The others name theirs, or need none.
+_OF_A_GRAPH = (BackupDatabase, RestoreDatabase, ProcedureCalls)
 
 
 class AuditLog:
@@ -120,10 +134,11 @@ class AuditTrail:
         self._held: list[dict[str, str]] = []
         self._archives = False  # an archive of the log is kept over this connection
 
-    def answered(self, request: Any, code: str = "", user: str = "") -> None:
+    def answered(self, request: Any, code: str = "", user: str = "", database: str = "") -> None:
         """Record a request that was answered; ``code`` is that of its failure, or empty.
 
-        ``user`` is who sent it, or who failed to log on if there is such a user.
+        ``user`` is who sent it, or who failed to log on if there is such a user. ``database`` is
+        that of a statement, if it is known.
         """
         match request:
             case Hello(auth=None):
@@ -131,7 +146,7 @@ class AuditTrail:
             case Hello() | Logon():
                 self._log.logged_on(self._host, user, code)
             case Run():
-                self.ran(request.query, code, user)
+                self.ran(request.query, code, user, database)
             case Begin():
                 self._inside = not code
             case Commit():
@@ -145,7 +160,7 @@ class AuditTrail:
         """Record that the connection has closed, which rolls its transaction back."""
         self._end("rolled back")
 
-    def ran(self, text: str, code: str, user: str = "") -> None:
+    def ran(self, text: str, code: str, user: str = "", database: str = "") -> None:
         """Record a statement that was answered, if it is of a kind that is audited."""
         command = classify(text)
         if command and isinstance(command.action, QueryWithTables):
@@ -169,6 +184,7 @@ class AuditTrail:
             "outcome": _outcome(code),
             "code": code,
             "user": user,
+            "database": database if not command or isinstance(command.action, _OF_A_GRAPH) else "",
         }
         if not code or (refused and statement):
             harmless = bool(command and command.name and not command.secret)  # no call, no query

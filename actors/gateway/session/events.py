@@ -7,6 +7,7 @@ from typing import Any
 
 from msgspec import Struct
 
+from rayft.actors.databases.directory import DEFAULT_DATABASE
 from rayft.actors.gateway.cluster.steps import Step
 from rayft.actors.rpc.requests import Request, Statement
 from rayft.graph.cypher.syntax.commands import Command
@@ -38,6 +39,9 @@ class Execute(Step):
     explicit: bool  # the command is part of an explicit transaction
     read_only: bool
     held: list[HeldChange] | None  # takes a change; None if the transaction has run a query
+    database: str = ""  # that of its USE clause or its session; empty for the home database
+    database_named: bool = False  # BEGIN, RUN or a USE clause has named that database
+    shown_database: str = DEFAULT_DATABASE  # the name for its summary; empty if it is not known
 
 
 class Apply(Step):
@@ -54,6 +58,7 @@ class Answered(Struct):
     code: str = ""  # of its failure; empty if it succeeded
     user: str = ""  # who asked, or who failed to log on
     interrupted: bool = False
+    database: str = ""  # of the newest statement, if that is known
 
 
 class Ready(Struct):

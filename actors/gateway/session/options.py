@@ -48,7 +48,6 @@ __all__ = [
     "SYSTEM",
     "begin_request",
     "bookmark_index",
-    "checked_database",
     "checked_key",
     "part_request",
 ]
@@ -140,19 +139,6 @@ def bookmark_index(bookmark: Any) -> int:
             codes.INVALID_BOOKMARK, f"{str(bookmark)[:100]!r} is not a bookmark of this database."
         )
     return index
-
-
-def checked_database(name: Any, impersonated: str | None = None) -> str:
-    """Validate a request's database name, and return it as written. Raises ``RequestFailed``."""
-    database = str(name or DATABASES[0])
-    if database not in DATABASES and database.lower() not in (*DATABASES, SYSTEM):
-        raise RequestFailed(
-            codes.DATABASE_NOT_FOUND,
-            f"There is no database '{name}' here: one database, called 'neo4j' or 'memgraph'.",
-        )
-    if impersonated:
-        raise RequestFailed(codes.FORBIDDEN, "Impersonation is not supported here.")
-    return database
 
 
 def _one_of(key: str, value: Any, allowed: tuple[str, ...]) -> str:

@@ -9,7 +9,7 @@ one request at a time. Each handler is a generator, which yields the steps for w
 (``cluster/steps.py``, ``events.py``). A RESET, or the client's end, interrupts the handler.
 
 A RUN and the PULL behind it travel to the server as one request. BEGIN is answered here, and
-travels with the transaction's first statement.
+travels with the transaction's first statement. ``databases.py`` says in which database that runs.
 """
 
 from __future__ import annotations
@@ -22,12 +22,20 @@ import structlog
 
 from rayft.actors import formats, limits
 from rayft.actors.bookmarks import bookmark_of
+from rayft.actors.databases.directory import SYSTEM_DATABASE
 from rayft.actors.gateway.cluster import error_texts
 from rayft.actors.gateway.cluster.client import NOBODY, Client
 from rayft.actors.gateway.cluster.delivery import Delivery
 from rayft.actors.gateway.cluster.routing_table import home_routing_table, routing_table
 from rayft.actors.gateway.cluster.steps import Step, Steps
 from rayft.actors.gateway.session import options
+from rayft.actors.gateway.session.databases import (
+    known_name,
+    one_database,
+    real_name,
+    requested_name,
+    shown_name,
+)
 from rayft.actors.gateway.session.events import (
     Answered,
     Apply,
@@ -45,6 +53,7 @@ from rayft.actors.rpc.replies import Reply, Status
 from rayft.actors.rpc.requests import Cancel, Request, Statement
 from rayft.actors.statements.classification import classify, runs_on_system
 from rayft.actors.statements.transaction_rows import connection_name
+from rayft.actors.statements.use_clauses import UseClauses, use_clauses
 from rayft.bolt import messages as bolt
 from rayft.bolt import status as codes
 from rayft.bolt.connection import ServerConnection
@@ -64,6 +73,7 @@ AGENT = f"Neo4j/{NEO4J_VERSION} (Rayft)"
 
 # Of pipelined requests that need no server, so many are answered before other clients have a turn.
 ANSWERS_AT_ONCE_MAX = 64
+_ACCESS_MODE = "Neo.ClientError.Statement.AccessMode"  # Neo4j's code for a second database
 _DONE, _PARTIAL = Status.DONE, Status.PARTIAL  # members of an enumeration are slow to look up
 # Of a driver's name for itself, which a gateway keeps for each connection.
 AGENT_CHARS_MAX = 256
@@ -89,7 +99,9 @@ class Session:
         self._default_notifications = 0
         # The newest transaction, as long as it is explicit and open, or has an open result.
         self._transaction: Transaction | None = None
-        self._database = options.DATABASES[0]
+        self._database = ""  # that of queries without USE; empty for the home database
+        self._database_named = False  # BEGIN or RUN has named it
+        self._reached = ""  # the database of the newest statement, for the audit log
         self._notifications = 0
         self._own_timeout = False  # its client has given it less time than others have
         self._held: list[HeldChange] = []
@@ -187,6 +199,7 @@ class Session:
         began, self.last_used, self.busy = self.last_used, self._clock(), False
         name = self.client.login.name if user is None else user
         answered = Answered(self._request, self.last_used - began, code, name, interrupted)
+        answered.database = self._reached
         self._ready.answered.append(answered)
         self._request = None
 
@@ -237,7 +250,7 @@ class Session:
         self._succeed({"advertised_address": gateway.address} if gateway else None)
 
     def _logoff(self, request: bolt.Logoff) -> None:
-        self.client.login = NOBODY
+        self.client.login, self.client.database = NOBODY, ""
         self._succeed()
 
     def _telemetry(self, request: bolt.Telemetry) -> None:
@@ -250,12 +263,14 @@ class Session:
     def _refuse(self, request: bolt.InvalidRequest) -> None:
         raise RequestFailed(request.code, request.message)
 
-    def _route(self, request: bolt.Route) -> None:
+    def _route(self, request: bolt.Route) -> Steps[None]:
+        self.client.act_as(request.imp_user, self._clock())
         try:
-            database = options.checked_database(request.db, request.imp_user)
+            database = yield from real_name(self._delivery, self.client, requested_name(request.db))
         except RequestFailed as error:
             raise RequestFailed(error.code, f"No routing table. {error.message}") from None
-        table = routing_table(self._delivery.view, database)
+        # Drivers look the table up under the name that they have asked for.
+        table = routing_table(self._delivery.view, request.db or database)
         self._succeed({"rt": table if request.db else home_routing_table(table, self._greeting)})
 
     # ----------------------------------------------------------------- transactions
@@ -264,12 +279,15 @@ class Session:
         """Make the transaction that the extra fields of BEGIN or RUN describe."""
         if self._transaction is not None:  # it was begun by the statement BEGIN
             self._drop_transaction()
-        queries = self._delivery.queries
-        self._database = options.checked_database(extra.get("db"), extra.get("imp_user"))
+        queries, named = self._delivery.queries, extra.get("db")
+        self.client.act_as(extra.get("imp_user"), self.last_used)
+        self._database = requested_name(named) if named else self.client.database
+        self._database_named = bool(named)
         self._notifications = chosen(extra, self._default_notifications)
         if (metadata := extra.get("tx_metadata")) or self.client.metadata:
             self.client.set_metadata(metadata)
         begin = options.begin_request(extra, queries, autocommit=autocommit)
+        begin.database = self._database
         if not begin.read_only:
             begin.client_address = self.client.address
             begin.gateway_address = self.client.gateway_address
@@ -302,15 +320,24 @@ class Session:
                     snapshot = f"{server}/{view.key}/{transaction.begin.id}"
             elif not pipelined and any(not key.startswith("rayft.") for key in metadata):
                 yield from transaction.open()  # its client has labelled it for SHOW TRANSACTIONS
-        answer = connection.send_encoded(_begun(connection.dialect.home_database, snapshot))
+        name = transaction.database or known_name(self._delivery, self.client, self._database)
+        if not name and pipelined and self._database:  # the statement will fail if it is wrong
+            name = self._database
+        elif not name:
+            name = yield from shown_name(self._delivery, self.client, self._database)
+        shown = name if connection.dialect.home_database else ""
+        answer = connection.send_encoded(_begun(shown, snapshot))
         if pipelined:  # one write then answers both
             self._begun = answer
         else:
             self._write(answer)
 
     def _commit(self, request: bolt.Commit) -> Steps[None]:
+        transaction = self._transaction
+        assert transaction is not None
         index = yield from self._end_transaction(commit=True)
-        self._write(self.connection.send_encoded(_committed(index)))
+        database = transaction.database or self._reached
+        self._write(self.connection.send_encoded(_committed(index, database)))
 
     def _rollback(self, request: bolt.Rollback) -> Steps[None]:
         yield from self._end_transaction(commit=False)
@@ -341,8 +368,6 @@ class Session:
             result = yield from self._run_keyword(request, command.action.keyword)
         else:
             transaction = self._transaction or self._open(request.extra, autocommit=True)
-            if self._database.lower() == options.SYSTEM and not runs_on_system(request.query):
-                raise RequestFailed(codes.UNSUPPORTED_COMMAND, error_texts.NO_GRAPH)
             statement = Statement(
                 request.query, request.parameters, self._dialect, rows, qid, self._notifications
             )
@@ -360,23 +385,48 @@ class Session:
         command: Command | None,
         extra: dict[str, Any],
     ) -> Steps[Result]:
-        begin = transaction.begin
-        if begin.autocommit and (metadata := extra.get("tx_metadata")) and options.PART in metadata:
-            server, part = options.part_request(metadata[options.PART], statement)
+        begin, database = transaction.begin, self._database
+        is_part = begin.autocommit and options.PART in (extra.get("tx_metadata") or ())
+        if use := use_clauses(statement.query):
+            database, statement.query = (yield from self._used_database(use, is_part)), use.text
+        self._reached = database
+        if database == SYSTEM_DATABASE and not runs_on_system(statement.query):
+            raise RequestFailed(codes.UNSUPPORTED_COMMAND, error_texts.NO_GRAPH)
+        if is_part:
+            server, request = options.part_request(extra["tx_metadata"][options.PART], statement)
             if command:
                 raise RequestFailed(codes.STATEMENT_ARGUMENT_ERROR, error_texts.NO_PARTS)
-            return (yield from transaction.read_part(server, part))
-        if command and isinstance(command.action, BackupDatabase) and begin.autocommit:
-            return (yield from transaction.back_up(statement))
+            return (yield from transaction.read_part(server, request))
         if command:
+            self._reached = yield from shown_name(self._delivery, self.client, database)
+            if isinstance(command.action, BackupDatabase) and begin.autocommit:
+                begin.database = database
+                return (yield from transaction.back_up(statement))
             held = None if begin.autocommit or transaction.used else self._held
-            outcome = yield Execute(command, statement, not begin.autocommit, begin.read_only, held)
+            step = Execute(command, statement, not begin.autocommit, begin.read_only, held)
+            step.database, step.shown_database = database, self._reached
+            step.database_named = self._database_named or use is not None
+            outcome = yield step
             if isinstance(outcome, Reply):
                 return Result(outcome)
             statement = outcome
         if self._held:
             raise RequestFailed(codes.FORBIDDEN_IN_TRANSACTION, error_texts.NOT_ALONE)
-        return (yield from transaction.run(statement))
+        if database != begin.database and transaction.used:
+            names = transaction.database, database
+            yield from one_database(self._delivery, self.client, names, _ACCESS_MODE)
+        elif database != begin.database:
+            yield from transaction.move_to(database)
+        result = yield from transaction.run(statement)
+        self._reached = transaction.database
+        return result
+
+    def _used_database(self, use: UseClauses, is_part: bool) -> Steps[str]:
+        """The one database of a statement with USE. A part is read in its session's snapshot."""
+        names = [requested_name(name) for name in use.names]
+        if use.partial or is_part:
+            names.append(self._database)
+        return one_database(self._delivery, self.client, names, codes.STATEMENT_SYNTAX_ERROR)
 
     def _run_keyword(self, request: bolt.Run, keyword: str) -> Steps[Result]:
         """Answer BEGIN, COMMIT or ROLLBACK as a statement, which Memgraph's clients send."""
@@ -388,7 +438,8 @@ class Session:
             self._open(request.extra, autocommit=False)
         else:
             yield from self._end_transaction(commit=keyword == "COMMIT")
-        return Result(table_reply(([], []), self.connection.dialect, request.qid))
+        name = known_name(self._delivery, self.client, self._database)
+        return Result(table_reply(([], []), self.connection.dialect, request.qid, name))
 
     def _pull(self, request: bolt.Pull) -> Steps[None]:
         reply = yield from self._fetch(request.qid, request.n)
@@ -439,19 +490,21 @@ class Session:
             self._transaction = None
 
 
-@lru_cache(maxsize=16)
-def _begun(with_database: bool, snapshot: str) -> bytes:
+@lru_cache(maxsize=256)
+def _begun(database: str, snapshot: str) -> bytes:
     """Encode the SUCCESS for BEGIN, which is the same in all dialects."""
-    metadata = {"db": options.DATABASES[0]} if with_database else {}
+    metadata = {"db": database} if database else {}
     if snapshot:
         metadata[options.SNAPSHOT] = snapshot
     return encode_message(bolt.Success(metadata), DIALECTS[0])
 
 
 @lru_cache(maxsize=16)
-def _committed(index: int) -> bytes:
+def _committed(index: int, database: str) -> bytes:
     """Encode the SUCCESS for COMMIT, with the bookmark of log index ``index``."""
-    metadata = {"bookmark": bookmark_of(index), "db": options.DATABASES[0]}
+    metadata = {"bookmark": bookmark_of(index)}
+    if database:
+        metadata["db"] = database
     return encode_message(bolt.Success(metadata), DIALECTS[0])
 
 

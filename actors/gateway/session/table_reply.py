@@ -18,17 +18,22 @@ def table_reply(
     table: tuple[list[str], list[list[Any]]],
     dialect: Dialect,
     qid: int,
+    database: str,
     more: Mapping[str, Any] | None = None,
 ) -> Reply:
-    """The answer to a RUN with these columns and rows; ``more`` is added to its summary."""
+    """The answer to a RUN with these columns and rows; ``more`` is added to its summary.
+
+    ``database`` is empty if it is not known. A driver would keep any name as its home database.
+    """
     fields, rows = table
+    named = {"db": database} if database else {}
     metadata: dict[str, Any] = {"fields": fields, "t_first": 0}
     if qid >= 0:
         metadata["qid"] = qid
     elif dialect.home_database:
-        metadata["db"] = "neo4j"
+        metadata |= named
     columns = [list(column) for column in zip(*rows, strict=True)]
-    summary: dict[str, Any] = {"type": "r", "t_last": 0, "db": "neo4j", "has_more": False}
+    summary: dict[str, Any] = {"type": "r", "t_last": 0, **named, "has_more": False}
     summary |= ending(dialect, ROWS if rows else NO_ROWS if fields else OMITTED)
     summary.update(more or {})
     return Reply(

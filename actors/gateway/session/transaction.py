@@ -14,6 +14,7 @@ from math import ceil
 
 from msgspec import Struct
 
+from rayft.actors.databases.directory import DEFAULT_DATABASE
 from rayft.actors.errors import NotDone, NotLeader
 from rayft.actors.gateway.cluster import error_texts
 from rayft.actors.gateway.cluster.client import Client
@@ -67,6 +68,7 @@ class Transaction:
         "_term",
         "_unwritten",
         "begin",
+        "database",
         "server",
         "used",
     )
@@ -80,6 +82,7 @@ class Transaction:
     ) -> None:
         delivery.check_open()
         self.begin = begin
+        self.database = ""  # the real name of its database, once a server has begun it
         self.server = 0  # the id of the server that has begun the transaction; 0 until then
         self.used = False  # a statement has run on that server
         self._delivery = delivery
@@ -127,16 +130,23 @@ class Transaction:
             answer = yield from delivery.read(self._client, begin, away=away)
         begin.statement = None  # its parameters may be large
         self.server = answer.server
-        self._checked(answer.reply)
+        self.database = self._checked(answer.reply).database or DEFAULT_DATABASE
         if not begin.autocommit:
             self._term = 0 if begin.read_only else answer.term
             delivery.open_transactions.add(begin.id)
         return answer.reply
 
+    def move_to(self, database: str) -> Steps[None]:
+        """Choose another database for a transaction in which no statement has run."""
+        assert not self.used
+        yield from self.rollback()
+        self.begin.database, self.database, self.server = database, "", 0
+
     def back_up(self, statement: Statement) -> Steps[Result]:
         """Run BACKUP DATABASE, on any server that has the transaction's bookmark."""
         request = Backup(
             statement=statement,
+            database=self.begin.database,
             read_only=True,
             bookmark=self.begin.bookmark,
             timeout_ms=self.begin.timeout_ms,

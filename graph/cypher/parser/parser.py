@@ -86,7 +86,7 @@ from rayft.graph.errors import CypherSyntaxError
 
 __all__ = ["Parser", "parse"]
 
-# The names that the one database goes by.
+# The names that gateways of earlier releases leave in a statement, for their one database.
 _DATABASES: Final = ("neo4j", "memgraph")
 _DATABASE_NOT_FOUND: Final = "Neo.ClientError.Database.DatabaseNotFound"
 _READING: Final = (Match, Unwind, CallProcedure, CallSubquery)
@@ -132,6 +132,8 @@ class Parser(ExpressionParser):
     def _with_directives(self, mode: Mode) -> Query:
         """Read a query with Memgraph's directives before and after it."""
         rows = read_directives(self) if self.kinds[self.at] == "NAME" else None
+        if self.kinds[self.at] == "USE" and self.at and self.values[0].upper() == "USING":
+            self.error("Write USE before USING")
         query = self._query()
         if self.kinds[self.at] == "NAME":
             read_memory_limit(self, "QUERY")
@@ -170,9 +172,9 @@ class Parser(ExpressionParser):
             self.asked = version
 
     def use(self) -> None:
-        """Step over ``USE name`` if it names the one database.
+        """Step over ``USE name``. The engine has one graph, which its caller has chosen.
 
-        :raises CypherSyntaxError: it names another one (DatabaseNotFound).
+        :raises CypherSyntaxError: the clause names another database than the default one.
         """
         if not self.accept("USE"):
             return
@@ -184,14 +186,14 @@ class Parser(ExpressionParser):
         if name.lower() == "graph.byname" and self.kinds[self.at] == "(":
             self.error("USE graph.byName() needs a composite database: leave USE out here", at=at)
         if name.lower() == "graph.byelementid" and self.accept("("):
-            self.climb(1)  # whichever node it names is in the one database
+            self.climb(1)  # the statement stays in the database of its session
             self.expect(")")
             return
         if name.lower() not in _DATABASES:
-            either = " or ".join(f"'{known}'" for known in _DATABASES)
             place = locate(self.tokens.text, self.starts[at])
             raise CypherSyntaxError(
-                f"There is no database '{name}' here: one database, called {either} {place}",
+                f"The database '{name}' cannot be reached from here. USE must begin a query that a "
+                f"client sends {place}",
                 detail="DatabaseNotFound",
                 code=_DATABASE_NOT_FOUND,
             )

@@ -304,6 +304,16 @@ class TerminateTransactions(Action):
 
 
 @dataclass(frozen=True, slots=True)
+class UseDatabase(Action):
+    name: Text
+
+
+@dataclass(frozen=True, slots=True)
+class ShowCurrentDatabase(Action):
+    pass
+
+
+@dataclass(frozen=True, slots=True)
 class ShowDatabases(Action):
     names: tuple[Text, ...] = ()  # empty: all
 

@@ -16,7 +16,6 @@ __all__ = ["FOREIGN_FORMS"]
 _ARGUMENT_ERROR: Final = "Neo.ClientError.Statement.ArgumentError"
 _SYNTAX_ERROR: Final = "Neo.ClientError.Statement.SyntaxError"
 _UNSUPPORTED: Final = "Neo.ClientError.Statement.UnsupportedAdministrationCommand"
-_NOT_FOUND: Final = "Neo.ClientError.Database.DatabaseNotFound"
 _ONE_DATABASE: Final = "There is one database, called 'neo4j' or 'memgraph'."
 
 
@@ -65,7 +64,6 @@ FOREIGN_FORMS: Final = (
     # Isolation is always snapshot isolation, or better.
     _accepted(f"{_LEVEL} SNAPSHOT ISOLATION"),
     _accepted(f"{_LEVEL} READ COMMITTED|UNCOMMITTED"),
-    _accepted("USE DATABASE MEMGRAPH|NEO4J"),
     _accepted("SHOW STREAMS", *_STREAM_COLUMNS),
     _accepted("SHOW ENUMS", "Enum Name", "Enum Values"),
     _accepted("SHOW BUILD INFO", "build info", "value", rows=(("build_type", "Release"),)),
@@ -103,7 +101,6 @@ FOREIGN_FORMS: Final = (
         "with REQUIRE n.status IS :: STRING.",
         "CREATE|ALTER|DROP ENUM",
     ),
-    *_refused(_ONE_DATABASE, "USE DATABASE", code=_NOT_FOUND),
     *_refused(
         f"{_ONE_DATABASE} Start another cluster for another graph.",
         "CREATE|DROP|START|STOP [COMPOSITE] DATABASE|ALIAS",

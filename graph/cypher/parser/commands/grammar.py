@@ -10,6 +10,7 @@ from collections.abc import Iterator, Sequence
 from itertools import islice, product
 from typing import TYPE_CHECKING, Final, NamedTuple
 
+from rayft.graph.cypher.parser.commands.current_database import CURRENT_DATABASE_FORMS
 from rayft.graph.cypher.parser.commands.databases import DATABASE_FORMS
 from rayft.graph.cypher.parser.commands.foreign import FOREIGN_FORMS
 from rayft.graph.cypher.parser.commands.reader import Form, Reader, UnquotedError, word_at
@@ -36,7 +37,14 @@ def _spellings(keywords: str) -> Iterator[Keywords]:
 
 _FORMS: Final[dict[Keywords, Form | None]] = {
     words: form
-    for form in (*SERVER_FORMS, *USER_FORMS, *TRANSACTION_FORMS, *DATABASE_FORMS, *FOREIGN_FORMS)
+    for form in (
+        *SERVER_FORMS,
+        *USER_FORMS,
+        *TRANSACTION_FORMS,
+        *DATABASE_FORMS,
+        *CURRENT_DATABASE_FORMS,
+        *FOREIGN_FORMS,
+    )
     for words in _spellings(form.keywords)
 }
 _FORMS["SHOW", "USER", "DEFINED"] = None  # FUNCTIONS, which the engine shows
@@ -64,7 +72,7 @@ def read_command(parser: Parser, mode: Mode) -> Command | None:
     if word_at(tokens, parser.at) not in _FIRST_WORDS:
         parser.at = begin
         return None
-    # Commands belong to no graph, so they may follow USE with any database that exists.
+    # Gateways take USE out. Those of earlier releases do not, and know these names.
     if parser.kinds[parser.at] == "USE" and parser.values[parser.at + 1].lower() in _DATABASES:
         parser.at += 2
     keywords = _keywords([word_at(tokens, parser.at + n) for n in range(_WORDS_MAX)])

@@ -9,14 +9,7 @@ from router_fakes import Servers, run, run_command
 
 from rayft.actors.gateway.commands.databases import database_rows
 from rayft.actors.gateway.session.failures import RequestFailed
-from rayft.actors.gateway.session.options import checked_database
 from rayft.actors.rpc.introduction import Introduction
-
-
-def test_which_databases_there_are() -> None:
-    assert all(map(checked_database, ("neo4j", "Memgraph", "system")))
-    with pytest.raises(RequestFailed, match="no database"):
-        checked_database("movies")
 
 
 def test_a_row_for_each_server() -> None:

@@ -103,7 +103,8 @@ ACTIONS: list[tuple[str, c.Action]] = [
     ("RESTORE DATABASE BEGIN", c.RestoreDatabase("BEGIN")),
     ("RESTORE DATABASE PART", c.RestorePart()),
     ("STORAGE MODE IN_MEMORY_TRANSACTIONAL", c.NoEffect()),
-    ("USE DATABASE memgraph", c.NoEffect()),
+    ("USE DATABASE sales-eu", c.UseDatabase("sales-eu")),
+    ("SHOW CURRENT DATABASE", c.ShowCurrentDatabase()),
     ("SET NEXT TRANSACTION ISOLATION LEVEL READ COMMITTED", c.NoEffect()),
 ]
 # What may stand before a command, and the version of Cypher that it names.
@@ -186,7 +187,6 @@ def test_plans_and_selections() -> None:
         ("RESTORE DATABASE", "memgraph_ha restore FILE"),
         ("BACKUP LOG; RETURN 1", "one at a time"),
         ("STORAGE MODE ON_DISK_TRANSACTIONAL", "cannot be changed"),
-        ("USE DATABASE movies", "There is one database"),
         ("CREATE OR REPLACE COMPOSITE DATABASE a", "Start another cluster"),
     ],
 )

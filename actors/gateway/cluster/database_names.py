@@ -1,0 +1,46 @@
+"""A gateway's short memory of which database a name stands for.
+
+Gateways have no directory of databases: a request names its database, and the server resolves the
+name. But ROUTE and BEGIN are answered at the gateway, and must tell a driver its home database.
+What is remembered here never decides where a statement runs.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Hashable
+from typing import Final
+
+__all__ = ["DatabaseNames"]
+
+# A name that was changed through another gateway is noticed after so many seconds.
+FRESH_SECONDS: Final = 0.2
+NAMES_MAX: Final = 4_096
+
+
+class DatabaseNames:
+    """The newest answers of servers, by a key that says who asked for which name."""
+
+    def __init__(self) -> None:
+        self._answers: dict[Hashable, tuple[str, float]] = {}  # the oldest first
+
+    def fresh(self, key: Hashable, now: float) -> str:
+        """The remembered name if it is recent; otherwise empty."""
+        name, until = self._answers.get(key, ("", 0.0))
+        return name if now < until else ""
+
+    def last(self, key: Hashable) -> str:
+        """The remembered name however old it is, for times when no server answers."""
+        return self._answers.get(key, ("", 0.0))[0]
+
+    def remember(self, key: Hashable, name: str, now: float) -> None:
+        self.forget(key)
+        if len(self._answers) >= NAMES_MAX:
+            del self._answers[next(iter(self._answers))]
+        self._answers[key] = name, now + FRESH_SECONDS
+
+    def forget(self, key: Hashable) -> None:
+        self._answers.pop(key, None)
+
+    def clear(self) -> None:
+        """Forget all names, because databases or users have been changed."""
+        self._answers.clear()
