@@ -40,7 +40,7 @@ from rayft.graph.cypher.procedures.bulk_procedures import BULK_PROCEDURES
 from rayft.graph.cypher.procedures.cdc_procedures import CHANGE_PROCEDURES
 from rayft.graph.cypher.procedures.fulltext_procedures import FULLTEXT_PROCEDURES
 from rayft.graph.cypher.procedures.load_csv import LOAD_CSV, NO_FILES
-from rayft.graph.cypher.procedures.procedures import BUILT_IN, COMPONENTS_25, Procedure, Procedures
+from rayft.graph.cypher.procedures.procedures import BUILT_IN, Procedure, Procedures, components_25
 from rayft.graph.cypher.procedures.schema_procedures import SCHEMA_PROCEDURES
 from rayft.graph.cypher.procedures.schema_show import SHOW_COLUMNS, SHOWN_COLUMNS, show_procedures
 from rayft.graph.cypher.procedures.show import procedure_name, show_query
@@ -121,7 +121,7 @@ class Engine:
             **callable_ones,
             **show_procedures(callable_ones),
             **SEARCH_PROCEDURES,
-            COMPONENTS_25.name: COMPONENTS_25,
+            "@dbms.components": components_25(callable_ones["dbms.components"]),
             **SUMMARIES.procedures,
             LOAD_CSV: load,  # what the clause reads with: see ``procedures/load_csv.py``
         }

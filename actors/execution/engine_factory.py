@@ -20,7 +20,7 @@ from rayft.actors.execution.user_code import Registration, read_registration
 from rayft.actors.execution.watchdog import Watchdog
 from rayft.graph.cypher.functions.definition import Function, Functions
 from rayft.graph.cypher.procedures.load_csv import load_csv
-from rayft.graph.cypher.procedures.procedures import Procedure, Procedures
+from rayft.graph.cypher.procedures.procedures import Procedure, Procedures, components
 from rayft.graph.cypher.procedures.user_functions import (
     describe_function,
     user_function,
@@ -72,7 +72,7 @@ def library_engine(
     ``surroundings`` returns the time of day and the random numbers for the queries that they run.
     """
     functions: dict[str, Function] = {}
-    procedures: dict[str, Procedure] = {}
+    procedures: dict[str, Procedure] = {"dbms.components": components(settings.edition)}
 
     def reader(root: Root, budget: Budget) -> GraphReader:
         return GraphReader(

@@ -10,13 +10,22 @@ from dataclasses import dataclass
 from rayft.actors import limits
 from rayft.actors.formats import appendable
 
-__all__ = ["DEFAULT_QUERIES", "ISOLATION_LEVELS", "READ_LEVELS", "SERIALIZABLE", "QuerySettings"]
+__all__ = [
+    "DEFAULT_QUERIES",
+    "EDITIONS",
+    "ISOLATION_LEVELS",
+    "READ_LEVELS",
+    "SERIALIZABLE",
+    "QuerySettings",
+]
 
 # The consistency levels of reads (``gateway/session/options.py``).
 READ_LEVELS = ("linearizable", "bookmark", "local")
 # The isolation levels of explicit transactions.
 SERIALIZABLE = "serializable"
 ISOLATION_LEVELS = ("snapshot", SERIALIZABLE)
+# The editions of Neo4j for which libraries can be made to take this database.
+EDITIONS = ("community", "enterprise")
 
 
 @appendable
@@ -45,6 +54,8 @@ class QuerySettings:
     # The hosts, each with its port, from which LOAD CSV may fetch files, and the size of one.
     import_hosts: tuple[str, ...] = ()
     download_bytes_max: int = 256 << 20
+    # The edition that ``dbms.components()`` names. Nothing else depends on it.
+    edition: str = EDITIONS[0]
 
     def seconds(self, timeout_ms: int) -> float:
         """The time limit of a transaction whose client asked for ``timeout_ms`` (0: for none)."""

@@ -16,6 +16,7 @@ from rayft.actors.config import refuse_flag, shown
 from rayft.actors.execution.csv_sources.downloads import HTTPS_PORT
 from rayft.actors.execution.query_settings import (
     DEFAULT_QUERIES,
+    EDITIONS,
     ISOLATION_LEVELS,
     READ_LEVELS,
     QuerySettings,
@@ -80,6 +81,14 @@ query_options = flags(
         "would now give another result.",
     ),
     click.option(
+        "--edition",
+        type=click.Choice(EDITIONS),
+        default=EDITIONS[0],
+        show_default=True,
+        help="The edition of Neo4j that dbms.components() names. All features work with both, but "
+        "some libraries, such as cognee, create databases only if it is enterprise.",
+    ),
+    click.option(
         "--read_staleness_limit_sec",
         metavar="SECONDS",
         default=str(int(limits.READ_STALENESS_SECONDS_MAX)),
@@ -124,6 +133,7 @@ def read_query_options(
     slow_query_threshold_ms: str,
     read_level: str,
     isolation_level: str,
+    edition: str,
     read_staleness_limit_sec: str,
     allow_user_functions: bool,
     import_directory: str | None,
@@ -151,6 +161,7 @@ def read_query_options(
         server_bytes_max=_memory_limit(memory_limit) << 20,
         import_hosts=tuple(map(_import_host, import_hosts.replace(",", " ").split())),
         download_bytes_max=download << 20,
+        edition=edition,
     )
 
 

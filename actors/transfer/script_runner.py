@@ -20,13 +20,16 @@ from uuid import uuid4
 
 from neo4j.exceptions import Neo4jError
 
+from rayft.actors.databases.directory import FIRST
 from rayft.actors.statements.classification import TransactionUse, transaction_use
+from rayft.actors.statements.use_clauses import without_use
 from rayft.actors.transfer.cluster import Cluster, ImportStopped
 from rayft.actors.transfer.entities import FileProblem
 from rayft.actors.transfer.text_files import TextFile
 from rayft.actors.transfer.unfinished import forget
 from rayft.graph.cypher.parser.parser import parse
 from rayft.graph.cypher.parser.scripts import ScriptStatement, split_script
+from rayft.graph.cypher.syntax.commands import Command, UseDatabase
 from rayft.graph.errors import GraphError
 
 __all__ = ["ScriptRunner", "check_script"]
@@ -55,9 +58,20 @@ def check_script(path: Path, encoding: str, statements_max: int | None = None) -
             _check_command(path, statement)
             continue
         try:
-            parse(statement.text)
+            parsed = parse(without_use(statement.text))
         except GraphError as error:
             raise FileProblem(f"{path}:{statement.line}: {error}\nNothing was done") from None
+        if _leaves_database(parsed):
+            raise FileProblem(
+                f"{path}:{statement.line}: an import fills one database. Take USE DATABASE out, "
+                "and name the database with --database. Nothing was done"
+            )
+
+
+def _leaves_database(parsed: object) -> bool:
+    """Whether a statement is USE DATABASE with another name than the default database's."""
+    action = parsed.action if isinstance(parsed, Command) else None
+    return isinstance(action, UseDatabase) and str(action.name).lower() not in FIRST.names
 
 
 def _statements(file: TextFile) -> Iterator[ScriptStatement]:

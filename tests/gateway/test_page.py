@@ -123,9 +123,9 @@ def test_commands(page: Any) -> None:
     assert newest(page).locator(".rows td").all_inner_texts() == ["1", "2028"]
     run_query(page, ":param clear\n:use memgraph\n:help\n:schema\n:use sales")
     text = newest(page).inner_text()
-    for part in ("no parameters", 'now go to "memgraph"', "Ctrl-Enter", "Constraints"):
+    for part in ("no parameters", 'now go to "neo4j"', "Ctrl-Enter", "Constraints"):
         assert part in text
-    assert 'There is no database "sales". Rayft has one database' in text
+    assert 'There is no database "sales". SHOW DATABASES lists' in text
     run_query(page, ":clear\nRETURN 1")
     assert page.locator(".frame").count() == 1
     run_query(page, ":clear")

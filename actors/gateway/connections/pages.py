@@ -101,7 +101,9 @@ class Pages:
             return await self._metrics_page(header_of(request, "Authorization"), client)
         if found := web_file(path, header_of(request, "Accept")):
             return Page(200, *found)
-        return _discovery(header_of(request, "Host"), encrypted)
+        return _discovery(
+            header_of(request, "Host"), encrypted, self._router.delivery.queries.edition
+        )
 
     async def _metrics_page(self, authorization: str, client: str) -> Page:
         """Answer /metrics, after checking the login unless the metrics are open."""
@@ -134,7 +136,7 @@ def _token(authorization: str) -> dict[str, str]:
     return {"scheme": "basic", "principal": name, "credentials": password}
 
 
-def _discovery(host: str, encrypted: bool) -> Page:
+def _discovery(host: str, encrypted: bool, edition: str) -> Page:
     if not _HOST.fullmatch(host):
         return Page(400, "The Host header is missing or invalid.\n")
     secure = "+s" if encrypted else ""
@@ -143,7 +145,7 @@ def _discovery(host: str, encrypted: bool) -> Page:
         "bolt_routing": f"neo4j{secure}://{host}",
         "bolt_direct": f"bolt{secure}://{host}",
         "neo4j_version": NEO4J_VERSION,
-        "neo4j_edition": "community",
+        "neo4j_edition": edition,
     }
     headers = {
         "Content-Type": "application/json",

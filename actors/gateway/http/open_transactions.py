@@ -77,8 +77,8 @@ class OpenTransactions:
             raise Refused(
                 404,
                 codes.REQUEST_INVALID,
-                f"This transaction was begun in the database '{opened.database}'. Send its requests "
-                "to the path with that name. Nothing was done.",
+                f"This transaction was begun in the database '{opened.database}'. Send its "
+                "requests to the path with that name. Nothing was done.",
             )
         if opened.timer is None:
             raise Refused(

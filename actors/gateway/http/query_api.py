@@ -64,7 +64,7 @@ class QueryApi:
         if path is None:
             raise _invalid(
                 404,
-                "There is nothing here. Queries go to /db/neo4j/query/v2, or with another name.",
+                "There is nothing here. Queries go to /db/neo4j/query/v2.",
             )
         database, explicit, transaction_id, commits = path.groups()
         rolls_back = exchange.method == "DELETE" and transaction_id and not commits

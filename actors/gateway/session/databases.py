@@ -19,7 +19,7 @@ from rayft.actors.databases.directory import (
 )
 from rayft.actors.errors import NotDone
 from rayft.actors.gateway.cluster import error_texts
-from rayft.actors.gateway.cluster.client import CLUSTER, Client
+from rayft.actors.gateway.cluster.client import Client
 from rayft.actors.gateway.cluster.delivery import Delivery
 from rayft.actors.gateway.cluster.steps import ServerLost, Steps
 from rayft.actors.gateway.session.failures import RequestFailed
@@ -44,6 +44,8 @@ _PERMANENT: Final = {
 def requested_name(name: Any) -> str:
     """A client's name of a database in lower case; empty for none. Raises ``RequestFailed``."""
     text = str(name).lower() if name else ""
+    if text and text not in _PERMANENT:  # servers have no others yet
+        raise _not_found(text)
     if len(text) > NAME_CHARS_MAX:
         raise _not_found(f"{text[:NAME_CHARS_MAX]}...")
     return text
@@ -54,7 +56,7 @@ def known_name(delivery: Delivery, client: Client, name: str) -> str:
     if not client.impersonated:  # else a server must check that right
         if name in _PERMANENT:
             return _PERMANENT[name]
-        if not name and client.login.number == CLUSTER.number:  # no user, and so no other home
+        if not name:  # no user, and so no other home
             return DEFAULT_DATABASE
     key = client.login, client.impersonated, name
     return delivery.database_names.fresh(key, delivery.view.clock())

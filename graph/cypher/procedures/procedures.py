@@ -24,11 +24,12 @@ from rayft.graph.values.vector import Chunk
 
 __all__ = [
     "BUILT_IN",
-    "COMPONENTS_25",
     "NOT_FOUND",
     "Call",
     "Procedure",
     "Procedures",
+    "components",
+    "components_25",
     "find_procedure",
 ]
 
@@ -157,8 +158,24 @@ def _keys(root: Any, arguments: tuple[Any, ...]) -> Rows:
     return [(name,) for name in root.keys()]  # noqa: SIM118 - not a dictionary
 
 
-def _components(root: Any, arguments: tuple[Any, ...]) -> Rows:
-    return [("Neo4j Kernel", [COMPATIBLE_VERSION], "community")]
+def components(edition: str) -> Procedure:
+    """Make ``dbms.components``, from which libraries learn an edition of Neo4j."""
+    return Procedure(
+        "dbms.components",
+        (),
+        (("name", "string"), ("versions", "list of string"), ("edition", "string")),
+        lambda root, arguments: [("Neo4j Kernel", [COMPATIBLE_VERSION], edition)],
+        description="The version of Neo4j whose Cypher and procedures are followed here.",
+    )
+
+
+def components_25(plain: Procedure) -> Procedure:
+    """Make what ``dbms.components`` is in Cypher 25. Programs for Neo4j 5 expect a single row."""
+    return replace(
+        plain,
+        name="@dbms.components",
+        run=lambda root, arguments: [*plain.run(root, arguments), ("Cypher", ["5", "25"], "")],
+    )
 
 
 def _ping(root: Any, arguments: tuple[Any, ...]) -> Rows:
@@ -189,13 +206,7 @@ BUILT_IN: Procedures = {
             _keys,
             description="Keys of properties that some node or relationship has.",
         ),
-        Procedure(
-            "dbms.components",
-            (),
-            (("name", "string"), ("versions", "list of string"), ("edition", "string")),
-            _components,
-            description="The version of Neo4j whose Cypher and procedures are followed here.",
-        ),
+        components("community"),
         Procedure(
             "db.ping",
             (),
@@ -222,11 +233,3 @@ def find_procedure(procedures: Procedures, name: str) -> Procedure:
             code=NOT_FOUND,
         )
     return procedure
-
-
-# What ``dbms.components`` is in Cypher 25. Programs for Neo4j 5 expect a single row.
-COMPONENTS_25 = replace(
-    BUILT_IN["dbms.components"],
-    name="@dbms.components",
-    run=lambda root, arguments: [*_components(root, arguments), ("Cypher", ["5", "25"], "")],
-)
