@@ -252,7 +252,7 @@ def test_a_server_that_does_not_answer(gateway: GatewayProcess, page: Any) -> No
     notice = page.locator("#notice")
     notice.get_by_text("This server does not answer.").wait_for()
     elsewhere = notice.get_by_role("link", name="127.0.0.1:7688")
-    assert elsewhere.get_attribute("href") == "http://127.0.0.1:7688/#cluster"
+    assert elsewhere.get_attribute("href") == "http://127.0.0.1:7688/?db=neo4j#cluster"
     page.context.set_offline(False)
     notice.wait_for(state="hidden")
 

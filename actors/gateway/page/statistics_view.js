@@ -111,8 +111,8 @@ export class StatisticsView {
 
   async #reset() {
     if (!confirm("Forget the totals on all servers?")) return;
-    const servers = await ask("RESET QUERY STATISTICS", {}, ON_SYSTEM);
-    const silent = servers.filter((row) => !row.reset);
+    const rows = await ask("RESET QUERY STATISTICS", {}, ON_SYSTEM);
+    const silent = rows.filter((row) => !row.reset);
     await this.shown();
     if (!silent.length) return;
     const servers = silent.map((row) => row.server).join(", ");
