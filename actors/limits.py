@@ -193,12 +193,20 @@ SNAPSHOT_LEASE_SECONDS = 60.0
 SNAPSHOT_LEASES_MAX = 2
 # What users register (``user_code.py``) is in the memory of all servers, and in snapshots' heads.
 FUNCTIONS_BYTES_MAX = 16 * 2**20
+# Databases of a cluster, unless the operator says otherwise (Neo4j: 100). Each creation copies the
+# directory, and SHOW DATABASES has a row for each database and server.
+DATABASES_MAX = 20_000
+# A database is busy if it has one part in so many of a full batch of writes, or of the server's
+# open transactions. The others go before it, and may exceed those limits by as much again.
+BUSY_DATABASE_PARTS = 8
 # How long a statement about the cluster (ADD SERVER, ...) may take.
 ADMINISTRATION_SECONDS_MAX = 60.0
 # The servers compare their graphs when so many entries and seconds have passed since the last
 # time: 1,000 entries cost some 20 ms of a reader thread (benchmarks/digest.py).
 DIGEST_ENTRIES = 1_000
 DIGEST_SECONDS = 10.0
+# Written databases in one comparison; the others are in the next ones.
+DIGEST_DATABASES_MAX = 256
 # No writes are taken while less is free on the disk: room for the log until a snapshot frees some,
 # and for that snapshot's beginning.
 DISK_FREE_BYTES_MIN = 256 * 2**20

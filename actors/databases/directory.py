@@ -9,10 +9,13 @@ There is always a database called ``neo4j``, the default. It has the number 0 un
 
 from __future__ import annotations
 
-from collections.abc import Iterable, Iterator, Sequence
-from typing import Final
+from collections.abc import Iterable, Iterator, Mapping, Sequence
+from typing import Any, Final
 
-from msgspec import MsgspecError, Struct, json
+from msgspec import MsgspecError, Struct, convert, json, structs
+
+from rayft.bolt import status as codes
+from rayft.graph.errors import GraphError
 
 __all__ = [
     "DEFAULT_ALIAS",
@@ -25,6 +28,7 @@ __all__ = [
     "DirectoryChange",
     "decode_records",
     "encode_records",
+    "not_found",
 ]
 
 DEFAULT_DATABASE: Final = "neo4j"
@@ -62,6 +66,7 @@ class DirectoryChange(Struct, frozen=True, array_like=True, gc=False):
 
     stored: tuple[DatabaseRecord, ...] = ()  # new or altered
     dropped: tuple[int, ...] = ()
+    inherited: bool | None = None  # a new value for ``Directory.inherited``
 
     def encode(self) -> bytes:
         return json.encode(self)
@@ -75,7 +80,7 @@ class DirectoryChange(Struct, frozen=True, array_like=True, gc=False):
             raise ValueError(f"a change of databases is damaged: {error}") from error
 
 
-class _Stored(Struct, array_like=True):
+class _Stored(Struct):
     records: list[DatabaseRecord]
     next_number: int
     inherited: bool
@@ -85,7 +90,8 @@ class Directory:
     """The databases of a cluster, by number and by name. Any thread may read it.
 
     ``inherited`` says that the default database had data when the cluster was upgraded to several
-    databases, and that no other database has been created since.
+    databases. Programs that fall back to it when CREATE DATABASE fails must go on doing so, until
+    the operator removes the option ``fallback`` (``changes.py``).
     """
 
     __slots__ = ("_by_name", "_by_number", "inherited", "next_number")
@@ -126,7 +132,8 @@ class Directory:
 
     def changed(self, change: DirectoryChange) -> Directory:
         """The directory after a change."""
-        new = Directory((), self.next_number, self.inherited)
+        inherited = self.inherited if change.inherited is None else change.inherited
+        new = Directory((), self.next_number, inherited)
         new._by_number, new._by_name = self._by_number.copy(), self._by_name.copy()
         for number in (*change.dropped, *(record.number for record in change.stored)):
             if (before := self._by_number.get(number)) is not None:
@@ -137,22 +144,40 @@ class Directory:
         for record in change.stored:
             new._by_number[record.number] = record
             new._by_name.update(dict.fromkeys(record.names, record))
-            if record.number >= new.next_number:
-                new.next_number, new.inherited = record.number + 1, False
+            new.next_number = max(new.next_number, record.number + 1)
         return new
 
+    def fields(self) -> dict[str, Any]:
+        """The directory as values that JSON can hold, for a snapshot."""
+        records = list(map(structs.astuple, self))
+        return {"records": records, "next_number": self.next_number, "inherited": self.inherited}
+
+    @staticmethod
+    def of(fields: Mapping[str, Any]) -> Directory:
+        """The directory that had these ``fields``. Raises ``ValueError`` if they are damaged."""
+        try:
+            stored = convert(fields, _Stored)
+        except MsgspecError as error:
+            raise ValueError(f"the directory of databases is damaged: {error}") from error
+        return Directory(stored.records, stored.next_number, stored.inherited)
+
     def encode(self) -> str:
-        """The directory as JSON, for a snapshot or a backup."""
-        return json.encode(_Stored(list(self), self.next_number, self.inherited)).decode()
+        """The directory as JSON, for a backup."""
+        return json.encode(self.fields()).decode()
 
     @staticmethod
     def decode(text: str) -> Directory:
         """The directory that ``encode`` wrote. Raises ``ValueError`` if the text is damaged."""
-        try:
-            stored = json.decode(text, type=_Stored)
-        except MsgspecError as error:
-            raise ValueError(f"the directory of databases is damaged: {error}") from error
-        return Directory(stored.records, stored.next_number, stored.inherited)
+        return Directory.of(json.decode(text))
+
+
+def not_found(name: str) -> GraphError:
+    """The error for a name that no database has."""
+    return GraphError(
+        f"Database does not exist. Database name: '{name[:100]}'. SHOW DATABASES lists those that "
+        "do. Nothing was done.",
+        code=codes.DATABASE_NOT_FOUND,
+    )
 
 
 def encode_records(records: Sequence[DatabaseRecord]) -> bytes:

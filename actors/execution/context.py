@@ -17,9 +17,10 @@ from rayft.graph.engine import Prepared, Result, Transaction
 from rayft.graph.errors import GraphError
 from rayft.graph.rights import Right
 
-__all__ = ["OpenTransaction", "RequestContext", "Stage"]
+__all__ = ["UNBOUND", "OpenTransaction", "RequestContext", "Stage"]
 
 Kind = TypeVar("Kind", bound=Request)
+UNBOUND = -1
 
 
 class Stage(Enum):
@@ -107,6 +108,9 @@ class RequestContext:
     # finds the batch's result in ``result``.
     on_reply: Callable[[RequestContext, Reply], None] | None = None
     result: Result | None = None
+    # The ``Executor.names_version`` in which ``database`` was found by its name, or UNBOUND.
+    # None if the database is final, or the request names none.
+    bound_in: int | None = None
     run_seconds: float = 0.0  # in the engine; the rest of a request's time is waiting
 
     def request_as(self, kind: type[Kind]) -> Kind:

@@ -1,26 +1,49 @@
-"""A database: one graph, and all that belongs to it on a server.
+"""The databases of a server: each is one graph, and all that belongs to it here.
 
 Writes are applied to the *head*. Readers get a *view*, which has committed entries only and never
 changes. On a follower both have the same contents, and a view is forked off when a reader asks. On
 the leader the head runs ahead: each batch of writes makes a new *version*, which becomes the view
 when its log entry is committed.
+
+An idle database costs one small object. Its graph is opened at its first use, a leader prepares it
+for writes at its first use in the term, and housekeeping visits only those that were written.
 """
 
 from __future__ import annotations
 
-from collections.abc import Callable
+import hashlib
+from bisect import bisect
+from collections.abc import Callable, Iterable, Iterator, Mapping
 from dataclasses import dataclass, replace
+from functools import cached_property
+from itertools import islice
 
+from msgspec import structs
+
+from rayft.actors.databases.directory import (
+    FIRST,
+    SYSTEM,
+    DatabaseRecord,
+    Directory,
+    DirectoryChange,
+    not_found,
+)
 from rayft.actors.execution.conflicts import ConflictLog
 from rayft.actors.execution.write_locks import WriteLocks
+from rayft.actors.storage.roots import Roots, StoredRoot, opened
+from rayft.bolt import status as codes
 from rayft.graph.engine import Engine
+from rayft.graph.errors import GraphError
+from rayft.graph.storage.cdc.change_log import OFF, LogSettings
 from rayft.graph.storage.compaction import adopt_columns, compact
 from rayft.graph.storage.store import IdAllocator, Root
 from rayft.graph.storage.write_set import WriteSet
 
-__all__ = ["DEFAULT_DATABASE", "Database", "View"]
+__all__ = ["READ_ONLY", "Database", "Databases", "View"]
 
-DEFAULT_DATABASE = "neo4j"
+READ_ONLY = "Neo.ClientError.General.WriteOnReadOnlyAccessDatabase"
+# Databases in each comparison of digests besides those that were written.
+_IDLE_COMPARED = 15
 
 
 @dataclass(frozen=True, slots=True)
@@ -36,30 +59,110 @@ class View:
 
 
 class Database:
-    """A server's graph with its head, committed view, engine, locks and conflict log.
+    """A server's graph with its head, committed view, locks and conflict log.
 
-    Only the state machine's thread changes it. Other threads use ``leader_view``, ``engine`` and
-    ``locks``, and look up ``conflicts``.
+    Only the state machine's thread changes it. Other threads use ``record``, ``leader_view``,
+    ``engine`` and ``locks``, and look up ``conflicts``.
     """
 
-    engine: Engine  # holds the plans; ``Executor.set_functions`` makes it
+    version = 0  # of the head
+    view_version = 0
+    swept_version = 0  # the view's version when old conflict keys were last forgotten
+    leader_view: View | None = None  # the newest view, once this leader has used the database
+    ids: IdAllocator | None = None  # likewise
+    dropped = False
+    # Only a leader's transactions take locks and conflict. ``lead`` replaces these empty ones.
+    conflicts = ConflictLog()
+    locks = WriteLocks()
+    _view: Root | None = None
 
-    def __init__(self, name: str = DEFAULT_DATABASE) -> None:
-        self.name = name
-        self.head = Root.empty()
-        self.version = 0  # of the head
-        self.view_version = 0
-        self.leader_view: View | None = None  # the newest view, while this server leads
-        self.ids: IdAllocator | None = None  # while this server leads
-        self.conflicts = ConflictLog()
-        self.locks = WriteLocks()
-        self._view: Root | None = None
+    def __init__(self, record: DatabaseRecord, databases: Databases) -> None:
+        self.record = record
+        self._databases = databases
+        self._stored: Root | StoredRoot | None = None  # the graph, until ``head`` is first used
+
+    @property
+    def name(self) -> str:
+        return self.record.name
+
+    @property
+    def engine(self) -> Engine:
+        """The engine for the database's default language. Databases share engines and plans."""
+        return self._databases.engines(self.record.language)
+
+    @cached_property
+    def head(self) -> Root:
+        """The graph with all writes so far. Its first use opens or creates the graph."""
+        record = self.record
+        root = Root.empty() if self._stored is None else opened(self._stored)
+        if self._stored is None and record.capture != OFF:
+            branch = int(record.uuid[:8], 16)
+            root.changes = root.changes.set(LogSettings(record.capture, "", branch))
+        root.database, self._stored = record.uuid, None
+        return root
+
+    @property
+    def is_open(self) -> bool:
+        """Whether the graph is in memory, so that ``head`` costs nothing."""
+        return "head" in self.__dict__
 
     def view(self) -> Root:
         """The root of the committed graph."""
         if self._view is None:
             self._view = self.head.fork()
         return self._view
+
+    def committed(self) -> Root | StoredRoot | None:
+        """The committed graph without opening it; None if the database was never used."""
+        return self.view() if self.is_open else self._stored
+
+    def reset(self, record: DatabaseRecord, stored: Root | StoredRoot | None) -> None:
+        """Take the state of a snapshot."""
+        self.record, self._stored, self._view = record, stored, None
+        self.__dict__.pop("head", None)
+
+    def scoped(self, idempotency_key: bytes) -> bytes:
+        """The form of a client's key in the table of outcomes, which all databases share."""
+        number = self.record.number
+        if not (number and idempotency_key):
+            return idempotency_key
+        digest = hashlib.blake2b(b"%d:%b" % (number, idempotency_key), digest_size=16).digest()
+        return b"\xff" + digest  # keys are UTF-8, which never has this byte
+
+    # ----------------------------------------------------------------- states
+
+    def unavailable(self) -> GraphError:
+        """The error for a request to a database that is dropped or stopped."""
+        state = "has been dropped or replaced"
+        if not self.dropped:
+            state = f"is stopped. START DATABASE `{self.name}` starts it"
+        return GraphError(
+            f"The database '{self.name}' {state}. Nothing was done.",
+            code=codes.DATABASE_UNAVAILABLE,
+        )
+
+    @property
+    def is_available(self) -> bool:
+        return self.record.online and not self.dropped
+
+    def check_writable(self) -> None:
+        """Raise ``GraphError`` if the database is dropped, stopped or read-only."""
+        if not self.is_available:
+            raise self.unavailable()
+        self.check_not_read_only()
+
+    def check_not_read_only(self) -> None:
+        if self.record is SYSTEM:
+            text = "The database 'system' has no graph. Write to another one. Nothing was done."
+            raise GraphError(text, code=codes.UNSUPPORTED_COMMAND)
+        if self.record.read_only:
+            raise GraphError(
+                f"The database '{self.name}' is read-only. ALTER DATABASE `{self.name}` SET ACCESS "
+                "READ WRITE allows writes again. Nothing was done.",
+                code=READ_ONLY,
+            )
+
+    # ----------------------------------------------------------------- the graph
 
     def apply(self, write_set: WriteSet, encoded: bytes) -> None:
         """Apply a write set to the head, and enter it into the change log."""
@@ -88,19 +191,133 @@ class Database:
         """Make the head the committed view."""
         self._view = None
 
-    def set_view(self, root: Root, version: int) -> None:
-        """Make a version that this leader has produced the committed view."""
+    def set_view(self, root: Root, version: int, index: int, term: int) -> None:
+        """Make a version that this leader has produced the committed view, as of ``index``."""
         self._view, self.view_version = root, version
+        self.leader_view = View(root, index, term, version, self.ids)
 
-    def lead(self) -> None:
+    def lead(self, index: int, term: int) -> None:
         """Begin to execute writes as the leader. Transactions of earlier terms will conflict."""
+        if self.locks is Database.locks:
+            self.conflicts, self.locks = ConflictLog(), WriteLocks()
         self.version += 1
         self.conflicts.forget(self.version)
-        self.set_view(self.head.fork(), self.version)
         self.ids = IdAllocator(self.head.next_node_id, self.head.next_relationship_id)
+        self.set_view(self.view(), self.version, index, term)
 
     def follow(self) -> None:
         """Stop executing writes as the leader, and drop those that are not committed."""
         if self.version != self.view_version:
             self.head, self.view_version = self.view().fork(), self.version
         self.leader_view = self.ids = None
+
+
+class Databases:
+    """All databases of a server, as the committed directory lists them.
+
+    Only the state machine's thread changes it. Any thread may look up a database.
+    """
+
+    engines: Callable[[int], Engine]  # by default language; ``Executor.set_functions`` sets it
+
+    def __init__(self) -> None:
+        self.directory = Directory()
+        self.system = Database(SYSTEM, self)  # always empty
+        self._by_number = {FIRST.number: Database(FIRST, self)}
+        # Ordered sets of the databases that were written, each emptied by one periodic job.
+        self.uncompacted: dict[Database, None] = {}
+        self.uncompared: dict[Database, None] = {}
+        self.unswept: dict[Database, None] = {}
+        self._last_compared = 0
+
+    def __iter__(self) -> Iterator[Database]:
+        return iter(list(self._by_number.values()))
+
+    @property
+    def default(self) -> Database:
+        return self.named(FIRST.name)
+
+    def get(self, number: int) -> Database | None:
+        return self._by_number.get(number)
+
+    def named(self, name: str) -> Database:
+        """The database with a name or alias. Raises ``GraphError`` if there is none."""
+        while (record := self.directory.named(name)) is not None:
+            if (database := self._by_number.get(record.number)) is not None:
+                return database  # otherwise it was dropped just now, and the directory is newer
+        if name.lower() == SYSTEM.name:
+            return self.system
+        raise not_found(name)
+
+    def written(self, database: Database, root: Root) -> None:
+        """Record that ``root`` is a database's committed graph after a write."""
+        self.uncompacted[database] = self.uncompared[database] = self.unswept[database] = None
+        record = database.record
+        # The directory repeats these two, so that SHOW DATABASES need not open any graph.
+        if root.database != record.uuid or root.changes.mode != record.capture:
+            record = structs.replace(record, uuid=root.database, capture=root.changes.mode)
+            database.record = record
+            self.directory = self.directory.changed(DirectoryChange((record,)))
+
+    def forget_conflicts(self, oldest: Mapping[Database, int]) -> None:
+        """Forget the conflict keys from before the ``oldest`` versions that writers still read."""
+        for database in list(self.unswept):
+            # A transaction that another thread begins just now may have the view of the last call.
+            version = min(database.swept_version, oldest.get(database, database.swept_version))
+            database.swept_version = database.view_version
+            if database.conflicts is not Database.conflicts:
+                database.conflicts.forget(version)
+            if version == database.view_version:
+                del self.unswept[database]
+
+    def to_compare(self, count: int) -> list[int]:
+        """The numbers of the databases for the next comparison of digests.
+
+        They are up to ``count`` of those written since their last comparison, the default one, and
+        a few other open ones in turn, so that damaged memory is found where nobody writes.
+        """
+        others = [number for number, database in self._by_number.items() if database.is_open]
+        start = bisect(others, self._last_compared)
+        others = (others[start:] + others[:start])[:_IDLE_COMPARED]
+        self._last_compared = others[-1] if others else 0
+        written = [database.record.number for database in islice(self.uncompared, count)]
+        return sorted({self.default.record.number, *written, *others} - {SYSTEM.number})
+
+    def compared(self, number: int) -> None:
+        """Record that all servers take the digest of a database now."""
+        if (database := self._by_number.get(number)) is not None:
+            self.uncompared.pop(database, None)
+
+    def change(self, change: DirectoryChange) -> None:
+        """Apply a committed change of the directory."""
+        stored = []
+        for record in change.stored:
+            database = self._by_number.get(record.number)
+            if database is None:
+                database = self._by_number[record.number] = Database(record, self)
+            now = database.record  # a write may have been committed since the leader decided
+            database.record = structs.replace(record, uuid=now.uuid, capture=now.capture)
+            stored.append(database.record)
+        self.directory = self.directory.changed(structs.replace(change, stored=tuple(stored)))
+        self._drop(change.dropped)
+
+    def _drop(self, numbers: Iterable[int]) -> None:
+        for number in numbers:
+            if (database := self._by_number.pop(number, None)) is not None:
+                database.dropped, database.leader_view = True, None
+                for written in (self.uncompacted, self.uncompared, self.unswept):
+                    written.pop(database, None)
+
+    def roots(self) -> Roots:
+        """The committed graphs by number. A database that was never used has none."""
+        found = ((number, database.committed()) for number, database in self._by_number.items())
+        return {number: root for number, root in found if root is not None}
+
+    def restore(self, directory: Directory, roots: Roots) -> None:
+        """Take the databases of a snapshot or a backup."""
+        for record in directory:
+            database = self._by_number.get(record.number) or Database(record, self)
+            database.reset(record, roots.get(record.number))
+            self._by_number[record.number] = database
+        self.directory = directory
+        self._drop([number for number in self._by_number if directory.numbered(number) is None])

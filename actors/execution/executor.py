@@ -14,13 +14,15 @@ from __future__ import annotations
 
 from collections.abc import Callable, Mapping, Sequence
 from dataclasses import replace
-from functools import partial
+from functools import cache, partial
 from typing import Any
 
 from rayft.actors import limits
 from rayft.actors.auth.users import Users
-from rayft.actors.execution.context import OpenTransaction, RequestContext, Stage
-from rayft.actors.execution.database import Database, View
+from rayft.actors.databases.directory import Directory
+from rayft.actors.errors import NotLeader
+from rayft.actors.execution.context import UNBOUND, OpenTransaction, RequestContext, Stage
+from rayft.actors.execution.database import Database, Databases, View
 from rayft.actors.execution.engine_factory import NewEngine, library_engine
 from rayft.actors.execution.failures import failure, for_client, rows_lost, terminated
 from rayft.actors.execution.memory_pool import MemoryPool
@@ -35,9 +37,19 @@ from rayft.actors.execution.runtime import Runtime, Task
 from rayft.actors.execution.scheduler import Replies, Scheduler, Trial
 from rayft.actors.rpc.dialects import DIALECTS
 from rayft.actors.rpc.replies import Reply, Status
-from rayft.actors.rpc.requests import Begin, Commit, Discard, Pull, ReadPart, Rollback
+from rayft.actors.rpc.requests import (
+    Backup,
+    Begin,
+    Commit,
+    Discard,
+    FindDatabase,
+    Pull,
+    ReadPart,
+    Rollback,
+)
 from rayft.bolt.records import decode_parameters
 from rayft.graph.cypher.runtime.budget import TERMINATED, Caller, QueryLimits
+from rayft.graph.cypher.syntax import Mode
 from rayft.graph.engine import BatchOutcome, Engine, Prepared, Result, Transaction, run_batch
 from rayft.graph.errors import GraphError
 from rayft.graph.rights import Right
@@ -53,14 +65,15 @@ _SUCCESSES = (Status.DONE, Status.MORE, Status.PARTIAL)
 class Executor:
     """Runs statements in their transactions, and sends the replies.
 
-    It is thread-safe, but only one thread may call ``set_functions``, ``set_users`` and
-    ``run_on_head``.
+    It is thread-safe, but only one thread may call the methods ``set_...`` and ``run_on_head``.
 
     Args:
         send: takes replies to a gateway.
         run_short: queues a task in the short lane (``scheduler.py``).
         new_engine: makes an engine, anew whenever users have registered functions.
     """
+
+    databases: Databases  # ``set_functions`` sets it
 
     def __init__(
         self,
@@ -79,25 +92,81 @@ class Executor:
             runtime.process_memory, runtime.clock, self.transactions, settings.server_bytes_max
         )
         self.scheduler = Scheduler(run_short, runtime, self.reply_all)
+        self.names_version = 0  # rises with each change of databases or users
+        self._directory: Directory | None = None
         self._send = send
         self._new_engine = new_engine
 
-    def set_functions(
-        self, database: Database, functions: Mapping[str, bytes], language: int
-    ) -> None:
-        """Give a database a new engine. Prepared statements keep the functions that they have."""
-        engine = library_engine(functions, self.settings, self.surroundings, self._new_engine)
-        # Under the default of 5, a query that names no version may use both.
-        engine.default_version = "" if language == 5 else str(language)
-        database.engine = engine
+    def set_functions(self, databases: Databases, functions: Mapping[str, bytes]) -> None:
+        """Give the databases new engines. Prepared statements keep the functions that they have."""
+
+        @cache
+        def engine_for(language: int) -> Engine:
+            engine = library_engine(functions, self.settings, self.surroundings, self._new_engine)
+            # Under the default of 5, a query that names no version may use both.
+            engine.default_version = "" if language == 5 else str(language)
+            return engine
+
+        engine_for(databases.directory.default.language)
+        databases.engines, self.databases = engine_for, databases
+
+    def set_directory(self, directory: Directory) -> None:
+        """Abort the transactions of the databases that a new directory has dropped or stopped."""
+        if directory is self._directory:
+            return
+        self._directory = directory
+        self.names_version += 1
+        for transaction in self.transactions.all():
+            has_begun = transaction.view is not None or transaction.stage is Stage.RUNNING
+            database = transaction.database
+            is_backup = type(transaction.request) is Backup
+            if has_begun and not (database.is_available or is_backup):
+                self.transactions.evict(transaction, database.unavailable)
 
     def set_users(self, users: Users, index: int) -> None:
         """Set the users as of a log index, and abort the transactions of invalidated logins."""
         changed = users is not self.guard.users
         self.guard.set_users(users, index)
+        self.names_version += changed
         for transaction in self.transactions.all() if changed else ():
             if self.guard.is_over(transaction.request.login):
                 self.transactions.abort(transaction, terminated)
+
+    # ----------------------------------------------------------------- databases
+
+    def bind(self, context: RequestContext) -> None:
+        """Find the database that a request names, and check that its user may use that database.
+
+        This is the only place where a name is resolved. A request that waits for the log is bound
+        again afterwards (``rebind``). Raises ``GraphError`` or ``NotLeader``.
+        """
+        request, version, context.bound_in = context.request, self.names_version, UNBOUND
+        database = self.databases.named(request.database or self.guard.home_database(request))
+        if database is not self.databases.system:
+            self.guard.check_access(request, database.record)
+        if not database.record.online and type(request) in (Begin, FindDatabase):
+            raise database.unavailable()
+        moved, context.database, context.bound_in = (
+            context.database is not database,
+            database,
+            version,
+        )
+        if moved and (transaction := context.transaction) is not None:
+            transaction.database = database
+            transaction.rights.clear()
+            if context.prepared is not None:
+                self.prepare(context)
+
+    def rebind(self, context: RequestContext) -> Reply | None:
+        """Bind a request again if names have changed. Returns its refusal if that fails."""
+        if context.bound_in is not None and context.bound_in != self.names_version:
+            try:
+                self.bind(context)
+            except NotLeader:
+                return context.reply(Status.NOT_LEADER)
+            except Exception as error:
+                return failure(context.request, error)
+        return None
 
     # ----------------------------------------------------------------- statements
 
@@ -196,7 +265,7 @@ class Executor:
             transaction.work = work
             return work
         newest = database.leader_view
-        if newest is not None and newest.term == view.term:
+        if newest is not None and newest.term == view.term and newest.index >= view.index:
             view = transaction.view = newest
         assert view.ids is not None and isinstance(transaction.request, Begin), "a leader's view"
         if transaction.request.serializable:
@@ -243,6 +312,12 @@ class Executor:
                 "transaction, but tried to execute in an explicit transaction.",
                 code="Neo.DatabaseError.Transaction.TransactionStartFailed",
             )
+        if (
+            transaction.may_write
+            and prepared.query_type != "r"
+            and prepared.mode is not Mode.EXPLAIN
+        ):
+            transaction.database.check_writable()
         if (recording := transaction.recording) is not None and context.statement is not None:
             return recording.run(work, context.statement, prepared, context.parameters, short)
         if type(request) is ReadPart:
@@ -283,7 +358,7 @@ class Executor:
             transaction.stage = Stage.WAITING
             return False
         # The last holder may have committed while the statement ran.
-        outdated = database.leader_view is not view
+        outdated = (newest := database.leader_view) is None or newest.version != view.version
         if acquired and outdated and database.conflicts.conflict(view.version, acquired):
             self.run(context)
             return False
@@ -430,6 +505,8 @@ class Executor:
                 continue
             self.query_log.record(context, reply, now)
             transaction = context.transaction
+            if type(context.request) is Begin and reply.status in _SUCCESSES:
+                reply.database = context.database.record.name
             if transaction is not None and _ends(transaction, context, reply):
                 self.transactions.close(transaction)
             elif transaction is not None:

@@ -108,15 +108,12 @@ class LongWrites:
     It belongs to the state machine's thread, in which ``submit`` runs a task.
     """
 
-    def __init__(
-        self, database: Database, executor: Executor, submit: Callable[[Task], None]
-    ) -> None:
-        self._database = database
+    def __init__(self, executor: Executor, submit: Callable[[Task], None]) -> None:
         self._executor = executor
         self._submit = submit
         self.writes: list[LongWrite] = []  # the oldest first
         self.held: list[RequestContext] = []
-        self._was_long: dict[object, int] = {}  # by plan: the size of its request
+        self._was_long: dict[object, int] = {}  # by database and plan: the size of its request
 
     # ----------------------------------------------------------------- which writes are long
 
@@ -125,10 +122,10 @@ class LongWrites:
         prepared = context.prepared
         assert prepared is not None, "the dispatcher has prepared it"
         if prepared.kind == "schema":
-            return prepared.schema_command.action == "create" and self._is_large_graph()
+            return prepared.schema_command.action == "create" and _is_large(context.database)
         if prepared.shape.analysed.uses_gds:
             return True
-        size = self._was_long.get(prepared.plan_key) if self._was_long else None
+        size = self._was_long.get(_plan_key(context)) if self._was_long else None
         return size is not None and 2 * context.request.size >= size
 
     def is_long_commit(self, transaction: OpenTransaction) -> bool:
@@ -137,12 +134,12 @@ class LongWrites:
         if work is None or transaction.recording is not None:
             return False
         if work.write_set.has_schema:
-            return self._is_large_graph()
+            return _is_large(transaction.database)
         return bool(work.write_set.projections) or work.write_set.rows > limits.LONG_WRITE_ROWS_MIN
 
-    def _is_large_graph(self) -> bool:
-        head = self._database.head
-        return head.node_count + head.relationship_count > limits.LONG_WRITE_ROWS_MIN
+    def of(self, database: Database) -> list[LongWrite]:
+        """The long writes of one database. Those of different databases never meet."""
+        return [write for write in self.writes if write.context.database is database]
 
     def add(self, context: RequestContext, attempts: int = 0) -> None:
         """Queue a statement or a COMMIT as a long write. None of it may be on the head."""
@@ -156,17 +153,17 @@ class LongWrites:
     def _remember(self, context: RequestContext, seconds: float) -> None:
         """Record whether a plan's run took long, so that its next statement skips the trial."""
         if context.prepared is not None:
-            self._was_long.pop(context.prepared.plan_key, None)
+            self._was_long.pop(_plan_key(context), None)
             if seconds > limits.TRIAL_SECONDS:
-                self._was_long[context.prepared.plan_key] = context.request.size
+                self._was_long[_plan_key(context)] = context.request.size
             if len(self._was_long) > REMEMBERED_MAX:
                 del self._was_long[next(iter(self._was_long))]
 
     # ----------------------------------------------------------------- other writes
 
-    def are_disturbed_by(self, write_set: WriteSet) -> bool:
+    def are_disturbed_by(self, database: Database, write_set: WriteSet) -> bool:
         """Whether a write set would change the outcome of a long write, and so must wait."""
-        return any(write.is_disturbed_by(write_set) for write in self.writes)
+        return any(write.is_disturbed_by(write_set) for write in self.of(database))
 
     def hold(self, context: RequestContext) -> None:
         """Hold back a write that is not on the head yet, until a long write has ended."""
@@ -174,9 +171,9 @@ class LongWrites:
             context.transaction.stage = Stage.WAITING
         self.held.append(context)
 
-    def note(self, write_set: WriteSet, size: int) -> None:
+    def note(self, database: Database, write_set: WriteSet, size: int) -> None:
         """Record a write set that was applied to the head, for the branches to catch up with."""
-        for write in self.writes:
+        for write in self.of(database):
             attempt = write.attempt
             if attempt is None:
                 continue
@@ -187,9 +184,9 @@ class LongWrites:
             elif attempt.missed is not None:
                 attempt.missed.append(write_set)
 
-    def restart(self, disturbing: WriteSet | None = None) -> None:
+    def restart(self, database: Database, disturbing: WriteSet | None = None) -> None:
         """Restart the long writes whose outcome ``disturbing`` may change, or all if it is None."""
-        for write in self.writes:
+        for write in self.of(database):
             if disturbing is None or write.is_disturbed_by(disturbing):
                 write.attempt = None
 
@@ -197,15 +194,21 @@ class LongWrites:
 
     def start_queued(self) -> None:
         """Begin the long writes whose turn it is, on the head as it is now."""
-        for place, write in enumerate(self.writes[: limits.LONG_WRITES_MAX]):
-            older = self.writes[:place]
+        considered: dict[Database, list[LongWrite]] = {}
+        places = 2 * limits.LONG_WRITES_MAX  # so that one database cannot take them all
+        for write in self.writes:
+            older = considered.setdefault(write.context.database, [])
+            if not places or len(older) == limits.LONG_WRITES_MAX:
+                continue
             if write.attempt is None and not any(
                 o.read_set.resembles(write.read_set) for o in older
             ):
-                attempt = write.attempt = Attempt(self._database.head.fork())
+                attempt = write.attempt = Attempt(write.context.database.head.fork())
                 write.attempts += 1
                 write.transaction.stage = Stage.RUNNING
                 self._executor.scheduler.long(partial(self._run, write, attempt), write.context)
+            older.append(write)
+            places -= 1
 
     def _run(self, write: LongWrite, attempt: Attempt, context: RequestContext) -> None:
         """Run one attempt of a long write on its branch, in a reader thread."""
@@ -240,9 +243,9 @@ class LongWrites:
             transaction, lambda: transaction.should_stop() or write.attempt is not attempt
         )
         outcome = run_batch(
-            self._database.engine,
+            context.database.engine,
             root,
-            self._database.ids,
+            context.database.ids,
             [(context.prepared, context.parameters)],
             limits=query_limits,
             **executor.surroundings(),
@@ -265,11 +268,13 @@ class LongWrites:
 
     def ready(self) -> LongWrite | None:
         """The oldest long write that has finished, and need not wait for an older one."""
-        for place, write in enumerate(self.writes):
+        for write in self.writes:
             attempt = write.attempt
             if attempt is None or not attempt.finished:
                 continue
-            if attempt.error is not None or not any(self._waits(attempt, self.writes[:place])):
+            others = self.of(write.context.database)
+            older = others[: others.index(write)]
+            if attempt.error is not None or not any(self._waits(attempt, older)):
                 return write
         return None
 
@@ -305,6 +310,16 @@ class LongWrites:
                 write.attempt = None  # which stops its thread
         self.held = [context for context in self.held if context not in contexts]
         self.writes = [write for write in self.writes if write.context not in contexts]
+
+
+def _is_large(database: Database) -> bool:
+    head = database.head
+    return head.node_count + head.relationship_count > limits.LONG_WRITE_ROWS_MIN
+
+
+def _plan_key(context: RequestContext) -> object:
+    assert context.prepared is not None, "the dispatcher has prepared it"
+    return context.database.record.number, context.prepared.plan_key
 
 
 def _work(write_set: WriteSet) -> int:

@@ -13,6 +13,7 @@ from itertools import islice
 
 from rayft.actors import limits
 from rayft.actors.execution.context import OpenTransaction, RequestContext, Stage
+from rayft.actors.execution.database import Database
 from rayft.actors.execution.failures import no_room, terminated, timed_out, transaction_gone
 from rayft.actors.execution.results import Cursor
 from rayft.actors.rpc.replies import Reply, Status
@@ -57,7 +58,7 @@ class OpenTransactions:
         if earlier := self._open.get(key):  # its gateway has given up on it, and sends it again
             self.close(earlier)
         with self._mutex:
-            if not transaction.autocommit and self._explicit >= limits.TRANSACTIONS_MAX:
+            if not transaction.autocommit and self._is_full_for(transaction.database):
                 raise no_room(
                     f"This server has {limits.TRANSACTIONS_MAX} open transactions. Commit or roll "
                     "back some."
@@ -65,6 +66,14 @@ class OpenTransactions:
             self._explicit += not transaction.autocommit
             self._open[key] = context.transaction = transaction
         return transaction
+
+    def _is_full_for(self, database: Database) -> bool:
+        """Whether a database may open no further explicit transaction. Call with the mutex."""
+        most = limits.TRANSACTIONS_MAX
+        if not most <= self._explicit < 2 * most:
+            return self._explicit >= most
+        own = sum(t.database is database and not t.autocommit for t in self._open.values())
+        return own * limits.BUSY_DATABASE_PARTS >= most
 
     def have_begun(self, count: int, since: float) -> bool:
         """Whether at least ``count`` of the open transactions began after the time ``since``."""
@@ -87,10 +96,14 @@ class OpenTransactions:
         with self._mutex:
             return list(self._open.values())
 
-    def oldest_write_version(self) -> int | None:
-        """The oldest version that is read by a transaction that may still commit writes."""
-        views = [transaction.view for transaction in self.all() if transaction.may_write]
-        return min((view.version for view in views if view is not None), default=None)
+    def oldest_write_versions(self) -> dict[Database, int]:
+        """For each database, the oldest version that is read by a transaction that may write."""
+        oldest: dict[Database, int] = {}
+        for transaction in self.all():
+            if transaction.may_write and (view := transaction.view) is not None:
+                database = transaction.database
+                oldest[database] = min(view.version, oldest.get(database, view.version))
+        return oldest
 
     # ----------------------------------------------------------------- cursors
 

@@ -56,6 +56,8 @@ class QuerySettings:
     download_bytes_max: int = 256 << 20
     # The edition that ``dbms.components()`` names. Nothing else depends on it.
     edition: str = EDITIONS[0]
+    # The number of databases from which on CREATE DATABASE is refused.
+    databases_max: int = limits.DATABASES_MAX
 
     def seconds(self, timeout_ms: int) -> float:
         """The time limit of a transaction whose client asked for ``timeout_ms`` (0: for none)."""

@@ -16,6 +16,7 @@ from __future__ import annotations
 from collections.abc import Iterable, Mapping
 
 from rayft.actors.auth.users import CLUSTER, NOBODY, User, Users
+from rayft.actors.databases.directory import DEFAULT_DATABASE, DatabaseRecord
 from rayft.actors.errors import NotLeader
 from rayft.actors.rpc import requests
 from rayft.actors.rpc.requests import Request
@@ -44,6 +45,9 @@ OPERATIONS: Mapping[type[Request], Need] = {
     requests.Unknown: OpenTo.GATEWAY,  # nothing comes of it
     requests.Identify: OpenTo.GATEWAY,
     requests.ShowLanguage: OpenTo.USER,
+    requests.FindDatabase: OpenTo.USER,
+    requests.ShowDatabases: OpenTo.USER,
+    requests.ChangeDatabases: Right.ADMINISTER,
     requests.ReadPart: Right.READ,  # as RUN
     # The requests of commands need what the table of commands says.
     requests.RaftInfo: RULES[commands.ShowRaftInfo].need,
@@ -145,6 +149,17 @@ class Guard:
         """Check one right, which ``procedure`` requires if it is named. Raises as ``check``."""
         if login != CLUSTER:
             self._check_rights(self._user(login), (right,), procedure)
+
+    def home_database(self, request: Request) -> str:
+        """The name of the database for a user's requests that name none."""
+        return DEFAULT_DATABASE
+
+    def check_access(self, request: Request, database: DatabaseRecord) -> None:
+        """Check that a request's user may use a database. Raises as ``check`` does."""
+
+    def may_see(self, request: Request, database: DatabaseRecord) -> bool:
+        """Whether SHOW DATABASES lists a database for a request's user."""
+        return True
 
     def administers(self, request: Request) -> bool:
         """Whether a request's user may see and terminate other users' transactions."""

@@ -56,9 +56,6 @@ class Reply(Struct, array_like=True, gc=False):
     stale: bool = False  # NOT_LEADER: the server's state is older than the read allows
     unwritten: bool = False  # the open transaction has nothing to commit so far
     database: str = ""  # to a Begin that has succeeded: the name of its database, never an alias
-    # The log index of the newest change of databases or users that the server has applied. What a
-    # gateway remembers of names is out of date once it has seen a higher one.
-    names_index: int = 0
 
     def answering(self, request: Request) -> Reply:
         """Address this reply to one sending of a request, and return it."""

@@ -7,26 +7,31 @@
     Run, Pull, Discard         executor
     Commit                     writer, unless the transaction has written nothing
 
+A request that names a database is bound to it at once. If that fails, this server's directory may
+be out of date, so the request waits for the log, and is bound or refused then.
+
 Other requests wait for a view as Begin does, go to the state machine's queue of commands, or are
 answered here.
 """
 
 from __future__ import annotations
 
-from collections.abc import Callable, Sequence
+from collections.abc import Callable, Iterable, Sequence
+from contextlib import suppress
 from functools import partial
 from typing import Any
 
+from rayft.actors.databases.directory import SYSTEM, DatabaseRecord, encode_records
 from rayft.actors.errors import OLDER, NotLeader
 from rayft.actors.execution import running_transactions
 from rayft.actors.execution.backup import Backups, LogPlace
-from rayft.actors.execution.context import OpenTransaction, RequestContext
+from rayft.actors.execution.context import UNBOUND, OpenTransaction, RequestContext
 from rayft.actors.execution.database import View
 from rayft.actors.execution.failures import failure
 from rayft.actors.raft.messages import PeerBusy
 from rayft.actors.rpc import requests
 from rayft.actors.rpc.replies import Reply, Status
-from rayft.actors.rpc.requests import Request
+from rayft.actors.rpc.requests import ANY_STALENESS, Request, StateRequest
 from rayft.actors.server.administration_server import AdminRequest
 from rayft.actors.state_machine.call_in_transactions import BatchedRun
 from rayft.actors.state_machine.outcome_reply import outcome_reply
@@ -69,13 +74,13 @@ class Dispatcher:
 
     def submit(self, gateway: int, batch: Sequence[Request]) -> None:
         """Dispatch the requests of one message from a gateway, in their order."""
-        executor, database = self._executor, self._machine.replica.database
+        executor, system = self._executor, self._machine.replica.databases.system
         now = executor.runtime.clock()
         replies = []
         for request in batch:
             deadline = now + executor.settings.seconds(request.timeout_ms)
             statement = getattr(request, "statement", None)
-            context = RequestContext(gateway, request, database, now, deadline, statement)
+            context = RequestContext(gateway, request, system, now, deadline, statement)
             if (reply := self._dispatch(context)) is not None:
                 replies.append((context, reply))
         reads, writes, self._reads, self._writes = self._reads, self._writes, [], []
@@ -92,11 +97,27 @@ class Dispatcher:
             if isinstance(request, _IN_TRANSACTION):  # first, so that a refusal closes it, too
                 context.transaction = self._transactions.find(context.gateway, request.transaction)
             self._executor.guard.check(request)
+            if isinstance(request, _IN_DATABASE):
+                self._bind(context)
             return _HANDLERS[type(request)](self, context)
         except NotLeader:
             return context.reply(Status.NOT_LEADER, self._machine.replica.soft_state.term)
         except Exception as error:
             return failure(request, error)
+
+    def _bind(self, context: RequestContext) -> None:
+        try:
+            self._executor.bind(context)
+        except GraphError:
+            request = context.request
+            if isinstance(request, StateRequest) and request.staleness_ms_max != ANY_STALENESS:
+                request.staleness_ms_max = 0
+
+    def _bind_loosely(self, context: RequestContext) -> None:
+        """Bind a request that is answered even without its database: it then has ``system``."""
+        with suppress(GraphError):
+            self._executor.bind(context)
+        context.bound_in = None
 
     def _read(self, context: RequestContext, then: Callable[[RequestContext, View], Any]) -> None:
         self._require_graph()
@@ -114,22 +135,42 @@ class Dispatcher:
     # ----------------------------------------------------------------- transactions
 
     def _begin(self, context: RequestContext) -> None:
-        request = context.request_as(requests.Begin)
         self._transactions.open(context)
-        if not (request.autocommit and self._prepare_writes(context)):
-            self._read(context, self._executor.begin)
-        elif request.read_only:
-            raise GraphError(_READ_ACCESS, code=ACCESS_MODE)
-        elif context.prepared is None or not context.prepared.in_transactions:
+        if context.bound_in == UNBOUND:
+            self._read(context, self._begin_late)
+        elif (then := self._way_of(context)) is not None:
+            self._read(context, then)
+        else:
             self._write(context)
-        elif request.idempotency_key:
+
+    def _begin_late(self, context: RequestContext, view: View) -> None:
+        """Go on with a transaction whose database was found only in ``view``, in any thread."""
+        try:
+            then = self._way_of(context)
+        except Exception as error:
+            self._executor.fail(context, error)
+            return
+        if then is not None:
+            then(context, view)
+        else:
+            self._machine.writer.submit([context])
+
+    def _way_of(self, context: RequestContext) -> Callable[[RequestContext, View], Any] | None:
+        """How a transaction goes on once it has a view; None if it goes to the writer instead."""
+        request = context.request_as(requests.Begin)
+        if not (request.autocommit and self._prepare_writes(context)):
+            return self._executor.begin
+        if request.read_only:
+            raise GraphError(_READ_ACCESS, code=ACCESS_MODE)
+        if context.prepared is None or not context.prepared.in_transactions:
+            return None
+        if request.idempotency_key:
             raise GraphError(
                 "CALL { ... } IN TRANSACTIONS runs several transactions, so it cannot have a "
                 "rayft.transaction_id. Nothing was done; run it without one.",
                 code=codes.STATEMENT_ARGUMENT_ERROR,
             )
-        else:
-            self._read(context, partial(BatchedRun, self._machine))
+        return partial(BatchedRun, self._machine)
 
     def _prepare_writes(self, context: RequestContext) -> bool:
         """Prepare a request's statement, and return whether it writes."""
@@ -142,7 +183,7 @@ class Dispatcher:
         if transaction is None or transaction.view is None:
             raise self._transactions.why_gone(context.gateway, identity)
         transaction.check_not_aborted()
-        transaction.running = context.request
+        transaction.running, context.database = context.request, transaction.database
         return transaction
 
     def _run(self, context: RequestContext) -> None:
@@ -168,19 +209,21 @@ class Dispatcher:
         assert isinstance(context.request, (requests.Pull, requests.Discard))
         cursor = self._transactions.cursor(context.gateway, context.request.cursor)
         context.transaction, cursor.transaction.running = cursor.transaction, context.request
-        cursor.transaction.used_at = context.received
+        cursor.transaction.used_at, context.database = context.received, cursor.transaction.database
         self._executor.pull(context, cursor)
 
     def _read_part(self, context: RequestContext) -> None:
         """Run a request's query in another transaction's view, possibly another gateway's."""
         request = context.request_as(requests.ReadPart)
+        whole = self._transactions.find(request.gateway, request.transaction)
+        context.database = self._machine.replica.database if whole is None else whole.database
         self._transactions.open(context)
+        self._executor.guard.check_access(request, context.database.record)
         if self._prepare_writes(context):
             raise GraphError(_READ_ACCESS, code=ACCESS_MODE)
         if not 0 <= request.part < request.parts:
             text = f"there is no part {request.part} of {request.parts}"
             raise GraphError(text, code=codes.REQUEST_INVALID)
-        whole = self._transactions.find(request.gateway, request.transaction)
         if (
             whole is None
             or whole.view is None
@@ -196,6 +239,7 @@ class Dispatcher:
         machine = self._machine
 
         def answer() -> None:
+            self._bind_loosely(context)
             machine.executor.reply(
                 context, outcome_reply(machine.executor, machine.replica, context)
             )
@@ -210,6 +254,7 @@ class Dispatcher:
         query_log = self._executor.query_log
         if context.request_as(requests.QueryStatistics).reset:
             query_log.reset()
+        self._bind_loosely(context)
         return _packed(context, query_log.totals(context.database))
 
     def _terminate(self, context: RequestContext) -> None:
@@ -229,7 +274,7 @@ class Dispatcher:
 
         def begin() -> None:
             place = LogPlace(replica.command_index, replica.applied_term, replica.cluster_id)
-            self._backups.begin(context, replica.database.view(), place)
+            self._backups.begin(context, context.database.view(), place)
 
         self._transactions.open(context)
         self._read(context, lambda *_: self._machine.host.submit(begin))
@@ -241,6 +286,53 @@ class Dispatcher:
             machine.archiving if type(context.request) is requests.BackupLog else machine.commands
         )
         machine.host.submit(partial(queue.submit, context))
+
+    def _find_database(self, context: RequestContext) -> None:
+        def answer(context: RequestContext, view: View) -> None:
+            found = encode_records([context.database.record])
+            self._executor.reply(context, _packed(context, found, view.index))
+
+        self._read(context, answer)
+
+    def _show_databases(self, context: RequestContext) -> None:
+        def answer(context: RequestContext, view: View) -> None:
+            request, guard = context.request_as(requests.ShowDatabases), self._executor.guard
+            directory, home = self._executor.databases.directory, guard.home_database(request)
+            records: Iterable[DatabaseRecord] = directory
+            if request.names is not None:
+                named = (directory.named(name or home) for name in request.names)
+                records = dict.fromkeys(filter(None, named))
+            seen = [record for record in records if guard.may_see(request, record)]
+            found = {
+                "records": encode_records(seen),
+                "home": home,
+                "inherited": directory.inherited,
+            }
+            self._executor.reply(context, _packed(context, found, view.index))
+
+        self._read(context, answer)
+
+    def _show_language(self, context: RequestContext) -> Reply:
+        self._bind_loosely(context)
+        is_system = context.database.record is SYSTEM
+        database = self._machine.replica.database if is_system else context.database
+        return _packed(context, database.record.language)
+
+    def _storage_info(self, context: RequestContext) -> Reply | None:
+        self._bind_loosely(context)
+        database = context.database
+        context.request.database = database.name
+        if database.is_open:
+            return self._inform(context.request)
+
+        def answer() -> None:  # only this thread may open a graph
+            try:
+                self._executor.reply(context, self._inform(context.request))
+            except GraphError as error:
+                self._executor.fail(context, error)
+
+        self._machine.host.submit(answer)
+        return None
 
     def _show_users(self, context: RequestContext) -> None:
         def answer(context: RequestContext, view: View) -> None:
@@ -284,6 +376,15 @@ def _packed(context: RequestContext, value: Any, index: int = 0) -> Reply:
 
 
 _IN_TRANSACTION = (requests.Run, requests.Commit, requests.Rollback, requests.Release)
+_IN_DATABASE = (
+    requests.Begin,
+    requests.FindDatabase,
+    requests.Settle,
+    requests.Backup,
+    requests.Restore,
+    requests.ChangeLog,
+    requests.SetLanguage,
+)
 # A handler returns the reply, or None if the request is answered later or not at all.
 _HANDLERS: dict[type[Request], Callable[[Dispatcher, RequestContext], Reply | None]] = {
     requests.Begin: Dispatcher._begin,
@@ -301,7 +402,7 @@ _HANDLERS: dict[type[Request], Callable[[Dispatcher, RequestContext], Reply | No
     requests.Terminate: Dispatcher._terminate,
     requests.QueryStatistics: Dispatcher._query_statistics,
     requests.RaftInfo: lambda self, context: self._inform(context.request),
-    requests.StorageInfo: lambda self, context: self._inform(context.request),
+    requests.StorageInfo: Dispatcher._storage_info,
     requests.Restart: lambda self, context: self._inform(context.request),
     requests.FreeMemory: Dispatcher._free_memory,
     requests.Administer: Dispatcher._administer,
@@ -312,14 +413,14 @@ _HANDLERS: dict[type[Request], Callable[[Dispatcher, RequestContext], Reply | No
     requests.ChangeLog: Dispatcher._write,
     requests.Register: Dispatcher._command,
     requests.SetLanguage: Dispatcher._command,
-    requests.ShowLanguage: lambda self, context: _packed(context, self._machine.replica.language),
+    requests.ShowLanguage: Dispatcher._show_language,
     requests.Identify: Dispatcher._identify,
     requests.ShowUsers: Dispatcher._show_users,
     requests.ShowMyself: Dispatcher._show_users,
     requests.ChangeUsers: Dispatcher._command,
     requests.ChangeOwnPassword: Dispatcher._command,
-    requests.FindDatabase: Dispatcher._unknown,
-    requests.ShowDatabases: Dispatcher._unknown,
-    requests.ChangeDatabases: Dispatcher._unknown,
+    requests.FindDatabase: Dispatcher._find_database,
+    requests.ShowDatabases: Dispatcher._show_databases,
+    requests.ChangeDatabases: Dispatcher._command,
     requests.Unknown: Dispatcher._unknown,
 }

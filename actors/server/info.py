@@ -43,7 +43,7 @@ def storage_info(request: Request, machine: StateMachine, directory: DataDirecto
     replica, pool, scheduler = machine.replica, machine.executor.memory, machine.executor.scheduler
     items: list[tuple[str, Any]] = []
     if not isinstance(replica, LogOnlyReplica):
-        root = replica.database.head
+        root = replica.databases.named(request.database).head
         nodes, relationships = root.node_count, root.relationship_count
         items = [
             ("vertex_count", nodes),

@@ -15,6 +15,7 @@ from functools import partial
 from rayft.actors import limits
 from rayft.actors.addresses import Place
 from rayft.actors.config import host_key, is_loopback
+from rayft.actors.execution.database import Database
 from rayft.actors.raft.membership import Membership
 from rayft.actors.server.threads import MachineThread
 from rayft.graph.storage.compaction import compact, takes_long
@@ -93,33 +94,50 @@ class Reclaimer:
             done()
 
     def _compact(self, *, thorough: bool) -> None:
-        """Compact the graph for a limited time. It runs in the state machine's thread."""
-        if self._machine.writer.long_writes.writes and not (thorough or self._pool.refusing):
-            # Their new values would count as garbage here. They compact their own forks.
-            self._limit_log(thorough)
-        elif self._machine.has_graph:
-            until = self._clock() + _COMPACTION_SECONDS
-            database = self._machine.replica.database
-            if self._clock() >= self._fork_from and takes_long(database.head):
-                task = partial(self._compact_fork, database.head.fork(), thorough)
+        """Compact written graphs in turn, for a limited time. In the state machine's thread."""
+        if not self._machine.has_graph:
+            self._compacting = False
+            return
+        databases, until = self._machine.replica.databases, self._clock() + _COMPACTION_SECONDS
+        waiting, long_writes = databases.uncompacted, self._machine.writer.long_writes
+
+        def goes_on() -> bool:
+            return thorough or self._clock() < until
+
+        for database in [d for d in databases if d.is_open] if thorough else list(waiting):
+            if not goes_on():
+                break
+            waiting.pop(database, None)
+            if not database.is_open:
+                continue
+            if long_writes.of(database) and not (thorough or self._pool.refusing):
+                # Their new values would count as garbage here. They compact their own forks.
+                waiting[database] = None
+                continue
+            is_large = takes_long(database.head)
+            if is_large and self._clock() >= self._fork_from:
+                task = partial(self._compact_fork, database, database.head.fork(), thorough)
                 self._machine.executor.runtime.run_reads(task)
                 return
-            if database.compact(thorough, lambda: thorough or self._clock() < until):
+            if has_freed := database.compact(thorough, goes_on):
                 self._pool.freed()
-            self._limit_log(thorough)
+            if has_freed or is_large or not goes_on():
+                waiting[database] = None
+        self._limit_log(thorough)
         self._compacting = False
 
-    def _compact_fork(self, start: Root, thorough: bool) -> None:
-        """Compact a fork of the graph. It runs in a reader thread, while writes go on."""
+    def _compact_fork(self, database: Database, start: Root, thorough: bool) -> None:
+        """Compact a fork of a graph. It runs in a reader thread, while writes go on."""
         compacted = start.fork()
         compact(compacted, thorough=thorough)
 
         def adopt() -> None:
-            database = self._machine.replica.database
             database.adopt_columns(start, compacted)
             self._pool.freed()
             if takes_long(database.head):
                 self._fork_from = self._clock() + _FORK_AGAIN_SECONDS
+            if not database.dropped:
+                self._machine.replica.databases.uncompacted[database] = None
             self._compact(thorough=thorough)
 
         self._thread.worker.submit(adopt)

@@ -16,7 +16,9 @@ from datetime import timedelta
 from typing import Any
 
 from rayft.actors import formats
+from rayft.actors.databases.directory import SYSTEM
 from rayft.actors.execution.context import OpenTransaction, RequestContext
+from rayft.actors.execution.database import READ_ONLY, Database
 from rayft.actors.execution.executor import Executor
 from rayft.actors.rpc.dialects import DIALECTS, HANDLE_DIALECT
 from rayft.actors.rpc.requests import Begin, ChangeLog
@@ -38,7 +40,6 @@ __all__ = ["ChangeStream", "WriteSets"]
 # Write sets with their bytes, in the order in which they are applied.
 WriteSets = list[tuple[WriteSet, bytes]]
 
-_READ_ONLY = "Neo.ClientError.General.WriteOnReadOnlyAccessDatabase"
 _ARGUMENT_ERROR = "Neo.ClientError.Statement.ArgumentError"
 
 
@@ -47,14 +48,13 @@ class ChangeStream:
 
     def __init__(self, replica: Replica, executor: Executor, server_id: int) -> None:
         self._replica = replica
-        self._database = replica.database
         self._executor = executor
         self._server_id = server_id
 
-    @property
-    def captures(self) -> bool:
+    @staticmethod
+    def captures(database: Database) -> bool:
         """Whether change data capture is on, so that each write must run by itself."""
-        return self._database.head.changes.mode != OFF
+        return database.head.changes.mode != OFF
 
     def capture(self, before: Root, write_set: WriteSet, transaction: OpenTransaction) -> None:
         """Add the before-images and the transaction's metadata to a write set."""
@@ -77,20 +77,22 @@ class ChangeStream:
         format_4 = self._replica.format >= formats.CHANGE_METADATA
         write_set.capture = captured(before, write_set, metadata.values(format_4=format_4))
 
-    def enter(self, write_set: WriteSet, encoded: bytes) -> None:
+    @staticmethod
+    def enter(database: Database, write_set: WriteSet, encoded: bytes) -> None:
         """Append a write set that was applied to the head to the head's change log."""
-        head = self._database.head
+        head = database.head
         head.changes = head.changes.applied(write_set, encoded)
 
-    def check_writable(self) -> None:
-        """Raise ``GraphError`` if this database follows another one, and so takes no writes."""
-        source = self._database.head.changes.following
+    @staticmethod
+    def check_writable(database: Database) -> None:
+        """Raise ``GraphError`` if a database follows another one, and so takes no writes."""
+        source = database.head.changes.following
         if source:
             raise GraphError(
                 f"This database follows the one at {source}, and takes no other writes. Write "
                 "there; or end the following with 'memgraph_ha follow --take-over'. Nothing was "
                 "done.",
-                code=_READ_ONLY,
+                code=READ_ONLY,
             )
 
     # ----------------------------------------------------------------- requests
@@ -102,25 +104,29 @@ class ChangeStream:
         """
         formats.require(formats.CHANGE_LOG, self._replica.format, "A change log")
         wanted = decode_parameters(context.request_as(ChangeLog).change, DIALECTS[0])
+        database = context.database
         if "records" in wanted:
-            return self._follow(str(wanted["from"]), list(wanted["records"]))
-        log = self._database.head.changes
+            database.check_writable()
+            return self._follow(database, str(wanted["from"]), list(wanted["records"]))
+        if database.record is SYSTEM or wanted.get("source"):
+            database.check_writable()
+        log = database.head.changes
         if "source" not in wanted:
-            self.check_writable()
+            self.check_writable(database)
         settings = LogSettings(
             str(wanted.get("mode", log.mode)),
             str(wanted.get("source", log.following)),
             int(wanted["branch"]),
         )
         if settings.following and settings.following != log.following:
-            self._check_empty(bool(wanted.get("replace")))
+            self._check_empty(database.head, bool(wanted.get("replace")))
         write_set = WriteSet(log_settings=settings.encode())
         encoded = encode(write_set)
-        self.enter(write_set, encoded)
+        self.enter(database, write_set, encoded)
         return [(write_set, encoded)]
 
-    def _check_empty(self, replace: bool) -> None:
-        root = self._database.head
+    @staticmethod
+    def _check_empty(root: Root, replace: bool) -> None:
         if root.node_count and not replace:
             raise GraphError(
                 f"This database has {root.node_count} nodes, which would be replaced by those of "
@@ -128,9 +134,10 @@ class ChangeStream:
                 code=_ARGUMENT_ERROR,
             )
 
-    def _follow(self, since: str, records: list[Any]) -> WriteSets:
+    @staticmethod
+    def _follow(database: Database, since: str, records: list[Any]) -> WriteSets:
         """Apply the followed database's transactions that come right after the change ``since``."""
-        head, ids, found = self._database.head, self._database.ids, []
+        head, ids, found = database.head, database.ids, []
         if not head.changes.following or identifier(head, head.changes.next - 1) != since:
             raise GraphError(
                 "These changes do not come next here: they were applied before, or this database "
@@ -141,7 +148,7 @@ class ChangeStream:
             write_set = decode(record) if isinstance(record, bytes) else WriteSet()
             if not write_set.capture or write_set.log_settings:
                 raise CorruptionError("this is no transaction of a change log")
-            self._database.apply(write_set, record)
+            database.apply(write_set, record)
             found.append((write_set, record))
         assert ids is not None, "only a leader writes"
         ids.skip_to(head.next_node_id, head.next_relationship_id)

@@ -1,4 +1,6 @@
-"""Requests that change replicated state other than by transactions: users, functions, restores.
+"""Requests that change the replicated state otherwise than by transactions.
+
+They concern databases, users, functions and restores.
 
 The leader decides on a command from the committed state. So commands are executed one at a time:
 the next one waits until what the last one has proposed is committed.
@@ -7,16 +9,29 @@ the next one waits until what the last one has proposed is committed.
 from __future__ import annotations
 
 from collections import deque
+from uuid import UUID
 
+from rayft.actors import formats
+from rayft.actors.databases.changes import (
+    AlterDatabase,
+    Change,
+    Circumstances,
+    decide,
+    decode_change,
+)
 from rayft.actors.execution.context import RequestContext
 from rayft.actors.execution.executor import Executor
+from rayft.actors.execution.failures import no_room
 from rayft.actors.rpc.replies import Status
-from rayft.actors.rpc.requests import Register, Restore, SetLanguage
+from rayft.actors.rpc.requests import ChangeDatabases, Register, Restore, SetLanguage
+from rayft.actors.state_machine import log_commands
 from rayft.actors.state_machine.engine_changes import engine_change
+from rayft.actors.state_machine.host import Host
+from rayft.actors.state_machine.log_commands import DatabasesChanged
 from rayft.actors.state_machine.replica import Replica
 from rayft.actors.state_machine.restore import Restorer
 from rayft.actors.state_machine.user_registry import users_change
-from rayft.actors.state_machine.writer import Writer, done
+from rayft.actors.state_machine.writer import Writer, done, transaction_id
 
 __all__ = ["CommandQueue"]
 
@@ -25,18 +40,19 @@ WAITING_MAX = 256
 
 
 class CommandQueue:
-    """The queue of requests that change users or functions, or restore a backup.
+    """The queue of requests that change databases, users or functions, or restore a backup.
 
     It belongs to the state machine's thread.
     """
 
     def __init__(
-        self, replica: Replica, executor: Executor, writer: Writer, restorer: Restorer
+        self, replica: Replica, executor: Executor, writer: Writer, restorer: Restorer, host: Host
     ) -> None:
         self._replica = replica
         self._executor = executor
         self._writer = writer
         self._restorer = restorer
+        self._host = host
         self._waiting: deque[RequestContext] = deque()
         self._proposed = 0  # the version that the last command has made
 
@@ -57,12 +73,14 @@ class CommandQueue:
                 executor.reply(context, context.reply(Status.OVERLOADED))
             elif replica.is_pending(self._proposed) or not self._writer.has_room():
                 return
+            elif (refusal := executor.rebind(context)) is not None:
+                executor.reply(context, refusal)
             else:
                 try:
                     self._execute(context)
                 except Exception as error:
                     executor.fail(context, error)
-                self._proposed = replica.database.version
+                self._proposed = replica.version
             self._waiting.popleft()
 
     def _execute(self, context: RequestContext) -> None:
@@ -70,6 +88,14 @@ class CommandQueue:
         executor.guard.check(request)  # again, since it may have waited for its user's removal
         if isinstance(request, Restore):
             self._restorer.execute(context)
+            return
+        if isinstance(request, ChangeDatabases):
+            self._change_databases(context, decode_change(request.change))
+            return
+        if isinstance(request, SetLanguage) and context.database.record.number:
+            self._change_databases(
+                context, AlterDatabase(context.database.name, language=request.version)
+            )
             return
         if isinstance(request, (Register, SetLanguage)):
             payload: bytes | None = engine_change(context, replica, executor.settings)
@@ -79,3 +105,20 @@ class CommandQueue:
             executor.reply(context, context.reply(Status.DONE, replica.applied_index))
         else:
             self._writer.propose(payload, [done(context)])
+
+    def _change_databases(self, context: RequestContext, change: Change) -> None:
+        replica, executor = self._replica, self._executor
+        now_ms = int(executor.runtime.time_of_day() * 1000)
+        given = Circumstances(
+            str(UUID(self._host.new_id())), now_ms, executor.settings.databases_max
+        )
+        decided = decide(change, replica.databases.directory, given)
+        if decided is None:
+            executor.reply(context, context.reply(Status.DONE, replica.applied_index))
+            return
+        formats.require(formats.DATABASES, replica.format, "A change of databases")
+        if self._writer.room.disk_refusal and not decided.dropped:
+            raise no_room(self._writer.room.disk_refusal)
+        payload = log_commands.encode_databases(DatabasesChanged(decided, transaction_id(context)))
+        self._writer.turn()  # or a stream of such changes would hold up writes for good
+        self._writer.propose_directory(payload, [done(context)])

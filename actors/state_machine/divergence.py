@@ -4,7 +4,8 @@ Raft makes the logs equal; that equal logs make equal graphs is our own promise,
 and code can break it. So from time to time all servers compare, through the log:
 
 1. The leader proposes ``DigestAsked``. Where that entry is applied, at index I, every server keeps
-   the root as of I, which costs nothing, and takes its digest in a reader thread.
+   the roots of the databases that it names, which costs nothing, and takes their digest in a reader
+   thread.
 2. Followers send what they found to the leader, again and again until the matter is closed.
 3. When a majority of the voters, the leader among them or not, found the same, the leader proposes
    ``DigestAgreed(I, digest)``.
@@ -22,9 +23,10 @@ An idle cluster compares nothing, and neither does one server alone.
 
 from __future__ import annotations
 
+import hashlib
 import threading
 from collections import Counter
-from collections.abc import Callable, Collection
+from collections.abc import Callable, Collection, Sequence
 from dataclasses import dataclass
 
 import structlog
@@ -32,7 +34,7 @@ import structlog
 from rayft.actors import limits
 from rayft.actors.rpc.peer_messages import DigestFound
 from rayft.actors.state_machine.log_commands import DigestAgreed
-from rayft.graph.storage.digest import quick_digest
+from rayft.graph.storage.digest import DIGEST_BYTES, quick_digest
 from rayft.graph.storage.store import Root
 
 __all__ = ["DigestWatch", "Divergence"]
@@ -45,6 +47,13 @@ KEPT_MAX = 8
 REPEAT_SECONDS = 2.0
 # A digest without a verdict holds up the next one for so long.
 PATIENCE_SECONDS = 60.0
+
+
+def _joined(digests: list[bytes]) -> bytes:
+    """One digest for several graphs. That of a single graph is its own, as in formats 1 to 3."""
+    if len(digests) == 1:
+        return digests[0]
+    return hashlib.blake2b(b"".join(digests), digest_size=DIGEST_BYTES).digest()
 
 
 @dataclass(frozen=True, slots=True)
@@ -84,7 +93,7 @@ class DigestWatch:
         self._lock = threading.Lock()
         # Shared with the reader thread, under the lock.
         self._found: dict[int, bytes] = {}  # own digests, by index
-        self._root: tuple[int, Root] | None = None  # to be looked at next
+        self._root: tuple[int, Sequence[Root]] | None = None  # to be looked at next
         self._busy = False
         self._turn = 0
         # The state machine's alone.
@@ -104,11 +113,11 @@ class DigestWatch:
 
     # ----------------------------------------------------------------- what the log says
 
-    def asked(self, index: int, root: Root) -> None:
-        """Start computing the digest of ``root``, the graph as of log index ``index``."""
+    def asked(self, index: int, *roots: Root) -> None:
+        """Start computing the one digest of ``roots``, the graphs as of log index ``index``."""
         self._asked_at, self._asked_when = index, self._clock()
         with self._lock:
-            self._root = (index, root)
+            self._root = (index, roots)
             if self._busy:
                 return
             self._busy = True
@@ -124,11 +133,11 @@ class DigestWatch:
                 if self._root is None:
                     self._busy = False
                     return
-                (index, root), self._root = self._root, None
+                (index, roots), self._root = self._root, None
                 self._turn += 1
                 turn = self._turn
-            found = quick_digest(root, turn)
-            del root
+            found = _joined([quick_digest(root, turn) for root in roots])
+            del roots
             with self._lock:
                 self._found[index] = found
                 while len(self._found) > KEPT_MAX:

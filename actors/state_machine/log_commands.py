@@ -23,6 +23,13 @@ A COMMAND entry's payload is, in a versioned binary form of our own::
     kind 13, log archived:    index u64 up to which an archive has the log, and the time of the last
                               entry there, u64 as in kind 12 (``log_archiving.py``)
     kind 14, language changed: one transaction's id as in kind 1, u8: the default version of Cypher
+    kind 15, transactions in any databases: count u32, per write set the number u32 of its
+                              database; then the payload of kind 1 or 5
+    kind 16, databases changed: one transaction's id as in kind 1, JSON (``databases/directory.py``)
+    kind 17, digest asked of any databases: their numbers, each u32
+    kind 18, backup ended in any database: as kind 7, then the database's number u32
+
+The other kinds that concern a graph are about the database with the number 0.
 
 A name is what a client calls its transaction (``outcomes.py``); ``done`` 0 says that it has not
 been committed and never will be.
@@ -37,12 +44,13 @@ from __future__ import annotations
 
 import struct
 from collections.abc import Callable, Sequence
-from dataclasses import dataclass
+from dataclasses import dataclass, replace
 from itertools import starmap
 from typing import NamedTuple
 
 from rayft.actors import formats
 from rayft.actors.auth.users import UserChange
+from rayft.actors.databases.directory import DirectoryChange
 from rayft.actors.raft.messages import EntryKind
 from rayft.graph.errors import CorruptionError
 
@@ -52,6 +60,7 @@ __all__ = [
     "FRAGMENT_BYTES",
     "ClusterNamed",
     "Command",
+    "DatabasesChanged",
     "DigestAgreed",
     "DigestAsked",
     "FormatRaised",
@@ -69,7 +78,9 @@ __all__ = [
     "decode_about_cluster",
     "encode_archived",
     "encode_cluster",
+    "encode_databases",
     "encode_digest",
+    "encode_digest_asked",
     "encode_format",
     "encode_function",
     "encode_language",
@@ -100,9 +111,15 @@ _KIND_USERS = 11
 _KIND_TIMED = 12
 _KIND_ARCHIVED = 13
 _KIND_LANGUAGE = 14
+_KIND_IN_DATABASES = 15
+_KIND_DATABASES = 16
+_KIND_DIGESTS_ASKED = 17
+_KIND_RESTORED_IN = 18
 _TIMED = bytes((VERSION, _KIND_TIMED))  # how a payload with a time begins
 _ABOUT_USERS = bytes((VERSION, _KIND_USERS))
-_TRANSACTIONS = bytes((VERSION, _KIND_TRANSACTIONS)), bytes((VERSION, _KIND_NAMED))
+_TRANSACTIONS = tuple(
+    bytes((VERSION, kind)) for kind in (_KIND_TRANSACTIONS, _KIND_NAMED, _KIND_IN_DATABASES)
+)
 # The format that a kind of entry came with; those that are not here can be read by all versions.
 # (Whoever calls ``split`` with a time looks at the format.)
 FIRST_FORMATS = {
@@ -110,6 +127,10 @@ FIRST_FORMATS = {
     _KIND_USERS: 2,
     _KIND_ARCHIVED: formats.TIMED_ENTRIES,
     _KIND_LANGUAGE: formats.DEFAULT_LANGUAGE,
+    _KIND_IN_DATABASES: formats.DATABASES,
+    _KIND_DATABASES: formats.DATABASES,
+    _KIND_DIGESTS_ASKED: formats.DATABASES,
+    _KIND_RESTORED_IN: formats.DATABASES,
 }
 _HEAD = struct.Struct("<BB")
 _COUNT = struct.Struct("<I")
@@ -150,6 +171,7 @@ class Transactions:
     ids: tuple[TransactionId, ...]
     write_sets: tuple[bytes, ...]
     names: tuple[Named, ...] = ()
+    databases: tuple[int, ...] = ()  # the number for each write set; empty if all are 0
 
 
 @dataclass(frozen=True, slots=True)
@@ -162,7 +184,7 @@ class ClusterNamed:
 
 @dataclass(frozen=True, slots=True)
 class DigestAsked:
-    pass
+    databases: tuple[int, ...] = (0,)  # by number
 
 
 @dataclass(frozen=True, slots=True)
@@ -187,6 +209,7 @@ class RestoreEnded:
     restore: str
     size: int
     transaction: TransactionId
+    database: int = 0
 
 
 @dataclass(frozen=True, slots=True)
@@ -222,6 +245,14 @@ class LanguageChanged:
 
 
 @dataclass(frozen=True, slots=True)
+class DatabasesChanged:
+    """The log command that creates, alters or drops databases."""
+
+    change: DirectoryChange
+    transaction: TransactionId
+
+
+@dataclass(frozen=True, slots=True)
 class FormatRaised:
     """The log command that raises the log's format, once all members can read the new one."""
 
@@ -245,6 +276,7 @@ Command = (
     | FunctionChanged
     | UsersChanged
     | LanguageChanged
+    | DatabasesChanged
     | FormatRaised
     | LogArchived
     | RestoreCommand
@@ -252,9 +284,17 @@ Command = (
 
 
 def encode_transactions(
-    ids: Sequence[TransactionId], write_sets: Sequence[bytes], names: Sequence[Named] = ()
+    ids: Sequence[TransactionId],
+    write_sets: Sequence[bytes],
+    names: Sequence[Named] = (),
+    databases: Sequence[int] = (),
 ) -> bytes:
-    parts = [_HEAD.pack(VERSION, _KIND_NAMED if names else _KIND_TRANSACTIONS)]
+    """Encode a batch. ``databases`` has the number of each write set's database."""
+    parts = []
+    if any(databases):
+        parts.append(_HEAD.pack(VERSION, _KIND_IN_DATABASES))
+        parts += map(_COUNT.pack, (len(databases), *databases))
+    parts.append(_HEAD.pack(VERSION, _KIND_NAMED if names else _KIND_TRANSACTIONS))
     if names:
         parts.append(_COUNT.pack(len(names)))
         parts += [_NAME.pack(named.done, len(named.name)) + named.name for named in names]
@@ -272,6 +312,19 @@ def encode_cluster(cluster_id: str, format: int = formats.OLDEST) -> bytes:
 
 
 DIGEST_ASKED = _HEAD.pack(VERSION, _KIND_DIGEST_ASKED)
+
+
+def encode_digest_asked(databases: Sequence[int]) -> bytes:
+    """Encode the command that has all servers take the digest of these databases."""
+    if tuple(databases) == (0,):
+        return DIGEST_ASKED
+    return b"".join((_HEAD.pack(VERSION, _KIND_DIGESTS_ASKED), *map(_COUNT.pack, databases)))
+
+
+def encode_databases(changed: DatabasesChanged) -> bytes:
+    """Encode the command that creates, alters or drops databases."""
+    identity = _ID.pack(*changed.transaction)
+    return _HEAD.pack(VERSION, _KIND_DATABASES) + identity + changed.change.encode()
 
 
 def encode_format(format: int) -> bytes:
@@ -297,10 +350,10 @@ def encode_restore(command: RestoreCommand) -> bytes:
             head = _HEAD.pack(VERSION, _KIND_RESTORE_PART)
             return b"".join((head, _RESTORE.pack(name, command.offset), command.data))
         case RestoreEnded():
-            head = _HEAD.pack(VERSION, _KIND_RESTORE_ENDED)
-            transaction = command.transaction
-            identity = _ID.pack(transaction.gateway, transaction.id, transaction.acknowledged)
-            return head + _RESTORE.pack(name, command.size) + identity
+            number = _COUNT.pack(command.database) if command.database else b""
+            head = _HEAD.pack(VERSION, _KIND_RESTORED_IN if number else _KIND_RESTORE_ENDED)
+            identity = _ID.pack(*command.transaction)
+            return head + _RESTORE.pack(name, command.size) + identity + number
         case RestoreDropped():
             return _HEAD.pack(VERSION, _KIND_RESTORE_DROPPED) + name
 
@@ -423,8 +476,41 @@ def _decode_digest_agreed(payload: bytes) -> DigestAgreed:
     return DigestAgreed(*_DIGEST.unpack_from(payload, _HEAD.size))
 
 
-def _decode_named(payload: bytes) -> Transactions:
-    offset = _HEAD.size
+def _decode_digests_asked(payload: bytes) -> DigestAsked:
+    return DigestAsked(tuple(number for (number,) in _COUNT.iter_unpack(payload[_HEAD.size :])))
+
+
+def _decode_in_databases(payload: bytes) -> Transactions:
+    (count,) = _COUNT.unpack_from(payload, _HEAD.size)
+    offset = _HEAD.size + _COUNT.size
+    numbers = struct.unpack_from(f"<{count}I", payload, offset)
+    offset += count * _COUNT.size
+    _, kind = _HEAD.unpack_from(payload, offset)
+    if kind not in (_KIND_NAMED, _KIND_TRANSACTIONS):
+        raise CorruptionError("a log entry is damaged: it holds no transactions")
+    offset += _HEAD.size
+    named = kind == _KIND_NAMED
+    found = _decode_named(payload, offset) if named else _transactions_from(payload, offset, ())
+    if len(found.write_sets) != count:
+        raise CorruptionError("a log entry is damaged: a write set has no database")
+    return Transactions(found.ids, found.write_sets, found.names, numbers)
+
+
+def _decode_databases(payload: bytes) -> DatabasesChanged:
+    transaction = TransactionId(*_ID.unpack_from(payload, _HEAD.size))
+    try:
+        change = DirectoryChange.decode(payload[_HEAD.size + _ID.size :])
+    except ValueError as error:
+        raise CorruptionError(f"a log entry is damaged: {error}") from error
+    return DatabasesChanged(change, transaction)
+
+
+def _decode_restored_in(payload: bytes) -> RestoreEnded:
+    ended = _decode_restore_ended(payload[: -_COUNT.size])
+    return replace(ended, database=_COUNT.unpack(payload[-_COUNT.size :])[0])
+
+
+def _decode_named(payload: bytes, offset: int = _HEAD.size) -> Transactions:
     (count,) = _COUNT.unpack_from(payload, offset)
     offset += _COUNT.size
     names: list[Named] = []
@@ -522,4 +608,8 @@ _DECODERS: dict[int, Callable[[bytes], Command]] = {
     _KIND_FORMAT: _decode_format,
     _KIND_ARCHIVED: _decode_archived,
     _KIND_LANGUAGE: _decode_language,
+    _KIND_IN_DATABASES: _decode_in_databases,
+    _KIND_DATABASES: _decode_databases,
+    _KIND_DIGESTS_ASKED: _decode_digests_asked,
+    _KIND_RESTORED_IN: _decode_restored_in,
 }

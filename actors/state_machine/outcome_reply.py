@@ -28,7 +28,8 @@ def outcome_reply(executor: Executor, replica: Replica, context: RequestContext)
     if request.statement is None:
         return context.reply(Status.DONE, index)
     try:
-        prepared = executor.prepare(context)
+        # No right is checked: the write is done, and its database may be gone by now.
+        prepared = context.prepared = context.database.engine.prepare(request.statement.query)
         if prepared.in_transactions:
             batches = replica.outcomes.batches(context.gateway, request.write)
             raise GraphError(

@@ -12,6 +12,9 @@ gateway asks the leader.
 
 The leader publishes each new view, so a request that needs nothing newer goes on in the thread that
 has it at hand. It does not wait for a write that the state machine's thread is executing.
+
+The name of a request's database is resolved in the state that the request gets. So a read on a
+follower finds a database that was created or replaced before the read began.
 """
 
 from __future__ import annotations
@@ -24,7 +27,7 @@ from math import inf
 
 from rayft.actors import limits
 from rayft.actors.execution.context import RequestContext
-from rayft.actors.execution.database import View
+from rayft.actors.execution.database import Database, View
 from rayft.actors.execution.executor import Executor
 from rayft.actors.rpc.peer_messages import FreshnessAsked, FreshnessTold, SendNote
 from rayft.actors.rpc.replies import Reply, Status
@@ -62,6 +65,7 @@ class Reading:
         self._unapplied: list[tuple[int, RequestContext]] = []  # each with the index that it needs
         self._arrived: deque[RequestContext] = deque()  # for the state machine's thread
         self._applying_since: float | None = None
+        self._published_index = -1  # the applied index, for other threads
 
     def submit(self, contexts: Sequence[RequestContext]) -> None:
         """Accept read requests, and serve each once the graph is new enough for it."""
@@ -220,34 +224,49 @@ class Reading:
     # ----------------------------------------------------------------- waiting for an index
 
     def _await_index(self, index: int, contexts: Sequence[RequestContext]) -> None:
-        ready = []
+        ready: list[tuple[RequestContext, View]] = []
+        unprepared = False
         with self._mutex:
-            view = self._replica.database.leader_view
+            published = self._published_index
             for context in contexts:
                 needed = max(index, _bookmark(context))
-                if view is not None and needed <= view.index:
-                    ready.append(context)
-                else:
+                is_bound = context.bound_in in (None, self._executor.names_version)
+                view = context.database.leader_view
+                if needed > published or not is_bound or view is None:
                     self._unapplied.append((needed, context))
-        if view is not None:
-            _hand_out(view, ready)
+                    unprepared |= needed <= published
+                elif view.index >= published:
+                    ready.append((context, view))
+                else:  # the entries since then were about other databases
+                    later = View(view.root, published, view.term, view.version, view.ids)
+                    ready.append((context, later))
+        if unprepared:
+            self._host.submit(self.serve)
+        for context, view in ready:
+            _hand_out(context, view)
 
     def serve(self) -> None:
-        """Publish the newest view, and hand it to the requests that it is new enough for."""
-        replica = self._replica
-        applied, database = replica.applied_index, replica.database
-        view = database.leader_view
-        if replica.leading_term and (view is None or view.index != applied):
-            database.leader_view = replica.committed_view()
+        """Publish the applied index, and hand views to the requests that it is new enough for."""
+        replica, executor = self._replica, self._executor
+        applied = replica.applied_index
         self.freshness.applied(applied)
+        with self._mutex:
+            self._published_index = applied
         if self._too_old:
             self._check_freshness()
         with self._mutex:
             ready = [context for index, context in self._unapplied if index <= applied]
             if ready:
                 self._unapplied = [pair for pair in self._unapplied if pair[0] > applied]
-        if ready:
-            _hand_out(database.leader_view or replica.committed_view(), ready)
+        views: dict[Database, View] = {}
+        for context in ready:
+            if (refusal := executor.rebind(context)) is not None:
+                executor.reply(context, refusal)
+                continue
+            database = context.database
+            if database not in views:
+                views[database] = replica.committed_view(database)
+            _hand_out(context, views[database])
 
     def sweep(self, now: float) -> None:
         """Refuse the requests that have waited for too long."""
@@ -282,10 +301,10 @@ class Reading:
         )
 
 
-def _hand_out(view: View, contexts: list[RequestContext]) -> None:
-    for context in contexts:
-        assert context.on_view is not None, "the dispatcher says how a request goes on"
-        context.on_view(context, view)
+def _hand_out(context: RequestContext, view: View) -> None:
+    assert context.on_view is not None, "the dispatcher says how a request goes on"
+    context.bound_in = None
+    context.on_view(context, view)
 
 
 def _bookmark(context: RequestContext) -> int:

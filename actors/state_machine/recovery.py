@@ -35,6 +35,7 @@ from rayft.actors.storage.disk import FileDisk
 from rayft.actors.storage.roots import read_roots, write_roots
 from rayft.actors.storage.snapshots import SnapshotStore
 from rayft.actors.storage.wal import Recovered, WriteAheadLog
+from rayft.graph.storage.cdc.change_log import OFF
 
 __all__ = ["RECOVERING", "Findings", "Recovery"]
 
@@ -185,8 +186,11 @@ class Recovery:
         replica.apply(Entry(index + 2, term, EntryKind.CONFIG, membership.encode()))
         replica.cluster_id = plan.cluster_id
         # Changes may be lost that others have read: their positions are not taken for new ones.
-        head = replica.database.head
-        head.changes = head.changes.branched(int(plan.cluster_id[:8], 16))
+        for database in replica.databases:
+            if database.record.capture != OFF:
+                head = database.head
+                head.changes = head.changes.branched(int(plan.cluster_id[:8], 16))
+                database.set_view_to_head()
         captured = replica.capture()
         assert captured is not None
         meta, roots = captured

@@ -3,35 +3,40 @@
 A plain class that knows nothing of who feeds it: log entries come in, one at a time and in order;
 roots come out. One thread owns it.
 
-The graph is in a ``Database``. On the leader, a batch of writes is executed on its head, proposed,
-and becomes a *speculation*: the root after the batch, waiting for its entry. When the entry comes
-back committed, that root is the new view, and nothing is applied twice. When leadership is lost the
-speculations are dropped and the head goes back to the view. If some of their entries are committed
-after all, they arrive through the log like anybody else's.
+Each graph is in a ``Database``. On the leader, a batch of writes is executed on the heads of its
+databases, proposed, and becomes a *speculation*: their roots after the batch, waiting for its
+entry. When the entry comes back committed, those roots are the new views, and nothing is applied
+twice. When leadership is lost the speculations are dropped and the heads go back to the views. If
+some of their entries are committed after all, they arrive through the log like anybody else's.
 
-The graph has a UUID, which element ids show. It is the id of the cluster that the graph began in,
-and stays with the data: a snapshot, a backup and a recovered cluster keep it. Graphs have it from
+A graph has a UUID, which element ids show. It stays with the data: a snapshot, a backup and a
+recovered cluster keep it. The first database has the id of the cluster that it began in, from
 format 3 of the log on (``formats.ELEMENT_IDS``), on all servers from the same entry on.
 """
 
 from __future__ import annotations
 
 from collections import deque
-from collections.abc import Mapping, Sequence
+from collections.abc import Iterable, Mapping, Sequence
 from dataclasses import dataclass
+from itertools import repeat
 from typing import Any
 from uuid import UUID
 
+from msgspec import structs
+
 from rayft.actors import formats
 from rayft.actors.auth.users import Users
+from rayft.actors.databases.directory import FIRST, Directory, DirectoryChange
 from rayft.actors.errors import Outdated
-from rayft.actors.execution.database import Database, View
+from rayft.actors.execution.database import Database, Databases, View
 from rayft.actors.raft.messages import Entry, EntryKind
 from rayft.actors.raft.ready import Role, SoftState
 from rayft.actors.state_machine import log_commands
 from rayft.actors.state_machine.log_commands import (
     ClusterNamed,
     Command,
+    DatabasesChanged,
     DigestAgreed,
     DigestAsked,
     FormatRaised,
@@ -51,7 +56,7 @@ from rayft.actors.state_machine.restore_parts import RestoreParts
 from rayft.actors.storage.backup_file import load_backup
 from rayft.actors.storage.roots import Roots, opened
 from rayft.actors.storage.snapshots import FORMATS, SnapshotMeta
-from rayft.graph.errors import CorruptionError
+from rayft.graph.errors import CorruptionError, GraphError
 from rayft.graph.storage.store import Root
 from rayft.graph.storage.write_set_codec import decode as decode_write_set
 
@@ -62,8 +67,8 @@ __all__ = ["Replica", "Speculation"]
 class Speculation:
     """A command that the leader has executed on the head and proposed, until it commits."""
 
-    view: Root
-    version: int
+    views: Mapping[Database, tuple[Root, int]]  # of the databases that it wrote, with versions
+    version: int  # rises with every speculation
     payload: bytes
     proposed_at: float
     answers: Sequence[Any]  # see ``writer.Answer``
@@ -82,7 +87,7 @@ class Replica:
     def __init__(self, newest_format: int = formats.NEWEST) -> None:
         self.newest_format = newest_format
         self.format = formats.OLDEST  # in force: what the entries may be that come next
-        self.database = Database()
+        self.databases = Databases()
         self.applied_index = 0
         self.applied_term = 0
         self.cluster_id = ""
@@ -91,6 +96,7 @@ class Replica:
         self.soft_state = SoftState(Role.FOLLOWER, 0, 0)  # who leads, as far as is known here
         self.leading_term = 0  # the term in which this server may execute writes; 0: it may not
         self.pending: deque[Speculation] = deque()
+        self.version = 0  # of the newest speculation
         # What the entry applied last says about digests of the graph.
         self.check: DigestAsked | DigestAgreed | None = None
         self.restore_parts = RestoreParts()
@@ -98,14 +104,20 @@ class Replica:
         self.functions: Mapping[str, bytes] = {}
         self.users = Users()
         self.archived = LogArchived(0, 0)
-        self.language = 5  # the default version of Cypher
+        self._led: dict[Database, None] = {}  # those that this leader has used in its term
+        self._stored_directory: tuple[Directory, Sequence[Mapping[str, Any]]] | None = None
         self._fragments: list[bytes] = []
 
     # ----------------------------------------------------------------- reading
 
-    def committed_view(self) -> View:
-        """The graph as of ``applied_index``."""
-        database = self.database
+    @property
+    def database(self) -> Database:
+        """The default database."""
+        return self.databases.default
+
+    def committed_view(self, database: Database) -> View:
+        """A database's graph as of ``applied_index``."""
+        self.take_lead(database)
         return View(
             database.view(),
             self.applied_index,
@@ -113,6 +125,12 @@ class Replica:
             database.view_version,
             database.ids,
         )
+
+    def _numbered(self, number: int) -> Database:
+        database = self.databases.get(number)
+        if database is None:
+            raise GraphError(f"this server has no database with the number {number}")
+        return database
 
     @property
     def command_index(self) -> int:
@@ -147,7 +165,9 @@ class Replica:
     def _complete(self, entry: Entry) -> Speculation:
         self._fragments.clear()
         speculation = self.pending.popleft()
-        self.database.set_view(speculation.view, speculation.version)
+        for database, (root, version) in speculation.views.items():
+            database.set_view(root, version, entry.index, entry.term)
+            self.databases.written(database, root)
         self.outcomes.record(speculation.ids, entry.index)
         for name, done in speculation.keys.items():
             self.outcomes.names.record(Named(name, done), entry.index)
@@ -161,13 +181,20 @@ class Replica:
         if not isinstance(command, Transactions):
             self._apply_command(command, index)
             return
-        if command.write_sets:
-            self.database.set_view_to_head()
-        for encoded in command.write_sets:
-            self.database.apply(decode_write_set(encoded), encoded)
+        for encoded, number in zip(
+            command.write_sets, command.databases or repeat(0), strict=False
+        ):
+            database = self._numbered(number)
+            database.apply(decode_write_set(encoded), encoded)
+            self._show_head(database)
         self.outcomes.record(command.ids, index)
         for named in command.names:
             self.outcomes.names.record(named, index)
+
+    def _show_head(self, database: Database) -> None:
+        """Make a database's head its committed graph, after an entry of another leader."""
+        database.set_view_to_head()
+        self.databases.written(database, database.head)
 
     def _apply_command(self, command: Command, index: int, *, ours: bool = False) -> None:
         """Apply a command that is not a transaction.
@@ -178,8 +205,9 @@ class Replica:
             self.restore_parts.add(command)
         elif isinstance(command, RestoreEnded):
             if not ours:
-                self.database.head = self._restored(command)
-                self.database.set_view_to_head()
+                database = self._numbered(command.database)
+                database.head = _adopted(self._restored(command), database)
+                self._show_head(database)
             self.restore_parts.clear()
             self.outcomes.record([command.transaction], index)
         elif isinstance(command, FunctionChanged):
@@ -191,7 +219,13 @@ class Replica:
             self.users = self.users.changed(command.change, index)
             self.outcomes.record([command.transaction], index)
         elif isinstance(command, LanguageChanged):
-            self.language = command.version
+            record = structs.replace(self._numbered(0).record, language=command.version)
+            self.databases.change(DirectoryChange((record,)))
+            self.outcomes.record([command.transaction], index)
+        elif isinstance(command, DatabasesChanged):
+            for number in command.change.dropped:
+                self._led.pop(self._numbered(number), None)
+            self.databases.change(command.change)
             self.outcomes.record([command.transaction], index)
         elif isinstance(command, RestoreDropped):
             self.restore_parts.clear()
@@ -208,32 +242,29 @@ class Replica:
     def _raise_format(self, format: int) -> None:
         if format > self.newest_format:
             raise Outdated(formats.outdated_text(self.newest_format, format))
+        if self.format < formats.DATABASES <= format and self.database.view().node_count:
+            self.databases.change(DirectoryChange(inherited=True))
         self.format = max(self.format, format)
         self.name_graph(self.cluster_id, format)
 
-    def name_graph(self, cluster_id: str, format: int) -> None:
-        """Give the graph its UUID if ``format`` has element ids.
+    def name_graph(self, cluster_id: str, format: int) -> list[Database]:
+        """Give the first database its UUID if ``format`` has element ids; return it if so.
 
         A leader calls this before proposing.
         """
-        if format >= formats.ELEMENT_IDS and cluster_id and not self.database.head.database:
-            self.database.head.database = str(UUID(cluster_id))
-            if not self.leading_term:
-                self.database.set_view_to_head()
-
-    def _named(self, root: Root) -> Root:
-        """Give a backup's graph the UUID and the change log that it is to have in this database."""
-        root.changes = self.database.head.changes.restored(root.changes)
-        root.database = self.database.head.database and (
-            root.database or self.database.head.database
-        )
-        return root
+        first = self.databases.get(FIRST.number)
+        if format < formats.ELEMENT_IDS or not cluster_id or first is None or first.head.database:
+            return []
+        first.head.database = str(UUID(cluster_id))
+        if not self.leading_term:
+            self._show_head(first)
+        return [first]
 
     def _restored(self, ended: RestoreEnded) -> Root:
         restore_parts = self.restore_parts
         if (ended.restore, ended.size) != (restore_parts.name, restore_parts.size):
             raise CorruptionError("a log entry is damaged: it ends a backup that is not here")
-        return self._named(load_backup(restore_parts.parts))
+        return load_backup(restore_parts.parts)
 
     # ----------------------------------------------------------------- leading
 
@@ -241,7 +272,14 @@ class Replica:
         """Start executing writes as the leader of ``term``. All earlier entries must be applied."""
         assert not self.pending
         self.leading_term = term
-        self.database.lead()
+        self.take_lead(self.databases.system)
+        self.take_lead(self.database)
+
+    def take_lead(self, database: Database) -> None:
+        """Prepare a database for a leader's requests, at its first use in the term."""
+        if database.ids is None and self.leading_term and not database.dropped:
+            database.lead(self.applied_index, self.leading_term)
+            self._led[database] = None
 
     def leads_in(self, term: int) -> bool:
         """Whether this server may execute a request that was sent to the leader of ``term``."""
@@ -251,7 +289,9 @@ class Replica:
         """Stop executing writes, and return the dropped speculations, whose outcome is unknown."""
         dropped, self.pending = list(self.pending), deque()
         self.leading_term = 0
-        self.database.follow()
+        for database in self._led:
+            database.follow()
+        self._led = {}
         return dropped
 
     def speculate(
@@ -261,14 +301,19 @@ class Replica:
         answers: Sequence[Any] = (),
         ids: Sequence[TransactionId] = (),
         keys: Mapping[bytes, bool] | None = None,
+        written: Iterable[Database] = (),
     ) -> int:
-        """Record the head's writes since the last call as a pending version; return its number."""
+        """Record the heads of the ``written`` databases as pending; return the new ``version``."""
         assert self.leading_term
-        database = self.database
-        database.version += 1
-        view, version = database.head.fork(), database.version
-        self.pending.append(Speculation(view, version, payload, now, answers, ids, keys or {}))
-        return version
+        views = {}
+        for database in written:
+            database.version += 1
+            views[database] = database.head.fork(), database.version
+        self.version += 1
+        self.pending.append(
+            Speculation(views, self.version, payload, now, answers, ids, keys or {})
+        )
+        return self.version
 
     def is_pending(self, version: int) -> bool:
         return any(speculation.version == version for speculation in self.pending)
@@ -278,20 +323,20 @@ class Replica:
         undone = [speculation for speculation in self.pending if speculation.version >= version]
         for _ in undone:
             self.pending.pop()
-        self.reset_head()
+        for database in {database for speculation in undone for database in speculation.views}:
+            self.reset_head(database)
         return undone
 
-    def reset_head(self) -> None:
-        """Undo what was executed on the head and not proposed."""
-        self.database.head = (
-            self.pending[-1].view if self.pending else self.database.view()
-        ).fork()
+    def reset_head(self, database: Database) -> None:
+        """Undo what was executed on a database's head and not proposed."""
+        proposed = (s.views[database][0] for s in reversed(self.pending) if database in s.views)
+        database.head = (next(proposed, None) or database.view()).fork()
 
-    def exchange(self, root: Root) -> None:
-        """Replace the leader's head by another graph, on which later writes are executed."""
-        database = self.database
+    def exchange(self, database: Database, root: Root) -> None:
+        """Replace the leader's head of a database by another graph, for later writes."""
+        self.take_lead(database)
         assert database.ids is not None
-        database.head = self._named(root)
+        database.head = _adopted(root, database)
         database.conflicts.forget(database.version + 1)
         # Ids that open transactions have are not given out again, should this be taken back.
         database.ids.skip_to(root.next_node_id, root.next_relationship_id)
@@ -311,6 +356,7 @@ class Replica:
         """The contents of a snapshot of this moment; None amid a command or a restore."""
         if self._fragments or self.restore_parts.name:
             return None
+        default = self.database.record
         meta = SnapshotMeta(
             self.applied_index,
             self.applied_term,
@@ -321,18 +367,33 @@ class Replica:
             functions={name: data.hex() for name, data in self.functions.items()},
             users=self.users.records(),
             log_format=self.format,
-            database=self.database.head.database,
+            database=default.uuid,
             archived=(self.archived.index, self.archived.time_ms),
-            language=self.language,
+            language=default.language,
+            databases=self._directory_fields(),
         )
-        return meta, {0: self.database.view()}
+        return meta, self.databases.roots() if meta.databases else {0: self.database.view()}
+
+    def _directory_fields(self) -> Sequence[Mapping[str, Any]]:
+        """The directory for a snapshot: the same object as long as it has not changed."""
+        directory = self.databases.directory
+        if self.format < formats.DATABASES:
+            return ()
+        if self._stored_directory is None or self._stored_directory[0] is not directory:
+            self._stored_directory = directory, [directory.fields()]
+        return self._stored_directory[1]
 
     def restore(self, meta: SnapshotMeta, roots: Roots) -> None:
         """Replace this replica's state by that of a snapshot."""
         assert not self.leading_term
-        self.database.head = root = opened(roots[0])
-        root.database = meta.database
-        self.database.set_view_to_head()
+        if meta.databases:
+            self.databases.restore(Directory.of(meta.databases[0]), roots)
+        else:
+            root = opened(roots[0])
+            first = structs.replace(
+                FIRST, uuid=meta.database, language=meta.language, capture=root.changes.mode
+            )
+            self.databases.restore(Directory((first,)), {0: root})
         self._fragments.clear()
         self.restore_parts.clear()
         self.applied_index = meta.index
@@ -344,4 +405,11 @@ class Replica:
         self.functions = {name: bytes.fromhex(data) for name, data in meta.functions.items()}
         self.users = Users.of(meta.users)
         self.archived = LogArchived(*meta.archived)
-        self.language = meta.language
+
+
+def _adopted(root: Root, database: Database) -> Root:
+    """Give a backup's graph the UUID and the change log that it is to have in a database."""
+    head = database.head
+    root.changes = head.changes.restored(root.changes)
+    root.database = head.database and (root.database or head.database)
+    return root

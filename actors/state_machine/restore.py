@@ -20,6 +20,7 @@ explicit transaction that was open before conflicts afterwards.
 
 from __future__ import annotations
 
+from collections.abc import Callable
 from dataclasses import dataclass
 from functools import partial
 
@@ -27,6 +28,7 @@ import structlog
 
 from rayft.actors import limits
 from rayft.actors.execution.context import RequestContext
+from rayft.actors.execution.database import Database
 from rayft.actors.execution.executor import Executor
 from rayft.actors.execution.failures import no_room
 from rayft.actors.execution.memory_pool import QUERIES_PART
@@ -74,6 +76,7 @@ class _Upload:
     """The leader's record of a backup that a client is uploading for a restore."""
 
     name: str
+    database: Database
     size: int
     replace: bool
     used_at: float
@@ -91,6 +94,12 @@ class Restorer:
         self._host = host
         self._clock = executor.runtime.clock
         self._upload: _Upload | None = None
+        self._loaded: list[Callable[[], None]] = []  # ends of restores that wait for their turn
+
+    def turn(self) -> None:
+        """End a restore whose backup is loaded, unless its database may be dropped just now."""
+        while self._loaded and not self._writer.changes_directory:
+            self._loaded.pop(0)()
 
     def sweep(self, now: float) -> None:
         """Cancel a restore whose client has been idle for too long."""
@@ -139,9 +148,11 @@ class Restorer:
     def _begin(self, context: RequestContext, statement: BeginRestore) -> None:
         if self._upload is not None:
             raise _refused("Another restore is in progress", codes.DATABASE_UNAVAILABLE)
-        self._check_empty(statement.replace)
+        _check_target(context.database, statement.replace)
         self._writer.room.check_growth(_COPIES * statement.size)
-        upload = _Upload(self._host.new_id(), statement.size, statement.replace, self._clock())
+        upload = _Upload(
+            self._host.new_id(), context.database, statement.size, statement.replace, self._clock()
+        )
         self._upload = upload
         log.info("restore begun", name=upload.name, size=upload.size, replace=upload.replace)
         body = _PACKER.pack([["restore"], [[upload.name]]])
@@ -187,7 +198,8 @@ class Restorer:
                 found: Root | Exception = load_backup(parts, check)
             except Exception as error:
                 found = error
-            self._host.submit(partial(self._exchange, context, upload, found))
+            self._loaded.append(partial(self._exchange, context, upload, found))
+            self._host.submit(self.turn)
 
         self._executor.runtime.run_reads(load)
 
@@ -203,7 +215,7 @@ class Restorer:
                 raise _refused(f"The backup is damaged: {found.message}", codes.REQUEST_INVALID)
             if isinstance(found, Exception):
                 raise found
-            self._check_empty(upload.replace)
+            _check_target(upload.database, upload.replace)
             if any(index.kind in SEARCHED for index in found.indexes()):
                 require(SEARCHED_INDEXES, self._replica.format, "Vector and full-text indexes")
             if found.changes != ChangeLog():
@@ -214,10 +226,15 @@ class Restorer:
             self._drop(upload.name)
             self._executor.fail(context, error)
             return
-        command = RestoreEnded(upload.name, upload.size, transaction_id(context))
-        self._replica.exchange(found)
-        self._writer.long_writes.restart()
-        self._writer.propose(log_commands.encode_restore(command), [done(context)])
+        database = upload.database
+        ended = RestoreEnded(
+            upload.name, upload.size, transaction_id(context), database.record.number
+        )
+        self._replica.exchange(database, found)
+        self._writer.long_writes.restart(database)
+        self._writer.propose(
+            log_commands.encode_restore(ended), [done(context)], written=[database]
+        )
         log.info("restore proposed", name=upload.name, size=upload.size)
 
     def _cancel(self, context: RequestContext, upload: _Upload) -> None:
@@ -230,16 +247,21 @@ class Restorer:
     def _drop(self, name: str) -> None:
         self._writer.propose(log_commands.encode_restore(RestoreDropped(name)))
 
-    def _check_empty(self, replace: bool) -> None:
-        root = self._replica.database.head
-        schema = len(root.indexes()) + len(root.constraints())
-        if replace or not (root.node_count or schema):
-            return
-        raise _refused(
-            f"The database is not empty ({root.node_count} nodes, {schema} indexes and "
-            "constraints) and would be overwritten. To allow that, restore with --replace",
-            codes.REQUEST_INVALID,
-        )
+
+def _check_target(database: Database, replace: bool) -> None:
+    """Raise ``GraphError`` unless a backup may be restored into a database. It may be stopped."""
+    if database.dropped:
+        raise database.unavailable()
+    database.check_not_read_only()
+    root = database.head
+    schema = len(root.indexes()) + len(root.constraints())
+    if replace or not (root.node_count or schema):
+        return
+    raise _refused(
+        f"The database is not empty ({root.node_count} nodes, {schema} indexes and "
+        "constraints) and would be overwritten. To allow that, restore with --replace",
+        codes.REQUEST_INVALID,
+    )
 
 
 def _refused(what: str, code: str) -> GraphError:

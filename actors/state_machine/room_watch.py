@@ -23,6 +23,7 @@ from math import inf
 import structlog
 
 from rayft.actors import formats, limits
+from rayft.actors.execution.database import Database
 from rayft.actors.execution.failures import no_room
 from rayft.actors.execution.memory_pool import (
     LARGE_WRITES_PART,
@@ -197,10 +198,10 @@ class RoomWatch:
 
     # ----------------------------------------------------------------- writes
 
-    def admit(self, write_set: WriteSet, encoded_bytes: int) -> None:
+    def admit(self, database: Database, write_set: WriteSet, encoded_bytes: int) -> None:
         """Reserve memory for a write set before it is proposed, or raise ``GraphError``."""
         if encoded_bytes > SMALL_ENCODED_BYTES or self._pool.refusing or write_set.has_schema:
-            growth = growth_bytes(self._replica.database.head, write_set)
+            growth = growth_bytes(database.head, write_set)
             if growth:
                 self.reserve(max(growth, encoded_bytes), encoded_bytes)
             elif encoded_bytes > _MIB:

@@ -13,6 +13,7 @@ from typing import NoReturn
 
 import structlog
 
+from rayft.actors import limits
 from rayft.actors.errors import Diverged
 from rayft.actors.execution.executor import Executor
 from rayft.actors.execution.scheduler import Replies
@@ -67,14 +68,13 @@ class StateMachine:
         self.reading = Reading(replica, executor, host)
         self.writer = Writer(replica, executor, host)
         self._restorer = Restorer(replica, executor, self.writer, host)
-        self.commands = CommandQueue(replica, executor, self.writer, self._restorer)
+        self.commands = CommandQueue(replica, executor, self.writer, self._restorer, host)
         self.archiving = LogArchiving(replica, executor, self.writer, host)
         self.room = self.writer.room
         self.watch = watch or DigestWatch(host.server_id, run=runtime.run_reads, clock=self._clock)
         self._unhealthy: dict[int, tuple[float, str]] = {}  # by server: when it said what
         self._known_cluster = replica.cluster_id, replica.format
-        self._library: tuple[Mapping[str, bytes], int] | None = None  # that the engine has
-        self._swept_version = 0
+        self._functions: Mapping[str, bytes] | None = None  # that the engines have
         self._update_executor()
 
     @property
@@ -147,7 +147,10 @@ class StateMachine:
             self._give_up(Divergence(entry.index, entry.index, text))
         check = self.replica.check
         if isinstance(check, DigestAsked):
-            self.watch.asked(entry.index, self.replica.database.view())
+            databases = filter(None, map(self.replica.databases.get, check.databases))
+            self.watch.asked(entry.index, *(database.view() for database in databases))
+            for number in check.databases:
+                self.replica.databases.compared(number)
         elif check is not None:
             self.watch.agreed(check, entry.index)
             self._look_for_divergence()
@@ -161,11 +164,12 @@ class StateMachine:
         self.reading.serve()
 
     def _update_executor(self) -> None:
-        """Give the executor the replica's current functions, default language and users."""
+        """Give the executor the replica's current functions, directory and users."""
         replica = self.replica
-        if self._library != (replica.functions, replica.language):
-            self._library = replica.functions, replica.language
-            self.executor.set_functions(replica.database, *self._library)
+        if self._functions != replica.functions:
+            self._functions = replica.functions
+            self.executor.set_functions(replica.databases, replica.functions)
+        self.executor.set_directory(replica.databases.directory)
         if self.has_graph:  # otherwise it knows no users, and must not take their logins for over
             self.executor.set_users(replica.users, replica.applied_index)
 
@@ -208,21 +212,22 @@ class StateMachine:
         if replica.leading_term and not replica.cluster_id and not replica.pending:
             # In this server's own format: nobody older has to read this log.
             cluster_id, format = self.host.new_id(), replica.newest_format
-            replica.name_graph(cluster_id, format)
-            self.writer.propose(log_commands.encode_cluster(cluster_id, format))
+            named = replica.name_graph(cluster_id, format)
+            self.writer.propose(log_commands.encode_cluster(cluster_id, format), written=named)
 
     def _raise_format(self) -> None:
         """Raise the log's format once all members read a newer one."""
         common, _ = self.host.member_formats()
         if common > self.replica.format and self.writer.has_room():
-            self.replica.name_graph(self.replica.cluster_id, common)
-            self.writer.propose(log_commands.encode_format(common))
+            named = self.replica.name_graph(self.replica.cluster_id, common)
+            self.writer.propose(log_commands.encode_format(common), written=named)
 
     def turn(self) -> float:
         """Execute the waiting commands and writes, after each batch of tasks.
 
         Returns the seconds after which to call it again, or 0 if that is not needed.
         """
+        self._restorer.turn()
         self.commands.turn()
         return self.writer.turn()
 
@@ -235,14 +240,12 @@ class StateMachine:
         self._restorer.sweep(now)
         self._compare_digests()
         self._look_at_room()
-        database, transactions = self.replica.database, self.executor.transactions
-        transactions.sweep(now)
+        self.executor.transactions.sweep(now)
         self.executor.query_log.sweep(now)
-        database.locks.sweep(now)
-        # A transaction that another thread begins just now may have the view of the last sweep.
-        oldest, swept = transactions.oldest_write_version(), self._swept_version
-        database.conflicts.forget(swept if oldest is None else min(oldest, swept))
-        self._swept_version = database.view_version
+        oldest = self.executor.transactions.oldest_write_versions()
+        for database in oldest:
+            database.locks.sweep(now)
+        self.replica.databases.forget_conflicts(oldest)
 
     # ----------------------------------------------------------------- other servers
 
@@ -285,7 +288,8 @@ class StateMachine:
             if (verdict := self.watch.verdict(voters)) is not None:
                 self.writer.propose(log_commands.encode_digest(verdict.index, verdict.digest))
             elif may_ask and self.watch.due(self.replica.applied_index):
-                self.writer.propose(log_commands.DIGEST_ASKED)
+                numbers = self.replica.databases.to_compare(limits.DIGEST_DATABASES_MAX)
+                self.writer.propose(log_commands.encode_digest_asked(numbers))
 
     def _look_for_divergence(self) -> None:
         if (divergence := self.watch.divergence()) is not None:

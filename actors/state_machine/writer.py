@@ -5,6 +5,10 @@ executed in their order and proposed as one log entry. So batches grow with the 
 sync and one message serve many transactions. A transaction that fails is answered with its batch,
 too, because what made it fail may not be committed yet.
 
+A batch may have writes of any databases, and executes them database by database. While the queue is
+longer than a batch, the writes of other databases go before those of the busy ones. No batch is
+executed while a change of the directory is on its way, so none can follow its database's end.
+
 A write that takes long leaves the queue, and comes back when it has run beside the others
 (``execution/long_writes.py``).
 
@@ -16,8 +20,8 @@ order of the log, and followers only record it.
 from __future__ import annotations
 
 import threading
-from collections import deque
-from collections.abc import Callable, Iterable, Sequence
+from collections import Counter, deque
+from collections.abc import Callable, Collection, Iterable, Sequence
 from dataclasses import dataclass, field
 from functools import partial
 from math import inf
@@ -26,6 +30,7 @@ import structlog
 
 from rayft.actors import formats, limits
 from rayft.actors.execution.context import OpenTransaction, RequestContext, Stage
+from rayft.actors.execution.database import Database
 from rayft.actors.execution.executor import Executor
 from rayft.actors.execution.failures import failure, no_room, transaction_gone
 from rayft.actors.execution.long_writes import Attempt, LongWrite, LongWrites
@@ -35,7 +40,7 @@ from rayft.actors.raft.ready import RefusalReason, Role
 from rayft.actors.rpc.replies import Reply, Status
 from rayft.actors.rpc.requests import Begin, ChangeLog, Settle
 from rayft.actors.state_machine import log_commands
-from rayft.actors.state_machine.cdc import ChangeStream
+from rayft.actors.state_machine.cdc import ChangeStream, WriteSets
 from rayft.actors.state_machine.events import Proposal
 from rayft.actors.state_machine.host import Host
 from rayft.actors.state_machine.log_commands import Named, TransactionId
@@ -85,12 +90,24 @@ def transaction_id(context: RequestContext) -> TransactionId:
 class _Batch:
     """The transactions of one log entry, while the leader executes them."""
 
+    database: Database  # whose turn it is
     answers: list[Answer] = field(default_factory=list)
     at_once: Replies = field(default_factory=list)  # that do not depend on the entry
     ids: list[TransactionId] = field(default_factory=list)
-    write_sets: list[tuple[WriteSet, bytes]] = field(default_factory=list)
+    written: dict[Database, WriteSets] = field(default_factory=dict)
     keys: dict[bytes, bool] = field(default_factory=dict)  # settled here: committed, or never
     statements: list[RequestContext] = field(default_factory=list)  # autocommit, yet to be run
+
+    @property
+    def write_sets(self) -> WriteSets:
+        """What the batch has written to the database whose turn it is."""
+        return self.written[self.database]
+
+    def encode(self) -> bytes:
+        keys = [Named(key, committed) for key, committed in self.keys.items()]
+        encoded = [data for found in self.written.values() for _, data in found]
+        numbers = [db.record.number for db, found in self.written.items() for _ in found]
+        return log_commands.encode_transactions(self.ids, encoded, keys, numbers)
 
     def fail(self, context: RequestContext, error: BaseException) -> None:
         reply = failure(context.request, error)
@@ -105,7 +122,7 @@ class _Batch:
         if transaction is not None and context.on_reply is None:
             transaction.stage = Stage.EXECUTED
             if transaction.idempotency_key and not repeated:
-                self.keys[transaction.idempotency_key] = True
+                self.keys[self.database.scoped(transaction.idempotency_key)] = True
 
 
 class Writer:
@@ -116,7 +133,6 @@ class Writer:
 
     def __init__(self, replica: Replica, executor: Executor, host: Host) -> None:
         self._replica = replica
-        self._database = replica.database
         self._executor = executor
         self._host = host
         self._clock = executor.runtime.clock
@@ -124,8 +140,11 @@ class Writer:
         self._mutex = threading.Lock()
         self.waiting: deque[RequestContext] = deque()
         self.waiting_bytes = 0
-        self.long_writes = LongWrites(replica.database, executor, host.submit)
+        self.long_writes = LongWrites(executor, host.submit)
         self._released = 0  # so many at the front of ``waiting`` were held by a long write
+        self._busy: Collection[Database] = ()  # those that had much of the last batch
+        self._ahead = 0  # so many at the front of ``waiting`` have overtaken the busy databases
+        self._directory_version = 0  # of the last proposal that changes the directory
         self.room = RoomWatch(replica, host, executor.memory, self._clock)
         self._generation = 0  # see ``Proposal``
         self._committed_at = -inf
@@ -147,14 +166,17 @@ class Writer:
         with self._mutex:
             for context in contexts:
                 size = self.waiting_bytes + context.request.size
-                full = len(self.waiting) >= limits.WAITING_WRITES_MAX or (
-                    self.waiting_bytes and size > limits.WAITING_WRITES_BYTES_MAX
+                overtakes = bool(self._busy) and context.database not in self._busy
+                factor = 1 + overtakes
+                full = len(self.waiting) >= factor * limits.WAITING_WRITES_MAX or (
+                    self.waiting_bytes and size > factor * limits.WAITING_WRITES_BYTES_MAX
                 )
                 if full and not admitted:
                     refused.append(context)
-                else:
-                    self.waiting.append(context)
-                    self.waiting_bytes = size
+                    continue
+                self.waiting.insert(self._ahead if overtakes else len(self.waiting), context)
+                self._ahead += overtakes
+                self.waiting_bytes = size
         self._refuse(refused, Status.OVERLOADED)
         self._host.submit(lambda: None)
 
@@ -168,7 +190,7 @@ class Writer:
         long_writes, delay = self.long_writes, 0.0
         while True:
             finished = long_writes.ready() if long_writes.writes else None
-            if not ((finished or self.waiting) and self.has_room()):
+            if not ((finished or self.waiting) and self.has_room()) or self.changes_directory:
                 break
             # A batch costs the same messages and syncs however small it is. So the next one gathers
             # while one is under way, unless it is large already.
@@ -183,6 +205,7 @@ class Writer:
                 count = min(len(self.waiting), limits.WRITE_BATCH_MAX)
                 contexts = [self.waiting.popleft() for _ in range(count)]
                 self.waiting_bytes -= sum([context.request.size for context in contexts])
+                self._ahead, self._busy = max(self._ahead - count, 0), _busy_databases(contexts)
             self._released = max(self._released - count, 0)
             self._execute(contexts, finished)
         # What one long write has held goes before the next one, or it might never have its turn.
@@ -196,8 +219,8 @@ class Writer:
         Among many reads, writes come one by one, and a batch for each would cost more than the
         writes themselves. Transactions that wait for a lock cannot join the batch.
         """
-        writes, now = len(self.waiting), self._clock()
-        wanted = writes + self._database.locks.waiting + limits.GROUP_COMMIT_SIBLINGS_MIN
+        writes, now, locks = len(self.waiting), self._clock(), self.waiting[0].database.locks
+        wanted = writes + locks.waiting + limits.GROUP_COMMIT_SIBLINGS_MIN
         since = now - limits.GROUP_COMMIT_SIBLING_AGE_SECONDS_MAX
         if writes < limits.GROUP_COMMIT_WRITES and self._executor.transactions.have_begun(
             wanted, since
@@ -240,31 +263,46 @@ class Writer:
     # ----------------------------------------------------------------- executing
 
     def _execute(self, contexts: list[RequestContext], finished: LongWrite | None = None) -> None:
-        batch = _Batch()
-        for context in contexts if finished is None else [finished.context, *contexts]:
-            try:
-                self._add(context, batch, finished)
-            except GraphError as error:
-                batch.at_once.append((context, failure(context.request, error)))
-            finished = None
-        self._run_statements(batch)
+        batch = _Batch(self._replica.databases.system)
+        everything = contexts if finished is None else [finished.context, *contexts]
+        for database, group in self._by_database(everything, batch).items():
+            self._replica.take_lead(database)
+            batch.database, batch.written[database] = database, []
+            for context in group:
+                is_finished = finished is not None and context is finished.context
+                try:
+                    self._add(context, batch, finished if is_finished else None)
+                except GraphError as error:
+                    batch.at_once.append((context, failure(context.request, error)))
+            self._run_statements(batch)
         if batch.answers:
-            keys = [Named(key, committed) for key, committed in batch.keys.items()]
-            encoded = [data for _, data in batch.write_sets]
-            payload = log_commands.encode_transactions(batch.ids, encoded, keys)
-            self.propose(payload, batch.answers, batch)
+            written = [database for database in batch.written if not database.dropped]
+            self.propose(batch.encode(), batch.answers, batch, written)
         self._executor.reply_all(batch.at_once)
+
+    def _by_database(
+        self, contexts: list[RequestContext], batch: _Batch
+    ) -> dict[Database, list[RequestContext]]:
+        """Sort requests by their databases, which are final from now on. Refuse the others."""
+        groups: dict[Database, list[RequestContext]] = {}
+        replica, rebind = self._replica, self._executor.rebind
+        for context in contexts:
+            if context.request.term != replica.leading_term:
+                term = replica.soft_state.term
+                batch.at_once.append((context, context.reply(Status.NOT_LEADER, term)))
+            elif (refusal := rebind(context)) is not None:
+                batch.at_once.append((context, refusal))
+            else:
+                context.bound_in = None
+                groups.setdefault(context.database, []).append(context)
+        return groups
 
     def _add(self, context: RequestContext, batch: _Batch, finished: LongWrite | None) -> None:
         """Add a request to a batch. Raises ``GraphError`` if it is refused untried.
 
         ``finished`` is given if the request has run as a long write.
         """
-        request, transaction = context.request, context.transaction
-        if request.term != self._replica.leading_term:
-            term = self._replica.soft_state.term
-            batch.at_once.append((context, context.reply(Status.NOT_LEADER, term)))
-            return
+        request, transaction, database = context.request, context.transaction, batch.database
         key = transaction.idempotency_key if transaction is not None else b""
         if type(request) is not Begin or (
             key
@@ -281,9 +319,10 @@ class Writer:
             return
         assert transaction is not None, "all other writes belong to one"
         transaction.check_not_aborted()
-        self._changes.check_writable()
         if key and self._is_repeated(context, key, batch):
             return
+        database.check_writable()
+        self._changes.check_writable(database)
         long_writes = self.long_writes
         if not transaction.autocommit:
             if finished is None and long_writes.is_long_commit(transaction):
@@ -313,7 +352,7 @@ class Writer:
 
     def _take_over(self, write: LongWrite, batch: _Batch) -> bool:
         """Apply a long write to the head, or raise its error. False if it is to run again."""
-        attempt, head = _attempt_of(write), self._database.head
+        attempt, head = _attempt_of(write), batch.database.head
         write_set, encoded = attempt.write_set, attempt.encoded
         if attempt.error is not None:
             raise attempt.error
@@ -323,15 +362,15 @@ class Writer:
         if root is None and write_set.has_schema and write.attempts < SCHEMA_ATTEMPTS_MAX:
             self.long_writes.add(write.context, write.attempts)
             return False
-        if self._changes.captures:
+        if self._changes.captures(batch.database):
             self._changes.capture(head, write_set, write.transaction)
             encoded = b""
-        encoded = self._admit(write_set, encoded)
+        encoded = self._admit(batch.database, write_set, encoded)
         if root is None:
             head.apply(write_set)
         else:
-            self._database.head = root
-        self.long_writes.restart(write_set)
+            batch.database.head = root
+        self.long_writes.restart(batch.database, write_set)
         self._enter(batch, write_set, encoded, attempt.keys)
         return True
 
@@ -343,7 +382,7 @@ class Writer:
         finished: LongWrite | None,
     ) -> None:
         """Apply the write set of an explicit transaction to the head, unless it conflicts."""
-        head = self._database.head
+        database, head = batch.database, batch.database.head
         try:
             if finished is not None:
                 self._check_conflicts(transaction, _attempt_of(finished).keys)
@@ -351,13 +390,13 @@ class Writer:
                     batch.succeed(done(context))
                 return
             write_set, keys = self._final_write_set(transaction, batch)
-            if self.long_writes.writes and self.long_writes.are_disturbed_by(write_set):
+            if self.long_writes.writes and self.long_writes.are_disturbed_by(database, write_set):
                 self.long_writes.hold(context)
                 return
             if not write_set.empty:
-                if self._changes.captures:
+                if self._changes.captures(database):
                     self._changes.capture(head, write_set, transaction)
-                encoded = self._admit(write_set)
+                encoded = self._admit(database, write_set)
                 head.apply(write_set)
                 self._enter(batch, write_set, encoded, keys)
         except (RequiredPropertyError, ConnectedNodeError) as error:
@@ -385,7 +424,7 @@ class Writer:
 
         Raises ``GraphError``.
         """
-        database, view = self._database, transaction.view
+        database, view = batch.database, transaction.view
         recording, work = transaction.recording, transaction.work
         if work is None or view is None:  # another thread has closed it just now
             raise transaction_gone()
@@ -400,7 +439,7 @@ class Writer:
 
     def _check_conflicts(self, transaction: OpenTransaction, keys: ConflictKeys) -> None:
         assert transaction.view is not None, "it has begun"
-        if self._database.conflicts.conflict(transaction.view.version, keys):
+        if transaction.database.conflicts.conflict(transaction.view.version, keys):
             raise ConflictError(
                 "Another transaction changed the same nodes or relationships since this one "
                 "began. Nothing of it was done; run it again."
@@ -409,7 +448,8 @@ class Writer:
     def _run_statements(self, batch: _Batch) -> None:
         """Run the autocommit writes that have gathered. Captured changes need them one by one."""
         contexts, batch.statements = batch.statements, []
-        if len(contexts) > 1 and not self._changes.captures and self._run(contexts, batch):
+        together = len(contexts) > 1 and not self._changes.captures(batch.database)
+        if together and self._run(contexts, batch):
             return
         for context in contexts:
             self._run([context], batch)
@@ -419,8 +459,10 @@ class Writer:
 
         That happens if the log cannot take them, or if one of them must wait for a long write.
         """
-        long_writes, captures = self.long_writes, self._changes.captures
-        before = self._database.head.fork() if captures or long_writes.writes else None
+        database, long_writes = batch.database, self.long_writes
+        captures = self._changes.captures(database)
+        beside_long = long_writes.writes and long_writes.of(database)
+        before = database.head.fork() if captures or beside_long else None
         try:
             outcome, overran = self._executor.run_on_head(contexts)
             write_sets = [write_set for _, write_set in outcome.writes]
@@ -429,21 +471,23 @@ class Writer:
                 if len(contexts) == 1:
                     long_writes.add(contexts[0])
                 return False
-            if before is not None and any(map(long_writes.are_disturbed_by, write_sets)):
-                self._database.head = before
+            if before is not None and any(
+                long_writes.are_disturbed_by(database, write_set) for write_set in write_sets
+            ):
+                database.head = before
                 if len(contexts) == 1:
                     long_writes.hold(contexts[0])
                 return False
             if captures and before and write_sets and contexts[0].transaction is not None:
                 self._changes.capture(before, write_sets[0], contexts[0].transaction)
-            encoded = [self._admit(write_set) for write_set in write_sets]
+            encoded = [self._admit(database, write_set) for write_set in write_sets]
             _check_size(sum(map(len, encoded)))
         except Exception as error:
             self._rebuild_head(batch)
             if len(contexts) == 1:
                 batch.fail(contexts[0], error)
             return False
-        self._database.head = outcome.root
+        database.head = outcome.root
         for write_set, data in zip(write_sets, encoded, strict=True):
             self._enter(batch, write_set, data, conflict_keys(write_set))
         for context, result in zip(contexts, outcome.results, strict=True):
@@ -455,43 +499,45 @@ class Writer:
                 batch.fail(context, result)
         return True
 
-    def _admit(self, write_set: WriteSet, encoded: bytes = b"") -> bytes:
+    def _admit(self, database: Database, write_set: WriteSet, encoded: bytes = b"") -> bytes:
         """A write set's bytes for the log. Raises ``GraphError`` if the servers cannot take it."""
         encoded = _encode(write_set, self._replica.format, encoded)
-        self.room.admit(write_set, len(encoded))
+        self.room.admit(database, write_set, len(encoded))
         return encoded
 
     def _change_log(self, context: RequestContext, batch: _Batch) -> None:
+        database = batch.database
         try:
             write_sets = self._changes.take(context)
             for write_set, encoded in write_sets:
-                self.room.admit(write_set, len(encoded))
+                self.room.admit(database, write_set, len(encoded))
         except Exception as error:
             self._rebuild_head(batch)
             batch.fail(context, error)
             return
-        batch.write_sets += write_sets
-        self.long_writes.restart()
+        batch.write_sets.extend(write_sets)
+        self.long_writes.restart(database)
         for write_set, _ in write_sets:
-            self._database.conflicts.record(self._database.version + 1, conflict_keys(write_set))
+            database.conflicts.record(database.version + 1, conflict_keys(write_set))
         batch.succeed(done(context))
 
     def _enter(self, batch: _Batch, write_set: WriteSet, data: bytes, keys: ConflictKeys) -> None:
         """Add a write set, already applied to the head, to the batch, change log and conflicts."""
-        self._changes.enter(write_set, data)
-        self._database.conflicts.record(self._database.version + 1, keys)
+        database = batch.database
+        self._changes.enter(database, write_set, data)
+        database.conflicts.record(database.version + 1, keys)
         batch.write_sets.append((write_set, data))
         if self.long_writes.writes:
-            self.long_writes.note(write_set, len(data))
+            self.long_writes.note(database, write_set, len(data))
 
     def _rebuild_head(self, batch: _Batch) -> None:
         """Rebuild the head from the batch's write sets, undoing everything else.
 
         A savepoint is not used, because it would make each write copy its chunks.
         """
-        self._replica.reset_head()
+        self._replica.reset_head(batch.database)
         for write_set, encoded in batch.write_sets:
-            self._database.apply(write_set, encoded)
+            batch.database.apply(write_set, encoded)
 
     # ----------------------------------------------------------------- idempotency keys
 
@@ -500,7 +546,8 @@ class Writer:
 
         Raises ``GraphError`` if the key was declared "not committed".
         """
-        committed = self._key_outcome(key, batch)
+        scoped = batch.database.scoped(key)
+        committed = self._key_outcome(scoped, batch)
         if committed is None:
             return False
         if not committed:
@@ -513,7 +560,7 @@ class Writer:
         _, reply = done(context)
         if type(context.request) is Begin:
             reply = partial(reply_without_rows, context, repeated=True)
-        if (found := self._replica.outcomes.names.find(key)) is not None:
+        if (found := self._replica.outcomes.names.find(scoped)) is not None:
             batch.at_once.append((context, reply(found[0])))
         else:  # the first one is on its way, and this one is done when that one is
             batch.succeed((context, reply), repeated=True)
@@ -521,7 +568,7 @@ class Writer:
 
     def _settle(self, context: RequestContext, request: Settle, batch: _Batch) -> None:
         """Answer whether an idempotency key was committed. An unused key is ruled out for good."""
-        key, table = request.idempotency_key, self._replica.outcomes.names
+        key, table = batch.database.scoped(request.idempotency_key), self._replica.outcomes.names
         if (found := table.find(key)) is not None:
             status = Status.DONE if found[1] else Status.ABSENT
             batch.at_once.append((context, context.reply(status, found[0])))
@@ -550,13 +597,30 @@ class Writer:
         pending, timeout = self._replica.pending, self._host.replication_timeout_s
         return bool(pending) and self._clock() - pending[0].proposed_at > timeout
 
+    @property
+    def changes_directory(self) -> bool:
+        """Whether a change of the directory is proposed, and not committed yet."""
+        return bool(self._replica.pending) and self._replica.is_pending(self._directory_version)
+
+    def propose_directory(self, payload: bytes, answers: Sequence[Answer]) -> None:
+        """Propose a change of the directory, and hold all writes until it is committed."""
+        self.propose(payload, answers)
+        self._directory_version = self._replica.version
+
     def propose(
-        self, payload: bytes, answers: Sequence[Answer] = (), batch: _Batch | None = None
+        self,
+        payload: bytes,
+        answers: Sequence[Answer] = (),
+        batch: _Batch | None = None,
+        written: Iterable[Database] = (),
     ) -> None:
-        """Propose a command whose effects the head has. ``answers`` are sent once it commits."""
+        """Propose a command whose effects the heads of the ``written`` databases have.
+
+        ``answers`` are sent once it commits.
+        """
         replica, now = self._replica, self._clock()
         ids, keys = (batch.ids, batch.keys) if batch is not None else ([], {})
-        version = replica.speculate(payload, now, answers, ids, keys)
+        version = replica.speculate(payload, now, answers, ids, keys, written)
         timed = replica.format >= formats.TIMED_ENTRIES
         time_ms = int(self._executor.runtime.time_of_day() * 1000) if timed else 0
         entries = log_commands.split(payload, time_ms)
@@ -574,8 +638,10 @@ class Writer:
         """Undo a proposal that was not appended, and all later ones, which build on it."""
         self._generation += 1
         status = Status.OVERLOADED if reason is RefusalReason.OVERLOADED else Status.NOT_LEADER
-        self._refuse(_contexts(self._replica.take_back(version)), status)
-        self.long_writes.restart()
+        undone = self._replica.take_back(version)
+        self._refuse(_contexts(undone), status)
+        for database in {database for speculation in undone for database in speculation.views}:
+            self.long_writes.restart(database)
 
     def stop_leading(self) -> None:
         """Drop the pending proposals unanswered: only the next leader can tell their outcome."""
@@ -589,6 +655,15 @@ class Writer:
                 transactions.close(context.transaction)
         self._refuse(self.long_writes.take_all(), Status.NOT_LEADER)
         self._refuse(self._take(lambda _: True), Status.NOT_LEADER)
+
+
+def _busy_databases(contexts: list[RequestContext]) -> Collection[Database]:
+    """The databases that have a large part of a batch."""
+    least = limits.WRITE_BATCH_MAX // limits.BUSY_DATABASE_PARTS
+    if len(contexts) < least:
+        return ()
+    counts = Counter([context.database for context in contexts])
+    return {database for database, count in counts.items() if count >= least}
 
 
 def _has_gone_on(

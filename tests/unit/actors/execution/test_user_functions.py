@@ -296,7 +296,7 @@ def test_functions_leave_the_servers_own_procedures_alone() -> None:
         lambda others, functions, load: Engine({"db.ping": own, **others}, functions, load),
     )
     for functions in ({}, dict([make_registration(numbers, "numbers", ("a", "b"))])):
-        server.executor.set_functions(server.database, functions, 5)
+        server.executor.set_functions(server.machine.replica.databases, functions)
         prepared = server.database.engine.prepare("CALL db.ping()")
         transaction = server.executor.reader(server.database, Root.empty(), QueryLimits())
         assert transaction.run(prepared).rows() == [("mine",)]

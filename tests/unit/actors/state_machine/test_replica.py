@@ -68,7 +68,7 @@ class History:
         self.ids += 1
         ids = (TransactionId(7, self.ids, 0),)
         payload = log_commands.encode_transactions(ids, [encode_write_set(write_set)])
-        leader.speculate(payload, 0.0, answers, ids)
+        leader.speculate(payload, 0.0, answers, ids, written=[leader.database])
         return leader.pending[-1]
 
 
@@ -159,7 +159,7 @@ def test_readers_see_a_write_only_when_it_is_committed() -> None:
     history.commit(first)
     assert [s.answers for s in history.feed(leader)] == ["first"]
     assert count(leader.database.view()) == 1
-    assert leader.database.view_version == first.version
+    assert leader.database.view_version == first.views[leader.database][1]
     history.commit(second)
     assert history.feed(leader) == [second]
     assert count(leader.database.view()) == 2
