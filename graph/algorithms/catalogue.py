@@ -3,6 +3,12 @@
 ``run_here`` runs a ``Job`` in this process. Whoever has other processes hands in another runner,
 which sends a job there (its arrays and options are plain data) and may ask ``work`` whether that
 pays.
+
+A result has arrays as columns. If ``"summary"`` is wanted, some results also have under that key a
+dictionary of plain values about the whole run, such as the number of iterations.
+
+Servers of earlier releases pickle jobs for the workers of this one. So ``Job`` and ``Graph`` get no
+new fields, and an algorithm reads an option that it did not always have with ``options.get``.
 """
 
 from __future__ import annotations
@@ -11,12 +17,24 @@ from collections.abc import Callable, Mapping
 from dataclasses import dataclass
 from typing import Any
 
-from rayft.graph.algorithms import communities, components, neighbourhoods, paths, ranking
+from rayft.graph.algorithms import (
+    communities,
+    components,
+    embeddings,
+    k_paths,
+    leiden,
+    metrics,
+    nearest,
+    neighbourhoods,
+    node_values,
+    paths,
+    ranking,
+)
 from rayft.graph.algorithms.options import Option
 from rayft.graph.algorithms.projection import BOTH, IN, OUT, Graph
 from rayft.graph.cypher.runtime.budget import Budget
 
-__all__ = ["ALGORITHMS", "Algorithm", "Job", "Runner", "run_here"]
+__all__ = ["ALGORITHMS", "Algorithm", "Job", "Runner", "result_bytes", "run_here"]
 
 Columns = dict[str, Any]
 
@@ -36,8 +54,20 @@ class Job:
         passes = ALGORITHMS[self.algorithm].passes(self)
         return passes * (self.graph.count + len(self.graph.sources))
 
+    @property
+    def memory_bytes(self) -> int:
+        """About how much memory the run needs, besides the graph."""
+        return ALGORITHMS[self.algorithm].memory(self.graph, self.options)
+
 
 Runner = Callable[[Job, Budget], Columns]
+
+
+def _linear(node_bytes: int, relationship_bytes: int) -> Callable[[Graph, Mapping[str, Any]], int]:
+    return lambda graph, _: node_bytes * graph.count + relationship_bytes * len(graph.sources)
+
+
+_USUAL_MEMORY = _linear(64, 48)
 
 
 @dataclass(frozen=True, slots=True)
@@ -45,7 +75,8 @@ class Algorithm:
     """A graph algorithm. Each of its ``outputs`` has a name, a kind, and a column of ``run``.
 
     ``passes``: about how often a run looks at every relationship. ``nodes`` names the options
-    that hold nodes.
+    that hold nodes, and ``properties`` the option that names properties of nodes. ``memory``
+    estimates the bytes that a run needs.
     """
 
     name: str
@@ -55,6 +86,8 @@ class Algorithm:
     passes: Callable[[Job], float]
     description: str
     nodes: tuple[str, ...] = ()
+    properties: str | None = None
+    memory: Callable[[Graph, Mapping[str, Any]], int] = _USUAL_MEMORY
 
 
 def run_here(job: Job, budget: Budget) -> Columns:
@@ -63,7 +96,18 @@ def run_here(job: Job, budget: Budget) -> Columns:
     Raises:
         GraphError: see the algorithm; LimitError when time or memory is used up.
     """
-    return ALGORITHMS[job.algorithm].run(job.graph, job.options, budget, job.wanted)
+    columns = ALGORITHMS[job.algorithm].run(job.graph, job.options, budget, job.wanted)
+    if "summary" not in job.wanted:
+        columns.pop("summary", None)
+    return columns
+
+
+def result_bytes(columns: Columns) -> int:
+    """The memory that the columns of a result take."""
+    parts = [
+        c if isinstance(c, tuple) else (c,) for name, c in columns.items() if name != "summary"
+    ]
+    return sum([array.nbytes for part in parts for array in part])
 
 
 _DIRECTIONS = {"OUT": OUT, "IN": IN, "BOTH": BOTH}
@@ -110,9 +154,10 @@ _ONE_SEARCH = 10.0
 
 
 def _searches(job: Job) -> float:
-    """The work of betweenness in passes over the graph: two for each search."""
+    """The work of betweenness in passes over the graph: two for each search without weights."""
     sample = job.options["sample"]
-    return 2.0 * (job.graph.count if sample is None else min(sample, job.graph.count))
+    each = 2.0 if job.graph.weights is None else 3 * _ONE_SEARCH
+    return each * (job.graph.count if sample is None else min(sample, job.graph.count))
 
 
 def _from_sources(job: Job) -> float:
@@ -121,10 +166,40 @@ def _from_sources(job: Job) -> float:
     return _ONE_SEARCH * (job.graph.count if sources is None else len(sources))
 
 
+def _leiden_passes(job: Job) -> float:
+    """Leiden's work in passes over the graph: some tens for each iteration, and for the levels."""
+    trials, iterations = leiden.effort(len(job.graph.sources))
+    return 30.0 * trials * iterations + 200
+
+
+def _fast_rp_passes(job: Job) -> float:
+    """FastRP's work in passes over the graph. Eight numbers of a vector count as one step."""
+    features = sum([node_values.width(values) for _, values in job.options["features"] or ()])
+    products = len(job.options["iteration_weights"]) + 1 + features / 16
+    return float(products * (job.options["dimension"] or 0) / 8 + 20 * features)
+
+
+def _knn_passes(job: Job) -> float:
+    return nearest.steps(job.graph, job.options) / (job.graph.count + len(job.graph.sources) + 1)
+
+
+_SEED = Option("seed", "seed", "integer", 0, aliases=("randomSeed",))
+_RESOLUTION = Option("resolution", "resolution", "float", 1.0, low=0, aliases=("gamma",))
 _NODE = ("node", "node", "node")
 _SCORE = ("score", "float", "score")
 _COMPONENT = ("componentId", "integer", "component")
 _COMMUNITY = ("communityId", "integer", "community")
+_PAIRS = (
+    ("node1", "node", "node1"),
+    ("node2", "node", "node2"),
+    ("similarity", "float", "similarity"),
+)
+_ROUTE = (
+    ("source", "node", "source"),
+    ("target", "node", "target"),
+    ("cost", "float", "cost"),
+    ("path", "path", "path"),
+)
 _VISITS = (_NODE, ("depth", "integer", "depth"), ("parent", "node", "parent"))
 
 _RANKING = (
@@ -176,6 +251,7 @@ _RANKING = (
         (_NODE, _SCORE),
         (
             *_SELECT,
+            _WEIGHT,
             _direction(OUT),
             Option("normalized", "normalized", "boolean", False),
             Option("sampleSize", "sample", "integer", low=1, aliases=("samplingSize",)),
@@ -217,12 +293,38 @@ _STRUCTURE = (
         (
             *_SELECT,
             _WEIGHT,
-            Option("resolution", "resolution", "float", 1.0, low=0, aliases=("gamma",)),
+            _RESOLUTION,
             Option("maxLevels", "levels", "integer", 10, low=1, high=20),
             _tolerance(1e-4),
         ),
         _fixed(200),
         "Communities of high modularity",
+    ),
+    Algorithm(
+        "leiden",
+        leiden.leiden,
+        (
+            _NODE,
+            _COMMUNITY,
+            ("intermediateCommunityIds", "list of integer", "levels"),
+            ("modularity", "float", "modularity"),
+            ("modularities", "list of float", "modularities"),
+        ),
+        (
+            *_SELECT,
+            _WEIGHT,
+            _RESOLUTION,
+            Option("theta", "theta", "float", 0.01, low=0),
+            Option("maxLevels", "levels", "integer", leiden.LEVELS, low=1),
+            _tolerance(1e-4),
+            _SEED,
+            Option("includeIntermediateCommunities", "intermediate", "boolean", False),
+        ),
+        _leiden_passes,
+        "Connected communities of high modularity, at several levels",
+        memory=lambda graph, options: (
+            leiden.working_bytes(graph, options) + _USUAL_MEMORY(graph, options)
+        ),
     ),
     Algorithm(
         "triangleCount",
@@ -235,6 +337,7 @@ _STRUCTURE = (
         _SELECT,
         _fixed(50),
         "Triangles through each node, and its local clustering coefficient",
+        memory=_linear(48, 136),
     ),
     Algorithm(
         "kCore",
@@ -255,11 +358,7 @@ _STRUCTURE = (
     Algorithm(
         "nodeSimilarity",
         neighbourhoods.similarity,
-        (
-            ("node1", "node", "node1"),
-            ("node2", "node", "node2"),
-            ("similarity", "float", "similarity"),
-        ),
+        _PAIRS,
         (
             *_SELECT,
             _WEIGHT,
@@ -287,12 +386,7 @@ _PATHS = (
     Algorithm(
         "shortestPaths",
         paths.shortest_paths,
-        (
-            ("source", "node", "source"),
-            ("target", "node", "target"),
-            ("cost", "float", "cost"),
-            ("path", "path", "path"),
-        ),
+        _ROUTE,
         (
             *_SELECT,
             _WEIGHT,
@@ -304,6 +398,26 @@ _PATHS = (
         _from_sources,
         "Cheapest paths from some nodes, or between all pairs",
         ("sources", "targets"),
+    ),
+    Algorithm(
+        "yens",
+        k_paths.yens,
+        (("index", "integer", "index"), *_ROUTE, ("costs", "list of float", "costs")),
+        (
+            *_SELECT,
+            _WEIGHT,
+            _direction(OUT),
+            _sources("source", "sourceNode"),
+            Option("target", "targets", "nodes", aliases=("targetNode",)),
+            Option("k", "k", "integer", 1, low=1),
+        ),
+        # A path takes some thousand steps of Python, however small the graph is.
+        lambda job: (
+            job.options["k"] * (_ONE_SEARCH + 1e5 / (job.graph.count + len(job.graph.sources) + 1))
+        ),
+        "The k cheapest paths between two nodes",
+        ("sources", "targets"),
+        memory=_linear(48, 96),
     ),
     Algorithm(
         "bfs",
@@ -330,4 +444,52 @@ _PATHS = (
     ),
 )
 
-ALGORITHMS: Mapping[str, Algorithm] = {a.name: a for a in (*_RANKING, *_STRUCTURE, *_PATHS)}
+_VECTORS = (
+    Algorithm(
+        "fastRP",
+        embeddings.fast_rp,
+        (_NODE, ("embedding", "list of float", "embedding")),
+        (
+            *_SELECT,
+            _WEIGHT,
+            _direction(OUT),
+            Option("embeddingDimension", "dimension", "integer", low=1, high=65_536),
+            Option("iterationWeights", "iteration_weights", "floats", (0.0, 1.0, 1.0)),
+            Option("normalizationStrength", "normalization", "float", 0.0),
+            Option("nodeSelfInfluence", "self_influence", "float", 0.0),
+            Option("featureProperties", "features", "strings"),
+            Option("propertyRatio", "property_ratio", "float", 0.0, low=0, high=1),
+            _SEED,
+        ),
+        _fast_rp_passes,
+        "A vector for each node, which is alike for nodes with alike neighbourhoods",
+        properties="features",
+        memory=embeddings.working_bytes,
+    ),
+    Algorithm(
+        "knn",
+        nearest.knn,
+        _PAIRS,
+        (
+            *_SELECT,
+            Option("nodeProperties", "properties", "strings"),
+            Option(
+                "metric", "metric", "string", "DEFAULT", choices={n: n for n in metrics.METRICS}
+            ),
+            Option("topK", "top", "integer", 10, low=1),
+            Option("cutoff", "cutoff", "float", 0.0, low=0, high=1, aliases=("similarityCutoff",)),
+            Option("sampleRate", "sample_rate", "float", 0.5, low=0, high=1),
+            Option("deltaThreshold", "delta", "float", 0.001, low=0, high=1),
+            _iterations(100),
+            _SEED,
+        ),
+        _knn_passes,
+        "The k nodes whose properties are most like those of each node",
+        properties="properties",
+        memory=nearest.working_bytes,
+    ),
+)
+
+ALGORITHMS: Mapping[str, Algorithm] = {
+    a.name: a for a in (*_RANKING, *_STRUCTURE, *_PATHS, *_VECTORS)
+}

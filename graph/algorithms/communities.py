@@ -8,6 +8,9 @@ heuristics for scalable community detection*, 2015): nodes take turns in groups,
 that are alone only the one with the larger label joins the other.
 
 Chance plays no part: the same graph gives the same communities on every server.
+
+The option ``seeds`` has an initial community for each node, or a negative number for none. The
+result then uses these ids, and numbers new communities from the greatest seed on.
 """
 
 from __future__ import annotations
@@ -19,11 +22,24 @@ import numpy as np
 import numpy.typing as npt
 
 from rayft.graph.algorithms.components import numbered
-from rayft.graph.algorithms.projection import BOTH, FloatArray, Graph, PositionArray
+from rayft.graph.algorithms.projection import BOTH, FloatArray, Graph
 from rayft.graph.cypher.runtime.budget import Budget
 from rayft.graph.errors import CypherArgumentError
+from rayft.graph.values.vector import IntArray
 
-__all__ = ["label_propagation", "louvain", "modularity"]
+__all__ = [
+    "Labels",
+    "connected",
+    "diagonal",
+    "hierarchy",
+    "initial_labels",
+    "inside",
+    "label_propagation",
+    "louvain",
+    "louvain_levels",
+    "modularity",
+    "undirected",
+]
 
 Options = Mapping[str, Any]
 Columns = dict[str, Any]
@@ -77,18 +93,73 @@ def _groups(count: int) -> list[npt.NDArray[np.int64]]:
     return [found for g in range(number) if len(found := np.flatnonzero(group == g))]
 
 
-def _undirected(graph: Graph, budget: Budget) -> Any:
-    """Weights between neighbours, both ways; loops count twice, as they do in a degree."""
-    from scipy import sparse
+def undirected(graph: Graph, budget: Budget) -> Any:
+    """The weights between neighbours, both ways; loops count twice, as they do in a degree.
 
+    Raises:
+        CypherArgumentError: a weight is negative.
+    """
+    matrix = _weights(graph, BOTH, budget)
+    return (matrix + diagonal(matrix.diagonal())).tocsr()
+
+
+def _weights(graph: Graph, direction: str, budget: Budget) -> Any:
+    """The matrix of positive weights, in which parallel relationships are added up."""
     if graph.weights is not None and bool((graph.weights < 0).any()):
         raise CypherArgumentError("Communities cannot be found with negative weights.")
     budget.charge(48 * len(graph.sources) + 64 * graph.count)
-    matrix = graph.matrix(BOTH)
+    matrix = graph.matrix(direction)
     matrix.sum_duplicates()
-    matrix = matrix + sparse.diags_array(matrix.diagonal()).tocsr()
     matrix.eliminate_zeros()
-    return matrix.tocsr()
+    return matrix
+
+
+def diagonal(values: FloatArray) -> Any:
+    """The sparse matrix that has ``values`` on its diagonal."""
+    from scipy import sparse
+
+    places = np.arange(len(values) + 1, dtype=np.int32)
+    return sparse.csr_array((values, places[:-1], places), shape=(len(values), len(values)))
+
+
+def initial_labels(seeds: IntArray) -> Labels:
+    """Labels in the order of the seeds, followed by a label for each node without a seed."""
+    seeded = seeds >= 0
+    labels = np.empty(len(seeds), dtype=np.int32)
+    values, labels[seeded] = np.unique(seeds[seeded], return_inverse=True)
+    labels[~seeded] = len(values) + np.arange(np.count_nonzero(~seeded))
+    return labels
+
+
+def _community_ids(labels: Labels, seeds: IntArray | None) -> IntArray:
+    """An id for the community of each node.
+
+    A seed becomes the id of the community that has most of the nodes with this seed. A community
+    that wins several seeds takes the most frequent one.
+    """
+    numbers = numbered(labels)
+    if seeds is None or not (seeded := seeds >= 0).any():
+        return numbers
+    values, ranks = np.unique(seeds[seeded], return_inverse=True)
+    pairs, votes = np.unique(numbers[seeded] * len(values) + ranks, return_counts=True)
+    pairs = pairs[np.argsort(-votes, kind="stable")]
+    pairs = pairs[np.sort(np.unique(pairs % len(values), return_index=True)[1])]
+    winners, first = np.unique(pairs // len(values), return_index=True)
+    ids = np.full(int(numbers.max()) + 1, -1)
+    ids[winners] = values[pairs[first] % len(values)]
+    return _with_new_ids(ids, seeds)[numbers]
+
+
+def _with_new_ids(ids: IntArray, seeds: IntArray) -> IntArray:
+    """Replace the negative ``ids`` by numbers above all seeds, in place."""
+    missing = np.flatnonzero(ids < 0)
+    greatest = int(seeds.max(initial=-1))
+    if greatest + len(missing) > np.iinfo(np.int64).max:
+        raise CypherArgumentError(
+            f"The seed {greatest} leaves no ids for new communities. Use smaller seeds."
+        )
+    ids[missing] = greatest + np.arange(1, len(missing) + 1)
+    return ids
 
 
 # --------------------------------------------------------------------------- label propagation
@@ -99,16 +170,34 @@ def label_propagation(
 ) -> Columns:
     """Each node takes the label that weighs most among its neighbours (Raghavan et al. 2007).
 
-    A node keeps its label while no other weighs more.
+    A node keeps its label while no other weighs more. With the ``direction`` OUT, its neighbours
+    are the nodes that it points to. ``node_weights`` multiply the votes of the nodes.
+
+    Raises:
+        CypherArgumentError: a weight is negative.
     """
-    labels = np.arange(graph.count, dtype=np.int32)
-    if graph.count and len(graph.sources):
-        matrix = _undirected(graph, budget)
-        parts = [(nodes, matrix[nodes]) for nodes in _groups(graph.count)]
-        for _ in range(options["iterations"]):
-            if not _propagate(parts, labels, budget):
-                break
-    return {"node": graph.ids, "community": numbered(labels)}
+    seeds, direction = options.get("seeds"), options.get("direction", BOTH)
+    initial = np.arange(graph.count, dtype=np.int32) if seeds is None else initial_labels(seeds)
+    labels = initial.copy()
+    matrix = undirected(graph, budget) if direction == BOTH else _weights(graph, direction, budget)
+    if (votes := options.get("node_weights")) is not None:
+        if not bool((np.isfinite(votes) & (votes >= 0)).all()):
+            raise CypherArgumentError("The weight of each node must be a number of at least 0.")
+        matrix.data *= votes[matrix.indices]
+    parts = [(nodes, matrix[nodes]) for nodes in _groups(graph.count)]
+    iterations, converged = 0, False
+    while iterations < options["iterations"] and not converged:
+        budget.progress = iterations / options["iterations"]
+        iterations += 1
+        converged = not _propagate(parts, labels, budget)
+    if seeds is None:
+        ids = numbered(labels)
+    else:
+        of_label = np.full(int(initial.max(initial=-1)) + 1, -1)
+        of_label[initial] = seeds
+        ids = _with_new_ids(of_label, seeds)[labels]
+    summary = {"iterations": iterations, "converged": converged}
+    return {"node": graph.ids, "community": ids, "summary": summary}
 
 
 def _propagate(parts: list[tuple[Any, Any]], labels: Labels, budget: Budget) -> int:
@@ -140,29 +229,66 @@ def louvain(graph: Graph, options: Options, budget: Budget, wanted: Collection[s
     graph, and it begins anew. At each level a community that came apart is split first, as in the
     Leiden method, which never lowers the modularity.
     """
-    labels = np.arange(graph.count, dtype=np.int32)
-    if graph.count and len(graph.sources):
-        matrix = _undirected(graph, budget)
-        for _ in range(min(options["levels"], _LEVELS_MAX)):
-            found = _level(matrix, options["resolution"], options["tolerance"], budget)
-            if found is None:
-                break
-            labels = found[labels]
-            matrix = _condensed(matrix, found)
-    return {"node": graph.ids, "community": numbered(labels)}
+    matrix = undirected(graph, budget)
+    levels, converged = louvain_levels(matrix, options, budget)
+    levels = levels or [np.arange(graph.count, dtype=np.int32)]
+    return hierarchy(graph, matrix, levels, options, budget, wanted, converged)
 
 
-def _level(matrix: Any, resolution: float, tolerance: float, budget: Budget) -> Labels | None:
+def louvain_levels(matrix: Any, options: Options, budget: Budget) -> tuple[list[Labels], bool]:
+    """The communities of all nodes at each level, and whether a further level would merge none."""
+    levels: list[Labels] = []
+    seeds = options.get("seeds")
+    initial = None if seeds is None else initial_labels(seeds)
+    for _ in range(min(options["levels"], _LEVELS_MAX)):
+        found = _level(matrix, None if levels else initial, options, budget)
+        if found is None:
+            return levels, True
+        budget.charge(4 * len(levels[0] if levels else found))
+        levels.append(found[levels[-1]] if levels else found)
+        matrix = _condensed(matrix, found)
+        budget.progress += (1 - budget.progress) / 2  # each level takes less time than the last
+    return levels, False
+
+
+def hierarchy(
+    graph: Graph,
+    matrix: Any,
+    levels: list[Labels],
+    options: Options,
+    budget: Budget,
+    wanted: Collection[str],
+    converged: bool,
+) -> Columns:
+    """The result of Louvain or Leiden: the last level, all levels if wanted, and a summary."""
+    shown = levels if "levels" in wanted else levels[-1:]
+    budget.charge(16 * graph.count * len(shown))
+    ids = [_community_ids(level, options.get("seeds")) for level in shown]
+    values = [modularity(matrix, level, options["resolution"]) for level in levels]
+    summary = {
+        "levels": len(levels),
+        "modularity": values[-1],
+        "modularities": values,
+        "converged": converged,
+    }
+    columns = {"node": graph.ids, "community": ids[-1], "summary": summary}
+    if "levels" in wanted:
+        columns["levels"] = np.column_stack(ids)
+    return columns
+
+
+def _level(matrix: Any, initial: Labels | None, options: Options, budget: Budget) -> Labels | None:
     """Communities of the nodes of one level; None if every node is best off alone."""
+    if not matrix.nnz:
+        return None
+    resolution, tolerance = options["resolution"], options["tolerance"]
     count = matrix.shape[0]
     degrees = matrix.sum(axis=1)
-    if not degrees.sum():
-        return None
-    labels = np.arange(count, dtype=np.int32)
+    labels = np.arange(count, dtype=np.int32) if initial is None else initial
     loops = matrix.diagonal()
     parts = [(nodes, matrix[nodes], loops[nodes]) for nodes in _groups(count)]
     best, value = labels, modularity(matrix, labels, resolution)
-    for _ in range(_SWEEPS_MAX):
+    for _ in range(options.get("iterations", _SWEEPS_MAX)):
         labels = labels.copy()
         moved = sum([_move(part, labels, degrees, resolution, budget) for part in parts])
         reached = modularity(matrix, labels, resolution)
@@ -171,7 +297,7 @@ def _level(matrix: Any, resolution: float, tolerance: float, budget: Budget) -> 
             best, value = labels, reached
         if not moved or gain < tolerance:
             break
-    best = _connected(matrix, best)
+    best = connected(matrix, best)
     return best if int(best.max()) + 1 < count else None
 
 
@@ -213,15 +339,17 @@ def _move(
 
 def modularity(matrix: Any, labels: Labels, resolution: float = 1.0) -> float:
     """The modularity of a partition: the weight inside communities beyond the expected."""
+    if not matrix.nnz:
+        return 0.0
     degrees = matrix.sum(axis=1)
     total = float(degrees.sum())
-    inside = 0.0
+    within = 0.0
     for low, high in _pages(matrix):
         rows = np.repeat(np.arange(low, high), np.diff(matrix.indptr[low : high + 1]))
         span = slice(matrix.indptr[low], matrix.indptr[high])
-        inside += float(matrix.data[span][labels[rows] == labels[matrix.indices[span]]].sum())
+        within += float(matrix.data[span][labels[rows] == labels[matrix.indices[span]]].sum())
     shares = np.bincount(labels, weights=degrees) / total
-    return inside / total - resolution * float((shares * shares).sum())
+    return within / total - resolution * float((shares * shares).sum())
 
 
 def _pages(matrix: Any, rows: int = 65_536) -> Iterator[tuple[int, int]]:
@@ -230,18 +358,20 @@ def _pages(matrix: Any, rows: int = 65_536) -> Iterator[tuple[int, int]]:
         yield low, min(low + rows, count)
 
 
-def _connected(matrix: Any, labels: Labels) -> Labels:
+def inside(matrix: Any, labels: Labels) -> Any:
+    """A copy of the matrix without the relationships between communities."""
+    kept = matrix.copy()
+    kept.data *= np.repeat(labels, np.diff(matrix.indptr)) == labels[matrix.indices]
+    kept.eliminate_zeros()
+    return kept
+
+
+def connected(matrix: Any, labels: Labels) -> Labels:
     """Split the communities that are not connected, and return the new labels."""
-    from scipy import sparse
     from scipy.sparse import csgraph
 
-    rows: PositionArray = np.repeat(
-        np.arange(matrix.shape[0], dtype=np.int32), np.diff(matrix.indptr)
-    )
-    inside = labels[rows] == labels[matrix.indices]
-    pairs = (rows[inside], matrix.indices[inside])
-    kept = sparse.coo_array((np.ones(len(pairs[0])), pairs), shape=matrix.shape).tocsr()
-    found = csgraph.connected_components(kept, directed=False)[1]
+    # The matrix is symmetric, so its strong components are the weak ones, and need no transpose.
+    found = csgraph.connected_components(inside(matrix, labels), connection="strong")[1]
     return numbered(found).astype(np.int32)
 
 

@@ -45,6 +45,7 @@ def _blocks(left: Any, right: Any, budget: Budget) -> Iterator[slice]:
     low, count = 0, left.shape[0]
     while low < count:
         budget.check()
+        budget.progress = low / count
         high = int(np.searchsorted(products, products[low] + _BLOCK_PRODUCTS, "right")) - 1
         high = min(max(high, low + 1), count)
         size = _ENTRY_BYTES * int(products[high] - products[low])
@@ -60,17 +61,25 @@ def triangles(graph: Graph, options: Options, budget: Budget, wanted: Collection
     Directions, parallel relationships and self-loops do not count. Each relationship is taken from
     the end with fewer neighbours to the other, so a triangle u -> v -> w, u -> w is found once, at
     u, and a hub has few outgoing ones (Schank and Wagner 2005).
+
+    A node with more neighbours than ``degree_max`` gets -1, and its triangles count for no node.
     """
     matrix = graph.simple(BOTH)
     count = graph.count
     budget.charge(48 * matrix.nnz + 48 * count)
     degrees = np.diff(matrix.indptr)
+    hubs = degrees > (options.get("degree_max") or count)
+    if hubs.any():
+        matrix.data[np.repeat(hubs, degrees) | hubs[matrix.indices]] = 0
+        matrix.eliminate_zeros()
     order = np.lexsort((np.arange(count), degrees))
     found = np.zeros(count, dtype=np.int64)
     found[order] = _closed_pairs(_upwards(matrix, order), budget)
     pairs = degrees.astype(np.float64) * (degrees - 1) / 2
     coefficient = np.divide(found, pairs, out=np.zeros(count), where=pairs > 0)
-    return {"node": graph.ids, "triangles": found, "coefficient": coefficient}
+    summary = {"triangles": int(found.sum()) // 3}
+    found[hubs] = -1
+    return {"node": graph.ids, "triangles": found, "coefficient": coefficient, "summary": summary}
 
 
 def _upwards(matrix: Any, order: npt.NDArray[Any]) -> Any:
@@ -111,6 +120,7 @@ def _closed_pairs(matrix: Any, budget: Budget) -> npt.NDArray[np.int64]:
     low = 0
     while low < len(rows):
         budget.check()
+        budget.progress = low / len(rows)
         high = int(np.searchsorted(pairs, pairs[low] + _BLOCK_PAIRS, "right")) - 1
         high = max(high, low + 1)
         partner = spans(np.arange(low + 1, high + 1), following[low:high])
@@ -135,17 +145,29 @@ def _hashed(keys: npt.NDArray[np.int64], bits: int) -> npt.NDArray[np.uint64]:
 def similarity(graph: Graph, options: Options, budget: Budget, wanted: Collection[str]) -> Columns:
     """How alike the neighbours of two nodes are, for all pairs that have one in common.
 
-    With ``first`` and ``second``, for these pairs alone, and those without one too.
+    With ``first`` and ``second``, for these pairs alone, and those without one too. Only nodes
+    with ``degree_min`` to ``degree_max`` neighbours are compared. ``bottom`` keeps the least
+    similar of each node instead of the ``top`` most similar. ``weighted`` makes Jaccard and
+    overlap add up the smaller weight of each common neighbour.
+
+    Raises:
+        CypherArgumentError: the lists differ in length, or ``weighted`` meets a negative weight.
     """
     matrix = graph.matrix(options["direction"])
     matrix.sum_duplicates()
     budget.charge(40 * matrix.nnz + 32 * graph.count)
     metric = options["metric"]
-    if metric != "COSINE":
+    degrees = np.diff(matrix.indptr)
+    compared = degrees >= options.get("degree_min", 1)
+    compared &= degrees <= (options.get("degree_max") or graph.count)
+    weighted = metric != "COSINE" and bool(options.get("weighted")) and graph.weights is not None
+    if weighted and bool((matrix.data < 0).any()):
+        raise CypherArgumentError("Weighted Jaccard and overlap take no negative weights.")
+    if metric != "COSINE" and not weighted:
         matrix.data[:] = 1
-        sizes = np.diff(matrix.indptr).astype(np.float64)
-    else:
-        sizes = np.sqrt((matrix * matrix).sum(axis=1))
+    matrix.data *= np.repeat(compared, degrees)
+    matrix.eliminate_zeros()
+    sizes = np.sqrt((matrix * matrix).sum(axis=1)) if metric == "COSINE" else matrix.sum(axis=1)
     if options["first"] is not None:
         first, second = options["first"], options["second"]
         if second is None or len(first) != len(second):
@@ -153,11 +175,16 @@ def similarity(graph: Graph, options: Options, budget: Budget, wanted: Collectio
         common = np.asarray((matrix[first] * matrix[second]).sum(axis=1), dtype=np.float64)
         scores = _scores(metric, common, sizes[first], sizes[second])
         return {"node1": graph.ids[first], "node2": graph.ids[second], "similarity": scores}
-    parts = [_NO_PAIRS, *_similar_pairs(matrix, sizes, options, budget)]
+    parts = [_NO_PAIRS, *_similar_pairs(matrix, sizes, weighted, options, budget)]
     firsts = np.concatenate([part[0] for part in parts])
     seconds = np.concatenate([part[1] for part in parts])
     scores = np.concatenate([part[2] for part in parts])
-    return {"node1": graph.ids[firsts], "node2": graph.ids[seconds], "similarity": scores}
+    return {
+        "node1": graph.ids[firsts],
+        "node2": graph.ids[seconds],
+        "similarity": scores,
+        "summary": {"compared": int(np.count_nonzero(compared))},
+    }
 
 
 _Pairs = tuple[npt.NDArray[Any], npt.NDArray[Any], FloatArray]
@@ -165,12 +192,12 @@ _NO_PAIRS: _Pairs = (np.empty(0, np.int64), np.empty(0, np.int64), np.empty(0))
 
 
 def _similar_pairs(
-    matrix: Any, sizes: FloatArray, options: Options, budget: Budget
+    matrix: Any, sizes: FloatArray, weighted: bool, options: Options, budget: Budget
 ) -> Iterator[_Pairs]:
     against = matrix.T.tocsr()
-    top = options["top"]
+    top, sign = (options["bottom"], 1) if options.get("bottom") else (options["top"], -1)
     for rows in _blocks(matrix, against, budget):
-        products = matrix[rows] @ against
+        products = _smaller_weights(matrix[rows], against) if weighted else matrix[rows] @ against
         first = np.repeat(np.arange(rows.start, rows.stop), np.diff(products.indptr))
         second = products.indices
         scores = _scores(options["metric"], products.data, sizes[first], sizes[second])
@@ -178,7 +205,7 @@ def _similar_pairs(
         kept = (scores >= options["cutoff"]) & (first != second if top else first < second)
         first, second, scores = first[kept], second[kept], scores[kept]
         if top and len(first):
-            order = np.lexsort((second, -scores, first))
+            order = np.lexsort((second, sign * scores, first))
             first, second, scores = first[order], second[order], scores[order]
             begins = np.flatnonzero(np.concatenate(([True], first[1:] != first[:-1])))
             place = np.arange(len(first)) - np.repeat(begins, np.diff([*begins, len(first)]))
@@ -186,6 +213,21 @@ def _similar_pairs(
             first, second, scores = first[near], second[near], scores[near]
         budget.charge(24 * len(first))
         yield first, second, scores
+
+
+def _smaller_weights(left: Any, right: Any) -> Any:
+    """The product of two matrices, with the minimum in the place of multiplication."""
+    from scipy import sparse
+
+    starts = right.indptr[left.indices].astype(np.int64)
+    lengths = right.indptr[left.indices + 1] - starts
+    entries = spans(starts, lengths)
+    weights = np.minimum(np.repeat(left.data, lengths), right.data[entries])
+    ends = np.concatenate(([0], np.cumsum(lengths)))[left.indptr]
+    shape = (left.shape[0], right.shape[1])
+    products = sparse.csr_array((weights, right.indices[entries], ends), shape=shape)
+    products.sum_duplicates()
+    return products
 
 
 def _scores(metric: str, common: FloatArray, first: FloatArray, second: FloatArray) -> FloatArray:

@@ -24,6 +24,7 @@ __all__ = ["Option", "positions_of", "read_options"]
 _SHOWN = {
     "boolean": "a boolean",
     "float": "a finite number",
+    "floats": "a list of finite numbers",
     "graph": "a map that project(path) gives",
     "integer": "an integer",
     "nodes": "a node or a list of nodes",
@@ -92,6 +93,12 @@ def _float(value: Any) -> float | None:
     return float(value) if type(value) in (int, float) and math.isfinite(value) else None
 
 
+def _floats(value: Any) -> tuple[float, ...] | None:
+    if type(value) not in (list, tuple) or None in map(_float, value):
+        return None
+    return tuple([float(item) for item in value])
+
+
 def _string(value: Any) -> str | None:
     return value if type(value) is str else None
 
@@ -125,6 +132,7 @@ def _graph(value: Any) -> tuple[tuple[int, ...], tuple[int, ...]] | None:
 _READERS: Mapping[str, Callable[[Any], Any]] = {
     "boolean": _boolean,
     "float": _float,
+    "floats": _floats,
     "graph": _graph,
     "integer": _integer,
     "nodes": _nodes,

@@ -100,7 +100,8 @@ def shortest_paths(
 ) -> Columns:
     """From each of ``sources`` (all nodes, if there are none) to ``targets``: cost and path.
 
-    A node that cannot be reached, or costs more than ``cost``, has no row.
+    A node that cannot be reached, or costs more than ``cost``, has no row. If ``costs`` is
+    wanted, it has the cost up to each node of each path.
     """
     from scipy.sparse import csgraph
 
@@ -116,18 +117,27 @@ def shortest_paths(
     block = max(1, min(_BLOCK_CELLS // (graph.count + 1), _BLOCK_STEPS // steps, 64))
     budget.charge(24 * block * graph.count)
     parts: list[Columns] = []
+    with_paths = "path" in wanted or "costs" in wanted
     for start in range(0, len(sources), block):
         budget.check()
+        budget.progress = start / len(sources)
         chosen = sources[start : start + block]
         costs, before = csgraph.dijkstra(
             matrix, directed=True, indices=chosen, return_predecessors=True, limit=limit
         )
         part = _reached(graph, chosen, costs, options["targets"], every)
-        if "path" in wanted:
-            part["path"] = _paths(graph, options["direction"], chosen, before, costs, part, budget)
+        if with_paths:
+            paths = part["path"] = _paths(graph, options["direction"], before, part, budget)
+        if "costs" in wanted:
+            budget.charge(8 * len(paths.nodes))
+            rows = np.repeat(part["row"], np.diff(paths.ends, prepend=0))
+            part["costs"] = costs[rows, np.searchsorted(graph.ids, paths.nodes)]
         budget.charge(32 * len(part["cost"]))
         parts.append(part)
-    return _joined(graph, parts, "path" in wanted)
+    columns = _joined(graph, parts, with_paths)
+    if "costs" in wanted:
+        columns["costs"] = np.concatenate([np.empty(0), *(part["costs"] for part in parts)])
+    return columns
 
 
 def _reached(graph: Graph, sources: Any, costs: FloatArray, targets: Any, every: bool) -> Columns:
@@ -144,13 +154,7 @@ def _reached(graph: Graph, sources: Any, costs: FloatArray, targets: Any, every:
 
 
 def _paths(
-    graph: Graph,
-    direction: str,
-    sources: Any,
-    before: npt.NDArray[Any],
-    costs: FloatArray,
-    part: Columns,
-    budget: Budget,
+    graph: Graph, direction: str, before: npt.NDArray[Any], part: Columns, budget: Budget
 ) -> Paths:
     """All paths of a block, walked back from their ends, a step of all at a time."""
     rows, nodes = part["row"], part["target"]

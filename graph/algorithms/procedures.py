@@ -14,7 +14,16 @@ from typing import Any
 
 import numpy as np
 
-from rayft.graph.algorithms.catalogue import ALGORITHMS, Algorithm, Columns, Job, Runner, run_here
+from rayft.graph.algorithms.catalogue import (
+    ALGORITHMS,
+    Algorithm,
+    Columns,
+    Job,
+    Runner,
+    result_bytes,
+    run_here,
+)
+from rayft.graph.algorithms.node_values import width
 from rayft.graph.algorithms.options import positions_of, read_options
 from rayft.graph.algorithms.paths import Paths
 from rayft.graph.algorithms.projection import Graph, project
@@ -24,9 +33,14 @@ from rayft.graph.cypher.procedures.procedures import Call, Procedure
 from rayft.graph.cypher.runtime.references import PathRef
 from rayft.graph.values.vector import CHUNK_ROWS, Chunk, Kind, Vector
 
-__all__ = ["algorithm_procedures"]
+__all__ = ["algorithm_procedures", "column_vector"]
 
 _KINDS = {"node": Kind.NODE, "integer": Kind.INT, "float": Kind.FLOAT}
+# Numbers in the lists of one chunk, and the bytes of each as a Python object.
+_CHUNK_ITEMS = 1 << 18
+_ITEM_BYTES = 32
+# Nodes whose property is read at one time; each may have a long list.
+_PROPERTY_ROWS = 1_024
 
 
 @dataclass(frozen=True, slots=True)
@@ -80,6 +94,23 @@ _SPELLINGS = (
             ("num_of_threads", "integer", None, 1),
         ),
         (("node", "node"), ("community_id", "communityId")),
+    ),
+    _Spelling(
+        "leiden_community_detection.get",
+        "leiden",
+        (
+            ("weight_property", "string", "weight", "weight"),
+            ("gamma", "float", "resolution", 1.0),
+            ("theta", "float", "theta", 0.01),
+            ("resolution_parameter", "float", "tolerance", 0.01),
+            ("number_of_iterations", "integer", "maxLevels", None),
+        ),
+        (
+            ("node", "node"),
+            ("community_id", "communityId"),
+            ("communities", "intermediateCommunityIds"),
+        ),
+        {"includeIntermediateCommunities": True},
     ),
     _Spelling(
         "betweenness_centrality.get",
@@ -181,29 +212,79 @@ def _run(
     key = (algorithm.name, tuple(options.items()), wanted)
     kept = call.memo.get("result")
     if kept is None or kept[0] != key:
-        graph = _graph(call, options, "path" in wanted)
-        for option in algorithm.nodes:
-            if options[option] is not None:
-                options[option] = positions_of(graph, options[option], option)
         if kept is not None:
-            call.budget.release(_size_bytes(kept[1]))
-        used = call.budget.used_bytes
-        kept = key, runner(Job(algorithm.name, graph, options, wanted), call.budget)
-        # What the algorithm worked with is free again; its result is not.
-        call.budget.release(call.budget.used_bytes - used)
-        call.budget.charge(_size_bytes(kept[1]))
-        call.memo["result"] = kept
-    columns = {shown: kept[1][column] for shown, column in names.items() if column in wanted}
-    length = _length(kept[1])
+            call.budget.release(result_bytes(kept[1]))
+        kept = call.memo["result"] = key, _result(algorithm, runner, call, options, wanted)
+    result = kept[1]
     kinds = {column: kind for _, kind, column in algorithm.outputs}
-    step = CHUNK_ROWS if "path" in wanted else max(length, 1)
-    for start in range(0, length, step):
+    length = _length(result)
+    for start in range(0, length, step := _rows_at_once(result, kinds, wanted)):
         stop = min(start + step, length)
         vectors = {
-            shown: _vector(kinds[names[shown]], column, start, stop)
-            for shown, column in columns.items()
+            shown: _output(result, column, kinds[column], start, stop)
+            for shown, column in names.items()
+            if column in wanted
         }
         yield Chunk(vectors, stop - start)
+
+
+def _result(
+    algorithm: Algorithm,
+    runner: Runner,
+    call: Call,
+    options: dict[str, Any],
+    wanted: frozenset[str],
+) -> Columns:
+    """Project the graph and run the algorithm. The result stays charged to the budget."""
+    if algorithm.name == "knn":  # it compares properties only
+        options["types"] = ()
+    graph = _graph(call, options, "path" in wanted)
+    used = call.budget.used_bytes
+    for option in algorithm.nodes:
+        if options[option] is not None:
+            options[option] = positions_of(graph, options[option], option)
+    if algorithm.properties is not None:
+        metric = (options["metric"],) if "metric" in options else ()
+        options[algorithm.properties] = [
+            (name, *metric, _node_property(call, graph, name))
+            for name in options[algorithm.properties] or ()
+        ]
+    result = runner(Job(algorithm.name, graph, options, wanted | {"summary"}), call.budget)
+    # What the algorithm worked with is free again; its result is not.
+    call.budget.release(call.budget.used_bytes - used)
+    call.budget.charge(result_bytes(result))
+    return result
+
+
+def _node_property(call: Call, graph: Graph, name: str) -> Any:
+    """The values of a property on the nodes of a graph, in a form of ``node_values.py``."""
+    found: list[Any] = []
+    for start in range(0, graph.count, _PROPERTY_ROWS):
+        call.budget.check()
+        values = call.root.node_property(graph.ids[start : start + _PROPERTY_ROWS], name).to_list()
+        call.budget.charge(_ITEM_BYTES * len(values) * (1 + width(values)))
+        found += values
+    return found
+
+
+def _rows_at_once(result: Columns, kinds: Mapping[str, str], wanted: frozenset[str]) -> int:
+    """The rows of a chunk: all of them, unless they need Python objects."""
+    if all(kinds[column] in _KINDS for column in wanted):
+        return max(_length(result), 1)
+    widths = [c.shape[1] for c in result.values() if isinstance(c, np.ndarray) and c.ndim == 2]
+    return max(1, min(CHUNK_ROWS, _CHUNK_ITEMS // max(widths, default=1)))
+
+
+def _output(result: Columns, column: str, kind: str, start: int, stop: int) -> Vector:
+    """Some rows of an output. A value of the summary is the same in all rows."""
+    if column == "costs":
+        ends = result["path"].ends
+        parts = np.split(result[column][: ends[stop - 1]], ends[max(start - 1, 0) : stop - 1])
+        return Vector.objects([part.tolist() for part in parts[start - stop :]])
+    if column in result:
+        return column_vector(kind, result[column], start, stop)
+    # The column of levels is missing unless an option asks for it; the summary has their number.
+    return Vector.constant(None if column == "levels" else result["summary"][column], stop - start)
 
 
 def _graph(call: Call, options: dict[str, Any], relationships: bool) -> Graph:
@@ -234,20 +315,15 @@ def _length(columns: Columns) -> int:
     return len(next(c for c in columns.values() if isinstance(c, np.ndarray)))
 
 
-def _size_bytes(columns: Columns) -> int:
-    total = 0
-    for column in columns.values():
-        parts = column if isinstance(column, tuple) else (column,)
-        total += sum([part.nbytes for part in parts])
-    return total
-
-
-def _vector(kind: str, column: Any, start: int, stop: int) -> Vector:
+def column_vector(kind: str, column: Any, start: int, stop: int) -> Vector:
+    """The rows ``start`` to ``stop`` of a result's column; a row of a matrix becomes a list."""
     if isinstance(column, Paths):
         return Vector.objects(_path_references(column, start, stop))
     if isinstance(column, tuple):  # with nulls
         data, valid = column
         return Vector.of(_KINDS[kind], data[start:stop], valid[start:stop])
+    if column.ndim == 2:
+        return Vector.objects(column[start:stop].tolist())
     return Vector.of(_KINDS[kind], column[start:stop])
 
 

@@ -44,10 +44,13 @@ def pagerank(graph: Graph, options: Options, budget: Budget, wanted: Collection[
     """Scores that sum to 1. Nodes without outgoing relationships pass theirs on to all.
 
     With ``sources`` the surfer starts again there and nowhere else (personalised PageRank).
+    ``unscaled`` gives the scores of Neo4j's GDS instead.
     """
     count = graph.count
     if not count:
-        return {"node": graph.ids, "score": np.empty(0)}
+        return _ranked(graph, np.empty(0), 0, True)
+    if options.get("unscaled"):
+        return _unscaled_pagerank(graph, options, budget)
     if graph.weights is not None and bool((graph.weights < 0).any()):
         raise CypherArgumentError("PageRank takes no negative weights.")
     incoming = graph.matrix(IN)
@@ -61,15 +64,51 @@ def pagerank(graph: Graph, options: Options, budget: Budget, wanted: Collection[
         start[options["sources"]] = 1 / len(options["sources"])
     damping = options["damping"]
     scores = start
-    for _ in range(options["iterations"]):
+    iterations, converged = 0, False
+    while iterations < options["iterations"] and not converged:
         budget.check()
+        budget.progress = iterations / options["iterations"]
+        iterations += 1
         spread = incoming @ (scores * shares)
         following = damping * (spread + scores[ends].sum() * start) + (1 - damping) * start
-        change = float(np.abs(following - scores).sum())
+        converged = float(np.abs(following - scores).sum()) < options["tolerance"]
         scores = following
-        if change < options["tolerance"]:
-            break
-    return {"node": graph.ids, "score": scores / scores.sum()}
+    return _ranked(graph, scores / scores.sum(), iterations, converged)
+
+
+def _unscaled_pagerank(graph: Graph, options: Options, budget: Budget) -> Columns:
+    """PageRank as Brin and Page (1998) wrote it: 1 - d, plus d times what the neighbours pass on.
+
+    The details are those of GDS. A node passes on only what it gained in the last iteration, and
+    only if that exceeds the tolerance. The start counts as an iteration. A node without outgoing
+    relationships passes on nothing, and negative weights count as 0.
+    """
+    count, damping = graph.count, options["damping"]
+    budget.charge(24 * len(graph.sources) + 48 * count)
+    incoming = graph.matrix(IN)
+    np.maximum(incoming.data, 0, out=incoming.data)
+    out = incoming.sum(axis=0)
+    shares = np.divide(damping, out, out=np.zeros(count), where=out > 0)
+    scores = np.full(count, 1 - damping)
+    if options["sources"] is not None:
+        biases = options.get("source_weights")
+        scores = np.zeros(count)
+        scores[options["sources"]] = (1 - damping) * (1 if biases is None else np.asarray(biases))
+    gains = scores
+    for iteration in range(1, options["iterations"]):
+        budget.check()
+        budget.progress = iteration / options["iterations"]
+        gains = incoming @ (gains * shares)
+        scores += gains
+        gains[gains <= options["tolerance"]] = 0
+        if not gains.any():
+            return _ranked(graph, scores, iteration, True)
+    return _ranked(graph, scores, options["iterations"], False)
+
+
+def _ranked(graph: Graph, scores: FloatArray, iterations: int, converged: bool) -> Columns:
+    summary = {"iterations": iterations, "converged": converged}
+    return {"node": graph.ids, "score": scores, "summary": summary}
 
 
 def degree(graph: Graph, options: Options, budget: Budget, wanted: Collection[str]) -> Columns:
@@ -95,6 +134,7 @@ def closeness(graph: Graph, options: Options, budget: Budget, wanted: Collection
     reached = np.zeros(count, dtype=np.int64)
     total = np.zeros(count, dtype=np.int64)
     for first in range(0, count, _WORD_BITS):
+        budget.progress = first / count
         last = min(first + _WORD_BITS, count)
         reached[first:last], total[first:last] = _distances(along, against, first, last, budget)
     scores = np.divide(reached, total, out=np.zeros(count), where=total > 0)
@@ -169,26 +209,114 @@ def betweenness(graph: Graph, options: Options, budget: Budget, wanted: Collecti
     """How many shortest paths between others lead through a node, each pair counting as 1 in all.
 
     ``sample`` takes that many searches, evenly spread over the nodes, and scales the result up.
+    With a ``seed`` they begin at random nodes instead, those of high degree more often, and the
+    result is not scaled, as in GDS. In a graph with weights the shortest paths are the cheapest.
+
+    Raises:
+        CypherArgumentError: a weight is not positive.
     """
     count = graph.count
     directed = options["direction"] != BOTH
     matrix = graph.simple(options["direction"])
-    against = matrix.T.tocsr()
-    sample = options["sample"]
-    every = sample is None or sample >= count
-    chosen = np.arange(count) if every else np.arange(sample) * count // sample
-    block = max(1, min(_WORD_BITS, _BLOCK_CELLS // max(count, 1)))
-    budget.charge(24 * matrix.nnz + 48 * count * block)
-    scores = np.zeros(count)
-    for start in range(0, len(chosen), block):
-        scores += _Block(matrix, against, chosen[start : start + block]).dependencies(budget)
-    if not every:
+    sample, seed = options["sample"], options.get("seed")
+    if sample is None or sample >= count:
+        chosen = np.arange(count)
+    elif seed is None:
+        chosen = np.arange(sample) * count // sample
+    else:
+        # Efraimidis and Spirakis (2006): the smallest keys are a weighted sample.
+        keys = np.random.default_rng(seed % 2**64).exponential(size=count)
+        chosen = np.sort(np.argsort(keys / (np.diff(matrix.indptr) + 1e-9))[:sample])
+    if graph.weights is None:
+        scores = _dependencies(matrix, chosen, budget)
+    else:
+        scores = _weighted_dependencies(_cheapest(graph, options["direction"]), chosen, budget)
+    if seed is None and len(chosen) < count:
         scores *= count / len(chosen)
     if not directed:
         scores /= 2
     if options["normalized"] and count > 2:
         scores *= (1 if directed else 2) / ((count - 1) * (count - 2))
     return {"node": graph.ids, "score": scores}
+
+
+def _dependencies(matrix: Any, sources: npt.NDArray[Any], budget: Budget) -> FloatArray:
+    """Brandes' dependency of the sources on each node, summed over the sources."""
+    count = matrix.shape[0]
+    block = max(1, min(_WORD_BITS, _BLOCK_CELLS // max(count, 1)))
+    budget.charge(24 * matrix.nnz + 48 * count * block)
+    against = matrix.T.tocsr()
+    scores = np.zeros(count)
+    for start in range(0, len(sources), block):
+        budget.progress = start / len(sources)
+        scores += _Block(matrix, against, sources[start : start + block]).dependencies(budget)
+    return scores
+
+
+def _cheapest(graph: Graph, direction: str) -> Any:
+    """A matrix with the least weight between each two neighbours, without self-loops."""
+    from scipy import sparse
+
+    matrix = graph.matrix(direction).tocoo()
+    apart = matrix.row != matrix.col
+    near, far, weights = matrix.row[apart], matrix.col[apart], matrix.data[apart]
+    if bool((weights <= 0).any()):
+        raise CypherArgumentError("Betweenness takes only weights that are greater than 0.")
+    order = np.argsort(weights)
+    pairs = near.astype(np.int64) * graph.count + far
+    kept = order[np.unique(pairs[order], return_index=True)[1]]
+    return sparse.csr_array((weights[kept], (near[kept], far[kept])), shape=matrix.shape)
+
+
+def _weighted_dependencies(matrix: Any, sources: npt.NDArray[Any], budget: Budget) -> FloatArray:
+    """As ``_dependencies``, for the cheapest paths.
+
+    The relationships on the cheapest paths from a source form an acyclic graph. The searches of a
+    block lie side by side in one such graph, whose nodes are the cells ``search * count + node``.
+    """
+    from scipy import sparse
+    from scipy.sparse import csgraph
+
+    count = matrix.shape[0]
+    block = max(1, _BLOCK_CELLS // (matrix.nnz + count + 1))
+    budget.charge(64 * (matrix.nnz + count) * min(block, len(sources)))
+    near, far = np.repeat(np.arange(count), np.diff(matrix.indptr)), matrix.indices
+    scores = np.zeros(count)
+    for start in range(0, len(sources), block):
+        budget.check()
+        budget.progress = start / len(sources)
+        chosen = sources[start : start + block]
+        costs = csgraph.dijkstra(matrix, indices=chosen)
+        before, after = costs[:, near], costs[:, far]
+        search, edge = np.nonzero((before + matrix.data == after) & (before < after))
+        ends = (search * count + near[edge], search * count + far[edge])
+        acyclic = sparse.csr_array((np.ones(len(edge)), ends), shape=(costs.size, costs.size))
+        first = np.arange(len(chosen)) * count + chosen
+        found = _accumulated(acyclic, first, budget)
+        found[first] = 0
+        scores += found.reshape(costs.shape).sum(axis=0)
+    return scores
+
+
+def _accumulated(acyclic: Any, first: npt.NDArray[Any], budget: Budget) -> FloatArray:
+    """Count the paths from ``first`` in topological order, and add up dependencies in reverse."""
+    size = acyclic.shape[0]
+    waiting = np.bincount(acyclic.indices, minlength=size)
+    paths, found = np.zeros(size), np.zeros(size)
+    paths[first] = 1
+    front, steps = first, []
+    while len(front):
+        budget.check()
+        starts = acyclic.indptr[front]
+        lengths = acyclic.indptr[front + 1] - starts
+        near, far = np.repeat(front, lengths), acyclic.indices[spans(starts, lengths)]
+        np.add.at(paths, far, paths[near])
+        np.subtract.at(waiting, far, 1)
+        steps.append((near, far))
+        front = distinct(np.sort(far[waiting[far] == 0]))
+    for near, far in reversed(steps):
+        np.add.at(found, near, paths[near] / paths[far] * (1 + found[far]))
+    return found
 
 
 class _Block:

@@ -15,6 +15,7 @@ from rayft.graph.cypher.functions import (
     lists,
     numeric,
     scalar,
+    similarity,
     spatial,
     strings,
     temporal,
@@ -38,7 +39,10 @@ _FAMILIES = (
         for module in (entities, lists, numeric, scalar, spatial, strings, temporal, uuids, vectors)
     )
     + NAMESPACES
-    + (FUNCTIONS,)
+    + (
+        FUNCTIONS,
+        similarity.FAMILY,
+    )
 )
 # Forms are read by the parser, so no family has them.
 _FORMS = {

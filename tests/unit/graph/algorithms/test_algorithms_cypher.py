@@ -280,3 +280,102 @@ def test_results_of_earlier_rows_are_not_counted() -> None:
         " YIELD score RETURN count(*)"
     )
     assert _Database(script, memory_bytes_max=1_000_000).run(text) == [(120_000,)]
+
+
+def test_leiden_under_our_name_and_memgraphs(database: _Database) -> None:
+    expected = [(0, ["a", "b", "c"]), (1, ["d", "e", "x"]), (2, ["f"])]
+    found = database.run(
+        "CALL algo.leiden({labels: 'P'}) "
+        "YIELD node, communityId, intermediateCommunityIds AS ids, modularity, modularities "
+        "WHERE ids IS NULL AND modularities = [modularity] AND abs(modularity * 256 - 122) < 1e-9 "
+        "RETURN communityId, collect(node.n)"
+    )
+    assert found == expected
+    assert database.run(
+        "CALL leiden_community_detection.get() YIELD node, community_id, communities "
+        "WHERE communities[-1] = community_id RETURN community_id, collect(node.n)"
+    ) == [*expected, (3, ["g", "h"])]
+
+
+def test_yens_gives_paths_and_the_costs_along_them(
+    database: _Database, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    monkeypatch.setattr("rayft.graph.algorithms.procedures.CHUNK_ROWS", 2)
+    text = (
+        "MATCH (a {n: 'a'}), (x {n: $to}) "
+        "CALL algo.yens({source: a, target: x, k: 5, weight: 'w', types: 'R'}) "
+        "YIELD index, path, costs RETURN index, [n IN nodes(path) | n.n], costs"
+    )
+    assert database.run(text, to="x") == [
+        (0, list("abcdx"), [0, 1, 2, 4.5, 5.5]),
+        (1, list("abcdex"), [0, 1, 2, 4.5, 5.5, 6.5]),
+        (2, list("acdx"), [0, 5, 7.5, 8.5]),
+        (3, list("acdex"), [0, 5, 7.5, 8.5, 9.5]),
+    ]
+    assert database.run(text, to="a") == [(0, ["a"], [0])]
+    assert database.run(text, to="g") == []
+
+
+def test_stored_embeddings_lead_to_the_nearest_nodes() -> None:
+    database = _Database(
+        SCRIPT,
+        "MATCH (n:P) SET n.size = 1, n.place = vector([1, 2], 2, FLOAT32)",
+        "CALL algo.fastRP({labels: 'P', embeddingDimension: 256, direction: 'BOTH', "
+        "featureProperties: ['size', 'place'], propertyRatio: 0.1, iterationWeights: [1, 1]}) "
+        "YIELD node, embedding SET node.e = embedding",
+    )
+    assert database.run(
+        "CALL algo.knn({labels: 'P', nodeProperties: ['e', 'size'], topK: 1}) YIELD node1, node2 "
+        "WHERE node1.n IN ['a', 'e'] RETURN node1.n, node2.n, size(node1.e)"
+    ) == [("a", "b", 256), ("e", "x", 256)]
+
+
+@pytest.mark.parametrize(
+    ("call", "message"),
+    [
+        ("fastRP()", "needs the option `embeddingDimension`"),
+        ("fastRP({embeddingDimension: 4, iterationWeights: ['a']})", "a list of finite numbers"),
+        ("fastRP({embeddingDimension: 4, iterationWeights: []})", "needs `iterationWeights`"),
+        ("fastRP({embeddingDimension: 4, iterationWeights: [1e300]})", "do not fit 32-bit"),
+        ("fastRP({embeddingDimension: 4, propertyRatio: 0.5})", "needs `featureProperties`"),
+        ("fastRP({embeddingDimension: 4, featureProperties: 'typo'})", "`typo` is missing"),
+        ("knn()", "needs the option `nodeProperties`"),
+        ("knn({nodeProperties: 'n'})", "`n` must hold numbers, not 'a'"),
+        ("yens({source: 0})", "one node as source and one as target"),
+    ],
+)
+def test_wrong_input_of_embeddings_neighbours_and_paths(call: str, message: str) -> None:
+    with pytest.raises(GraphError, match=message):
+        _Database(SCRIPT).run(f"CALL algo.{call}")
+
+
+@pytest.mark.parametrize(
+    ("call", "expected"),
+    [
+        ("jaccard([1.0, 5.0, 3.0, 6.7], [5, 2.5, 3.1, 9.0])", 1 / 7),
+        ("overlap([1.0, 5.0, 3.0, 6.7], [5, 2.5, 3.1, 9.0])", 0.25),
+        ("cosine([1.0, 5.0, 3.0, 6.7], [5, 2.5, 3.1, 9.0])", 0.882757381034594),
+        ("pearson([1.0, 5.0, 3.0, 6.7], [5, 2.5, 3.1, 9.0])", 0.468277483648113),
+        ("euclidean([1.0, 5.0, 3.0, 6.7], [5, 2.5, 3.1, 9.0])", 0.160030485454022),
+        ("euclideanDistance([1.0, 5.0, 3.0, 6.7], [5, 2.5, 3.1, 9.0])", 5.248809388804284),
+        ("jaccard([1, null, 3], [1, 2, 3])", 2 / 3),
+        ("jaccard([1, 1], [1, 2])", 1 / 3),
+        ("jaccard([], [])", 1),
+        ("jaccard(null, [1])", 0),
+        ("overlap([], [1])", 0),
+        ("cosine([1, null, 3], [1, 2, 3])", 0.845154254728517),
+        ("cosine([1e300, 0], vector([-1, 0], 2, INTEGER8))", -1),
+        ("cosine([0], [1])", float("nan")),
+        ("cosine(null, [1])", None),
+        ("pearson([0.1, 0.1, 0.1], [1, 2, 3])", 0),
+    ],
+)
+def test_similarity_functions(call: str, expected: float | None) -> None:
+    ((found,),) = _Database().run(f"RETURN gds.similarity.{call}")
+    assert found == pytest.approx(expected, nan_ok=True)
+
+
+@pytest.mark.parametrize("call", ["cosine([1], [1, 2])", "pearson([], [])", "jaccard(['a'], [1])"])
+def test_similarity_functions_refuse_other_lists(call: str) -> None:
+    with pytest.raises((CypherArgumentError, CypherTypeError), match=r"gds\.similarity"):
+        _Database().run(f"RETURN gds.similarity.{call}")

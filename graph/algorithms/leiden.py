@@ -1,0 +1,156 @@
+"""Leiden communities (Traag, Waltman and van Eck, *From Louvain to Leiden*, 2019).
+
+graspologic-native finds the partition; DESIGN.md says why that library. It returns only the final
+partition, so the levels below it are built here: Louvain's method runs inside each final community.
+The levels are therefore nested, every community of every level is connected, and the modularity
+rises from level to level.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Collection, Mapping
+from typing import Any
+
+import numpy as np
+
+from rayft.graph.algorithms import communities
+from rayft.graph.algorithms.communities import Labels
+from rayft.graph.algorithms.projection import Graph
+from rayft.graph.cypher.runtime.budget import Budget
+
+__all__ = ["LEVELS", "effort", "leiden", "working_bytes"]
+
+Options = Mapping[str, Any]
+Columns = dict[str, Any]
+
+# The default of ``maxLevels``. A lower limit cuts the hierarchy, and the result is a finer level.
+LEVELS = 10
+# Up to so many relationships: independent trials, and iterations of each. The result on a small
+# graph depends more on chance, and further attempts cost it only milliseconds.
+_EFFORTS = ((5_000, 8, 10), (50_000, 2, 10), (300_000, 1, 6))
+_EFFORT_OF_LARGE_GRAPHS = (1, 3)
+# Sweeps over the nodes before each refinement. More cost time, and gave no better modularity.
+_SWEEPS = 2
+# The library takes only positive values for the resolution and for theta.
+_POSITIVE = 1e-12
+# The library takes initial communities only with a Python tuple for each relationship.
+_TUPLE_BYTES = 320
+
+
+def effort(relationships: int) -> tuple[int, int]:
+    """The number of trials for a graph of this size, and the number of iterations of each."""
+    for size, trials, iterations in _EFFORTS:
+        if relationships <= size:
+            return trials, iterations
+    return _EFFORT_OF_LARGE_GRAPHS
+
+
+def working_bytes(graph: Graph, options: Options) -> int:
+    """The memory that the library and the levels need, besides the matrix of the graph."""
+    each = 96 if options.get("seeds") is None else 96 + _TUPLE_BYTES
+    return each * len(graph.sources) + 256 * graph.count
+
+
+def leiden(graph: Graph, options: Options, budget: Budget, wanted: Collection[str]) -> Columns:
+    """Find connected communities of high modularity, and with ``intermediate`` their levels.
+
+    Raises:
+        CypherArgumentError: a weight is negative.
+    """
+    matrix = communities.undirected(graph, budget)
+    seeds = options.get("seeds")
+    if not matrix.nnz:
+        alone = np.arange(graph.count, dtype=np.int32)
+        return communities.hierarchy(graph, matrix, [alone], options, budget, wanted, True)
+    budget.charge(working_bytes(graph, options))
+    # Theta is compared with weights, and must mean the same whatever their unit is.
+    matrix.data /= matrix.data.max()
+    matrix.data /= matrix.data.mean()
+    final = communities.connected(matrix, _partition(matrix, seeds, options, budget))
+    budget.progress = 0.7
+    levels = [final]
+    limit = options["levels"]
+    if options["intermediate"] or limit < LEVELS:
+        levels = [*_finer_levels(matrix, final, options, budget), final]
+    converged = len(levels) <= limit or limit >= LEVELS
+    levels = [*levels[:-1][: limit - 1], final] if converged else levels[:limit]
+    if not options["intermediate"]:
+        wanted = set(wanted) - {"levels"}
+    return communities.hierarchy(graph, matrix, levels, options, budget, wanted, converged)
+
+
+def _partition(matrix: Any, seeds: Any, options: Options, budget: Budget) -> Labels:
+    """Run the library, which releases the interpreter but cannot be interrupted."""
+    import graspologic_native
+
+    count = matrix.shape[0]
+    matrix, anchors = _without_loops(matrix)
+    trials, iterations = effort(matrix.nnz // 2)
+    settings = {
+        "resolution": max(options["resolution"], _POSITIVE),
+        "randomness": max(options["theta"], _POSITIVE),
+        "iterations": iterations,
+        "trials": trials,
+        "seed": options["seed"] % 2**64,
+        "max_local_moving_iterations": _SWEEPS,
+    }
+    budget.check()
+    if seeds is None:
+        starts, neighbours = matrix.indptr.astype(np.int64), matrix.indices.astype(np.int32)
+        _, found = graspologic_native.leiden_csr(
+            starts, neighbours, matrix.data, matrix.shape[0], **settings
+        )
+    else:
+        initial = communities.initial_labels(seeds)
+        found = _from_seeds(matrix, np.concatenate((initial, initial[anchors])), settings)
+    budget.check()
+    # A node that the library leaves out has no neighbours, so ``connected`` separates it.
+    labels = np.zeros(matrix.shape[0], dtype=np.int32)
+    labels[np.fromiter(found, np.int64, len(found))] = np.fromiter(found.values(), np.int32)
+    return labels[:count]
+
+
+def _from_seeds(matrix: Any, initial: Labels, settings: Mapping[str, Any]) -> dict[int, int]:
+    """Run the library from initial communities, through its interface for named nodes."""
+    import graspologic_native
+    from scipy import sparse
+
+    upper = sparse.triu(matrix, format="coo")
+    names = np.array([str(node) for node in range(len(initial))], dtype=object)
+    edges = list(zip(names[upper.row], names[upper.col], upper.data.tolist(), strict=True))
+    linked = np.flatnonzero(np.diff(matrix.indptr))
+    labels = np.unique(initial[linked], return_inverse=True)[1]
+    start = dict(zip(names[linked], labels.tolist(), strict=True))
+    _, found = graspologic_native.leiden(edges, start, **settings)
+    return {int(name): label for name, label in found.items()}
+
+
+def _without_loops(matrix: Any) -> tuple[Any, Any]:
+    """Replace each self-loop by a new leaf; return the matrix and the nodes that have a leaf.
+
+    The library miscounts self-loops. A leaf ends in the community of its only neighbour, where its
+    relationship adds to the modularity exactly what the loop did.
+    """
+    from scipy import sparse
+
+    loops = matrix.diagonal()
+    anchors = np.flatnonzero(loops)
+    if not len(anchors):
+        return matrix, anchors
+    shape = (len(loops), len(anchors))
+    leaves = sparse.csr_array((loops[anchors] / 2, (anchors, np.arange(len(anchors)))), shape=shape)
+    rest = (matrix - communities.diagonal(loops)).tocsr()
+    none = sparse.csr_array((len(anchors), len(anchors)))
+    return sparse.bmat([[rest, leaves], [leaves.T.tocsr(), none]], format="csr"), anchors
+
+
+def _finer_levels(matrix: Any, final: Labels, options: Options, budget: Budget) -> list[Labels]:
+    """The levels of Louvain's method that are finer than ``final``, and nested in it.
+
+    A relationship between two final communities becomes a self-loop at each end. So no node can
+    join another community, and the degrees, on which the modularity depends, stay as they are.
+    """
+    inside = communities.inside(matrix, final)
+    inside = (inside + communities.diagonal(matrix.sum(axis=1) - inside.sum(axis=1))).tocsr()
+    levels, _ = communities.louvain_levels(inside, {**options, "seeds": None}, budget)
+    return [level for level in levels if level.max() > final.max()]

@@ -1,0 +1,239 @@
+"""How similar two nodes are by one property, from 0 to 1, as the kNN of GDS defines it.
+
+| property          | metric                  | similarity                                    |
+|-------------------|-------------------------|-----------------------------------------------|
+| a number          | DEFAULT                 | 1 / (1 + difference); 0 if one is missing     |
+| a list of floats  | COSINE (default)        | (1 + cosine) / 2; 0 if one is all zeros       |
+|                   | PEARSON                 | (1 + correlation) / 2; 0 if one is constant   |
+|                   | EUCLIDEAN               | 1 / (1 + distance)                            |
+| a list of integers| JACCARD (default)       | common items / all items                      |
+|                   | OVERLAP                 | common items / items of the shorter list      |
+
+A ``Metric`` compares many small groups of nodes in one call, so that NumPy does the loops.
+"""
+
+from __future__ import annotations
+
+from typing import Any, Protocol
+
+import numpy as np
+import numpy.typing as npt
+
+from rayft.graph.algorithms import node_values
+from rayft.graph.cypher.runtime.budget import Budget
+from rayft.graph.errors import CypherArgumentError
+
+__all__ = ["METRICS", "Metric", "metric_of"]
+
+Array = npt.NDArray[Any]
+
+METRICS = ("DEFAULT", "COSINE", "EUCLIDEAN", "PEARSON", "JACCARD", "OVERLAP")
+# Numbers that are gathered at one time for a level of a tree; they fit the processor's cache.
+_BLOCK_CELLS = 1 << 18
+
+
+class Metric(Protocol):
+    """The similarity of nodes by one property. Nodes are given by their positions."""
+
+    width: int  # about how many numbers are read for a node
+
+    def compare(self, left: Array, right: Array) -> Array:
+        """Compare ``left[g, i]`` with ``right[g, j]`` for all g, i and j, to about six digits."""
+
+    def exact(self, nodes: Array, others: Array) -> Array:
+        """Compare ``nodes[i]`` with ``others[i, j]`` for all i and j, in double precision."""
+
+    def arrange(self, nodes: Array, depth: int, rng: np.random.Generator, budget: Budget) -> Array:
+        """Order ``nodes`` so that each of ``2 ** depth`` equal parts tends to hold similar ones."""
+
+
+def metric_of(name: str, metric: str, values: Any, budget: Budget) -> Metric:
+    """The metric for the property ``name``, which has ``values``.
+
+    Raises:
+        CypherArgumentError, CypherTypeError: the metric does not fit the values.
+    """
+    if not node_values.holds_lists(values):
+        numbers = node_values.as_matrix(name, values, budget, gaps=True)[:, 0]
+        if metric != "DEFAULT":
+            raise CypherArgumentError(
+                f"The metric {metric} compares lists, but `{name}` is a single number. Use DEFAULT."
+            )
+        if not np.isfinite(numbers).any():
+            raise CypherArgumentError(f"No node has the property `{name}`.")
+        return _Numbers(numbers)
+    if metric in ("DEFAULT", "JACCARD", "OVERLAP") and node_values.holds_integers(values):
+        return _Sets(node_values.as_sets(name, values, budget), metric == "OVERLAP")
+    if metric in ("JACCARD", "OVERLAP"):
+        raise CypherArgumentError(
+            f"The metric {metric} compares lists of integers, but `{name}` holds other values. Use"
+            " COSINE, EUCLIDEAN or PEARSON."
+        )
+    vectors = node_values.as_matrix(name, values, budget)
+    budget.charge(8 * vectors.size + 16 * len(vectors))
+    if metric == "EUCLIDEAN":
+        return _Distances(vectors)
+    return _Angles(vectors, metric == "PEARSON", budget)
+
+
+class _Numbers:
+    width = 1
+
+    def __init__(self, numbers: Array) -> None:
+        self._numbers = numbers.astype(np.float64)
+
+    def compare(self, left: Array, right: Array) -> Array:
+        with np.errstate(invalid="ignore", over="ignore"):
+            apart = np.abs(self._numbers[left][:, :, None] - self._numbers[right][:, None, :])
+        found: Array = np.fmax(1 / (1 + apart), 0)  # NaN becomes 0
+        return found
+
+    def exact(self, nodes: Array, others: Array) -> Array:
+        return self.compare(nodes[:, None], others)[:, 0]
+
+    def arrange(self, nodes: Array, depth: int, rng: np.random.Generator, budget: Budget) -> Array:
+        # The shift moves the borders between the parts.
+        ordered = nodes[np.argsort(self._numbers[nodes], kind="stable")]
+        return np.roll(ordered, rng.integers(len(nodes)))
+
+
+class _Angles:
+    """Cosine, or Pearson's correlation, which is the cosine of centred vectors."""
+
+    def __init__(self, vectors: Array, centred: bool, budget: Budget) -> None:
+        self._vectors, self._centred = vectors, centred
+        self.width = vectors.shape[1] + 1
+        self._points = np.empty((len(vectors), self.width), dtype=np.float32)
+        step = max(1, _BLOCK_CELLS // self.width)
+        for start in range(0, len(vectors), step):
+            budget.check()
+            units = self._units(vectors[start : start + step])
+            # With a further number, 1 for each vector that has a direction, the product of two
+            # points is their similarity.
+            points = np.column_stack((units, units.any(axis=1)))
+            self._points[start : start + step] = points / np.sqrt(2)
+
+    def _units(self, vectors: Array) -> Array:
+        units = vectors.astype(np.float64)
+        if self._centred:
+            units -= units[..., :1].copy()  # so that a constant vector becomes exactly 0
+            units -= units.mean(axis=-1, keepdims=True)
+        lengths = np.sqrt(np.einsum("...i,...i->...", units, units))
+        units *= (1 / np.where(lengths > 0, lengths, 1))[..., None]
+        return units
+
+    def compare(self, left: Array, right: Array) -> Array:
+        rows, columns = self._points.take(left, axis=0), self._points.take(right, axis=0)
+        found: Array = rows @ columns.transpose(0, 2, 1)
+        return found
+
+    def exact(self, nodes: Array, others: Array) -> Array:
+        own, theirs = self._units(self._vectors[nodes]), self._units(self._vectors[others])
+        cosines = np.clip(np.einsum("ik,ijk->ij", own, theirs), -1, 1)
+        directed = (self._points[nodes, -1:] > 0) & (self._points[others, -1] > 0)
+        return np.where(directed, (1 + cosines) / 2, 0)
+
+    def arrange(self, nodes: Array, depth: int, rng: np.random.Generator, budget: Budget) -> Array:
+        return _projection_tree(self._points, nodes, depth, rng, budget)
+
+
+class _Distances:
+    def __init__(self, vectors: Array) -> None:
+        self._vectors, self.width = vectors, vectors.shape[1]
+
+    def compare(self, left: Array, right: Array) -> Array:
+        # The differences to a member of the group are small, so their squares lose few digits.
+        origin = self._vectors[left[:, :1]].astype(np.float64)
+        rows = self._vectors.take(left, axis=0) - origin
+        columns = self._vectors.take(right, axis=0) - origin
+        with np.errstate(invalid="ignore", over="ignore"):
+            squares = (-2 * rows) @ columns.transpose(0, 2, 1)
+            squares += np.einsum("gik,gik->gi", rows, rows)[:, :, None]
+            squares += np.einsum("gjk,gjk->gj", columns, columns)[:, None, :]
+        found: Array = 1 / (1 + np.sqrt(np.abs(squares, out=squares), out=squares))
+        return np.fmax(found, 0, out=found)
+
+    def exact(self, nodes: Array, others: Array) -> Array:
+        with np.errstate(over="ignore"):
+            apart = self._vectors[others] - self._vectors[nodes, None].astype(np.float64)
+        found: Array = 1 / (1 + np.sqrt(np.einsum("ijk,ijk->ij", apart, apart)))
+        return found
+
+    def arrange(self, nodes: Array, depth: int, rng: np.random.Generator, budget: Budget) -> Array:
+        return _projection_tree(self._vectors, nodes, depth, rng, budget)
+
+
+def _projection_tree(
+    points: Array, nodes: Array, depth: int, rng: np.random.Generator, budget: Budget
+) -> Array:
+    """Halve the nodes ``depth`` times, each part along the line through two of its points.
+
+    This is a random projection tree (Dasgupta and Freund 2008) whose leaves are equally large.
+    """
+    step = max(1, _BLOCK_CELLS // points.shape[1])
+    for level in range(depth):
+        parts = nodes.reshape(1 << level, -1)
+        size = parts.shape[1]
+        ends = np.take_along_axis(parts, rng.integers(size, size=(len(parts), 2)), axis=1)
+        heights = np.empty(parts.shape, dtype=points.dtype)
+        together = max(1, step // size)
+        for first in range(0, len(parts), together):
+            some = slice(first, first + together)
+            with np.errstate(invalid="ignore", over="ignore"):
+                lines = (points[ends[some, 0]] - points[ends[some, 1]])[:, :, None]
+                for start in range(0, size, step):
+                    budget.check()
+                    block = points.take(parts[some, start : start + step], axis=0)
+                    heights[some, start : start + step] = (block @ lines)[:, :, 0]
+        nodes = np.take_along_axis(parts, np.argpartition(heights, size // 2), axis=1).ravel()
+    return nodes
+
+
+class _Sets:
+    """Jaccard's index or the overlap coefficient."""
+
+    def __init__(self, sets: Any, overlap: bool) -> None:
+        self._sets, self._overlap = sets, overlap
+        self._sizes = np.diff(sets.indptr).astype(np.float64)
+        # An item passes through several arrays of integers.
+        self.width = 8 * (sets.nnz // len(self._sizes) + 1)
+
+    def compare(self, left: Array, right: Array) -> Array:
+        """Count common items by one sparse product, in which each group has its own columns."""
+        from scipy import sparse
+
+        groups, height, breadth = len(left), left.shape[1], right.shape[1]
+        rows, columns = self._sets[left.ravel()], self._sets[right.ravel()]
+        keys = [
+            np.repeat(np.arange(groups) * self._sets.shape[1], np.diff(side.indptr[::size]))
+            + side.indices
+            for side, size in ((rows, height), (columns, breadth))
+        ]
+        known, items = np.unique(np.concatenate(keys), return_inverse=True)
+        rows, columns = (
+            sparse.csr_array((side.data, part, side.indptr), shape=(side.shape[0], len(known) + 1))
+            for side, part in ((rows, items[: rows.nnz]), (columns, items[rows.nnz :]))
+        )
+        product = (rows @ columns.T).tocoo()
+        common = np.zeros((left.size, breadth))
+        common[product.row, product.col % breadth] = product.data
+        common = common.reshape(groups, height, breadth)
+        own, theirs = self._sizes[left][:, :, None], self._sizes[right][:, None, :]
+        whole = np.minimum(own, theirs) if self._overlap else own + theirs - common
+        found: Array = common / np.maximum(whole, 1)
+        return found
+
+    def exact(self, nodes: Array, others: Array) -> Array:
+        return self.compare(nodes[:, None], others)[:, 0]
+
+    def arrange(self, nodes: Array, depth: int, rng: np.random.Generator, budget: Budget) -> Array:
+        """Sort by two MinHash values, which similar sets are likely to share (Broder 1997)."""
+        filled = np.flatnonzero(self._sizes)
+        keys = np.zeros(len(self._sizes), dtype=np.int64)
+        for _ in range(2):
+            budget.check()
+            ranks = rng.permutation(self._sets.shape[1])[self._sets.indices]
+            keys *= self._sets.shape[1]
+            keys[filled] += np.minimum.reduceat(ranks, self._sets.indptr[filled])
+        ordered: Array = nodes[np.argsort(keys[nodes], kind="stable")]
+        return ordered

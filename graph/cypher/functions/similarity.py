@@ -1,0 +1,125 @@
+"""The functions ``gds.similarity.*``, which compare two lists of numbers.
+
+They follow the page "Similarity functions" of the manual of Neo4j's GDS. Jaccard and overlap leave
+out nulls, and give 0 if an argument is null. The others read a null element as 0, give null if an
+argument is null, and need two lists of one length. A vector counts as the list of its numbers.
+"""
+
+from __future__ import annotations
+
+import math
+from collections import Counter
+from collections.abc import Sequence
+from typing import Any
+
+from rayft.graph.cypher.functions.definition import Family, argument_error, expect_list, wrong_type
+from rayft.graph.values.number_vectors import NumberVector
+
+__all__ = ["FAMILY"]
+
+_LISTS = "(vector1 :: LIST<INTEGER | FLOAT>, vector2 :: LIST<INTEGER | FLOAT>) :: FLOAT"
+
+FAMILY = Family()
+FAMILY.describe(
+    "Similarity",
+    f"""
+gds.similarity.cosine{_LISTS}
+    The cosine of the angle between two vectors, from -1 to 1.
+gds.similarity.euclidean{_LISTS}
+    One divided by one plus the Euclidean distance between two vectors.
+gds.similarity.euclideanDistance{_LISTS}
+    The Euclidean distance between two vectors.
+gds.similarity.jaccard{_LISTS}
+    The size of the intersection of two lists, divided by the size of their union.
+gds.similarity.overlap{_LISTS}
+    The number of values that two lists share, divided by the length of the shorter list.
+gds.similarity.pearson{_LISTS}
+    The Pearson correlation of two vectors, from -1 to 1.
+""",
+)
+
+
+def _numbers(name: str, value: Any) -> Sequence[Any]:
+    """The elements of an argument, which are numbers or null."""
+    function = f"gds.similarity.{name}"
+    items = (
+        value.numbers().tolist() if type(value) is NumberVector else expect_list(function, value)
+    )
+    for item in items:
+        if item is not None and type(item) is not int and type(item) is not float:
+            raise wrong_type(function, "a List of Numbers with an element", item)
+    return items
+
+
+def _bag(name: str, value: Any) -> Counter[float]:
+    return Counter([item for item in _numbers(name, value) if item is not None])
+
+
+def _vectors(name: str, *values: Any) -> list[list[float]]:
+    first, second = ([float(item or 0) for item in _numbers(name, value)] for value in values)
+    if len(first) != len(second) or not first:
+        raise argument_error(
+            f"gds.similarity.{name}",
+            "the lists must be equally long and not empty, but have"
+            f" {len(first)} and {len(second)} elements.",
+        )
+    return [first, second]
+
+
+def _cosine_of(first: list[float], second: list[float]) -> float:
+    """The cosine, or NaN if a vector is all zeros or not finite."""
+    one, other = math.hypot(*first), math.hypot(*second)
+    if not (0 < one < math.inf and 0 < other < math.inf):
+        return math.nan
+    return max(
+        -1.0,
+        min(1.0, math.fsum([a / one * (b / other) for a, b in zip(first, second, strict=True)])),
+    )
+
+
+@FAMILY.add("gds.similarity.jaccard", 2, nulls=True)
+def jaccard(a: Any, b: Any) -> float:
+    """Intersection by union. A repeated value counts each time; two empty lists give 1."""
+    if a is None or b is None:
+        return 0.0
+    first, second = _bag("jaccard", a), _bag("jaccard", b)
+    union = (first | second).total()
+    return (first & second).total() / union if union else 1.0
+
+
+@FAMILY.add("gds.similarity.overlap", 2, nulls=True)
+def overlap(a: Any, b: Any) -> float:
+    """The distinct common values by the length of the shorter list; an empty list gives 0."""
+    if a is None or b is None:
+        return 0.0
+    first, second = _bag("overlap", a), _bag("overlap", b)
+    return len(first & second) / max(min(first.total(), second.total()), 1)
+
+
+@FAMILY.add("gds.similarity.cosine", 2)
+def cosine(a: Any, b: Any) -> float:
+    """The cosine of the angle; NaN if a list is all zeros."""
+    return _cosine_of(*_vectors("cosine", a, b))
+
+
+@FAMILY.add("gds.similarity.pearson", 2)
+def pearson(a: Any, b: Any) -> float:
+    """The correlation coefficient; 0 if a list is constant."""
+    vectors = _vectors("pearson", a, b)
+    if any(len(set(vector)) == 1 for vector in vectors):
+        return 0.0
+    means = [sum(vector) / len(vector) for vector in vectors]
+    centred = [[item - mean for item in each] for each, mean in zip(vectors, means, strict=True)]
+    return _cosine_of(*centred)
+
+
+@FAMILY.add("gds.similarity.euclideanDistance", 2)
+def euclidean_distance(a: Any, b: Any) -> float:
+    """The root of the sum of the squared differences."""
+    return math.dist(*_vectors("euclideanDistance", a, b))
+
+
+@FAMILY.add("gds.similarity.euclidean", 2)
+def euclidean(a: Any, b: Any) -> float:
+    """1 / (1 + distance). ``vector.similarity.euclidean`` squares the distance; this does not."""
+    return 1 / (1 + math.dist(*_vectors("euclidean", a, b)))
