@@ -13,6 +13,7 @@
     │   └── ServerRemoved            its server was removed from the cluster
     ├── Diverged                     this server's graph is wrong; the process must end
     ├── Restart                      all is well, and goes on in a new process
+    ├── NoDiskRoom                   a checkpoint was given up before it filled the disk
     └── DiskFailure                  a write or sync failed; the process must end
 """
 
@@ -27,6 +28,7 @@ __all__ = [
     "DirectoryRefused",
     "DiskFailure",
     "Diverged",
+    "NoDiskRoom",
     "NoLeader",
     "NotDone",
     "NotLeader",
@@ -100,6 +102,14 @@ class Restart(RayftError):
 
 class ServerRemoved(DirectoryRefused):
     """The server of that directory was removed from its cluster; its id is used up."""
+
+
+class NoDiskRoom(RayftError):
+    """A checkpoint was given up, because the disk has no room for ``size_bytes`` or more."""
+
+    def __init__(self, size_bytes: int) -> None:
+        super().__init__(f"the disk has no room for {size_bytes} bytes")
+        self.size_bytes = size_bytes
 
 
 class DiskFailure(RayftError):

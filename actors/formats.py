@@ -52,6 +52,7 @@ from rayft.graph.errors import GraphError
 __all__ = [
     "CHANGE_LOG",
     "CHANGE_METADATA",
+    "CHECKPOINTS",
     "COLUMNS",
     "COMMITTED_RECORDS",
     "DATABASES",
@@ -122,6 +123,8 @@ ROLES = 4
 DATABASES = 4
 # From here on write sets and snapshots may hold projections (``graph/storage/projections.py``).
 PROJECTIONS = 4
+# From here on a snapshot is a checkpoint in mapped files (``storage/checkpoint.py``).
+CHECKPOINTS = 4
 
 
 def require(needed: int, in_force: int, what: str) -> None:

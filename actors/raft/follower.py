@@ -18,6 +18,7 @@ from rayft.actors.raft.messages import (
     SnapshotRefused,
     SnapshotReply,
     SnapshotRestored,
+    SnapshotSkipped,
 )
 from rayft.actors.raft.ready import Role, SnapshotMark
 from rayft.actors.raft.state import Receiving, State
@@ -29,6 +30,7 @@ __all__ = [
     "handle_snapshot_chunk",
     "handle_snapshot_refused",
     "handle_snapshot_restored",
+    "handle_snapshot_skipped",
     "heard_leader",
 ]
 
@@ -199,6 +201,19 @@ def handle_snapshot_chunk(state: State, message: SnapshotChunk) -> None:
     if message.last:
         state.receiving, state.installing = None, receiving
     _reply_snapshot(state, mark, receiving.offset)
+
+
+def handle_snapshot_skipped(state: State, message: SnapshotSkipped) -> None:
+    """Ask the leader to go on further ahead, unless the transfer has ended or begun anew."""
+    receiving, chunk = state.receiving, message.chunk
+    assert message.offset < chunk.total, "the last chunk of a snapshot was skipped"
+    if receiving is None or not receiving.offset < message.offset:
+        return
+    mark = SnapshotMark(chunk.index, chunk.snapshot_term)
+    if (receiving.sender, receiving.mark, receiving.total) == (chunk.sender, mark, chunk.total):
+        receiving.offset = message.offset
+        if state.leader == chunk.sender:
+            _reply_snapshot(state, mark, receiving.offset)
 
 
 def handle_snapshot_restored(state: State, message: SnapshotRestored) -> None:

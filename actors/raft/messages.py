@@ -51,6 +51,7 @@ __all__ = [
     "SnapshotReply",
     "SnapshotRestored",
     "SnapshotSaved",
+    "SnapshotSkipped",
     "Stalled",
     "Tick",
     "TimeoutNow",
@@ -390,6 +391,14 @@ class SnapshotRefused:
 
 
 @dataclass(frozen=True, slots=True)
+class SnapshotSkipped:
+    """The server needs nothing before ``offset`` of the snapshot that ``chunk`` belongs to."""
+
+    chunk: SnapshotChunk
+    offset: int
+
+
+@dataclass(frozen=True, slots=True)
 class SnapshotChunkRead:
     """Answer to ``SnapshotWanted``: a piece of a local snapshot, to be sent to ``peer``."""
 
@@ -467,6 +476,7 @@ LocalMessage: TypeAlias = (
     | SnapshotSaved
     | SnapshotRestored
     | SnapshotRefused
+    | SnapshotSkipped
     | SnapshotChunkRead
     | PeerReset
     | PeerDown

@@ -11,17 +11,18 @@ from __future__ import annotations
 
 import queue
 import random
+import threading
 import uuid
 from collections.abc import Callable, Collection, Mapping, Sequence
 from dataclasses import dataclass, field
 from functools import partial
-from typing import Any, Protocol
+from typing import Any, NoReturn, Protocol
 
 import structlog
 
 from rayft.actors import formats, limits
 from rayft.actors.addresses import Place
-from rayft.actors.errors import DAMAGED, DirectoryRefused, Restart
+from rayft.actors.errors import DAMAGED, DirectoryRefused, Diverged, Restart
 from rayft.actors.execution.engine_factory import NewEngine
 from rayft.actors.execution.executor import Executor
 from rayft.actors.execution.runtime import Runtime, Task
@@ -39,6 +40,7 @@ from rayft.actors.server.dispatch import Dispatcher
 from rayft.actors.server.event_loop import FromPeer, RaftServer
 from rayft.actors.server.preferred_leader import PreferredLeader
 from rayft.actors.server.reclaimer import Reclaimer, servers_on_host
+from rayft.actors.server.scrubber import Scrubber
 from rayft.actors.server.server_settings import ServerSettings
 from rayft.actors.server.stall_detector import StallDetector, WritePulse
 from rayft.actors.server.threads import LogThread, MachineThread, start_thread
@@ -52,11 +54,11 @@ from rayft.actors.state_machine.witness import WitnessMachine, WitnessReplica
 from rayft.actors.storage.data_directory import Identity
 from rayft.actors.storage.disk import Disk
 from rayft.actors.storage.neighbour_files import NeighbourFiles
-from rayft.actors.storage.roots import read_roots
 from rayft.actors.storage.snapshots import SnapshotMeta, SnapshotStore
 from rayft.actors.storage.wal import WriteAheadLog
 from rayft.graph.cypher.temporal.values import date_time_of
 from rayft.graph.engine import Engine
+from rayft.graph.errors import CorruptionError
 
 __all__ = ["Assembly", "Directory", "Inbox", "Links", "Surroundings"]
 
@@ -199,6 +201,7 @@ class Assembly:
         self._readers_announced: Any = None
         self._unheard_announced: Any = None
         self._unheard_due = False  # once for each sweep, since it takes some time to find out
+        self._reporting = threading.Lock()  # of damage, which two threads may find at once
         self._open()
         self._build(inform)
         write_pulse, interval_ms = surroundings.write_pulse, settings.heartbeat_interval_ms
@@ -230,6 +233,8 @@ class Assembly:
         except ValueError as error:
             raise DirectoryRefused(f"{self.settings.directory}: {error}. " + DAMAGED) from error
         self.wal.follow(mark, recovered)
+        self.snapshots.remove_older(self.snapshots.newest() or "")
+        self.snapshots.on_damage = self._on_damage
         ends = [(entry.index, entry.term) for entry in recovered.entries[-1:]]
         self._found_in_log = max([(mark.index, mark.term), *ends])
         log.info(
@@ -247,10 +252,10 @@ class Assembly:
         name = self.snapshots.newest()
         if self.case is None and name is not None:
             try:
-                meta, stream = self.snapshots.load(name)
                 files = self._around.neighbours
                 saved, graphs = files.load if files else None, self.replica.loads_graphs
-                self.replica.restore(meta, read_roots(meta, stream, saved, graphs))
+                meta, roots = self.snapshots.read(name, saved, graphs=graphs)
+                self.replica.restore(meta, roots)
                 return SnapshotMark(meta.index, meta.term), meta.decoded_membership()
             except DirectoryRefused as error:
                 self._enter_quarantine(self.snapshots.meta(name), error)
@@ -276,6 +281,22 @@ class Assembly:
         damage = f"the snapshot of log index {meta.index} is damaged"
         open_case(disk, Divergence(meta.index, meta.index, damage), self._time())
         self.case = resume(disk, self.snapshots)
+
+    def _on_damage(self, what: str) -> NoReturn:
+        """Act on a damaged block that any thread has found: go to quarantine, if that can help.
+
+        A server without another voter goes on, and fails the work that needs the block.
+        """
+        log.critical("a file of the newest snapshot is damaged", reason=what)
+        if set(self.core.membership.voters) - {self.server_id}:
+            index = self.core.log.snapshot.index
+            with self._reporting:
+                self.diverged(Divergence(index, index, what))
+            self._around.fail(Diverged(what))
+        raise CorruptionError(
+            f"The data directory of server {self.server_id} is damaged: {what}. No other server "
+            "has a copy. Restore a backup into a new cluster."
+        )
 
     def _time(self) -> str:
         """The time of day for a file's name: 20191231T235959Z."""
@@ -333,6 +354,7 @@ class Assembly:
             neighbours=around.neighbours,
         )
         self.reclaimer = Reclaimer(self.machine_thread, around.clock)
+        self._scrubber = Scrubber(self.snapshots.blocks, around.spawn, around.clock, around.fail)
         self.log_thread = LogThread(
             self.wal,
             self.snapshots,
@@ -351,7 +373,7 @@ class Assembly:
     def _begin_without_graph(self) -> None:
         """Finish setting up the state machine of a witness, or of a server in quarantine."""
         if self.case is not None and isinstance(self.machine, QuarantinedMachine):
-            self.machine.quarantine(self.case, self.directory.disk)
+            self.machine.quarantine(self.case, self.directory.disk, self.snapshots)
         elif isinstance(self.machine, WitnessMachine):
             self.machine.witness(self.directory.disk, self.snapshots)
 
@@ -492,6 +514,7 @@ class Assembly:
         )
         self.machine.reading.shed()
         self.reclaimer.sweep()
+        self._scrubber.sweep()
         self.machine_thread.worker.submit(partial(self.machine.sweep, self._around.clock()))
         self.machine_thread.worker.submit(self.machine_thread.save_neighbours)
         self._unheard_due = True

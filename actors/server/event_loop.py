@@ -38,6 +38,7 @@ from rayft.actors.raft.messages import (
     SnapshotRefused,
     SnapshotRestored,
     SnapshotSaved,
+    SnapshotSkipped,
     Stalled,
     Tick,
     Unreachable,
@@ -95,6 +96,7 @@ _OtherEvent = (
     | SnapshotSaved
     | SnapshotRestored
     | SnapshotRefused
+    | SnapshotSkipped
     | SnapshotChunkRead
     | PeerReset
     | PeerDown

@@ -8,14 +8,15 @@ from __future__ import annotations
 
 import threading
 import time
-from collections.abc import Callable, Iterable, Iterator, Sequence
+from collections.abc import Callable, Sequence
+from functools import partial
 from math import inf
 from typing import Any
 
 import structlog
 
 from rayft.actors import limits
-from rayft.actors.errors import DirectoryRefused, Restart
+from rayft.actors.errors import DirectoryRefused, NoDiskRoom, Restart
 from rayft.actors.raft.errors import CodecError
 from rayft.actors.raft.messages import (
     Entry,
@@ -25,6 +26,7 @@ from rayft.actors.raft.messages import (
     SnapshotRefused,
     SnapshotRestored,
     SnapshotSaved,
+    SnapshotSkipped,
 )
 from rayft.actors.raft.ready import (
     HardState,
@@ -39,7 +41,7 @@ from rayft.actors.state_machine.state_machine import StateMachine
 from rayft.actors.state_machine.witness import WitnessMachine
 from rayft.actors.storage.compaction import Compaction
 from rayft.actors.storage.neighbour_files import NeighbourFiles
-from rayft.actors.storage.roots import read_roots, write_roots
+from rayft.actors.storage.roots import Roots
 from rayft.actors.storage.snapshots import SnapshotMeta, SnapshotStore, mark_of
 from rayft.actors.storage.wal import WriteAheadLog
 from rayft.graph.errors import CorruptionError
@@ -57,6 +59,7 @@ IMAGE_CHUNK_BYTES = 256 * 1024
 # no longer than this: a snapshot takes four times as long, and writes beside it hardly longer.
 PAUSE = 3.0
 PAUSE_SECONDS_MAX = 0.5
+PIECE_SECONDS_MIN = 0.0005
 # How often to check whether HNSW indexes are worth saving, and the pause after a failure.
 NEIGHBOURS_SECONDS = 5.0
 NEIGHBOURS_RETRY_SECONDS = 600.0
@@ -144,8 +147,11 @@ class LogThread:
 
     def receive_chunk(self, chunk: SnapshotChunk) -> None:
         def task() -> None:
-            self._snapshots.receive(chunk.offset, chunk.data)
+            wanted = min(self._snapshots.receive(chunk.offset, chunk.data), chunk.total - 1)
             if not chunk.last:
+                # The chunk that follows is asked for already, so a short skip would save nothing.
+                if wanted >= chunk.offset + 2 * len(chunk.data):
+                    self._post(SnapshotSkipped(chunk, wanted))
                 return
             mark = SnapshotMark(chunk.index, chunk.snapshot_term)
             # The term of the leader that sent it may not be durable yet.
@@ -340,19 +346,27 @@ class MachineThread:
             return
         self._saving = True
         self._compaction.begin()
-        meta, roots = captured
+        self._spawn("snapshot", partial(self._save, *captured))
 
-        def save() -> None:
-            try:
-                started = self._clock()
-                name = self._snapshots.save(meta, self._paced(write_roots(meta, roots)))
-                seconds = round(self._clock() - started, 3)
-                log.info("snapshot saved", index=meta.index, name=name, seconds=seconds)
-                self.worker.submit(lambda: self._saved(meta))
-            except BaseException as error:
-                self._on_failure(error)
+    def _save(self, meta: SnapshotMeta, roots: Roots) -> None:
+        """Write a snapshot. It runs in a thread of its own."""
+        try:
+            started, saved = self._clock(), self._neighbours.load if self._neighbours else None
+            written = self._snapshots.write(meta, roots, self._new_rest(), saved)
+            seconds = round(self._clock() - started, 3)
+            sizes = {} if written is None else written.sizes()
+            log.info("snapshot saved", index=meta.index, seconds=seconds, **sizes)
+            self.worker.submit(lambda: self._saved(meta))
+        except NoDiskRoom:
+            self.worker.submit(partial(self._given_up, meta.index))
+        except BaseException as error:
+            self._on_failure(error)
 
-        self._spawn("snapshot", save)
+    def _given_up(self, index: int) -> None:
+        """Have a snapshot that did not fit taken as soon as the disk has room for it."""
+        self._saving, self._wanted = False, max(self._wanted, index)
+        if self._ending:
+            self._last.set()
 
     def _fetched(self, meta: SnapshotMeta | None) -> None:
         if meta is None:  # Raft has brought another one
@@ -360,16 +374,18 @@ class MachineThread:
         else:
             self._saved(meta)
 
-    def _paced(self, stream: Iterable[bytes]) -> Iterator[bytes]:
-        """Yield the pieces of a snapshot, with pauses that leave time to other threads."""
+    def _new_rest(self) -> Callable[[], None]:
+        """The function that pauses after a piece of a snapshot, to leave time to other threads."""
         begun = self._clock()
-        for piece in stream:
-            yield piece
-            now = self._clock()
-            if self._ending:
-                continue
-            self._pause(min(PAUSE * (now - begun), PAUSE_SECONDS_MAX))
-            begun = self._clock()
+
+        def rest() -> None:
+            nonlocal begun
+            worked = self._clock() - begun
+            if worked >= PIECE_SECONDS_MIN and not self._ending:
+                self._pause(min(PAUSE * worked, PAUSE_SECONDS_MAX))
+                begun = self._clock()
+
+        return rest
 
     def _saved(self, meta: SnapshotMeta) -> None:
         self._saving = False
@@ -418,14 +434,15 @@ class MachineThread:
         files = self._neighbours
 
         def task() -> None:
-            if not self.machine.executor.memory.has_room_for_graph():
-                raise Restart("its memory limit has no room for a snapshot beside its old graph")
-            self.machine.executor.memory.expect_growth()
+            replica, memory = self.machine.replica, self.machine.executor.memory
             try:
-                meta, stream = self._snapshots.load(name)
+                if not (self._snapshots.meta(name).is_checkpoint or memory.has_room_for_graph()):
+                    raise Restart("its memory limit has no room for a snapshot beside its graph")
+                memory.expect_growth()
+                saved = files.load if files else None
+                meta, roots = self._snapshots.read(name, saved, graphs=replica.loads_graphs)
                 membership = meta.decoded_membership()
-                replica, saved = self.machine.replica, files.load if files else None
-                replica.restore(meta, read_roots(meta, stream, saved, replica.loads_graphs))
+                replica.restore(meta, roots)
             except (DirectoryRefused, CorruptionError, CodecError) as error:
                 log.warning("a snapshot from the leader cannot be loaded", error=str(error))
                 self._snapshots.remove(name)  # or the next start would begin from it

@@ -19,6 +19,7 @@ from rayft.actors.rpc.peer_messages import ImageChunk, ImageWanted, SendNote
 from rayft.actors.state_machine.replica import Replica, Speculation
 from rayft.actors.state_machine.state_machine import StateMachine
 from rayft.actors.storage.disk import Disk
+from rayft.actors.storage.incoming import Incoming
 from rayft.actors.storage.roots import Roots
 from rayft.actors.storage.snapshots import SnapshotMeta, SnapshotStore
 
@@ -60,22 +61,32 @@ class LogOnlyMachine(StateMachine):
 
 
 class SnapshotFetch:
-    """Fetches a snapshot file from the leader that covers the log up to ``at_least`` or further.
+    """Fetches a snapshot from the leader that covers the log up to ``at_least`` or further.
 
-    The leader takes one if it has none (``threads.LogThread.send_image``). ``name`` is set when all
-    of the file is in ``directory``, and has been checked as every snapshot is.
+    The leader takes one if it has none (``threads.LogThread.send_image``). ``name`` is set when the
+    snapshot's file is in ``directory``, and has been checked as every snapshot is. The blocks of a
+    checkpoint go to ``snapshots``, where they are kept until ``close``.
     """
 
     def __init__(
-        self, disk: Disk, directory: str, post: Callable[[Any], None], at_least: int
+        self,
+        disk: Disk,
+        snapshots: SnapshotStore,
+        directory: str,
+        post: Callable[[Any], None],
+        at_least: int,
     ) -> None:
         self._post = post
         self._at_least = at_least
-        self._store = SnapshotStore(disk, directory)
-        for name in self._store.names():
-            self._store.remove(name)  # left by an earlier incarnation, or an abandoned fetch
+        self._snapshots = snapshots
+        self._directory = directory
+        disk.make_directory(directory)
+        for name in disk.names(directory):
+            disk.remove(f"{directory}/{name}")  # of an earlier incarnation, or an abandoned fetch
+        self._incoming: Incoming | None = None
+        self._sender = 0  # each server has other bytes for the same log index
         self._mark = (0, 0)  # index, term
-        self.offset = 0  # bytes that are here
+        self.offset = 0  # of the bytes that are needed next
         self.name = ""
         self._asked_at = float("-inf")
 
@@ -85,6 +96,8 @@ class SnapshotFetch:
             self._ask(leader, now)
 
     def _ask(self, leader: int, now: float) -> None:
+        if leader != self._sender:
+            self._sender, self._mark, self.offset = leader, (0, 0), 0
         self._asked_at = now
         wanted = ImageWanted(self._at_least, *self._mark, self.offset)
         self._post(SendNote(leader, wanted))
@@ -93,23 +106,29 @@ class SnapshotFetch:
         """Store a chunk of the leader's snapshot. A chunk that is out of sequence is ignored."""
         if self.name or chunk.index < self._at_least or not chunk.data:
             return
-        if chunk.offset == 0 and (chunk.index, chunk.term) != self._mark:
-            self._mark, self.offset = (chunk.index, chunk.term), 0
-        if (chunk.index, chunk.term, chunk.offset) != (*self._mark, self.offset):
+        source = leader, (chunk.index, chunk.term)
+        if chunk.offset == 0 and source != (self._sender, self._mark):
+            (self._sender, self._mark), self.offset = source, 0
+            self.close()
+            self._incoming = self._snapshots.begin_incoming(self._directory)
+        incoming = self._incoming
+        if incoming is None or (*source, chunk.offset) != (self._sender, self._mark, self.offset):
             return
-        self._store.receive(chunk.offset, chunk.data)
-        self.offset += len(chunk.data)
+        incoming.take(chunk.offset, chunk.data)
+        self.offset = min(incoming.wanted, chunk.total)
         if self.offset < chunk.total:
             self._ask(leader, now)
             return
         try:
-            self.name = self._store.finish()
+            self.name = self._snapshots.finish_incoming(incoming, self._directory)
         except DirectoryRefused as error:
             log.warning("a snapshot from the leader is damaged", error=str(error))
             self._mark, self.offset = (0, 0), 0
             return
         log.info("fetched a snapshot", name=self.name, bytes=self.offset)
 
-    def give_up(self) -> None:
-        """Abandon the fetch, and discard the partial file."""
-        self._store.abandon()
+    def close(self) -> None:
+        """End the fetch, whether its snapshot has been adopted or is given up."""
+        if self._incoming is not None:
+            self._incoming.close()
+            self._incoming = None

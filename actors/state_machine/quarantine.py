@@ -5,8 +5,8 @@ is Raft's own work. So such a server keeps its log, its term and its vote, goes 
 entries and voting, and no promise that it ever gave is broken. But it serves nobody, takes no
 snapshots, and does not stand for election. The course of it:
 
-1. The state machine finds out (``divergence.py``), or the newest snapshot turns out to be damaged
-   when the server starts. A *case* is written to ``diverged.json``, and the process ends.
+1. The state machine finds out (``divergence.py``), or a file of the newest snapshot turns out to be
+   damaged. A *case* is written to ``diverged.json``, and the process ends.
 2. The next start finds the case. The snapshots are moved to ``diverged-<time>/``, where the
    operator may examine them; nothing is deleted. What the log follows on is kept in the case.
 3. Apart from the others, the server asks the leader for an image: a snapshot file that stands for
@@ -91,9 +91,7 @@ def resume(disk: Disk, snapshots: SnapshotStore) -> Case | None:
         if case.base_index < 0:
             case = _with_base(case, snapshots)
             _write(disk, [*cases[:-1], case])
-        disk.make_directory(case.folder)
-        for name in snapshots.names():
-            disk.rename(f"{snapshots.directory}/{name}", f"{case.folder}/{name}")
+        snapshots.set_aside(case.folder)
         case = replace(case, aside=True)
         _write(disk, [*cases[:-1], case])
     if case.image:
@@ -156,13 +154,13 @@ class QuarantinedMachine(LogOnlyMachine):
     ``quarantine`` must be called before anything else. Raises ``Restart`` when it has a new state.
     """
 
-    def quarantine(self, case: Case, disk: Disk) -> None:
+    def quarantine(self, case: Case, disk: Disk, snapshots: SnapshotStore) -> None:
         """Start fetching the snapshot that repairs a diverged state onto the server's disk."""
         self._case = case
         # Further than the verdict if the log behind it is gone: the two must meet.
         self._at_least = max(case.since, case.base_index)
         self._disk = disk
-        self._fetch = SnapshotFetch(disk, _RESCUE, self.host.post, self._at_least)
+        self._fetch = SnapshotFetch(disk, snapshots, _RESCUE, self.host.post, self._at_least)
         self._begun = self._clock()
 
     @property

@@ -32,7 +32,6 @@ from rayft.actors.state_machine.quarantine import is_open_case
 from rayft.actors.state_machine.replica import Replica
 from rayft.actors.storage.data_directory import FORMAT_VERSION, DataDirectory, Identity
 from rayft.actors.storage.disk import FileDisk
-from rayft.actors.storage.roots import read_roots, write_roots
 from rayft.actors.storage.snapshots import SnapshotStore
 from rayft.actors.storage.wal import Recovered, WriteAheadLog
 from rayft.graph.storage.cdc.change_log import OFF
@@ -196,7 +195,7 @@ class Recovery:
         meta, roots = captured
         for part in ("", *_PARTS):
             _empty(disk, f"{RECOVERING}/{part}".rstrip("/"))
-        SnapshotStore(disk, f"{RECOVERING}/snapshots").save(meta, write_roots(meta, roots))
+        SnapshotStore(disk, f"{RECOVERING}/snapshots").write(meta, roots)
         wal = WriteAheadLog(disk, f"{RECOVERING}/raft")
         wal.open()
         wal.append(HardState(term, me), (), SnapshotMark(meta.index, meta.term))
@@ -209,8 +208,7 @@ class Recovery:
         snapshots = SnapshotStore(_ReadOnlyDisk(self.path))
         name = snapshots.newest()
         if name is not None:
-            meta, stream = snapshots.load(name)
-            replica.restore(meta, read_roots(meta, stream))
+            replica.restore(*snapshots.read(name))
         for entry in restored.entries:
             replica.apply(entry)
         return replica

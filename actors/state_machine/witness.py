@@ -66,7 +66,7 @@ class WitnessMachine(LogOnlyMachine):
         self._disk = disk
         self._snapshots = snapshots
         # Removes an earlier incarnation's partial files.
-        SnapshotFetch(disk, _FETCHED, self.host.post, 0)
+        SnapshotFetch(disk, snapshots, _FETCHED, self.host.post, 0)
         self._fetch: SnapshotFetch | None = None
         self._fetched: Callable[[SnapshotMeta | None], None] = lambda meta: None
 
@@ -113,7 +113,7 @@ class WitnessMachine(LogOnlyMachine):
         ``fetched`` is called with its metadata once it is installed, or with None if Raft has
         installed another one.
         """
-        self._fetch = SnapshotFetch(self._disk, _FETCHED, self.host.post, at_least)
+        self._fetch = SnapshotFetch(self._disk, self._snapshots, _FETCHED, self.host.post, at_least)
         self._fetched = fetched
 
     def _maybe_adopt(self) -> None:
@@ -126,6 +126,6 @@ class WitnessMachine(LogOnlyMachine):
 
     def _end_fetch(self, meta: SnapshotMeta | None) -> None:
         if self._fetch is not None:
-            self._fetch.give_up()
+            self._fetch.close()
             self._fetch = None
             self._fetched(meta)

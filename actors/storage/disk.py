@@ -9,14 +9,24 @@ from __future__ import annotations
 
 import errno
 import fcntl
+import mmap
 import os
 import sys
+import weakref
 from pathlib import Path
 from typing import Protocol
 
 from rayft.actors.errors import DiskFailure
 
-__all__ = ["AppendFile", "Disk", "FileDisk", "make_directories", "sync", "sync_directory"]
+__all__ = [
+    "AppendFile",
+    "Disk",
+    "FileDisk",
+    "MappedFile",
+    "make_directories",
+    "sync",
+    "sync_directory",
+]
 
 FILE_MODE = 0o600
 DIRECTORY_MODE = 0o700
@@ -74,6 +84,17 @@ class AppendFile(Protocol):
     def close(self) -> None: ...
 
 
+class MappedFile(Protocol):
+    """A file that no longer changes. It can be read while this object or a slice of it lives."""
+
+    @property
+    def view(self) -> memoryview:
+        """The file's bytes, read-only. The operating system reads a page when it is touched."""
+
+    def read(self, offset: int, size: int) -> bytes:
+        """Copy bytes of the file by a system call, which may raise ``OSError``."""
+
+
 class Disk(Protocol):
     """A directory tree; paths are relative to its root."""
 
@@ -85,6 +106,9 @@ class Disk(Protocol):
     def read(self, path: str, offset: int = 0, size: int = -1) -> bytes: ...
 
     def size(self, path: str) -> int: ...
+
+    def map(self, path: str) -> MappedFile:
+        """Map a file into memory. Raises ``FileNotFoundError`` if it is missing."""
 
     def append(self, path: str) -> AppendFile:
         """Open for appending; created (and its directory entry synced) if missing."""
@@ -135,6 +159,24 @@ class _File:
             raise DiskFailure(f"close failed: {error}") from error
 
 
+class _Mapping:
+    def __init__(self, descriptor: int) -> None:
+        self._descriptor = descriptor
+        weakref.finalize(self, os.close, descriptor)
+        is_empty = not os.fstat(descriptor).st_size  # such a file cannot be mapped
+        mapping = b"" if is_empty else mmap.mmap(descriptor, 0, access=mmap.ACCESS_READ)
+        self.view = memoryview(mapping)
+
+    def read(self, offset: int, size: int) -> bytes:
+        data = os.pread(self._descriptor, size, offset)
+        while len(data) < size:  # one call reads 2 GiB at most
+            more = os.pread(self._descriptor, size - len(data), offset + len(data))
+            if not more:
+                break
+            data += more
+        return data
+
+
 class FileDisk:
     """``Disk`` over a real directory, which must exist."""
 
@@ -161,6 +203,14 @@ class FileDisk:
 
     def size(self, path: str) -> int:
         return self._path(path).stat().st_size
+
+    def map(self, path: str) -> MappedFile:
+        try:
+            return _Mapping(os.open(self._path(path), os.O_RDONLY))
+        except FileNotFoundError:
+            raise
+        except OSError as error:
+            raise DiskFailure(f"cannot map {self._path(path)}: {error}") from error
 
     def append(self, path: str) -> AppendFile:
         target = self._path(path)

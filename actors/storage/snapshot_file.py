@@ -25,12 +25,14 @@ from rayft.graph.errors import CorruptionError
 __all__ = [
     "HEAD_BYTES_MAX",
     "SECTION_BYTES_MAX",
+    "SNAPSHOT_MAGIC",
     "FileReader",
     "file_pieces",
     "read_parts",
     "typed_head",
 ]
 
+SNAPSHOT_MAGIC = b"RFTSNAP1"
 # A piece of the stream in the file; also what is held in memory while reading.
 SECTION_BYTES_MAX = 16 * 2**20
 # Of a snapshot nearly all of it is the outcome table, 32 digits for each of at most

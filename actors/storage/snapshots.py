@@ -1,12 +1,13 @@
 """Snapshots on disk: written whole or not at all, checked when read, sent in chunks.
 
-A snapshot file (``snapshot_file.py``) has a ``SnapshotMeta`` as its head and an image of the graph
-as its stream.
+A snapshot's file (``snapshot_file.py``) has a ``SnapshotMeta`` as its head. From format 6 on, the
+snapshot is a *checkpoint*: the file's stream is a manifest (``checkpoint.py``), and the graphs are
+in block files beside it. Before, the stream is an *image* of the one graph.
 
-It is written to a temporary name, synced, renamed, and the directory synced; only then is the log
-cut. The one before it is removed after that, unless a follower is being sent it: each chunk that is
-read for a follower renews its *lease* on the file. A snapshot that comes from the leader is written
-to ``incoming.part`` as its chunks arrive, checked as a whole, and renamed in the same way.
+The file is written to a temporary name, synced, renamed, and the directory synced; only then is the
+log cut. The one before it is removed after that, unless a follower is being sent it: each chunk
+that is read for a follower renews its *lease* on the file. A snapshot that comes from the leader is
+written to ``incoming.part`` as its chunks arrive, checked, and renamed in the same way.
 
 Format 1 had no membership in its meta data, format 2 no functions, and format 3 neither users nor
 the format of the log, and format 4 no name of the database; they are still read. What is written is
@@ -16,19 +17,30 @@ version before, can read it (``formats.py``).
 
 from __future__ import annotations
 
+import json
 import threading
 import time
 from collections.abc import Callable, Iterable, Iterator, Mapping, Sequence
-from dataclasses import dataclass, field, fields
+from contextlib import suppress
+from dataclasses import dataclass, field, fields, replace
 from functools import partial
-from typing import Any
+from typing import Any, NoReturn
 
 from rayft.actors import formats, limits
-from rayft.actors.errors import DAMAGED, DirectoryRefused, DiskFailure
+from rayft.actors.errors import DAMAGED, DirectoryRefused, DiskFailure, NoDiskRoom
 from rayft.actors.raft.membership import Membership
-from rayft.actors.storage.disk import AppendFile, Disk
-from rayft.actors.storage.snapshot_file import FileReader, file_pieces
+from rayft.actors.storage.block_directory import BlockDirectory
+from rayft.actors.storage.block_files import SYNC_BYTES, OnDamage
+from rayft.actors.storage.checkpoint import DIRECTORY, Checkpoint, Manifest, StoredGraph
+from rayft.actors.storage.checkpoint_transfer import PREFIX, Outgoing
+from rayft.actors.storage.checkpoint_writer import CheckpointWriter, Written
+from rayft.actors.storage.disk import Disk
+from rayft.actors.storage.incoming import Incoming
+from rayft.actors.storage.roots import Roots, opened
+from rayft.actors.storage.snapshot_file import SNAPSHOT_MAGIC, FileReader, file_pieces, read_parts
 from rayft.graph.errors import CorruptionError
+from rayft.graph.storage.index.upkeep import Saved
+from rayft.graph.storage.snapshot import read_snapshot, write_snapshot
 
 __all__ = ["FORMATS", "FORMAT_VERSION", "SnapshotMeta", "SnapshotStore", "mark_of"]
 
@@ -36,12 +48,8 @@ FORMAT_VERSION = 6
 # The format of files by that of the log.
 FORMATS = {1: 3, 2: 4, 3: 5, 4: FORMAT_VERSION}
 
-_MAGIC = b"RFTSNAP1"
-# A file is synced each time that it has grown by this: the log's own syncs, on the same disk, must
-# not wait for the whole of it.
-SYNC_BYTES = 8 * 2**20
 _INCOMING = "incoming.part"
-# How much larger than the last one the next snapshot is taken to be.
+# How much larger than the last one the next image is taken to be.
 ROOM_PART = 1.25
 _LENT_MAX = limits.SNAPSHOT_LEASES_MAX
 
@@ -68,6 +76,10 @@ class SnapshotMeta:
     databases: Sequence[Mapping[str, Any]] = ()
     roles: Sequence[Mapping[str, Any]] = ()
 
+    @property
+    def is_checkpoint(self) -> bool:
+        return self.format >= FORMATS[formats.CHECKPOINTS]
+
     def fields(self) -> dict[str, Any]:
         """The metadata as the head of a snapshot file of its ``format``."""
         found = {entry.name: getattr(self, entry.name) for entry in fields(self)}
@@ -92,8 +104,11 @@ class SnapshotMeta:
 class SnapshotStore:
     """The snapshots of one server.
 
-    ``save`` runs in a thread of its own, one at a time; ``lend`` and what concerns files from the
+    ``write`` runs in a thread of its own, one at a time; ``lend`` and what concerns files from the
     leader belong to the log's thread, the rest to the machine's.
+
+    ``on_damage`` is called by whichever thread finds a damaged block. By default it raises
+    ``DirectoryRefused``.
 
     Raises:
         DirectoryRefused: the newest snapshot is damaged.
@@ -107,17 +122,22 @@ class SnapshotStore:
         clock: Callable[[], float] = time.monotonic,
         newest_format: int = formats.NEWEST,
     ) -> None:
+        self.directory = directory
+        self.on_damage: OnDamage = _refuse
         self._disk = disk
         self._format_max = FORMATS[newest_format]
         self._clock = clock
-        self._lock = threading.Lock()
+        self._lock = threading.RLock()
         self._leases: dict[int, tuple[str, float]] = {}  # peer: file, until when
-        self.directory = directory
-        self._incoming: AppendFile | None = None
+        self._checkpoints: dict[str, Checkpoint | None] = {}  # by name; None for an image
+        self._outgoing: dict[str, Outgoing] = {}
+        self._incoming: Incoming | None = None
+        self._lacking_bytes = 0  # that the last checkpoint had no room for
         disk.make_directory(directory)
         for name in disk.names(directory):
             if name.endswith((".tmp", ".part")):
                 disk.remove(self._path(name))
+        self.blocks = BlockDirectory(disk, directory, lambda what: self.on_damage(what))
 
     def names(self) -> list[str]:
         """Names of the snapshots, the oldest first."""
@@ -128,21 +148,70 @@ class SnapshotStore:
         names = self.names()
         return names[-1] if names else None
 
+    def meta(self, name: str) -> SnapshotMeta:
+        """The head of a snapshot's file. That of a checkpoint lacks the directory of databases."""
+        return self._open(self._path(name))[0]
+
+    def size(self, name: str) -> int:
+        """The bytes that a snapshot is sent as."""
+        checkpoint, size = self._checkpoint(name), self._disk.size(self._path(name))
+        return size if checkpoint is None else PREFIX.size + size + checkpoint.size
+
+    # ----------------------------------------------------------------- writing
+
     def has_room(self) -> bool:
-        """Whether another snapshot, somewhat larger than the last one, would fit on the disk."""
-        name = self.newest()
-        size = self.size(name) if name is not None else 0
-        return self._disk.free_bytes() >= size * ROOM_PART + limits.DISK_FREE_BYTES_MIN // 2
+        """Whether the next snapshot is likely to fit on the disk."""
+        with self._lock:
+            name = self.newest()
+            size = self.size(name) if name and self._checkpoint(name) is None else 0
+        needed = max(size, self._lacking_bytes) * ROOM_PART
+        return self._disk.free_bytes() >= needed + limits.DISK_FREE_BYTES_MIN // 2
+
+    def write(
+        self,
+        meta: SnapshotMeta,
+        roots: Roots,
+        rest: Callable[[], None] = lambda: None,
+        saved: Saved | None = None,
+    ) -> Written | None:
+        """Write a snapshot of ``meta.format`` durably, and remove the older ones.
+
+        ``rest`` is called after each piece of work. Returns None for an image. Raises
+        ``NoDiskRoom``, and has changed nothing, if a checkpoint does not fit.
+        """
+        if not meta.is_checkpoint:
+            assert roots.keys() == {0}
+            self.save(meta, _resting(write_snapshot(opened(roots[0])), rest))
+            return None
+        draft = self.blocks.begin()
+        try:
+            writer = CheckpointWriter(draft.base, draft.file, self._disk.free_bytes, rest)
+            written = writer.write(roots, meta.databases, saved)
+            name = self.save(replace(meta, databases=()), [written.checkpoint.manifest.encode()])
+        except NoDiskRoom as error:
+            self._lacking_bytes = error.size_bytes
+            self.blocks.end(draft)
+            self._remove_unused_blocks()
+            raise
+        self._lacking_bytes = 0
+        self._checkpoints[name] = written.checkpoint
+        self.blocks.build_on(name, written.checkpoint)
+        for number, root in roots.items():
+            if isinstance(root, StoredGraph):
+                root.home = written.graphs[number].home
+        self.blocks.end(draft)
+        self._remove_unused_blocks()
+        return written
 
     def save(self, meta: SnapshotMeta, stream: Iterable[bytes]) -> str:
-        """Write a snapshot durably, remove the older ones, and return its name."""
+        """Write a snapshot's file durably, remove the older ones, and return its name."""
         name = _name(meta.index, meta.term)
         temporary = self._path(name + ".tmp")
         self._disk.remove(temporary)
         file = self._disk.append(temporary)
         try:
             unsynced = 0
-            for piece in file_pieces(_MAGIC, meta.fields(), stream):
+            for piece in file_pieces(SNAPSHOT_MAGIC, meta.fields(), stream):
                 file.write(piece)
                 unsynced += len(piece)
                 if unsynced >= SYNC_BYTES:
@@ -152,29 +221,62 @@ class SnapshotStore:
         finally:
             file.close()
         self._disk.rename(temporary, self._path(name))
-        self._remove_older(name)
+        self._remove_older_files(name)
         return name
 
+    # ----------------------------------------------------------------- reading
+
+    def read(
+        self, name: str, saved: Saved | None = None, *, graphs: bool = True
+    ) -> tuple[SnapshotMeta, Roots]:
+        """The contents of a snapshot. ``saved`` finds the saved HNSW indexes.
+
+        A checkpoint's files are only mapped, and the next checkpoint builds on them. Without
+        ``graphs``, an image is only verified.
+        """
+        meta, stream = self.load(name)
+        checkpoint = self._checkpoint(name)
+        if checkpoint is not None:
+            rows = checkpoint.manifest.graphs().get(DIRECTORY)
+            if rows is not None:
+                meta = replace(meta, databases=json.loads(checkpoint.read(int(rows[0]))))
+            self.blocks.build_on(name, checkpoint)
+            return meta, checkpoint.graphs(saved)
+        if graphs:
+            return meta, {0: read_snapshot(stream, saved)}
+        for _ in stream:
+            pass
+        return meta, {}
+
     def load(self, name: str) -> tuple[SnapshotMeta, Iterator[bytes]]:
-        """Open a snapshot, and return its metadata and a stream that is checked as it is read."""
-        meta, reader = self._open(name)
-        return meta, self._stream(name, reader)
+        """Open a snapshot's file; return its head, and a stream that is checked as it is read."""
+        meta, reader = self._open(self._path(name))
+        return meta, _checked(self._path(name), reader)
 
-    def meta(self, name: str) -> SnapshotMeta:
-        return self._open(name)[0]
-
-    def size(self, name: str) -> int:
-        return self._disk.size(self._path(name))
+    def _checkpoint(self, name: str) -> Checkpoint | None:
+        """The checkpoint with that name, whose files are then open; None if it is an image."""
+        with self._lock:
+            if name not in self._checkpoints:
+                meta, stream = self.load(name)
+                try:
+                    self._checkpoints[name] = (
+                        self.blocks.open(Manifest.decode(b"".join(stream)))
+                        if meta.is_checkpoint
+                        else None
+                    )
+                except CorruptionError as error:
+                    raise _damaged(self._path(name), error) from error
+            return self._checkpoints[name]
 
     # ----------------------------------------------------------------- to followers
 
     def lend(self, peer: int, index: int, term: int) -> str | None:
-        """The file to send to ``peer``: the one asked for if it is there, or else the newest.
+        """The snapshot to send to ``peer``: the one asked for if it is there, or else the newest.
 
         It is not removed before the peer has not asked for ``limits.SNAPSHOT_LEASE_SECONDS``.
         """
         with self._lock:
-            names = [n for n in self._disk.names(self.directory) if n.endswith(".snapshot")]
+            names = self.names()
             wanted = _name(index, term)
             name = wanted if wanted in names else names[-1] if names else None
             self._leases.pop(peer, None)
@@ -194,20 +296,40 @@ class SnapshotStore:
         return set(sorted({name for name, _ in self._leases.values()})[-_LENT_MAX:])
 
     def chunk(self, name: str, offset: int, size: int) -> bytes:
-        """Raw bytes of the file, to be sent to a follower."""
-        return self._disk.read(self._path(name), offset, size)
+        """Some of the bytes that a snapshot is sent as."""
+        with self._lock:
+            checkpoint, outgoing = self._checkpoint(name), self._outgoing.get(name)
+            if checkpoint is not None and outgoing is None:
+                outgoing = self._outgoing[name] = Outgoing(self._verified_file(name), checkpoint)
+        if outgoing is None:
+            return self._disk.read(self._path(name), offset, size)
+        return outgoing.read(offset, size)
+
+    def _verified_file(self, name: str) -> bytes:
+        data = self._disk.read(self._path(name))
+        reader = FileReader(*read_parts([data]), SNAPSHOT_MAGIC)
+        try:
+            reader.head()
+            for _ in reader.stream():
+                pass
+        except CorruptionError as error:
+            self.on_damage(f"{self._path(name)} is damaged: {error.message}")
+        return data
 
     # ----------------------------------------------------------------- from the leader
 
-    def receive(self, offset: int, data: bytes) -> None:
-        """Append a chunk of a snapshot from the leader. A chunk at offset 0 begins anew."""
+    def receive(self, offset: int, data: bytes) -> int:
+        """Take a chunk of a snapshot from the leader, and return the offset that is needed next.
+
+        A chunk at offset 0 begins anew.
+        """
         if offset == 0:
             self.abandon()
-            self._disk.remove(self._path(_INCOMING))
-            self._incoming = self._disk.append(self._path(_INCOMING))
-        if self._incoming is None or self._incoming.size() != offset:
+            self._incoming = self.begin_incoming(self.directory)
+        if self._incoming is None:
             raise DiskFailure(f"a snapshot chunk at byte {offset} does not follow what is here")
-        self._incoming.write(data)
+        self._incoming.take(offset, data)
+        return self._incoming.wanted
 
     def finish(self) -> str:
         """Sync, check and name a received snapshot.
@@ -215,50 +337,96 @@ class SnapshotStore:
         Raises ``DirectoryRefused`` if it is damaged.
         """
         assert self._incoming is not None
-        self._incoming.sync()
-        self._incoming.close()
-        self._incoming = None
-        meta, stream = self.load(_INCOMING)
-        for _ in stream:
-            pass
-        name = _name(meta.index, meta.term)
-        self._disk.rename(self._path(_INCOMING), self._path(name))
-        return name
+        try:
+            return self.finish_incoming(self._incoming, self.directory)
+        finally:
+            self.abandon()
 
     def abandon(self) -> None:
-        """Close a transfer that will not be finished."""
+        """Close the transfer from the leader, if there is one."""
         if self._incoming is not None:
             self._incoming.close()
             self._incoming = None
 
+    def begin_incoming(self, directory: str) -> Incoming:
+        """Begin to receive a snapshot whose file is to wait in ``directory``."""
+        self._remove_unused_blocks()  # those of a transfer that was given up may be many
+        return Incoming(self._disk, f"{directory}/{_INCOMING}", self.blocks)
+
+    def finish_incoming(self, incoming: Incoming, directory: str) -> str:
+        """Do as ``finish``, for a transfer of ``begin_incoming``, which the caller closes."""
+        try:
+            incoming.finish()
+        except CorruptionError as error:
+            raise _damaged(incoming.path, error) from error
+        meta, reader = self._open(incoming.path)
+        for _ in _checked(incoming.path, reader):
+            pass
+        name = _name(meta.index, meta.term)
+        with self._lock:
+            self._disk.rename(incoming.path, f"{directory}/{name}")
+            if directory == self.directory:
+                self._forget(name)
+        return name
+
     def adopt(self, path: str, name: str) -> None:
-        """Make a file that was checked elsewhere on the disk the newest snapshot."""
-        self._disk.rename(path, self._path(name))
-        self._remove_older(name)
+        """Make a file that was received elsewhere on the disk the newest snapshot."""
+        with self._lock:
+            self._disk.rename(path, self._path(name))
+            self._forget(name)
+        if (checkpoint := self._checkpoint(name)) is not None:
+            self.blocks.build_on(name, checkpoint)
+        self.remove_older(name)
+
+    # ----------------------------------------------------------------- removing
 
     def remove(self, name: str) -> None:
         """Remove a snapshot that cannot be used."""
-        self._disk.remove(self._path(name))
+        with self._lock:
+            self._disk.remove(self._path(name))
+            self._forget(name)
+        self.blocks.forget(name)
 
     def remove_older(self, name: str) -> None:
-        """Remove the snapshots before ``name``, once that is loaded and the log is cut to it."""
-        self._remove_older(name)
+        """Remove the snapshots before ``name`` once that is loaded, and all unused block files."""
+        self._remove_older_files(name)
+        self._remove_unused_blocks()
+
+    def set_aside(self, folder: str) -> None:
+        """Move all files to another folder, because the state in them is wrong."""
+        self._disk.make_directory(folder)
+        for name in self._disk.names(self.directory):
+            self._disk.rename(self._path(name), f"{folder}/{name}")
+            self._forget(name)
+            self.blocks.forget(name)
+
+    def _remove_older_files(self, name: str) -> None:
+        with self._lock:
+            kept = self._lent()
+            for other in self.names():
+                if other < name and other not in kept:
+                    self._disk.remove(self._path(other))
+                    self._forget(other)
+
+    def _remove_unused_blocks(self) -> None:
+        def stored() -> list[Checkpoint]:
+            with self._lock:
+                return [found for name in self.names() if (found := self._checkpoint(name))]
+
+        with suppress(DirectoryRefused):  # nobody knows which files a damaged manifest needs
+            self.blocks.remove_unused(stored)
+
+    def _forget(self, name: str) -> None:
+        self._checkpoints.pop(name, None)
+        self._outgoing.pop(name, None)
 
     # ----------------------------------------------------------------- files
 
     def _path(self, name: str) -> str:
         return f"{self.directory}/{name}"
 
-    def _remove_older(self, name: str) -> None:
-        with self._lock:
-            kept = self._lent()
-            for other in self._disk.names(self.directory):
-                if other.endswith(".snapshot") and other < name and other not in kept:
-                    self._disk.remove(self._path(other))
-
-    def _open(self, name: str) -> tuple[SnapshotMeta, FileReader]:
-        path = self._path(name)
-        reader = FileReader(partial(self._disk.read, path), self._disk.size(path), _MAGIC)
+    def _open(self, path: str) -> tuple[SnapshotMeta, FileReader]:
+        reader = FileReader(partial(self._disk.read, path), self._disk.size(path), SNAPSHOT_MAGIC)
         try:
             head = reader.head()
         except CorruptionError as error:
@@ -270,11 +438,22 @@ class SnapshotStore:
             )
         return SnapshotMeta(**head), reader
 
-    def _stream(self, name: str, reader: FileReader) -> Iterator[bytes]:
-        try:
-            yield from reader.stream()
-        except CorruptionError as error:
-            raise _damaged(self._path(name), error) from error
+
+def _checked(path: str, reader: FileReader) -> Iterator[bytes]:
+    try:
+        yield from reader.stream()
+    except CorruptionError as error:
+        raise _damaged(path, error) from error
+
+
+def _resting(stream: Iterable[bytes], rest: Callable[[], None]) -> Iterator[bytes]:
+    for piece in stream:
+        yield piece
+        rest()
+
+
+def _refuse(what: str) -> NoReturn:
+    raise DirectoryRefused(f"{what}. " + DAMAGED)
 
 
 def _name(index: int, term: int) -> str:

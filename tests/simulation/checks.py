@@ -142,7 +142,8 @@ class Checks:
                 i: log.term_at(i) for i in range(log.base_index + 1, log.last_index + 1)
             }
         shadow.written.clear()
-        self.compare(process)
+        if not host.damage:  # which the server is to find by itself
+            self.compare(process)
         self._attach(process, shadow)
 
     def _check_entries(self, server: int, log: RaftLog, shadow: _Shadow) -> None:
@@ -166,7 +167,7 @@ class Checks:
     def _attach(self, process: Process, shadow: _Shadow) -> None:
         """Look over the shoulders of the parts, where they hand on to one another."""
         assembly, disk = process.assembly, process.host.disk
-        wal, snapshots, server = assembly.wal, assembly.snapshots, assembly.server
+        wal, server = assembly.wal, assembly.server
         append, sync, send = wal.append, wal.sync, server._send
         write, apply = assembly.log_thread.write, assembly.machine.apply
         apply_entry = assembly.replica.apply
@@ -175,7 +176,6 @@ class Checks:
             stored.put(index, assembly.core.log.term_at(index))
         reads_ready = assembly.machine_thread.reads_ready
         told = assembly.machine.reading.on_leader_index
-        save, finish, adopt = snapshots.save, snapshots.finish, snapshots.adopt
 
         def append_(hard_state: Any, entries: Sequence[Entry], reset: Any = None) -> None:
             append(hard_state, entries, reset)
@@ -216,19 +216,36 @@ class Checks:
                 self._read_at(process, ~note.question, note.index)
             told(note)
 
-        def durable(name: str) -> str:
-            index = int(name.partition("-")[0])
-            shadow.base = max(shadow.base, index)
-            self.world.trace.note("snapshot", process.host.id, name)
-            return name
-
         wal.append, wal.sync, server._send = append_, sync_, send_  # type: ignore[method-assign]
         assembly.log_thread.write = write_  # type: ignore[method-assign]
         assembly.machine.apply = apply_  # type: ignore[method-assign]
         assembly.replica.apply = apply_entry_  # type: ignore[method-assign]
         assembly.machine_thread.reads_ready = reads_ready_  # type: ignore[method-assign]
         assembly.machine.reading.on_leader_index = told_  # type: ignore[method-assign]
-        count = self.world.trace.count
+        self._watch_snapshots(process, shadow)
+
+    def _watch_snapshots(self, process: Process, shadow: _Shadow) -> None:
+        snapshots, count = process.assembly.snapshots, self.world.trace.count
+        save, finish, adopt = snapshots.save, snapshots.finish, snapshots.adopt
+        write, receive = snapshots.write, snapshots.receive
+
+        def durable(name: str) -> str:
+            index = int(name.partition("-")[0])
+            shadow.base = max(shadow.base, index)
+            self.world.trace.note("snapshot", process.host.id, name)
+            return name
+
+        def write_(*arguments: Any) -> Any:
+            written = write(*arguments)
+            if written is not None:
+                count["checkpoints"] += 1
+                count["checkpoints that merge"] += written.moved_bytes > 0
+            return written
+
+        def receive_(offset: int, data: bytes) -> int:
+            wanted = receive(offset, data)
+            count["blocks skipped in a transfer"] += wanted > offset + len(data)
+            return wanted
 
         def save_(meta: Any, stream: Any) -> str:
             name = durable(save(meta, stream))
@@ -246,6 +263,7 @@ class Checks:
             count["snapshots copied by a witness"] += 1
 
         snapshots.save, snapshots.finish = save_, finish_  # type: ignore[method-assign]
+        snapshots.write, snapshots.receive = write_, receive_  # type: ignore[method-assign,assignment]
         snapshots.adopt = adopt_  # type: ignore[method-assign]
 
     # ----------------------------------------------------------------- promises

@@ -88,6 +88,16 @@ class _Handle:
         pass
 
 
+class _Mapping:
+    """A mapped file, which outlives its name. Like a page cache, it shows flipped bits."""
+
+    def __init__(self, file: _File) -> None:
+        self.view = memoryview(file.data).toreadonly()
+
+    def read(self, offset: int, size: int) -> bytes:
+        return bytes(self.view[offset : offset + size])
+
+
 class SimulatedDisk:
     """A disk that can lose power. ``count`` counts its operations and faults."""
 
@@ -211,6 +221,9 @@ class SimulatedDisk:
 
     def size(self, path: str) -> int:
         return len(self._existing(path).data)
+
+    def map(self, path: str) -> _Mapping:
+        return _Mapping(self._existing(path))
 
     def append(self, path: str) -> _Handle:
         file = self._files.get(path)

@@ -488,7 +488,8 @@ class Nemesis:
         if host is None:
             return False
         host.die("to be damaged")
-        paths = [path for path in host.disk.paths() if path.endswith((".wal", ".snapshot"))]
+        kinds = ".wal", ".snapshot", ".blocks"
+        paths = [path for path in host.disk.paths() if path.endswith(kinds)]
         if not paths:
             return False
         path = random.choice(paths)

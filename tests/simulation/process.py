@@ -17,7 +17,7 @@ from typing import TYPE_CHECKING, Any
 from neo4j.time import DateTime
 
 from rayft.actors.addresses import Place
-from rayft.actors.errors import DiskFailure, Restart
+from rayft.actors.errors import DiskFailure, Diverged, Restart
 from rayft.actors.raft.messages import PeerDown, Tick
 from rayft.actors.rpc.codec import encode_replies
 from rayft.actors.rpc.peer_messages import FreshnessAsked, FreshnessTold, SendNote
@@ -347,6 +347,9 @@ class Process:
         elif isinstance(error, Restart):
             self.world.trace.count["restarts asked for"] += 1
             self.host.die(f"restart: {error}")
+        elif isinstance(error, Diverged) and self.host.damage:
+            self.world.trace.count["damage found while running"] += 1
+            self.host.die(f"damage: {error}")
         elif isinstance(error, AssertionError):
             raise SimulationFailure("correctness", "assertion", repr(error)) from error
         else:

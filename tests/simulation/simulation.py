@@ -16,6 +16,7 @@ import traceback
 from collections.abc import Callable
 from contextlib import contextmanager
 from dataclasses import dataclass, field
+from functools import partial
 from random import Random
 from typing import Any
 
@@ -23,7 +24,9 @@ import structlog
 
 from rayft.actors import formats, limits
 from rayft.actors.raft.membership import MemberRole, Membership
+from rayft.actors.server import scrubber
 from rayft.actors.state_machine import log_commands
+from rayft.actors.storage import merging
 from tests.simulation.checks import Checks
 from tests.simulation.clients import Clients
 from tests.simulation.gateway import SimulatedGateway
@@ -232,7 +235,7 @@ class World:
         self.clients.finish()
         self._converge("after healing")
         for process in self.processes():
-            self.checks.integrity(process)
+            process.run(partial(self.checks.integrity, process))
 
     def _phase_durability(self) -> None:
         self.trace.note("phase", "durability")
@@ -251,7 +254,7 @@ class World:
         if not self._until(self.scheduler.now_us + bound_us, self._agreed):
             raise SimulationFailure("liveness", "Convergence", f"{when}: {self._disagreement()}")
         for process in self.processes():
-            self.checks.compare(process)
+            process.run(partial(self.checks.compare, process))  # it may come upon damage
 
     def _expect_newest_format(self) -> None:
         """All servers are upgraded, so the log's format must be raised."""
@@ -305,6 +308,8 @@ def _tuned(swarm: Swarm) -> Any:
     tuned = [
         (log_commands, "FRAGMENT_BYTES", swarm.fragment_bytes),
         (limits, "SNAPSHOT_LEASE_SECONDS", 0.3),
+        (merging, "SMALL_FILES_MAX", 2),
+        (scrubber, "FIRST_SECONDS", 0.6),
         (limits, "STALL_SECONDS_MAX", swarm.stall_us_max / US),
     ]
     before = [getattr(module, name) for module, name, _ in tuned]

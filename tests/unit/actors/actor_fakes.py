@@ -7,6 +7,9 @@ here" and open what is left. It follows ``disk.Disk``; renames and removals are 
 
 from __future__ import annotations
 
+from types import SimpleNamespace
+from typing import Any
+
 from rayft.actors.errors import DiskFailure
 
 
@@ -89,6 +92,10 @@ class MemoryDisk:
         if path not in self.files:
             raise FileNotFoundError(path)
         return len(self.files[path])
+
+    def map(self, path: str) -> Any:
+        data = self.read(path)
+        return SimpleNamespace(view=memoryview(data), read=lambda at, size: data[at : at + size])
 
     def append(self, path: str) -> MemoryFile:
         self.files.setdefault(path, b"")

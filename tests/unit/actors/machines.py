@@ -11,6 +11,8 @@ import time
 from collections import deque
 from typing import Any
 
+from actor_fakes import MemoryDisk
+
 from rayft.actors import formats
 from rayft.actors.execution.engine_factory import NewEngine
 from rayft.actors.execution.executor import Executor
@@ -24,7 +26,7 @@ from rayft.actors.server.dispatch import Dispatcher
 from rayft.actors.state_machine.events import Proposal
 from rayft.actors.state_machine.replica import Replica
 from rayft.actors.state_machine.state_machine import StateMachine
-from rayft.actors.storage.roots import read_roots, write_roots
+from rayft.actors.storage.snapshots import SnapshotStore
 from rayft.bolt.records import decode_messages
 from rayft.graph.engine import Engine
 from tests.make_request import Autocommit, make_request
@@ -140,7 +142,9 @@ class OneMachine:
         assert captured is not None
         meta, roots = captured
         replica = Replica()
-        replica.restore(meta, read_roots(meta, write_roots(meta, roots)))
+        store = SnapshotStore(MemoryDisk())
+        store.write(meta, roots)
+        replica.restore(*store.read(store.names()[0]))
         self._start(replica)
 
 

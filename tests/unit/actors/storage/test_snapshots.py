@@ -303,9 +303,9 @@ def test_a_chunk_that_does_not_follow_is_refused() -> None:
     with pytest.raises(DiskFailure, match="byte 5"):
         target.receive(5, b"x")
     target.receive(0, b"abc")
-    with pytest.raises(DiskFailure, match="byte 2"):
-        target.receive(2, b"x")
-    target.abandon()
+    target.receive(2, b"x")
+    with pytest.raises(DirectoryRefused, match="byte 2"):
+        target.finish()
     with pytest.raises(DiskFailure, match="byte 3"):
         target.receive(3, b"x")
 

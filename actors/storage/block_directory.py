@@ -1,0 +1,110 @@
+"""The block files in a server's directory of snapshots: their numbers, and how long they live."""
+
+from __future__ import annotations
+
+import threading
+from collections.abc import Callable, Iterable
+from dataclasses import dataclass
+from weakref import WeakValueDictionary
+
+from rayft.actors.storage.block_files import (
+    BlockFile,
+    BlockWriter,
+    OnDamage,
+    file_name,
+    file_number,
+)
+from rayft.actors.storage.checkpoint import Checkpoint, Manifest
+from rayft.actors.storage.disk import Disk
+from rayft.graph.errors import CorruptionError
+
+__all__ = ["BlockDirectory", "Draft"]
+
+
+@dataclass(frozen=True, slots=True, eq=False)
+class Draft:
+    """A checkpoint that is being written or received: the one that it builds on, and its file."""
+
+    base: Checkpoint
+    file: BlockWriter
+
+
+class BlockDirectory:
+    """Opens, creates and removes block files. Thread-safe.
+
+    ``base`` is the newest checkpoint that the server has opened or written.
+    """
+
+    def __init__(self, disk: Disk, directory: str, on_damage: OnDamage) -> None:
+        self.base = Checkpoint.empty()
+        self._disk = disk
+        self._directory = directory
+        self._on_damage = on_damage
+        self._lock = threading.RLock()
+        self._base_name = ""
+        self._drafts: set[Draft] = set()
+        self._open: WeakValueDictionary[int, BlockFile] = WeakValueDictionary()
+        self._next_number = max(self._numbers(), default=0) + 1
+
+    def open(self, manifest: Manifest) -> Checkpoint:
+        """Map a manifest's files. Raises ``CorruptionError`` if one is missing or too short."""
+        places, files = manifest.places, {}
+        for number in manifest.file_numbers():
+            path = self._path(number)
+            try:
+                file = self._open.get(number) or BlockFile(self._disk, path, self._on_damage)
+            except FileNotFoundError:
+                raise CorruptionError(f"its file {path} is missing") from None
+            own = places[places["file"] == number]
+            if (own["offset"] + own["size"]).max() > file.size:
+                raise CorruptionError(f"its file {path} ends too early")
+            files[number] = self._open[number] = file
+        return Checkpoint(manifest, files)
+
+    def build_on(self, name: str, checkpoint: Checkpoint) -> None:
+        """Make the checkpoint with that name the base, unless the base is a later one."""
+        with self._lock:
+            if name >= self._base_name:
+                self._base_name, self.base = name, checkpoint
+                self._open.update(checkpoint.files)
+
+    def forget(self, name: str) -> None:
+        """Stop building on the checkpoint with that name, which is being removed."""
+        with self._lock:
+            if name == self._base_name:
+                self._base_name, self.base = "", Checkpoint.empty()
+
+    def begin(self) -> Draft:
+        """Begin a checkpoint. Its base's files and its own are kept until ``end``."""
+        with self._lock:
+            file = BlockWriter(self._disk, self._directory, self._next_number, self._on_damage)
+            self._next_number += 1
+            draft = Draft(self.base, file)
+            self._drafts.add(draft)
+            return draft
+
+    def end(self, draft: Draft) -> None:
+        """End a checkpoint whose manifest is in the directory now, or never will be."""
+        draft.file.close()
+        with self._lock:
+            self._drafts.discard(draft)
+
+    def remove_unused(self, stored: Callable[[], Iterable[Checkpoint]]) -> None:
+        """Remove the files that no draft and no checkpoint in the directory (``stored``) uses.
+
+        No draft begins or ends between the two looks, so each file is found by one of them.
+        """
+        with self._lock:
+            used = {draft.file.number for draft in self._drafts}
+            for checkpoint in (self.base, *(draft.base for draft in self._drafts), *stored()):
+                used.update(checkpoint.files)
+            unused = sorted(set(self._numbers()) - used)
+        for number in unused:
+            self._disk.remove(self._path(number))
+
+    def _numbers(self) -> list[int]:
+        numbers = map(file_number, self._disk.names(self._directory))
+        return [number for number in numbers if number is not None]
+
+    def _path(self, number: int) -> str:
+        return f"{self._directory}/{file_name(number)}"

@@ -1,0 +1,154 @@
+"""Files of blocks: written once, never changed, and mapped into memory.
+
+A *block* is a piece of a graph (``graph/storage/stored/blocks.py``). Its name is a hash of its
+bytes, so the name is also its checksum, and equal blocks are stored once. A file holds nothing but
+blocks, each at a multiple of ``ALIGNMENT``. A manifest (``checkpoint.py``) says where they are, by
+one ``PLACE`` for each.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Callable, Mapping
+from typing import Any, NoReturn, TypeAlias
+
+import numpy as np
+import numpy.typing as npt
+
+from rayft.actors.storage.disk import AppendFile, Disk
+from rayft.graph.storage.stored.blocks import NAME_BYTES, block_name
+
+__all__ = [
+    "ALIGNMENT",
+    "PLACE",
+    "SYNC_BYTES",
+    "BlockFile",
+    "BlockWriter",
+    "Files",
+    "MappedBlock",
+    "OnDamage",
+    "Place",
+    "Places",
+    "file_name",
+    "file_number",
+]
+
+ALIGNMENT = 16
+# A file is synced each time that it has grown by this: the log's own syncs, on the same disk, must
+# not wait for the whole of it.
+SYNC_BYTES = 8 * 2**20
+_SUFFIX = ".blocks"
+
+PLACE = np.dtype([("name", f"V{NAME_BYTES}"), ("file", "<i8"), ("offset", "<i8"), ("size", "<u4")])
+Places: TypeAlias = npt.NDArray[Any]  # of ``PLACE``
+Place: TypeAlias = tuple[bytes, int, int, int]  # one of them as Python values
+# Is told what is damaged. It raises an error, or ends the process.
+OnDamage: TypeAlias = Callable[[str], NoReturn]
+
+
+def file_name(number: int) -> str:
+    return f"{number:012d}{_SUFFIX}"
+
+
+def file_number(name: str) -> int | None:
+    """The number of the block file with this name; None if it is another kind of file."""
+    digits = name.removesuffix(_SUFFIX)
+    return int(digits) if digits != name and digits.isdecimal() else None
+
+
+class BlockFile:
+    """An open file of blocks. It stays readable after its removal, while anything refers to it.
+
+    ``is_verified`` says that this process has just written the file. Thread-safe.
+    """
+
+    def __init__(
+        self, disk: Disk, path: str, on_damage: OnDamage, *, is_verified: bool = False
+    ) -> None:
+        self._path = path
+        self._file = disk.map(path)
+        self._on_damage = on_damage
+        self._is_verified = is_verified
+        self._verified: set[int] = set()  # offsets
+        self.size = len(self._file.view)
+        self.is_left = False  # its blocks are moving to newer files
+
+    def view(self, place: Place) -> memoryview:
+        """The mapped bytes of a block, which is verified at its first use."""
+        _, _, offset, size = place
+        if not self._is_verified and offset not in self._verified:
+            self.read(place)
+        return self._file.view[offset : offset + size]
+
+    def read(self, place: Place) -> bytes:
+        """Read a block and verify it.
+
+        The bytes come from a system call and not from the mapping. So other threads run while the
+        disk works, and a bad sector is an error instead of SIGBUS.
+        """
+        name, _, offset, size = place
+        try:
+            data = self._file.read(offset, size)
+        except OSError as error:
+            self._on_damage(f"{self._path} cannot be read at byte {offset} ({error.strerror})")
+        if block_name(data) != name:
+            self._on_damage(f"the block at byte {offset} of {self._path} has a wrong checksum")
+        self._verified.add(offset)
+        return data
+
+
+Files: TypeAlias = Mapping[int, BlockFile]  # by their numbers
+
+
+class MappedBlock:
+    """A block in its file: what a graph holds as an ``Extent``. It keeps the file open."""
+
+    __slots__ = ("_file", "_place")
+
+    def __init__(self, file: BlockFile, place: Place) -> None:
+        self._file = file
+        self._place = place
+
+    def read(self) -> memoryview:
+        return self._file.view(self._place)
+
+    @property
+    def moved(self) -> bool:
+        return self._file.is_left
+
+
+class BlockWriter:
+    """Writes one new file of blocks, which is created with its first block."""
+
+    def __init__(self, disk: Disk, directory: str, number: int, on_damage: OnDamage) -> None:
+        self.number = number
+        self.size = 0
+        self._disk = disk
+        self._path = f"{directory}/{file_name(number)}"
+        self._on_damage = on_damage
+        self._file: AppendFile | None = None
+        self._synced = 0
+
+    def add(self, name: bytes, data: bytes) -> Place:
+        """Append a block. It is not durable before ``finish``."""
+        if self._file is None:
+            self._file = self._disk.append(self._path)
+        padded = data + bytes(-len(data) % ALIGNMENT if data else ALIGNMENT)
+        self._file.write(padded)
+        offset, self.size = self.size, self.size + len(padded)
+        if self.size - self._synced >= SYNC_BYTES:
+            self._file.sync()
+            self._synced = self.size
+        return name, self.number, offset, len(data)
+
+    def finish(self) -> Files:
+        """Make the file durable, and open it. There is none if no block was added."""
+        if self._file is None:
+            return {}
+        self._file.sync()
+        self.close()
+        return {self.number: BlockFile(self._disk, self._path, self._on_damage, is_verified=True)}
+
+    def close(self) -> None:
+        file, self._file = self._file, None
+        if file is not None:
+            file.close()
