@@ -55,6 +55,7 @@ from rayft.graph.cypher.temporal.values import Moment
 from rayft.graph.errors import CypherError, CypherSemanticError
 from rayft.graph.in_transactions import BatchedStatement, Step, pieces_of
 from rayft.graph.result import Result
+from rayft.graph.rights import FUNCTION_SUFFIX, Right
 from rayft.graph.shared_runs import BatchOutcome, run_batch
 from rayft.graph.storage.store import Root
 from rayft.graph.transaction import Transaction
@@ -241,6 +242,8 @@ class Engine:
         analysed = check(unfolded.query)
         for name in analysed.calls:  # now, so that no batch is committed before the refusal
             context.budget.require(self._procedures[name].right, name)
+        for name in analysed.functions:
+            context.budget.require(Right.READ, name + FUNCTION_SUFFIX)
         shape = Shape(analysed, self._procedures, self._own)
         shape.pieces = pieces_of(shape)
         return shape, unfolded

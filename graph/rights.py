@@ -11,7 +11,10 @@ from collections.abc import Callable
 from enum import Enum
 from typing import TypeAlias
 
-__all__ = ["Authorize", "Right"]
+__all__ = ["FUNCTION_SUFFIX", "Authorize", "Right"]
+
+# It ends the name of a function, where that could also be the name of a procedure.
+FUNCTION_SUFFIX = "()"
 
 
 class Right(Enum):

@@ -12,12 +12,15 @@ from __future__ import annotations
 
 from collections.abc import Callable, Iterable, Mapping
 from dataclasses import asdict, dataclass, replace
-from typing import Any, TypeAlias
+from typing import Any, TypeAlias, get_args
 
+from rayft.actors.auth import role_changes
 from rayft.actors.auth.passwords import is_hash
-from rayft.actors.auth.users import ROLES, USERS_MAX, User, UserChange, Users, name_problem
-from rayft.bolt import status as codes
-from rayft.graph.errors import GraphError
+from rayft.actors.auth.role_changes import RoleRequest, refused, role_named
+from rayft.actors.auth.roles import PUBLIC
+from rayft.actors.auth.users import USERS_MAX, User, UserChange, Users, name_problem
+from rayft.actors.databases.directory import Directory
+from rayft.graph.cypher.syntax.privileges import PrivilegeAction
 
 __all__ = [
     "AlterUser",
@@ -32,8 +35,13 @@ __all__ = [
     "change_from",
     "change_record",
     "decide",
-    "refused",
+    "is_new_in_format_4",
+    "privileges_for",
 ]
+
+# Of roles, their privileges and their members. All are in the head of each snapshot.
+ROLES_BYTES_MAX = 12 * 2**20
+HOME_CHARS_MAX = 255
 
 
 @dataclass(frozen=True, slots=True)
@@ -44,6 +52,7 @@ class CreateUser:
     suspended: bool = False
     replaces: bool = False  # OR REPLACE
     if_absent: bool = False  # IF NOT EXISTS
+    home: str | None = None
 
 
 @dataclass(frozen=True, slots=True)
@@ -55,6 +64,7 @@ class AlterUser:
     change_required: bool | None = None
     suspended: bool | None = None
     if_there: bool = False  # IF EXISTS
+    home: str | None = None  # empty for REMOVE HOME DATABASE
 
 
 @dataclass(frozen=True, slots=True)
@@ -106,25 +116,22 @@ Change: TypeAlias = (
     | RevokeRoles
     | FirstAdministrator
     | OwnPassword
+    | RoleRequest
 )
-_CHANGES: dict[str, type[Any]] = {
-    kind.__name__: kind
-    for kind in (
-        CreateUser,
-        AlterUser,
-        RenameUser,
-        DropUser,
-        GrantRoles,
-        RevokeRoles,
-        FirstAdministrator,
-        OwnPassword,
-    )
-}
+_CHANGES: dict[str, type[Any]] = {kind.__name__: kind for kind in get_args(Change)}
 
 
 def change_record(change: Change) -> dict[str, Any]:
     """Convert a change of users to the map that is sent to the leader."""
-    return {"change": type(change).__name__, **asdict(change)}
+    record = {"change": type(change).__name__, **asdict(change)}
+    if record.get("home", "") is None:  # leaders of earlier releases do not know the field
+        del record["home"]
+    return record
+
+
+def is_new_in_format_4(change: Change) -> bool:
+    """Whether the leaders of earlier releases would not understand a change."""
+    return isinstance(change, RoleRequest) or getattr(change, "home", None) is not None
 
 
 def change_from(record: Mapping[str, Any]) -> Change:
@@ -143,23 +150,91 @@ def change_from(record: Mapping[str, Any]) -> Change:
     return change
 
 
-def decide(change: Change, users: Users, asker: User | None = None) -> UserChange | None:
+def privileges_for(change: Change) -> list[PrivilegeAction]:
+    """The privileges that whoever asks for a change needs."""
+    p = PrivilegeAction
+    match change:
+        case CreateUser():
+            needed = {p.CREATE_USER: True, p.DROP_USER: change.replaces}
+        case AlterUser():
+            needed = {
+                p.SET_PASSWORDS: (change.password, change.change_required) != (None, None),
+                p.SET_USER_STATUS: change.suspended is not None,
+                p.SET_USER_HOME: change.home is not None,
+            }
+        case role_changes.CreateRole():
+            needed = {
+                p.CREATE_ROLE: True,
+                p.DROP_ROLE: change.replaces,
+                p.ASSIGN_PRIVILEGE: change.original is not None,
+            }
+        case role_changes.ChangePrivileges():
+            revokes = change.verb.startswith("REVOKE")
+            needed = {p.REMOVE_PRIVILEGE: revokes, p.ASSIGN_PRIVILEGE: not revokes}
+        case OwnPassword():
+            needed = {}
+        case _:
+            needed = {_PRIVILEGES[type(change)]: True}
+    return [action for action, is_needed in needed.items() if is_needed]
+
+
+_PRIVILEGES: Mapping[type[Any], PrivilegeAction] = {
+    RenameUser: PrivilegeAction.RENAME_USER,
+    DropUser: PrivilegeAction.DROP_USER,
+    GrantRoles: PrivilegeAction.ASSIGN_ROLE,
+    RevokeRoles: PrivilegeAction.REMOVE_ROLE,
+    FirstAdministrator: PrivilegeAction.ALL_DBMS,
+    role_changes.RenameRole: PrivilegeAction.RENAME_ROLE,
+    role_changes.DropRole: PrivilegeAction.DROP_ROLE,
+}
+
+
+def decide(
+    change: Change, users: Users, directory: Directory, asker: User | None = None
+) -> UserChange | None:
     """Decide a change that ``asker`` requests; ``None`` if it changes nothing.
 
     Raises ``GraphError``: it is refused.
     """
-    decided = _DECIDERS[type(change)](change, users, asker)
+    decided = _decided(change, users, directory, asker)
     if decided is None:
         return None
     after = users.changed(decided, 0)
-    if any(u.is_administrator for u in users.all()) and not any(
-        u.is_administrator for u in after.all()
-    ):
+    if after.roles_bytes > max(ROLES_BYTES_MAX, users.roles_bytes):
+        decided = _with_room(change, users, directory, asker)
+        after = users.changed(decided, 0)
+        if after.roles_bytes > ROLES_BYTES_MAX:
+            raise refused(
+                f"Roles, their privileges and their members would take more than "
+                f"{ROLES_BYTES_MAX >> 20} MiB, which is the maximum. Drop roles that are not needed"
+            )
+    if users.has_administrator and not after.has_administrator:
         raise refused(
             "The cluster would have no administrator left who can log on. Give another user the "
             "role admin first"
         )
     return decided
+
+
+def _decided(
+    change: Change, users: Users, directory: Directory, asker: User | None
+) -> UserChange | None:
+    if isinstance(change, RoleRequest):
+        return role_changes.DECIDERS[type(change)](change, users, directory)
+    return _DECIDERS[type(change)](change, users, asker)
+
+
+def _with_room(
+    change: Change, users: Users, directory: Directory, asker: User | None
+) -> UserChange:
+    """Decide a change together with the removal of all privileges on dropped databases."""
+    removal = role_changes.without_dropped_databases(users, directory)
+    decided = _decided(change, users.changed(removal, 0), directory, asker) or UserChange()
+    return replace(
+        decided,
+        users=(*(u for u in removal.users if u.name not in decided.dropped), *decided.users),
+        roles=(*(r for r in removal.roles if r.name not in decided.dropped_roles), *decided.roles),
+    )
 
 
 def _create(change: CreateUser, users: Users, asker: User | None) -> UserChange | None:
@@ -177,6 +252,7 @@ def _create(change: CreateUser, users: Users, asker: User | None) -> UserChange 
         change.password,
         suspended=change.suspended,
         change_required=change.change_required,
+        home=_checked_home(change.home or ""),
     )
     return UserChange((user,))
 
@@ -192,6 +268,8 @@ def _alter(change: AlterUser, users: Users, asker: User | None) -> UserChange | 
         after = replace(after, change_required=change.change_required)
     if change.suspended is not None:
         after = replace(after, suspended=change.suspended)
+    if change.home is not None:
+        after = replace(after, home=_checked_home(change.home))
     return UserChange((after,)) if after != before else None
 
 
@@ -213,22 +291,25 @@ def _drop(change: DropUser, users: Users, asker: User | None) -> UserChange | No
 
 
 def _grant(change: GrantRoles, users: Users, asker: User | None) -> UserChange | None:
-    roles = _known(change.roles)
+    roles = _known(change.roles, users) - {PUBLIC}
     return _with_roles(change.names, users, lambda had: had | roles)
 
 
 def _revoke(change: RevokeRoles, users: Users, asker: User | None) -> UserChange | None:
-    roles = _known(change.roles)
+    roles = _known(change.roles, users)
+    if PUBLIC in roles:
+        raise refused(f"Every user has the role {PUBLIC}; only its privileges can be revoked")
     return _with_roles(change.names, users, lambda had: had - roles)
 
 
 def _first(change: FirstAdministrator, users: Users, asker: User | None) -> UserChange | None:
     """Create the first administrator, unless there is one. Other users may exist already."""
-    if any(user.is_administrator for user in users.all()):
+    if users.has_administrator:
         return None
     before = users.named(change.name)
-    roles = {"admin", *(before.roles if before is not None else ())}
-    return UserChange((User(change.name, change.password, roles=tuple(sorted(roles))),))
+    roles = tuple(sorted({"admin", *(before.roles if before is not None else ())}))
+    home = "" if before is None else before.home
+    return UserChange((User(change.name, change.password, roles=roles, home=home),))
 
 
 def _own(change: OwnPassword, users: Users, asker: User | None) -> UserChange | None:
@@ -244,11 +325,17 @@ def _find(users: Users, name: str, if_there: bool) -> User | None:
     return user
 
 
-def _known(roles: Iterable[str]) -> set[str]:
+def _known(roles: Iterable[str], users: Users) -> set[str]:
     for role in roles:
-        if role not in ROLES:
-            raise refused(f"There is no role '{role}'; there are {', '.join(ROLES)}")
+        role_named(users, role)
     return set(roles)
+
+
+def _checked_home(name: str) -> str:
+    """Normalize the name of a home database. As in Neo4j, that database need not exist yet."""
+    if len(name) > HOME_CHARS_MAX or not name.isprintable():
+        raise refused("That cannot be the name of a database")
+    return name.lower()
 
 
 def _with_roles(
@@ -262,11 +349,6 @@ def _with_roles(
         if after != before:
             changed.append(after)
     return UserChange(tuple(changed)) if changed else None
-
-
-def refused(what: str) -> GraphError:
-    """The error of a change that is not made; ``what``: a sentence without its full stop."""
-    return GraphError(f"{what}. Nothing was changed.", code=codes.STATEMENT_ARGUMENT_ERROR)
 
 
 _DECIDERS: dict[type[Any], Callable[[Any, Users, User | None], UserChange | None]] = {

@@ -9,13 +9,13 @@ from enum import Enum
 from typing import Any, TypeVar
 
 from rayft.actors.execution.database import Database, View
+from rayft.actors.execution.needs import Demand
 from rayft.actors.execution.reader_pool import checkpoint
 from rayft.actors.execution.recording import Recording
 from rayft.actors.rpc.replies import Reply, Status
 from rayft.actors.rpc.requests import Request, Statement
 from rayft.graph.engine import Prepared, Result, Transaction
 from rayft.graph.errors import GraphError
-from rayft.graph.rights import Right
 
 __all__ = ["UNBOUND", "OpenTransaction", "RequestContext", "Stage"]
 
@@ -58,7 +58,7 @@ class OpenTransaction:
     locked_steps: int = 0  # how many steps of the write set are covered by locks
     unwritten: bool = False  # its gateway was told that there is nothing to commit
     # The rights used so far, which COMMIT checks again.
-    rights: set[Right] = field(default_factory=set)
+    rights: set[Demand] = field(default_factory=set)
     cursors: set[int] = field(default_factory=set)
     peak_bytes: int = 0  # the greatest loan of memory since the query log has looked
     parameters_loan: object = None  # of the memory that its last large request takes

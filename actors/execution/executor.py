@@ -24,15 +24,16 @@ from rayft.actors.errors import NotLeader
 from rayft.actors.execution.context import UNBOUND, OpenTransaction, RequestContext, Stage
 from rayft.actors.execution.database import Database, Databases, View
 from rayft.actors.execution.engine_factory import NewEngine, library_engine
-from rayft.actors.execution.failures import failure, for_client, rows_lost, terminated
+from rayft.actors.execution.failures import failure, for_client, rows_lost
 from rayft.actors.execution.memory_pool import MemoryPool
+from rayft.actors.execution.needs import rights_for
 from rayft.actors.execution.open_transactions import OpenTransactions
 from rayft.actors.execution.projections import caller_of, check_catalog_access
 from rayft.actors.execution.query_log import QueryLog
 from rayft.actors.execution.query_settings import DEFAULT_QUERIES, QuerySettings
 from rayft.actors.execution.recording import Recording
 from rayft.actors.execution.results import Cursor
-from rayft.actors.execution.rights import Guard, rights_for
+from rayft.actors.execution.rights import Guard
 from rayft.actors.execution.runtime import Runtime, Task
 from rayft.actors.execution.scheduler import Replies, Scheduler, Trial
 from rayft.actors.rpc.dialects import DIALECTS
@@ -124,13 +125,15 @@ class Executor:
                 self.transactions.evict(transaction, database.unavailable)
 
     def set_users(self, users: Users, index: int) -> None:
-        """Set the users as of a log index, and abort the transactions of invalidated logins."""
-        changed = users is not self.guard.users
+        """Set the users as of a log index, and abort the transactions that have lost a right."""
+        before = self.guard.users
+        changed = users is not before
         self.guard.set_users(users, index)
         self.names_version += changed
         for transaction in self.transactions.all() if changed else ():
-            if self.guard.is_over(transaction.request.login):
-                self.transactions.abort(transaction, terminated)
+            request, database = transaction.request, transaction.database.record
+            if (error := self.guard.revocation(request, database, before)) is not None:
+                self.transactions.abort(transaction, error)
 
     # ----------------------------------------------------------------- databases
 
@@ -177,8 +180,10 @@ class Executor:
         """
         assert context.statement is not None, "only requests with a statement are prepared"
         prepared = context.database.engine.prepare(context.statement.query)
-        for right, procedure in rights_for(prepared).items():
-            self._authorize(context.transaction, context.request.login, right, procedure)
+        for need, name in rights_for(prepared):
+            self.guard.authorize(context.request, context.database.record, need, name)
+            if context.transaction is not None:
+                context.transaction.rights.add((need, name))
         if prepared.kind != "read":
             check_catalog_access(prepared, context)
         if context.request.size > limits.SHORT_REQUEST_BYTES_MAX:
@@ -378,7 +383,7 @@ class Executor:
 
         def authorize(right: Right, procedure: str) -> None:
             for transaction in transactions:
-                self.guard.authorize(transaction.request.login, right, procedure)
+                self.guard.authorize(transaction.request, database.record, right, procedure)
 
         trial = Trial(self.runtime, transactions)
 
@@ -421,7 +426,7 @@ class Executor:
             deadline_s=transaction.deadline,
             cancelled=cancelled or transaction.should_stop,
             memory_bytes_max=self.settings.bytes_max,
-            authorize=partial(self._authorize, transaction, transaction.request.login),
+            authorize=partial(self._authorize, transaction),
             memory=self.memory,
             owner=transaction,
             before_rows=before_rows,
@@ -431,12 +436,9 @@ class Executor:
     def _caller(self, transaction: OpenTransaction) -> Caller:
         return caller_of(transaction, self.guard)
 
-    def _authorize(
-        self, transaction: OpenTransaction | None, login: int, right: Right, procedure: str
-    ) -> None:
-        self.guard.authorize(login, right, procedure)
-        if transaction is not None:
-            transaction.rights.add(right)
+    def _authorize(self, transaction: OpenTransaction, right: Right, name: str) -> None:
+        self.guard.authorize(transaction.request, transaction.database.record, right, name)
+        transaction.rights.add((right, name))
 
     def surroundings(self) -> dict[str, Any]:
         """The time of day and the source of random numbers for a statement, as keywords."""

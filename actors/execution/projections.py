@@ -30,7 +30,7 @@ def caller_of(transaction: OpenTransaction, guard: Guard) -> Caller:
     """The user and the database of a transaction."""
     request = transaction.request
     return Caller(
-        guard.name(request.login),
+        guard.name(request),
         guard.administers(request),
         transaction.database.name,
         partial(setattr, transaction, "job"),

@@ -24,7 +24,7 @@ from rayft.actors.execution.context import RequestContext
 from rayft.actors.execution.database import Database
 from rayft.actors.execution.failures import for_client
 from rayft.actors.rpc.replies import SUCCESSES, Reply, Status
-from rayft.actors.rpc.requests import Begin, Commit, Discard, Pull, ReadPart, Run
+from rayft.actors.rpc.requests import Begin, Commit, Discard, Pull, ReadPart, Request, Run
 from rayft.actors.statements.query_totals import Totals, query_id
 from rayft.actors.statements.transaction_rows import transaction_name
 from rayft.bolt import status as codes
@@ -82,14 +82,14 @@ class QueryLog:
     Args:
         slow_seconds: a statement that takes at least this long is logged.
         write: takes the fields of one line of the log.
-        user_name: returns the name of the user who has a login.
+        user_name: returns the name of the user who has sent a request.
     """
 
     def __init__(
         self,
         slow_seconds: float,
         write: Callable[[dict[str, Any]], None],
-        user_name: Callable[[int], str],
+        user_name: Callable[[Request], str],
     ) -> None:
         self._slow_seconds = slow_seconds
         self._write = write
@@ -217,7 +217,7 @@ class QueryLog:
                 "error": code or None,
                 "query": entry.query or None,
                 "query_id": query_id(entry.query) if entry.query else None,
-                "user": self._user_name(context.request.login) or None,
+                "user": self._user_name(context.request) or None,
                 "transaction": transaction_name(context.gateway, began_with.id),
                 "time_ms": round(call.seconds * 1000, 3),
                 "wait_time_ms": round((call.seconds - call.run_seconds) * 1000, 3),

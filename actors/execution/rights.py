@@ -1,10 +1,14 @@
-"""Authorization: the rights that requests and statements need, and the guard that checks them.
+"""Authorization: the privileges that requests and statements need, and the guard that checks them.
 
-Every request of a gateway passes the ``Guard`` of the server that it reaches, before anything else
-is done with it, and every query does again once it is parsed. The guard knows the users as of the
-last log entry that was applied here, so what changes there counts from the next request on. A
-request that is not in the table is refused. A procedure names its own right, and the engine asks
-``Guard.authorize`` at each call, so a statement inside a string has no more rights than its user.
+Every request of a gateway passes the ``Guard`` of the server that it reaches, at up to three
+points: ``check`` before anything else is done with it, ``check_access`` once its database is known,
+and ``authorize`` once its query is parsed. A request that is not in the table is refused. The
+engine asks ``authorize`` again at each call of a procedure, so a statement inside a string has no
+more rights than its user. Privileges on labels, types and keys go to the engine as
+``restrictions``.
+
+The guard knows the users and roles as of the last log entry that was applied here, so a change
+counts from the next request on.
 
 The refusals are those that drivers know. ``AuthorizationExpired`` makes a driver throw the
 connection away and log on again; it is said of a login whose password was changed, or whose user
@@ -13,209 +17,395 @@ was removed or suspended since.
 
 from __future__ import annotations
 
-from collections.abc import Iterable, Mapping
+from collections.abc import Callable, Iterable
 
+from rayft.actors.auth.permissions import Allowed, Permissions
+from rayft.actors.auth.roles import BUILT_IN
 from rayft.actors.auth.users import CLUSTER, NOBODY, User, Users
-from rayft.actors.databases.directory import DEFAULT_DATABASE, DatabaseRecord
+from rayft.actors.databases.directory import DEFAULT_DATABASE, SYSTEM, DatabaseRecord
 from rayft.actors.errors import NotLeader
+from rayft.actors.execution.failures import terminated
+from rayft.actors.execution.needs import (
+    RAW_ACTIONS,
+    Demand,
+    actions_for,
+    database_need,
+    needs_of,
+)
 from rayft.actors.rpc import requests
 from rayft.actors.rpc.requests import Request
-from rayft.actors.statements.rules import PROCEDURE_RULES, RULES, Need, OpenTo
+from rayft.actors.statements.rules import OpenTo
 from rayft.bolt import status as codes
-from rayft.graph.cypher.procedures.load_csv import LOAD_CSV
-from rayft.graph.cypher.syntax import Mode, commands
-from rayft.graph.engine import Prepared
+from rayft.graph.cypher.syntax.privileges import DEFINITIONS, PrivilegeAction, Scope
 from rayft.graph.errors import GraphError
-from rayft.graph.rights import Right
+from rayft.graph.privileges import Restrictions
+from rayft.graph.rights import FUNCTION_SUFFIX, Right
 
-__all__ = ["OPERATIONS", "Guard", "rights_for"]
+__all__ = ["Guard"]
 
-
-OPERATIONS: Mapping[type[Request], Need] = {
-    requests.Run: Right.READ,  # and what ``rights_for`` says of the query
-    requests.Pull: Right.READ,
-    requests.Discard: Right.READ,
-    requests.Begin: OpenTo.USER,  # drivers change passwords inside of transactions, too
-    requests.Commit: OpenTo.USER,  # and what its queries needed, again
-    requests.Rollback: OpenTo.GATEWAY,
-    requests.Release: OpenTo.GATEWAY,
-    requests.Outcome: OpenTo.GATEWAY,
-    requests.Cancel: OpenTo.GATEWAY,
-    requests.Vouch: OpenTo.GATEWAY,
-    requests.Unknown: OpenTo.GATEWAY,  # nothing comes of it
-    requests.Identify: OpenTo.GATEWAY,
-    requests.ShowLanguage: OpenTo.USER,
-    requests.FindDatabase: OpenTo.USER,
-    requests.ShowDatabases: OpenTo.USER,
-    requests.ChangeDatabases: Right.ADMINISTER,
-    requests.ReadPart: Right.READ,  # as RUN
-    # The requests of commands need what the table of commands says.
-    requests.RaftInfo: RULES[commands.ShowRaftInfo].need,
-    requests.StorageInfo: RULES[commands.ShowStorageInfo].need,
-    requests.FreeMemory: RULES[commands.FreeMemory].need,
-    requests.Administer: RULES[commands.AddServer].need,
-    requests.Settle: RULES[commands.ShowOutcome].need,
-    requests.Backup: RULES[commands.BackupDatabase].need,
-    requests.Restore: RULES[commands.RestoreDatabase].need,
-    requests.BackupLog: RULES[commands.BackupLog].need,
-    requests.ShowTransactions: RULES[commands.ShowTransactions].need,
-    requests.Terminate: RULES[commands.TerminateTransactions].need,
-    requests.QueryStatistics: RULES[commands.ShowQueryStatistics].need,
-    requests.Restart: RULES[commands.RestartServer].need,
-    requests.ShowUsers: RULES[commands.ShowUsers].need,
-    requests.ShowMyself: RULES[commands.ShowCurrentUser].need,
-    requests.ChangeUsers: RULES[commands.CreateUser].need,
-    requests.ChangeOwnPassword: RULES[commands.ChangeOwnPassword].need,
-    requests.ChangeLog: RULES[commands.SetChangeCapture].need,
-    requests.SetLanguage: RULES[commands.SetDefaultLanguage].need,
-    requests.Register: PROCEDURE_RULES["rayft.handle.register"].need,
-}
-
-# The activity that each right permits, for the error of a user who lacks it.
-_TASKS = {
-    Right.READ: "Reading the graph",
-    Right.WRITE: "Writing to the graph",
-    Right.LOAD: "LOAD CSV",
-    Right.SCHEMA: "Changing indexes and constraints",
-    Right.ADMINISTER: "This",
-}
-_ROLES = {
-    Right.READ: "reader",
-    Right.WRITE: "editor",
-    Right.LOAD: "editor",
-    Right.SCHEMA: "architect",
-    Right.ADMINISTER: "admin",
-}
-
-
-def rights_for(prepared: Prepared) -> Mapping[Right, str]:
-    """The rights that the text of a query shows it to need, each with the procedure that needs it.
-
-    The name is empty for the right that reading or writing takes. A plan needs only reading.
-    """
-    if prepared.mode is Mode.EXPLAIN:
-        return _KINDS["read"]
-    shape = prepared.shape
-    if not shape.analysed.calls:
-        return _KINDS[prepared.kind]
-    needed = {shape.procedures[name].right: name for name in shape.analysed.calls}
-    needed.pop(Right.READ, None)
-    return _KINDS["read" if prepared.only_catalog else prepared.kind] | needed
-
-
-_KINDS = {
-    "read": {Right.READ: ""},
-    "show": {Right.READ: ""},
-    "write": {Right.WRITE: ""},
-    "schema": {Right.SCHEMA: ""},
-}
+_P = PrivilegeAction
+# The privileges with which a user who has no ACCESS still finds a database in SHOW DATABASES.
+_SEEING = (
+    _P.ACCESS,
+    _P.START,
+    _P.STOP,
+    _P.BACKUP,
+    _P.CREATE_DATABASE,
+    _P.DROP_DATABASE,
+    _P.ALTER_DATABASE,
+    _P.SET_DATABASE_ACCESS,
+    _P.SET_DATABASE_LANGUAGE,
+)
 
 
 class Guard:
-    """Checks the rights of users. Any thread may call it, except for ``set_users``."""
+    """Checks the privileges of users. Any thread may call it, except for ``set_users``.
+
+    The user of a request is the impersonated one, if there is one. The methods that check raise
+    ``GraphError`` if that user may not, and ``NotLeader`` if this server has not heard of the login
+    yet; another one will have.
+    """
 
     def __init__(self) -> None:
         self.users = Users()
         self._index = 0
 
     def set_users(self, users: Users, index: int) -> None:
-        """Replace the users by those as of the log index ``index``."""
+        """Replace the users and roles by those as of the log index ``index``."""
         self.users, self._index = users, index
 
+    # ----------------------------------------------------------------- checks
+
     def check(self, request: Request) -> None:
-        """Check that a request's user may send a request of this kind.
-
-        Raises:
-            GraphError: the user may not.
-            NotLeader: this server has not heard of that login yet; another one will have.
-        """
-        need = OPERATIONS.get(type(request), OpenTo.CLUSTER)
-        if isinstance(request, requests.Begin) and request.autocommit:
-            need = Right.READ
-        if request.login == CLUSTER or need is OpenTo.GATEWAY:
+        """Check that a request's user may send a request of this kind."""
+        if request.login == CLUSTER and not request.impersonated:
             return
-        user = self._user(request.login)
-        if need is OpenTo.CLUSTER:
-            raise GraphError("Clients cannot ask for this.", code=codes.FORBIDDEN)
-        if isinstance(need, Right):
-            self._check_rights(user, (need,))
-
-    def check_rights(self, request: Request, needed: Iterable[Right]) -> None:
-        """Check that a request's user has all the ``needed`` rights. Raises as ``check`` does."""
-        if request.login != CLUSTER:
-            self._check_rights(self._user(request.login), needed)
-
-    def authorize(self, login: int, right: Right, procedure: str = "") -> None:
-        """Check one right, which ``procedure`` requires if it is named. Raises as ``check``."""
-        if login != CLUSTER:
-            self._check_rights(self._user(login), (right,), procedure)
-
-    def home_database(self, request: Request) -> str:
-        """The name of the database for a user's requests that name none."""
-        return DEFAULT_DATABASE
+        for need in needs_of(request):
+            if need is OpenTo.GATEWAY:
+                return
+            users = self.users
+            user = self._user(request, users)
+            if need is OpenTo.CLUSTER:
+                raise GraphError("Clients cannot ask for this.", code=codes.FORBIDDEN)
+            if need is OpenTo.USER:
+                continue
+            _check_password(request, user)
+            if users.permissions(user).is_empty:
+                raise _forbidden("This needs a role with privileges", user, users)
+            if isinstance(need, PrivilegeAction) and DEFINITIONS[need].scope is Scope.DBMS:
+                self.require(request, need)
+            elif need is Right.ADMINISTER:
+                self.require(request, _P.ALL_DBMS)
+        if type(request) is requests.BackupLog:
+            self.require_everywhere(request, _P.BACKUP)
+        elif type(request) is requests.QueryStatistics:  # the totals are of all databases together
+            self.require_everywhere(request, _P.SHOW_TRANSACTION)
 
     def check_access(self, request: Request, database: DatabaseRecord) -> None:
-        """Check that a request's user may use a database. Raises as ``check`` does."""
+        """Check that a request's user may send that request to a database."""
+        if _is_cluster(request) or type(request) is requests.Outcome:
+            return
+        need = database_need(request)
+        if need is OpenTo.USER:
+            # Drivers ask for the database before they can change a password, or send any command.
+            at_home = database.name == DEFAULT_DATABASE or _is_home(self.user(request), database)
+            if not (at_home or self.may_see(request, database)):
+                self.require(request, _P.ACCESS, database)
+        elif isinstance(need, Right):
+            self.authorize(request, database, need)
+        elif need is not None:
+            self.require(request, need, database)
+        if type(request) is requests.StorageInfo and not self._sees_all(request, database):
+            raise GraphError("The sizes of the graph are hidden.", code=codes.FORBIDDEN)
+
+    def authorize(
+        self,
+        request: Request,
+        database: DatabaseRecord,
+        need: Right | PrivilegeAction,
+        name: str = "",
+    ) -> None:
+        """Check what a statement needs in a database, or what a call of ``name`` in it needs."""
+        if request.login == CLUSTER and not request.impersonated:
+            return
+        users = self.users
+        user = self._user(request, users)
+        _check_password(request, user)
+        allowed = _allowed(users.permissions(user), user, database)
+        if database is not SYSTEM and (need, name) in allowed.passed:
+            return
+        for action, about in actions_for(need, name):
+            # The database "system" has no graph, and is open to all.
+            if database is not SYSTEM or DEFINITIONS[action].scope is not Scope.DATABASE:
+                self._require(users, user, allowed, action, about, database, name)
+        if database is not SYSTEM:
+            restrictions = allowed.restrictions  # the engine is not given these yet
+            if restrictions and (restrictions.hides or need is Right.WRITE):
+                raise _forbidden("This needs MATCH {*} and WRITE on all of the graph", user, users)
+            allowed.passed.add((need, name))
+
+    def check_rights(
+        self, request: Request, database: DatabaseRecord, needed: Iterable[Demand]
+    ) -> None:
+        """Check all that a transaction has needed so far."""
+        for need, name in needed:
+            self.authorize(request, database, need, name)
+
+    def require(
+        self, request: Request, action: PrivilegeAction, database: DatabaseRecord | None = None
+    ) -> None:
+        """Check one privilege: on a database, or else on the DBMS or on databases in general."""
+        if not _is_cluster(request):
+            users = self.users
+            user = self._user(request, users)
+            _check_password(request, user)
+            allowed = _allowed(users.permissions(user), user, database)
+            self._require(users, user, allowed, action, "", database)
+
+    def require_everywhere(self, request: Request, action: PrivilegeAction) -> None:
+        """Check a privilege on all databases, present and future."""
+        if not _is_cluster(request):
+            users = self.users
+            user = self._user(request, users)
+            for allowed in users.permissions(user).everywhere():
+                self._require(users, user, allowed, action, "", None)
+
+    @staticmethod
+    def _require(
+        users: Users,
+        user: User,
+        allowed: Allowed,
+        action: PrivilegeAction,
+        about: str,
+        database: DatabaseRecord | None,
+        called: str = "",
+    ) -> None:
+        if action is _P.WRITE:
+            if allowed.may_write:
+                return
+        elif allowed.allows(action, about):
+            if action in RAW_ACTIONS and not (allowed.sees_all and allowed.allows(_P.ACCESS)):
+                words = DEFINITIONS[action].words
+                needs = f"{words} also needs ACCESS and MATCH {{*}} on all of the graph"
+                raise _forbidden(f"{needs}, without denials", user, users)
+            return
+        task, privilege = _task(action, called), _described(action, about, database)
+        if allowed.denies(action, about):
+            raise _forbidden(f"{task} needs {privilege}, which is denied", user, users)
+        needs = f"{task} needs the role {_least_role(action)}, or another one with {privilege}"
+        raise _forbidden(needs, user, users)
+
+    # ----------------------------------------------------------------- questions
+
+    def restrictions(self, request: Request, database: DatabaseRecord) -> Restrictions | None:
+        """What a request's user may see and change in a graph; None for everything."""
+        if database is SYSTEM or _is_cluster(request):
+            return None
+        return self._allowed(request, database).restrictions
+
+    def may(
+        self,
+        request: Request,
+        action: PrivilegeAction,
+        database: DatabaseRecord | None = None,
+        name: str = "",
+    ) -> bool:
+        """Whether a request's user has a privilege; ``name`` is the user whom it is about."""
+        return _is_cluster(request) or self._allowed(request, database).allows(action, name)
 
     def may_see(self, request: Request, database: DatabaseRecord) -> bool:
         """Whether SHOW DATABASES lists a database for a request's user."""
-        return True
+        return _is_cluster(request) or any(map(self._allowed(request, database).allows, _SEEING))
 
     def administers(self, request: Request) -> bool:
-        """Whether a request's user may see and terminate other users' transactions."""
-        user = self.users.logged_in(request.login)
-        return request.login == CLUSTER or (user is not None and user.is_administrator)
+        """Whether a request's user has ALL DBMS PRIVILEGES."""
+        return self.may(request, _P.ALL_DBMS)
 
-    def name(self, login: int) -> str:
-        """The user name of a login; empty if it belongs to no user."""
-        user = self.users.logged_in(login)
+    def home_database(self, request: Request) -> str:
+        """The name of the database for a user's requests that name none."""
+        user = self.user(request)
+        return DEFAULT_DATABASE if user is None else user.home or DEFAULT_DATABASE
+
+    def name(self, request: Request) -> str:
+        """The name of a request's user; empty if it has none."""
+        user = self.user(request)
         return "" if user is None else user.name
 
-    def is_over(self, login: int) -> bool:
-        """Whether a login has become invalid, by a new password or a removed or suspended user."""
-        if login in (CLUSTER, NOBODY) or login > self._index:
-            return False
-        user = self.users.logged_in(login)
-        return user is None or user.suspended
+    def user(self, request: Request) -> User | None:
+        """The user of a request, without any check; None if it has none."""
+        if request.impersonated:
+            return self.users.named(request.impersonated)
+        return _logged_in(request, self.users)
 
-    def _user(self, login: int) -> User:
-        user = self.users.logged_in(login)
-        if user is not None and not user.suspended:
-            return user
-        if login == NOBODY:
+    def revocation(
+        self, request: Request, database: DatabaseRecord, before: Users
+    ) -> Callable[[], GraphError] | None:
+        """What makes the error for an open transaction, if the change since ``before`` ends it."""
+        if _is_cluster(request):
+            return None
+        users = self.users
+        try:
+            user, earlier = self._user(request, users), self._user(request, before)
+        except NotLeader:
+            return None
+        except GraphError:
+            return terminated if self._is_over(request) else None
+        now = _allowed(users.permissions(user), user, database)
+        had = _allowed(before.permissions(earlier), earlier, database)
+        return _privilege_lost if now.is_narrower_than(had) else None
+
+    # ----------------------------------------------------------------- users
+
+    def _is_over(self, request: Request) -> bool:
+        try:
+            self._user(request, self.users)
+        except GraphError:
+            return True
+        return False
+
+    def _sees_all(self, request: Request, database: DatabaseRecord) -> bool:
+        return self._allowed(request, database).sees_all
+
+    def _allowed(self, request: Request, database: DatabaseRecord | None) -> Allowed:
+        """What a request's user may do; nothing if the request has no valid user."""
+        users = self.users
+        try:
+            user = self._user(request, users)
+        except (GraphError, NotLeader):
+            return _NOTHING
+        return _allowed(users.permissions(user), user, database)
+
+    def _user(self, request: Request, users: Users) -> User:
+        """The valid user of a request, which is not the cluster's own."""
+        user = _logged_in(request, users)
+        if request.token_user is not None and user is not None and users.named(user.name):
             raise GraphError(
+                f"The token names '{user.name}', who is also a user with a password here. Rename "
+                "or drop that user, or log on with the password. Nothing was done.",
+                code=codes.FORBIDDEN,
+            )
+        if request.login != CLUSTER and (user is None or user.suspended):
+            raise self._invalid(request.login, user)
+        if request.impersonated:
+            return _impersonated(request.impersonated, user, users)
+        assert user is not None, "callers let the cluster's own requests pass"
+        return user
+
+    def _invalid(self, login: int, user: User | None) -> Exception:
+        if login == NOBODY:
+            return GraphError(
                 "No user is logged on over this connection. Nothing was done.",
                 code=codes.UNAUTHORIZED,
             )
         if user is None and login > self._index:
-            raise NotLeader("This server does not know this login yet.")
-        raise GraphError(
+            return NotLeader("This server does not know this login yet.")
+        return GraphError(
             "This login is no longer valid: the user was suspended or removed, or has a new "
             "password. Nothing was done; log on again.",
             code=codes.AUTHORIZATION_EXPIRED,
         )
 
-    def _check_rights(self, user: User, needed: Iterable[Right], procedure: str = "") -> None:
-        for right in needed:  # none: the transaction in which the password is changed
-            if user.change_required:
-                raise GraphError(
-                    f"The password of '{user.name}' must be changed before anything else can be "
-                    "done: ALTER CURRENT USER SET PASSWORD FROM 'old' TO 'new'. Nothing was done.",
-                    code=codes.CREDENTIALS_EXPIRED,
-                )
-            if right not in user.rights:
-                has = f"has {', '.join(user.roles)}" if user.roles else "has no role"
-                task = _TASKS[right] if procedure in ("", LOAD_CSV) else f"Calling {procedure}"
-                raise GraphError(
-                    f"{task} needs the role {_ROLES[right]}, or a higher one; "
-                    f"'{user.name}' {has}. Nothing was done.{self._missing_administrator()}",
-                    code=codes.FORBIDDEN,
-                )
 
-    def _missing_administrator(self) -> str:
-        if any(user.is_administrator for user in self.users.all()):
-            return ""
-        return (
-            " No user of this cluster is an administrator, who could grant roles. To create one, "
-            "restart a server with --auth_administrator_file."
+_NOTHING = Allowed(())
+
+
+def _is_cluster(request: Request) -> bool:
+    return request.login == CLUSTER and not request.impersonated
+
+
+def _logged_in(request: Request, users: Users) -> User | None:
+    """The user who has logged on, with a password or a token."""
+    token = request.token_user
+    if token is None:
+        return users.logged_in(request.login)
+    return User(token.name, "", NOBODY, token.roles)
+
+
+def _impersonated(name: str, asker: User | None, users: Users) -> User:
+    """The user whom ``asker`` impersonates. Without an asker, the cluster itself does."""
+    if asker is not None:
+        if asker.change_required:
+            raise _password_expired(asker)
+        if not users.permissions(asker).general.allows(_P.IMPERSONATE, name):
+            needs = f"Impersonating '{name:.100}' needs the privilege IMPERSONATE on the DBMS"
+            raise _forbidden(needs, asker, users)
+    user = users.named(name)
+    if user is None or user.suspended:
+        raise GraphError(
+            f"Cannot impersonate '{name:.100}': there is no such user, or the user is suspended. "
+            "Nothing was done.",
+            code=codes.FORBIDDEN,
         )
+    return user
+
+
+def _is_home(user: User | None, database: DatabaseRecord) -> bool:
+    home = DEFAULT_DATABASE if user is None else user.home or DEFAULT_DATABASE
+    return home == database.name or home in database.aliases
+
+
+def _allowed(permissions: Permissions, user: User, database: DatabaseRecord | None) -> Allowed:
+    if database is None:
+        return permissions.general
+    is_home = permissions.has_home_privileges and _is_home(user, database)
+    return permissions.in_database(database.number, is_home)
+
+
+def _check_password(request: Request, user: User) -> None:
+    if user.change_required and not request.impersonated:
+        raise _password_expired(user)
+
+
+# --------------------------------------------------------------------- errors
+
+
+def _password_expired(user: User) -> GraphError:
+    return GraphError(
+        f"The password of '{user.name}' must be changed before anything else can be "
+        "done: ALTER CURRENT USER SET PASSWORD FROM 'old' TO 'new'. Nothing was done.",
+        code=codes.CREDENTIALS_EXPIRED,
+    )
+
+
+def _privilege_lost() -> GraphError:
+    return GraphError(
+        "The user has lost a privilege while this transaction was open, so it was rolled back. "
+        "Nothing of it was done.",
+        code=codes.FORBIDDEN,
+    )
+
+
+def _forbidden(needs: str, user: User, users: Users) -> GraphError:
+    has = f"has {', '.join(user.roles)}" if user.roles else "has no role"
+    advice = (
+        ""
+        if users.has_administrator or user.login == NOBODY
+        else " No user of this cluster is an administrator, who could grant roles. To create one, "
+        "restart a server with --auth_administrator_file."
+    )
+    return GraphError(
+        f"{needs}; '{user.name}' {has}. Nothing was done.{advice}", code=codes.FORBIDDEN
+    )
+
+
+def _task(action: PrivilegeAction, called: str) -> str:
+    """What the user has tried, as the subject of a sentence."""
+    if called and action is not _P.ACCESS and not called.startswith("@"):
+        return f"Calling {called.removesuffix(FUNCTION_SUFFIX)}"
+    return {_P.LOAD: "LOAD CSV", _P.WRITE: "Writing to the graph"}.get(action, "This")
+
+
+def _described(action: PrivilegeAction, about: str, database: DatabaseRecord | None) -> str:
+    definition = DEFINITIONS[action]
+    if definition.scope in (Scope.DBMS, Scope.DATA):
+        place = definition.scope.value
+    else:
+        place = f"{definition.scope.value} {'*' if database is None else database.name}"
+    return " ".join(filter(None, ("the privilege", definition.words, about, "ON", place)))
+
+
+def _least_role(action: PrivilegeAction) -> str:
+    """The built-in role with the fewest privileges that allows an action."""
+    names = ("reader", "editor", "architect")
+    allowing = (name for name in names if Allowed(BUILT_IN[name].privileges).allows(action))
+    return next(allowing, "admin")

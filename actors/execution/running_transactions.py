@@ -17,10 +17,12 @@ from rayft.actors.execution.executor import Executor
 from rayft.actors.execution.failures import terminated
 from rayft.actors.rpc.requests import Request
 from rayft.actors.statements.transaction_rows import ENDED, NOT_FOUND, transaction_name
+from rayft.graph.cypher.syntax.privileges import PrivilegeAction
 from rayft.graph.cypher.temporal.values import date_time_of
 
 __all__ = ["outcome", "terminate", "transaction_rows"]
 
+_P = PrivilegeAction
 _QUERY_CHARS_MAX = 10_000
 
 TOO_LATE = (
@@ -31,15 +33,18 @@ TOO_LATE = (
 
 def transaction_rows(executor: Executor, asker: Request) -> list[list[Any]]:
     """A row of SHOW TRANSACTIONS for each transaction that the user of ``asker`` may see."""
-    return [_row(executor, transaction) for transaction in _visible(executor, asker)]
+    return [
+        _row(executor, transaction)
+        for transaction in _visible(executor, asker, _P.SHOW_TRANSACTION)
+    ]
 
 
 def terminate(
     executor: Executor, asker: Request, names: Iterable[str]
 ) -> dict[str, OpenTransaction | None]:
-    """Abort the named transactions that ``asker`` may see; return each name's one or None."""
+    """Abort the named transactions that ``asker`` may end; return each name's one or None."""
     found: dict[str, OpenTransaction | None] = dict.fromkeys(names)
-    for transaction in _visible(executor, asker):
+    for transaction in _visible(executor, asker, _P.TERMINATE_TRANSACTION):
         name = transaction_name(transaction.gateway, transaction.request.id)
         if name in found:
             executor.transactions.abort(transaction, terminated)
@@ -54,13 +59,15 @@ def outcome(transaction: OpenTransaction | None) -> str:
     return TOO_LATE if transaction.stage is Stage.EXECUTED else ENDED
 
 
-def _visible(executor: Executor, asker: Request) -> list[OpenTransaction]:
-    """The transactions that a user may see: all for administrators, otherwise their own."""
-    guard, transactions = executor.guard, executor.transactions.all()
-    if guard.administers(asker):
-        return transactions
-    name = guard.name(asker.login)
-    return [t for t in transactions if name and guard.name(t.request.login) == name]
+def _visible(executor: Executor, asker: Request, action: PrivilegeAction) -> list[OpenTransaction]:
+    """A user's own transactions, and those for which the user has the privilege ``action``."""
+    guard, found = executor.guard, []
+    own_name = guard.name(asker)
+    for transaction in executor.transactions.all():
+        name = guard.name(transaction.request)
+        if name == own_name != "" or guard.may(asker, action, transaction.database.record, name):
+            found.append(transaction)
+    return found
 
 
 def _row(executor: Executor, transaction: OpenTransaction) -> list[Any]:
@@ -79,6 +86,6 @@ def _row(executor: Executor, transaction: OpenTransaction) -> list[Any]:
         milliseconds,
         "Terminated" if transaction.is_aborted() else transaction.stage.value,
         transaction.idempotency_key.decode("utf-8", "replace"),
-        executor.guard.name(request.login),
+        executor.guard.name(request),
         None if (job := transaction.job) is None else job.shown(),
     ]

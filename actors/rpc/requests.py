@@ -356,13 +356,19 @@ class Identify(StateRequest, kw_only=True, tag=40):
 
 
 class ShowUsers(StateRequest, kw_only=True, tag=41):
-    """List all users."""
+    """List users, roles or privileges (``user_registry.shown_users``)."""
 
     with_hashes: bool = False
+    wanted: str = "users"  # or "roles", "members" (roles and users), or "privileges"
+    # Whose privileges are wanted; with neither, those of all roles.
+    users: list[str] = []
+    roles: list[str] = []
 
 
-class ShowMyself(StateRequest, tag=42):
+class ShowMyself(StateRequest, kw_only=True, tag=42):
     """Describe the user who asks."""
+
+    with_privileges: bool = False
 
 
 class ChangeUsers(Request, kw_only=True, tag=43):

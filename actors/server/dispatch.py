@@ -192,7 +192,8 @@ class Dispatcher:
 
     def _commit(self, context: RequestContext) -> Reply | None:
         transaction = self._resume(context, context.request_as(requests.Commit).transaction)
-        self._executor.guard.check_rights(context.request, tuple(transaction.rights))
+        needed = tuple(transaction.rights)
+        self._executor.guard.check_rights(context.request, transaction.database.record, needed)
         if transaction.view is not None and not transaction.needs_log():
             return context.reply(Status.DONE, transaction.view.index)
         self._write(context)
@@ -337,7 +338,8 @@ class Dispatcher:
     def _show_users(self, context: RequestContext) -> None:
         def answer(context: RequestContext, view: View) -> None:
             assert isinstance(context.request, (requests.ShowUsers, requests.ShowMyself))
-            users = shown_users(self._executor.guard.users, context.request)
+            directory = self._executor.databases.directory
+            users = shown_users(self._executor.guard, directory, context.request)
             self._executor.reply(context, _packed(context, users, view.index))
 
         self._read(context, answer)

@@ -62,7 +62,7 @@ class ChangeStream:
         assert isinstance(request, Begin), "no other request begins a transaction that writes"
         now = date_time_of(runtime.now())
         began = now - timedelta(seconds=max(0.0, runtime.clock() - transaction.began_at))
-        user = self._executor.guard.name(request.login)
+        user = self._executor.guard.name(request)
         mode = before.changes.mode
         metadata = ChangeMetadata(
             user,

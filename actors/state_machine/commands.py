@@ -22,6 +22,7 @@ from rayft.actors.databases.changes import (
 from rayft.actors.execution.context import RequestContext
 from rayft.actors.execution.executor import Executor
 from rayft.actors.execution.failures import no_room
+from rayft.actors.execution.needs import privileges_for_databases
 from rayft.actors.rpc.replies import Status
 from rayft.actors.rpc.requests import ChangeDatabases, Register, Restore, SetLanguage
 from rayft.actors.state_machine import log_commands
@@ -90,7 +91,11 @@ class CommandQueue:
             self._restorer.execute(context)
             return
         if isinstance(request, ChangeDatabases):
-            self._change_databases(context, decode_change(request.change))
+            change = decode_change(request.change)
+            record = replica.databases.directory.named(change.name)
+            for action in privileges_for_databases(change):
+                executor.guard.require(request, action, record)
+            self._change_databases(context, change)
             return
         if isinstance(request, SetLanguage) and context.database.record.number:
             self._change_databases(
@@ -100,7 +105,7 @@ class CommandQueue:
         if isinstance(request, (Register, SetLanguage)):
             payload: bytes | None = engine_change(context, replica, executor.settings)
         else:
-            payload = users_change(context, replica)
+            payload = users_change(context, replica, executor.guard)
         if payload is None:
             executor.reply(context, context.reply(Status.DONE, replica.applied_index))
         else:

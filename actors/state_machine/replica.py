@@ -366,6 +366,7 @@ class Replica:
             membership=self.membership.hex(),
             functions={name: data.hex() for name, data in self.functions.items()},
             users=self.users.records(),
+            roles=self.users.role_records(),
             log_format=self.format,
             database=default.uuid,
             archived=(self.archived.index, self.archived.time_ms),
@@ -403,7 +404,7 @@ class Replica:
         self.membership = bytes.fromhex(meta.membership)
         self.outcomes = OutcomeTable.decode(bytes.fromhex(meta.outcomes))
         self.functions = {name: bytes.fromhex(data) for name, data in meta.functions.items()}
-        self.users = Users.of(meta.users)
+        self.users = Users.of(meta.users, meta.roles)
         self.archived = LogArchived(*meta.archived)
 
 

@@ -1,7 +1,7 @@
 """The table of commands: who executes each, with which right, and where it may run.
 
 Gateways enforce ``transaction`` and ``read_mode``. The executor enforces the right: a server's
-guard takes it from here (``execution/rights.py``), and a gateway checks it for what it answers
+guard takes it from here (``execution/needs.py``), and a gateway checks it for what it answers
 alone. To add a command, give it a node (``graph/cypher/syntax/commands.py``), a form
 (``graph/cypher/parser/commands/``), a row here, and a function in ``gateway/commands/``.
 """
@@ -14,6 +14,7 @@ from enum import Enum, auto
 from typing import Final, TypeAlias
 
 from rayft.graph.cypher.syntax import commands as c
+from rayft.graph.cypher.syntax.privileges import PrivilegeAction
 from rayft.graph.rights import Right
 
 __all__ = ["PROCEDURE_RULES", "RULES", "ExecutedBy", "InTransaction", "Need", "OpenTo", "Rule"]
@@ -45,7 +46,10 @@ class InTransaction(Enum):
     REFUSED = auto()
 
 
-Need: TypeAlias = Right | OpenTo
+# ``Right.READ`` is met by any user who has some privilege, and ``Right.ADMINISTER`` by ALL DBMS
+# PRIVILEGES. Where a command's parts need different privileges, the leader checks those.
+Need: TypeAlias = PrivilegeAction | Right | OpenTo
+_P: Final = PrivilegeAction
 
 
 @dataclass(frozen=True, slots=True)
@@ -64,59 +68,63 @@ def _change(executor: ExecutedBy, need: Need, transaction: InTransaction, event:
 
 _ALONE: Final = _change(ExecutedBy.LEADER, Right.ADMINISTER, InTransaction.REFUSED)
 _DEFERRED: Final = _change(ExecutedBy.LEADER, Right.ADMINISTER, InTransaction.DEFERRED)
+_OF_SERVERS: Final = replace(_ALONE, need=_P.SERVER_MANAGEMENT)
+_RESTORES: Final = replace(_ALONE, need=_P.DROP_DATABASE)  # and CREATE DATABASE
 _FOR_ADMINISTRATORS: Final = Rule(ExecutedBy.LEADER, Right.ADMINISTER)
 _ABOUT_ONESELF: Final = Rule(ExecutedBy.ONE_SERVER, OpenTo.USER)
 _FOR_EVERYBODY: Final = Rule(ExecutedBy.GATEWAY, OpenTo.USER)
 _KILLS: Final = Rule(ExecutedBy.GATEWAY, Right.READ, audited=True, event="KILL CONNECTIONS")
 
 RULES: Final[Mapping[type[c.Action], Rule]] = {
-    c.ShowServers: _FOR_ADMINISTRATORS,
-    c.AddServer: _ALONE,
-    c.ReplaceServer: _ALONE,
-    c.RemoveServer: _ALONE,
-    c.PromoteServer: _ALONE,
-    c.DemoteServer: _ALONE,
-    c.TransferTo: _ALONE,
-    c.RestartServer: replace(_ALONE, executor=ExecutedBy.ONE_SERVER),
+    c.ShowServers: Rule(ExecutedBy.LEADER, _P.SHOW_SERVER),
+    c.AddServer: _OF_SERVERS,
+    c.ReplaceServer: _OF_SERVERS,
+    c.RemoveServer: _OF_SERVERS,
+    c.PromoteServer: _OF_SERVERS,
+    c.DemoteServer: _OF_SERVERS,
+    c.TransferTo: _OF_SERVERS,
+    c.RestartServer: replace(_OF_SERVERS, executor=ExecutedBy.ONE_SERVER),
     c.ShowRaftInfo: Rule(ExecutedBy.ONE_SERVER, Right.READ),
     c.ShowStorageInfo: Rule(ExecutedBy.ALL_SERVERS, Right.READ),
     c.FreeMemory: Rule(ExecutedBy.ALL_SERVERS, OpenTo.USER),
     c.ShowVersion: _FOR_EVERYBODY,
-    c.CreateUser: _DEFERRED,
-    c.AlterUser: _DEFERRED,
-    c.RenameUser: _DEFERRED,
-    c.DropUser: _DEFERRED,
-    c.GrantRoles: _DEFERRED,
-    c.RevokeRoles: _DEFERRED,
+    c.CreateUser: replace(_DEFERRED, need=_P.CREATE_USER),
+    c.AlterUser: replace(_DEFERRED, need=_P.ALTER_USER),
+    c.RenameUser: replace(_DEFERRED, need=_P.RENAME_USER),
+    c.DropUser: replace(_DEFERRED, need=_P.DROP_USER),
+    c.GrantRoles: replace(_DEFERRED, need=_P.ASSIGN_ROLE),
+    c.RevokeRoles: replace(_DEFERRED, need=_P.REMOVE_ROLE),
+    c.CreateRole: replace(_DEFERRED, need=_P.CREATE_ROLE),
+    c.RenameRole: replace(_DEFERRED, need=_P.RENAME_ROLE),
+    c.DropRole: replace(_DEFERRED, need=_P.DROP_ROLE),
+    c.ChangePrivileges: replace(_DEFERRED, need=_P.PRIVILEGE_MANAGEMENT),
     c.ChangeOwnPassword: replace(
         _DEFERRED, need=OpenTo.USER, event="ALTER CURRENT USER SET PASSWORD"
     ),
-    c.ShowUsers: _FOR_ADMINISTRATORS,
+    c.ShowUsers: Rule(ExecutedBy.LEADER, _P.SHOW_USER),
     c.ShowUserCommands: replace(_FOR_ADMINISTRATORS, audited=True, event="SHOW USERS AS COMMANDS"),
-    c.ShowRoles: _FOR_ADMINISTRATORS,
-    c.ShowPrivileges: _FOR_ADMINISTRATORS,
+    c.ShowRoles: Rule(ExecutedBy.LEADER, _P.SHOW_ROLE),
+    c.ShowPrivileges: Rule(ExecutedBy.LEADER, _P.SHOW_PRIVILEGE),
     c.ShowCurrentUser: _ABOUT_ONESELF,
     c.ShowOwnRoles: _ABOUT_ONESELF,
     c.ShowOwnPrivileges: _ABOUT_ONESELF,
     c.TransactionControl: Rule(ExecutedBy.SESSION, OpenTo.USER),
     # Asking may keep a write from ever being done.
     c.ShowOutcome: Rule(ExecutedBy.LEADER, Right.WRITE),
-    # Of other users' transactions, only administrators see and terminate any.
+    # Other users' transactions need SHOW TRANSACTION or TERMINATE TRANSACTION on their database.
     c.ShowTransactions: Rule(ExecutedBy.ALL_SERVERS, Right.READ),
     c.TerminateTransactions: Rule(
         ExecutedBy.ALL_SERVERS, Right.READ, audited=True, event="TERMINATE TRANSACTIONS"
     ),
-    c.ShowQueryStatistics: Rule(ExecutedBy.ALL_SERVERS, Right.ADMINISTER),
+    c.ShowQueryStatistics: Rule(ExecutedBy.ALL_SERVERS, _P.SHOW_TRANSACTION),
     c.ResetQueryStatistics: Rule(ExecutedBy.ALL_SERVERS, Right.ADMINISTER, audited=True),
     c.ShowDatabases: _FOR_EVERYBODY,
-    c.SetChangeCapture: _DEFERRED,
-    c.SetDefaultLanguage: _DEFERRED,
-    c.BackupDatabase: Rule(
-        ExecutedBy.SESSION, Right.ADMINISTER, InTransaction.REFUSED, audited=True
-    ),
+    c.SetChangeCapture: replace(_DEFERRED, need=_P.ALTER_DATABASE),
+    c.SetDefaultLanguage: replace(_DEFERRED, need=_P.SET_DATABASE_LANGUAGE),
+    c.BackupDatabase: Rule(ExecutedBy.SESSION, _P.BACKUP, InTransaction.REFUSED, audited=True),
     c.BackupLog: _ALONE,
-    c.RestoreDatabase: _ALONE,
-    c.RestorePart: replace(_ALONE, audited=False),
+    c.RestoreDatabase: _RESTORES,
+    c.RestorePart: replace(_RESTORES, audited=False),
     c.UseDatabase: _FOR_EVERYBODY,
     c.ShowCurrentDatabase: _FOR_EVERYBODY,
     c.NoEffect: _FOR_EVERYBODY,

@@ -15,6 +15,7 @@ from rayft.actors.gateway.commands import (
     current_database,
     databases,
     query_statistics,
+    role_tables,
     servers,
     transactions,
     user_tables,
@@ -62,6 +63,7 @@ FUNCTIONS: Final[Mapping[type, Callable[[Context, Any], Awaitable[Table | None]]
     **servers.FUNCTIONS,
     **users.FUNCTIONS,
     **user_tables.FUNCTIONS,
+    **role_tables.FUNCTIONS,
     **transactions.FUNCTIONS,
     **query_statistics.FUNCTIONS,
     **databases.FUNCTIONS,
@@ -136,14 +138,16 @@ def _check_place(step: Execute, rule: Rule) -> None:
 
 async def _check_need(caller: Caller, rule: Rule) -> None:
     """Check the rights for a command where no server will check them."""
-    if rule.need is OpenTo.CLUSTER and not caller.client.login.trusted:
+    if rule.need is OpenTo.CLUSTER and (
+        caller.client.impersonated or not caller.client.login.trusted
+    ):
         raise RequestFailed(
             codes.FORBIDDEN,
             "Only programs that connect without a password can register functions: on the "
             "database's host, as the user who runs it (rayft.connect() without an address), or "
             "in its Ray cluster. Nothing was done.",
         )
-    if rule.executor is ExecutedBy.GATEWAY and isinstance(rule.need, Right):
+    if rule.executor is ExecutedBy.GATEWAY and not isinstance(rule.need, OpenTo):
         assert rule.need is Right.READ, "a gateway has no request with which to check other rights"
         # Operators ask for the state of the cluster most of all when a server is down.
         with suppress(ServerLost, TimeoutError):

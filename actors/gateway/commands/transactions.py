@@ -173,7 +173,7 @@ def _own_row(context: Context) -> dict[str, Any]:
         "milliseconds": 0,
         "status": "Running",
         "name": "",
-        "username": caller.client.login.name,
+        "username": caller.client.impersonated or caller.client.login.name,
     }
 
 
@@ -215,7 +215,7 @@ async def _stop_retries(context: Context, names: list[str]) -> dict[str, int | N
     None stands for a gateway that is silent. A transaction that waits for nothing is left out.
     """
     view = context.caller.view
-    user: str | None = context.caller.client.login.name
+    user: str | None = context.caller.client.impersonated or context.caller.client.login.name
     try:
         async with asyncio.timeout(limits.INFORMATION_SECONDS_MAX):
             user = await own_name_unless_administrator(context)

@@ -1,11 +1,11 @@
-"""Commands that show users, roles and privileges."""
+"""Commands that show users."""
 
 from __future__ import annotations
 
 from collections.abc import Mapping, Sequence
 from typing import Any, Final, TypeAlias
 
-from rayft.actors.auth.users import CLUSTER, ROLES
+from rayft.actors.auth.users import CLUSTER
 from rayft.actors.errors import OLDER
 from rayft.actors.gateway.commands.context import Context
 from rayft.actors.gateway.commands.tables import Table
@@ -14,30 +14,12 @@ from rayft.bolt import status as codes
 from rayft.graph.cypher.literals import quoted_name
 from rayft.graph.cypher.syntax import commands as c
 from rayft.graph.errors import GraphError
-from rayft.graph.rights import Right
 
-__all__ = ["FUNCTIONS", "own_name_unless_administrator", "own_user"]
+__all__ = ["FUNCTIONS", "Users", "own_name_unless_administrator", "own_user", "yields_all"]
 
 Users: TypeAlias = Sequence[Mapping[str, Any]]
 
 _USER_COLUMNS: Final = ["user", "roles", "passwordChangeRequired", "suspended", "home"]
-_PRIVILEGE_COLUMNS: Final = [
-    "access",
-    "action",
-    "resource",
-    "graph",
-    "segment",
-    "role",
-    "immutable",
-]
-# Neo4j's words for a right: action, resource and segment.
-_PRIVILEGES: Final = {
-    Right.READ: ("match", "all_properties", "*"),
-    Right.WRITE: ("write", "graph", "*"),
-    Right.LOAD: ("load", "import_directory", "*"),
-    Right.SCHEMA: ("schema", "database", "database"),
-    Right.ADMINISTER: ("admin", "dbms", "database"),
-}
 # Where authentication is off, the client is a user without a name, as in Neo4j.
 _NAMELESS: Final = {"name": "", "roles": [], "change_required": False, "suspended": False}
 
@@ -50,11 +32,18 @@ async def own_user(context: Context) -> Mapping[str, Any]:
 
 async def own_name_unless_administrator(context: Context) -> str | None:
     """The client's user name, to which it is restricted; None for an administrator."""
-    login = context.caller.client.login
-    if login.number == CLUSTER:
+    client = context.caller.client
+    if client.login.number == CLUSTER and not client.impersonated:
         return None
-    roles = (await own_user(context))["roles"]
-    return None if any(Right.ADMINISTER in ROLES.get(role, ()) for role in roles) else login.name
+    user = await own_user(context)
+    administers = user.get("administers", "admin" in user["roles"])  # older servers do not say
+    return None if administers else client.impersonated or client.login.name
+
+
+def yields_all(context: Context) -> bool:
+    """Whether a command has YIELD, and so gets the columns that are not shown by default."""
+    selection = context.step.command.selection
+    return selection is not None and bool(selection.yields or selection.all_columns)
 
 
 async def _all_users(context: Context, *, with_hashes: bool = False) -> Users:
@@ -64,7 +53,10 @@ async def _all_users(context: Context, *, with_hashes: bool = False) -> Users:
 
 
 def _user_rows(users: Users) -> Table:
-    rows = [[u["name"], u["roles"], u["change_required"], u["suspended"], None] for u in users]
+    rows = [
+        [u["name"], u["roles"], u["change_required"], u["suspended"], u.get("home") or None]
+        for u in users
+    ]
     return _USER_COLUMNS, rows
 
 
@@ -85,8 +77,7 @@ async def _user_commands(context: Context, action: c.ShowUserCommands) -> Table:
     users = await _all_users(context, with_hashes=True)
     if not all("password" in user for user in users):
         raise GraphError(OLDER, code=codes.DATABASE_UNAVAILABLE)
-    selection = context.step.command.selection
-    width = 3 if selection and (selection.yields or selection.all_columns) else 1
+    width = 3 if yields_all(context) else 1
     rows = []
     for user in users:
         command = (
@@ -94,44 +85,11 @@ async def _user_commands(context: Context, action: c.ShowUserCommands) -> Table:
             f" CHANGE {'' if user['change_required'] else 'NOT '}REQUIRED"
             f"{' SET STATUS SUSPENDED' if user['suspended'] else ''}"
         )
+        if user.get("home"):
+            command += f" SET HOME DATABASE {quoted_name(user['home'])}"
         rows.append([command, user["name"], user["roles"]][:width])
     table = ["command", "user", "roles"][:width], rows
     return _with_auth(users, table) if action.with_auth else table
-
-
-async def _roles(context: Context, action: c.ShowRoles) -> Table:
-    users = await _all_users(context)
-    if action.as_commands:  # the roles themselves are built in
-        granted = [(role, user["name"]) for user in users for role in user["roles"]]
-        commands = [[f"GRANT ROLE {role} TO {quoted_name(name)}"] for role, name in granted]
-        return ["command"], commands if action.with_users else []
-    members = {role: [u["name"] for u in users if role in u["roles"]] for role in ROLES}
-    shown = [role for role in ROLES if members[role] or not action.populated]
-    if not action.with_users:
-        return ["role"], [[role] for role in shown]
-    return ["role", "member"], [[r, member] for r in shown for member in members[r] or [None]]
-
-
-async def _privileges(context: Context, action: c.ShowPrivileges) -> Table:
-    names, roles = set(map(context.string, action.users)), list(map(context.string, action.roles))
-    users = await _all_users(context)
-    if names:
-        return _privileges_of_users([user for user in users if user["name"] in names])
-    return _PRIVILEGE_COLUMNS, [row for role in roles or ROLES for row in _privileges_of(role)]
-
-
-def _privileges_of_users(users: Users) -> Table:
-    held = [(user["name"], role) for user in users for role in user["roles"]]
-    rows = [[*row, name] for name, role in held for row in _privileges_of(role)]
-    return [*_PRIVILEGE_COLUMNS, "user"], rows
-
-
-def _privileges_of(role: str) -> list[list[Any]]:
-    return [
-        ["GRANTED", action, resource, "*", segment, role, True]
-        for right, (action, resource, segment) in _PRIVILEGES.items()
-        if right in ROLES.get(role, ())
-    ]
 
 
 async def _current_user(context: Context, action: c.ShowCurrentUser) -> Table:
@@ -142,16 +100,9 @@ async def _own_roles(context: Context, action: c.ShowOwnRoles) -> Table:
     return ["role"], [[role] for role in (await own_user(context))["roles"]]
 
 
-async def _own_privileges(context: Context, action: c.ShowOwnPrivileges) -> Table:
-    return _privileges_of_users([await own_user(context)])
-
-
 FUNCTIONS: Final[dict[type, Any]] = {
     c.ShowUsers: _users,
     c.ShowUserCommands: _user_commands,
-    c.ShowRoles: _roles,
-    c.ShowPrivileges: _privileges,
     c.ShowCurrentUser: _current_user,
     c.ShowOwnRoles: _own_roles,
-    c.ShowOwnPrivileges: _own_privileges,
 }

@@ -1,4 +1,4 @@
-"""Commands that change users.
+"""Commands that change users, roles and privileges.
 
 Passwords are hashed here, so no server ever sees one. When a command returns, every server that is
 up knows of the change, so a client may log on anywhere at once.
@@ -11,14 +11,19 @@ from dataclasses import replace
 from functools import partial
 from typing import Any, Final
 
+from rayft.actors import formats
+from rayft.actors.auth import role_changes
 from rayft.actors.auth import user_changes as changes
 from rayft.actors.auth.password_worker import hash_aside, matches_aside
 from rayft.actors.auth.passwords import PASSWORD_BYTES_MAX, is_allowed, is_own_hash
-from rayft.actors.auth.user_changes import Change, change_record, refused
+from rayft.actors.auth.role_changes import refused
+from rayft.actors.auth.user_changes import Change, change_record, is_new_in_format_4
+from rayft.actors.errors import OLDER
 from rayft.actors.gateway.cluster.caller import Caller
 from rayft.actors.gateway.commands.context import Context
 from rayft.actors.gateway.commands.servers import ask_all
 from rayft.actors.rpc import requests
+from rayft.bolt import status as codes
 from rayft.bolt.packer import Packer
 from rayft.graph.cypher.syntax import commands as c
 from rayft.graph.errors import GraphError
@@ -44,6 +49,7 @@ async def _change(context: Context, action: c.Action) -> Change:
                 suspended=bool(settings.suspended),
                 replaces=replaces,
                 if_absent=if_not_exists,
+                home=_home_of(context, settings),
             )
         case c.AlterUser(name, settings, if_exists):
             return changes.AlterUser(
@@ -52,6 +58,7 @@ async def _change(context: Context, action: c.Action) -> Change:
                 change_required=settings.change_required,
                 suspended=settings.suspended,
                 if_there=if_exists,
+                home=_home_of(context, settings),
             )
         case c.ChangeOwnPassword(old, new):
             await _check_old(context.caller, string(old), string(new))
@@ -63,6 +70,40 @@ async def _change(context: Context, action: c.Action) -> Change:
     assert isinstance(action, c.GrantRoles | c.RevokeRoles)
     kind = changes.GrantRoles if isinstance(action, c.GrantRoles) else changes.RevokeRoles
     return kind(tuple(map(string, action.roles)), tuple(map(string, action.users)))
+
+
+async def _change_roles(context: Context, action: c.Action) -> None:
+    await context.apply(partial(_send, context.caller, _role_change(context, action)))
+
+
+def _role_change(context: Context, action: c.Action) -> Change:
+    """Turn a command into a change of roles, with parameters resolved."""
+    string = context.string
+    match action:
+        case c.CreateRole(name, original, replaces, if_not_exists):
+            copied = None if original is None else string(original)
+            return role_changes.CreateRole(string(name), copied, replaces, if_not_exists)
+        case c.RenameRole(name, new_name, if_exists):
+            return role_changes.RenameRole(string(name), string(new_name), if_exists)
+        case c.DropRole(name, if_exists):
+            return role_changes.DropRole(string(name), if_exists)
+    assert isinstance(action, c.ChangePrivileges)
+    return role_changes.ChangePrivileges(
+        action.verb,
+        action.action.value,
+        tuple(map(string, action.grantees)),
+        databases=tuple(map(string, action.databases)),
+        home=action.home,
+        elements=action.elements,
+        names=tuple(map(string, action.names)),
+        keys=action.keys,
+        to_roles=action.to_roles,
+        to_users=action.to_users,
+    )
+
+
+def _home_of(context: Context, settings: c.UserSettings) -> str | None:
+    return None if settings.home is None else context.string(settings.home)
 
 
 async def _hash_of(context: Context, settings: c.UserSettings) -> str | None:
@@ -90,6 +131,8 @@ async def _check_old(caller: Caller, old: str, new: str) -> None:
     login = caller.client.login
     if not login.name:
         raise refused("No user is logged on, so there is no password to change")
+    if login.token_user is not None:
+        raise refused("A user who has logged on with a token has no password here")
     found = await caller.read(requests.Identify(name=login.name))
     kept = found["password"] if found["login"] == login.number else None
     if kept is None or not await matches_aside(old[:PASSWORD_BYTES_MAX], kept):
@@ -100,11 +143,14 @@ async def _check_old(caller: Caller, old: str, new: str) -> None:
 
 async def _send(caller: Caller, change: Change) -> int:
     """Have the leader change users, and return the log index of the change."""
+    leader = caller.view.serving_leader
+    if is_new_in_format_4(change) and leader and not caller.view.has_format(leader, formats.ROLES):
+        raise GraphError(OLDER, code=codes.DATABASE_UNAVAILABLE)
     own = isinstance(change, changes.OwnPassword)
     kind = requests.ChangeOwnPassword if own else requests.ChangeUsers
     reply = await caller.write(kind(change=_PACKER.pack(change_record(change))))
     login = caller.client.login
-    if own or _sets_password_of(change, login.name):
+    if login.token_user is None and (own or _sets_password_of(change, login.name)):
         # The connection goes on with the new password, whose login is the index of its entry.
         caller.client.login = replace(login, number=reply.index)
     await catch_up(caller, reply.index)
@@ -141,4 +187,8 @@ FUNCTIONS: Final[dict[type, Any]] = {
     c.DropUser: _change_users,
     c.GrantRoles: _change_users,
     c.RevokeRoles: _change_users,
+    c.CreateRole: _change_roles,
+    c.RenameRole: _change_roles,
+    c.DropRole: _change_roles,
+    c.ChangePrivileges: _change_roles,
 }

@@ -255,7 +255,10 @@ class Authenticator:
             return f"no administrator was created: {refusal}"
         users = await self._ask_until_answered(ShowUsers())
         if not any("admin" in user["roles"] and not user["suspended"] for user in users):
-            return NO_ADMINISTRATOR
+            # The role admin is not the only way to be one. Servers of earlier releases do not say.
+            anybody = await self._ask_until_answered(Identify(name=""))
+            if not anybody.get("administered"):
+                return NO_ADMINISTRATOR
         if named is None:
             return ""
         # Each start hashes the password anew, so the same hash is there only if this start made it.

@@ -281,8 +281,6 @@ class Session:
             self._drop_transaction()
         queries, named = self._delivery.queries, extra.get("db")
         self.client.act_as(extra.get("imp_user"), self.last_used)
-        if self.client.impersonated:  # servers do not check it yet
-            raise RequestFailed(codes.FORBIDDEN, "Impersonation is not supported here.")
         self._database = requested_name(named) if named else self.client.database
         self._database_named = bool(named)
         self._notifications = chosen(extra, self._default_notifications)

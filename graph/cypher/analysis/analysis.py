@@ -97,6 +97,7 @@ class Analysed:
     remarks: tuple[Remark, ...] = ()
     uses_gds: bool = False  # it calls a procedure of ``gds``, or a function that reads the catalog
     only_gds_writes: bool = False  # it writes, and by such calls alone
+    functions: frozenset[str] = frozenset()  # those of libraries, such as ``apoc.text.join``
 
 
 def analyse(
@@ -149,6 +150,7 @@ def analyse(
         remarks,
         analysis.uses_gds,
         only_gds_writes,
+        frozenset(analysis.library_functions),
     )
 
 

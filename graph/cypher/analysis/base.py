@@ -64,6 +64,7 @@ class Base:
         self.remarks: dict[tuple[str, str, int], Remark] = {}
         self.dropped: set[str] = set()  # variables that a WITH has not passed on
         self.called: set[str] = set()  # procedures
+        self.library_functions: set[str] = set()
         self.uses_gds = False
         self._entries_copied = 0
 

@@ -68,6 +68,11 @@ _LOGICAL: Final = frozenset({"AND", "OR", "XOR"})
 _ARITHMETIC: Final = frozenset({"+", "-", "*", "/", "%", "^"})
 _NUMBERS: Final = frozenset({"float", "integer"})
 _NOT_TO_DATES: Final = _NUMBERS | {"temporal"}
+# Functions in other namespaces, such as ``apoc``, need the privilege EXECUTE FUNCTION.
+_CYPHER_NAMESPACES: Final = frozenset(
+    {"date", "datetime", "duration", "localdatetime", "localtime", "time"}
+    | {"coll", "db", "graph", "point", "string", "vector"}
+)
 # Functions whose value differs from call to call, so an aggregate of them means nothing.
 _VOLATILE: Final = frozenset({"counter", "rand", "randomuuid", "uniformsample"})
 
@@ -382,6 +387,9 @@ class ExpressionAnalysis(Base):
         self.aggregates = True
 
     def _call(self, expression: syntax.FunctionCall, scope: Scope) -> str:
+        namespace, dot, _ = expression.name.partition(".")
+        if dot and namespace.lower() not in _CYPHER_NAMESPACES and not namespace.startswith("@"):
+            self.library_functions.add(expression.name)
         name, position = expression.name, expression.position
         if name.startswith(CATALOG_FUNCTIONS):
             self.uses_gds = True

@@ -23,7 +23,7 @@ from rayft.graph.cypher.runtime.budget import Budget
 from rayft.graph.cypher.runtime.evaluation import Context
 from rayft.graph.cypher.runtime.references import NodeRef, RelationshipRef, materialise, tighten
 from rayft.graph.errors import CypherTypeError
-from rayft.graph.rights import Right
+from rayft.graph.rights import FUNCTION_SUFFIX, Right
 from rayft.graph.values import UUID, Node, NumberVector, Relationship
 from rayft.graph.values.vector import Chunk
 
@@ -73,9 +73,10 @@ def user_function(
     ``right`` is checked at each call.
     """
     name = description.name
+    called = name + FUNCTION_SUFFIX
 
     def run(context: Context, *arguments: Any) -> Any:
-        context.budget.require(right, name)
+        context.budget.require(right, called)
         values = tuple(materialise(argument, context.root) for argument in arguments)
         return cypher_value(name, call(context.deadline_check, values))
 

@@ -11,6 +11,7 @@ from dataclasses import dataclass, field
 from typing import Any, TypeAlias
 
 from rayft.graph.cypher.syntax.expressions import Parameter, Variable
+from rayft.graph.cypher.syntax.privileges import PrivilegeAction
 from rayft.graph.cypher.syntax.statements import Mode, ShowCommand
 
 # A name or a string as it is written, or the parameter that holds it.
@@ -169,6 +170,7 @@ class UserSettings:
     encrypted: bool = False  # ``password`` is a hash
     change_required: bool | None = None
     suspended: bool | None = None
+    home: Text | None = None  # empty for REMOVE HOME DATABASE
 
 
 @dataclass(frozen=True, slots=True)
@@ -218,6 +220,44 @@ class RevokeRoles(Action):
 
 
 @dataclass(frozen=True, slots=True)
+class CreateRole(Action):
+    name: Text
+    original: Text | None = None  # AS COPY OF
+    replaces: bool = False
+    if_not_exists: bool = False
+
+
+@dataclass(frozen=True, slots=True)
+class RenameRole(Action):
+    name: Text
+    new_name: Text
+    if_exists: bool = False
+
+
+@dataclass(frozen=True, slots=True)
+class DropRole(Action):
+    name: Text
+    if_exists: bool = False
+
+
+@dataclass(frozen=True, slots=True)
+class ChangePrivileges(Action):
+    """GRANT, DENY or REVOKE of privileges. No ``databases``, ``names`` or ``keys`` means ``*``."""
+
+    verb: str  # GRANT, DENY, REVOKE, REVOKE GRANT or REVOKE DENY
+    action: PrivilegeAction
+    databases: tuple[Text, ...] = ()
+    home: bool = False  # HOME DATABASE or HOME GRAPH, in place of ``databases``
+    elements: tuple[str, ...] = ()  # NODE, RELATIONSHIP or both, for a privilege on a graph
+    names: tuple[Text, ...] = ()  # labels, types, users, or patterns for procedures or functions
+    keys: tuple[str, ...] = ()
+    grantees: tuple[Text, ...] = ()
+    # What the grantees may be. Only Memgraph's GRANT DATABASE is for users.
+    to_roles: bool = True
+    to_users: bool = False
+
+
+@dataclass(frozen=True, slots=True)
 class ShowUsers(Action):
     with_auth: bool = False
 
@@ -242,6 +282,7 @@ class ShowPrivileges(Action):
 
     users: tuple[Text, ...] = ()
     roles: tuple[Text, ...] = ()
+    commands: str = ""  # GRANT for AS COMMANDS, REVOKE for AS REVOKE COMMANDS
 
 
 @dataclass(frozen=True, slots=True)
@@ -256,7 +297,7 @@ class ShowOwnRoles(Action):
 
 @dataclass(frozen=True, slots=True)
 class ShowOwnPrivileges(Action):
-    pass
+    commands: str = ""  # as in ``ShowPrivileges``
 
 
 # ----------------------------------------------------------------------------- transactions

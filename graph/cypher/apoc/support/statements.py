@@ -16,6 +16,7 @@ from rayft.graph.cypher.runtime.evaluation import Context
 from rayft.graph.cypher.runtime.references import boxed
 from rayft.graph.cypher.syntax import Mode
 from rayft.graph.errors import CypherArgumentError, LimitError
+from rayft.graph.rights import FUNCTION_SUFFIX, Right
 
 __all__ = ["prepare_statement", "rows_of", "run_statement", "with_variables"]
 
@@ -74,6 +75,8 @@ def rows_of(
         GraphError: it fails, or it calls what the user may not call.
     """
     context = execution.context
+    for name in prepared.shape.analysed.functions:
+        execution.budget.require(Right.READ, name + FUNCTION_SUFFIX)
     inner = replace(
         context,
         parameters={**given, **prepared.literals},

@@ -7,13 +7,19 @@ without parsing the query.
 from __future__ import annotations
 
 from collections.abc import Iterator, Sequence
-from itertools import islice, product
+from itertools import islice
 from typing import TYPE_CHECKING, Final, NamedTuple
 
 from rayft.graph.cypher.parser.commands.current_database import CURRENT_DATABASE_FORMS
 from rayft.graph.cypher.parser.commands.databases import DATABASE_FORMS
 from rayft.graph.cypher.parser.commands.foreign import FOREIGN_FORMS
-from rayft.graph.cypher.parser.commands.reader import Form, Reader, UnquotedError, word_at
+from rayft.graph.cypher.parser.commands.reader import (
+    Form,
+    Reader,
+    UnquotedError,
+    spellings,
+    word_at,
+)
 from rayft.graph.cypher.parser.commands.servers import SERVER_FORMS
 from rayft.graph.cypher.parser.commands.transactions import TRANSACTION_FORMS
 from rayft.graph.cypher.parser.commands.users import USER_FORMS
@@ -30,11 +36,6 @@ __all__ = ["Opening", "opening", "read_command", "without_secrets"]
 Keywords = tuple[str, ...]
 
 
-def _spellings(keywords: str) -> Iterator[Keywords]:
-    choices = [word.replace("[", "|").rstrip("]").split("|") for word in keywords.split()]
-    return (tuple(filter(None, words)) for words in product(*choices))
-
-
 _FORMS: Final[dict[Keywords, Form | None]] = {
     words: form
     for form in (
@@ -45,7 +46,7 @@ _FORMS: Final[dict[Keywords, Form | None]] = {
         *CURRENT_DATABASE_FORMS,
         *FOREIGN_FORMS,
     )
-    for words in _spellings(form.keywords)
+    for words in spellings(form.keywords)
 }
 _FORMS["SHOW", "USER", "DEFINED"] = None  # FUNCTIONS, which the engine shows
 _FIRST_WORDS: Final = frozenset(words[0] for words in _FORMS)

@@ -2,9 +2,9 @@
 
 from __future__ import annotations
 
-from collections.abc import Callable
+from collections.abc import Callable, Iterator
 from dataclasses import dataclass
-from itertools import pairwise
+from itertools import pairwise, product
 from typing import TYPE_CHECKING, Final, NoReturn, TypeVar
 
 from rayft.graph.cypher.parser.lexer import ANY_NAMES, Tokens, unescape_string
@@ -16,7 +16,7 @@ from rayft.graph.errors import CypherSyntaxError
 if TYPE_CHECKING:
     from rayft.graph.cypher.parser.parser import Parser
 
-__all__ = ["Form", "Reader", "UnquotedError", "word_at"]
+__all__ = ["Form", "Reader", "UnquotedError", "spellings", "word_at"]
 
 T = TypeVar("T")
 
@@ -41,6 +41,12 @@ class Form:
 
 class UnquotedError(CypherSyntaxError):
     """A syntax error whose message holds no part of the statement."""
+
+
+def spellings(keywords: str) -> Iterator[tuple[str, ...]]:
+    """Yield each way to write keywords in which ``A|B`` is a choice, and ``[A|B]`` is optional."""
+    choices = [word.replace("[", "|").rstrip("]").split("|") for word in keywords.split()]
+    return (tuple(filter(None, words)) for words in product(*choices))
 
 
 def word_at(tokens: Tokens, at: int) -> str:

@@ -5,6 +5,8 @@
     CREATE [OR REPLACE] USER ada [IF NOT EXISTS] SET PASSWORD 'x' [CHANGE [NOT] REQUIRED]
                                                  [SET STATUS ACTIVE | SUSPENDED]
     ... SET ENCRYPTED PASSWORD 'hash'              ... SET AUTH 'native' { SET PASSWORD ... }
+    ... SET HOME DATABASE d                        ALTER USER ada REMOVE HOME DATABASE
+    SET MAIN DATABASE d FOR ada                                                    Memgraph
     CREATE USER ada IDENTIFIED BY 'x'                                              Memgraph
     ALTER USER ada [IF EXISTS] SET PASSWORD 'x' [...], SET PASSWORD CHANGE REQUIRED, SET STATUS ...
     SET PASSWORD FOR ada TO 'x'                                                    Memgraph
@@ -16,16 +18,19 @@
     SHOW [ALL | POPULATED] ROLES [WITH USERS] [AS COMMANDS]
     SHOW CURRENT ROLE[S]                                                           Memgraph
     SHOW PRIVILEGES     SHOW ROLE[S] editor, ... PRIVILEGES     SHOW USER[S] [ada, ...] PRIVILEGES
+    ... PRIVILEGES AS [REVOKE] COMMANDS
 
 Names and passwords may be parameters. All these forms are secret: no error quotes the text.
+``roles.py`` has the forms about roles and privileges.
 """
 
 from __future__ import annotations
 
 from dataclasses import replace
-from typing import Final, NoReturn
+from typing import Final
 
 from rayft.graph.cypher.parser.commands.reader import Form, Reader
+from rayft.graph.cypher.parser.commands.roles import ROLE_FORMS
 from rayft.graph.cypher.syntax.commands import (
     Action,
     AlterUser,
@@ -62,7 +67,16 @@ def _create(reader: Reader) -> Action:
 
 def _alter(reader: Reader) -> Action:
     name, if_exists = reader.identifier(), reader.accept("IF EXISTS")
-    return AlterUser(name, _settings(reader), if_exists)
+    if not reader.accept("REMOVE HOME DATABASE"):
+        return AlterUser(name, _settings(reader), if_exists)
+    settings = _settings(reader) if reader.next_is("SET") else UserSettings()
+    return AlterUser(name, replace(settings, home=settings.home or ""), if_exists)
+
+
+def _set_main_database(reader: Reader) -> Action:
+    home = reader.dashed_name()
+    reader.expect("FOR")
+    return AlterUser(reader.identifier(), UserSettings(home=home))
 
 
 def _settings(reader: Reader) -> UserSettings:
@@ -79,6 +93,8 @@ def _settings(reader: Reader) -> UserSettings:
         if reader.accept("STATUS"):
             suspended = reader.expect("ACTIVE", "SUSPENDED") == "SUSPENDED"
             settings = replace(settings, suspended=suspended)
+        elif reader.accept("HOME DATABASE"):
+            settings = replace(settings, home=reader.dashed_name())
         else:
             settings = _password(reader, settings)
         in_braces = in_braces and not reader.accept("}")
@@ -144,13 +160,13 @@ def _show_users(reader: Reader) -> Action:
     if with_auth or reader.at_selection():
         return ShowUsers(with_auth)
     if reader.accept("PRIVILEGES") or reader.accept("PRIVILEGE"):
-        return ShowOwnPrivileges()
-    return ShowPrivileges(users=_names_before_privileges(reader))
+        return ShowOwnPrivileges(_command_form(reader))
+    return ShowPrivileges(_names_before_privileges(reader), (), _command_form(reader))
 
 
 def _show_roles(reader: Reader) -> Action:
     if not reader.at_selection() and not reader.next_is("WITH", "AS"):
-        return ShowPrivileges(roles=_names_before_privileges(reader))
+        return ShowPrivileges((), _names_before_privileges(reader), _command_form(reader))
     with_users = reader.accept("WITH USERS") or reader.accept("WITH USER")
     return ShowRoles("POPULATED" in reader.keywords, with_users, _as_commands(reader))
 
@@ -165,17 +181,21 @@ def _as_commands(reader: Reader) -> bool:
     return reader.accept("AS COMMANDS") or reader.accept("AS COMMAND")
 
 
-def _built_in(reader: Reader) -> NoReturn:
-    reader.error("Roles and their rights are built in")
+def _command_form(reader: Reader) -> str:
+    """Read AS [REVOKE] COMMANDS, and return GRANT or REVOKE; empty if that is not next."""
+    if _as_commands(reader):
+        return "GRANT"
+    revokes = reader.accept("AS REVOKE COMMANDS") or reader.accept("AS REVOKE COMMAND")
+    return "REVOKE" if revokes else ""
 
 
 _CREATE: Final = (
     "CREATE [OR REPLACE] USER name [IF NOT EXISTS] SET PASSWORD 'password' [CHANGE [NOT] REQUIRED] "
-    "[SET STATUS ACTIVE | SUSPENDED]"
+    "[SET STATUS ACTIVE | SUSPENDED] [SET HOME DATABASE name]"
 )
 _ALTER: Final = (
     "ALTER USER name [IF EXISTS] SET PASSWORD 'password' [CHANGE [NOT] REQUIRED], or SET STATUS "
-    "ACTIVE | SUSPENDED"
+    "ACTIVE | SUSPENDED, or SET HOME DATABASE name, or REMOVE HOME DATABASE"
 )
 _GRANT: Final = "GRANT ROLE role, ... TO name, ..."
 _FORMS: Final = (
@@ -196,9 +216,7 @@ _FORMS: Final = (
     Form("DROP USER", _drop, "DROP USER name [IF EXISTS]"),
     Form("GRANT ROLE|ROLES", _grant, _GRANT),
     Form("REVOKE ROLE|ROLES", _revoke, "REVOKE ROLE role, ... FROM name, ..."),
-    Form("GRANT|REVOKE|DENY", _built_in, _GRANT),
-    Form("CREATE|ALTER|RENAME|DROP ROLE", _built_in, _GRANT),
-    Form("CREATE OR REPLACE ROLE", _built_in, _GRANT),
+    Form("SET MAIN DATABASE", _set_main_database, "SET MAIN DATABASE name FOR user"),
     Form("SHOW CURRENT USER", lambda _: ShowCurrentUser()),
     Form("SHOW CURRENT ROLE|ROLES", lambda _: ShowOwnRoles()),
     Form(
@@ -211,6 +229,10 @@ _FORMS: Final = (
         _show_roles,
         "SHOW ROLES [WITH USERS] [AS COMMANDS], or SHOW ROLE name PRIVILEGES",
     ),
-    Form("SHOW [ALL] PRIVILEGE|PRIVILEGES", lambda _: ShowPrivileges()),
+    Form(
+        "SHOW [ALL] PRIVILEGE|PRIVILEGES",
+        lambda reader: ShowPrivileges(commands=_command_form(reader)),
+        "SHOW PRIVILEGES [AS [REVOKE] COMMANDS]",
+    ),
 )
-USER_FORMS: Final = tuple(replace(form, secret=True) for form in _FORMS)
+USER_FORMS: Final = (*(replace(form, secret=True) for form in _FORMS), *ROLE_FORMS)

@@ -23,6 +23,7 @@ from rayft.actors.auth.user_changes import (
     decide,
 )
 from rayft.actors.auth.users import CLUSTER, User, UserChange, Users
+from rayft.actors.databases.directory import Directory
 from rayft.actors.rpc.replies import Status
 from rayft.actors.rpc.requests import ChangeUsers
 from rayft.actors.state_machine.log_commands import (
@@ -64,7 +65,7 @@ DECISIONS: list[tuple[Change, dict[str, User | None]]] = [
 @pytest.mark.parametrize(("change", "expected"), DECISIONS)
 def test_what_becomes_of_users(change: Change, expected: dict[str, User | None]) -> None:
     assert change_from(change_record(change)) == change
-    decided = decide(change, PEOPLE, BOB)
+    decided = decide(change, PEOPLE, Directory(), BOB)
     after = PEOPLE if decided is None else PEOPLE.changed(UserChange.decode(decided.encode()), 9)
     names = ("ada", "bob", "kay", "rob", "eve")
     changed = {n: after.named(n) for n in names if after.named(n) != PEOPLE.named(n)}
@@ -84,7 +85,7 @@ def test_what_becomes_of_users(change: Change, expected: dict[str, User | None])
 def test_the_operators_administrator_is_made_where_there_is_none(
     there: list[User], named: str, roles: tuple[str, ...]
 ) -> None:
-    decided = decide(FirstAdministrator(named, TWO), Users(there))
+    decided = decide(FirstAdministrator(named, TWO), Users(there), Directory())
     assert decided is not None
     assert Users(there).changed(decided, 9).named(named) == User(named, TWO, 9, roles)
 
@@ -106,7 +107,7 @@ def test_the_operators_administrator_is_made_where_there_is_none(
 )
 def test_what_is_refused(change: Change, why: str) -> None:
     with pytest.raises(GraphError, match=why):
-        decide(change, PEOPLE)
+        decide(change, PEOPLE, Directory())
 
 
 def test_a_login_is_worth_something_until_the_password_changes() -> None:

@@ -17,11 +17,14 @@ from neo4j.exceptions import ClientError, Forbidden
 
 from rayft.actors.auth import passwords
 from rayft.actors.auth.authentication_settings import AuthenticationSettings
-from rayft.actors.auth.users import ROLES, User, Users
+from rayft.actors.auth.users import User, Users
+from rayft.actors.databases.directory import FIRST
 from rayft.actors.execution.engine_factory import GraphReader, library_engine
+from rayft.actors.execution.needs import rights_for
 from rayft.actors.execution.query_settings import QuerySettings
-from rayft.actors.execution.rights import Guard, rights_for
+from rayft.actors.execution.rights import Guard
 from rayft.actors.execution.user_code import make_registration
+from rayft.actors.rpc.requests import Request
 from rayft.graph.cypher.apoc.periodic import PERIODIC
 from rayft.graph.cypher.procedures.load_csv import LOAD_CSV
 from rayft.graph.cypher.procedures.procedures import Procedure
@@ -74,6 +77,14 @@ WRITING = [
 ]
 DIRECTLY = ""
 WAYS = [DIRECTLY, *READING, *WRITING]
+EDITOR = {Right.READ, Right.WRITE, Right.LOAD}
+ROLES = {
+    "admin": set(Right),
+    "architect": EDITOR | {Right.SCHEMA},
+    "editor": EDITOR,
+    "publisher": EDITOR,
+    "reader": {Right.READ},
+}
 LOGINS = {role: login for login, role in enumerate(ROLES, 10)}
 # These run strings, so they keep their bodies. Each of them is among the ways above.
 RUNNERS = (
@@ -136,9 +147,9 @@ class Server:
         return []
 
     def run(self, role: str, way: str, statement: str) -> None:
-        authorize = partial(self.guard.authorize, LOGINS[role])
+        authorize = partial(self.guard.authorize, Request(login=LOGINS[role]), FIRST)
         prepared = self.engine.prepare(way or statement)
-        for right, name in rights_for(prepared).items():
+        for right, name in rights_for(prepared):
             authorize(right, name)
         limits = QueryLimits(authorize=authorize)
         transaction = Transaction(

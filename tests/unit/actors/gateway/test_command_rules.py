@@ -12,7 +12,8 @@ from neo4j.exceptions import Neo4jError
 
 from rayft.actors.auth import passwords
 from rayft.actors.auth.authentication_settings import AuthenticationSettings
-from rayft.actors.auth.users import ROLES
+from rayft.actors.auth.permissions import Allowed
+from rayft.actors.auth.roles import BUILT_IN
 from rayft.actors.gateway.commands.execution import FUNCTIONS
 from rayft.actors.gateway.commands.procedures import PROCEDURES
 from rayft.actors.statements.classification import ProcedureCalls, classify, rules_of
@@ -26,6 +27,8 @@ from rayft.actors.statements.rules import (
 )
 from rayft.bolt import status as codes
 from rayft.graph.cypher.syntax import commands
+from rayft.graph.cypher.syntax.privileges import PrivilegeAction
+from rayft.graph.rights import Right
 
 # None of these changes the cluster when it is allowed, unless it is in CHANGE_THE_CLUSTER.
 CHANGE_THE_CLUSTER = [
@@ -51,6 +54,10 @@ EXAMPLES = [
     "GRANT ROLE admin TO admin",
     "REVOKE ROLE reader FROM admin",
     "ALTER CURRENT USER SET PASSWORD FROM 'wrong' TO 'x'",
+    "CREATE ROLE reader IF NOT EXISTS",
+    "RENAME ROLE other IF EXISTS TO another",
+    "DROP ROLE other IF EXISTS",
+    "GRANT ACCESS ON DATABASE * TO reader",
     "SHOW USERS",
     "SHOW USERS AS COMMANDS",
     "SHOW ROLES",
@@ -93,7 +100,15 @@ EXAMPLES = [
     "CALL tx.setMetaData({}) CALL rayft.follow.end() RETURN 1",
 ]
 PARAMETERS = {"map": {}, "list": [], "bytes": b""}
-USERS = {**ROLES, "nobody": frozenset()}
+USERS = {
+    **{name: Allowed(role.privileges) for name, role in BUILT_IN.items()},
+    "nobody": Allowed(()),
+}
+AS_PRIVILEGES = {
+    Right.READ: PrivilegeAction.ACCESS,
+    Right.WRITE: PrivilegeAction.WRITE,
+    Right.ADMINISTER: PrivilegeAction.ALL_DBMS,
+}
 
 
 def rule_of(text: str) -> Rule:
@@ -126,7 +141,7 @@ def drivers() -> Iterator[dict[str, neo4j.Driver]]:
             ask = found["admin"].execute_query
             for name in USERS.keys() - {"admin"}:
                 ask(f"CREATE USER {name} SET PASSWORD 'secret' CHANGE NOT REQUIRED")
-                if name in ROLES:
+                if name in BUILT_IN:
                     ask(f"GRANT ROLE {name} TO {name}")
             yield found
             for driver in found.values():
@@ -147,7 +162,7 @@ def code_of(runner: Any, text: str) -> str:
 def test_who_may_run_it(drivers: dict[str, neo4j.Driver], text: str) -> None:
     need = rule_of(text).need
     for name, rights in USERS.items():
-        allowed = need is OpenTo.USER or need in rights
+        allowed = need is OpenTo.USER or rights.allows(AS_PRIVILEGES.get(need, need))
         if not (allowed and text in CHANGE_THE_CLUSTER):
             with drivers[name].session() as session:
                 assert (code_of(session, text) != codes.FORBIDDEN) == allowed, name

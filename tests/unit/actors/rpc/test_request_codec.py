@@ -52,6 +52,12 @@ SINCE_FORMAT_4 = (
 def test_a_server_of_format_3_is_asked_the_same(kind):
     since_format_4 = {"only_if_small": False, "client_address": "", "gateway_address": ""}
     of_all = {"database": "", "impersonated": "", "token_user": None}
+    if kind is requests.Begin:
+        of_all |= {"catalog_only": False}
+    if kind is requests.ShowUsers:
+        of_all |= {"wanted": "users", "users": [], "roles": []}
+    if kind is requests.ShowMyself:
+        of_all |= {"with_privileges": False}
     request = filled(kind, **of_all, **(since_format_4 if kind is requests.Begin else {}))
     data = encode_requests([request], 3)
     assert not data.startswith(PREFIX)

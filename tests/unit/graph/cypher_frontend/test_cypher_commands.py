@@ -214,8 +214,6 @@ def test_what_is_wrong_is_explained(text: str, said: str) -> None:
         "ALTER USER ada",
         "CREATE USER ada",
         "CREATE USER ada SET STATUS ACTIVE",
-        "CREATE ROLE hunter2",
-        "GRANT READ {*} ON GRAPH * TO hunter2",
         "SHOW USERS hunter2",
         "CREATE ALIAS a FOR DATABASE b AT 'neo4j://c' USER d PASSWORD 'hunter2",
     ],

@@ -36,7 +36,7 @@ def test_nonsense(marked: str, message: str) -> None:
     ("text", "message"),
     [
         *((word, f"^{word} is answered by a server") for word in ("BEGIN", "COMMIT", "ROLLBACK")),
-        ("GRANT ALL", "Write it as: GRANT ROLE role, ... TO name, ... Nothing"),
+        ("GRANT ALL", "TO role, or GRANT ROLE role TO user"),
     ],
 )
 def test_a_statement_for_the_server_is_refused_with_advice(text: str, message: str) -> None:

@@ -1,0 +1,143 @@
+"""Roles and their privileges, as the replicated state holds them.
+
+A privilege names its database by number, and numbers are never used again. So the privileges on a
+dropped database mean nothing, and do not pass to a new database of the same name.
+
+Five roles are built in and cannot be changed. Every user also has ``PUBLIC``, whose privileges can.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Iterable, Mapping
+from functools import cached_property
+from typing import Final
+
+from msgspec import MsgspecError, Struct, json
+
+from rayft.graph.cypher.syntax.privileges import (
+    DEFINITIONS,
+    NODE,
+    RELATIONSHIP,
+    PrivilegeAction,
+    Qualifier,
+    Scope,
+)
+
+__all__ = [
+    "BUILT_IN",
+    "EVERY_DATABASE",
+    "FIRST_ROLES",
+    "HOME_DATABASE",
+    "PUBLIC",
+    "Privilege",
+    "Role",
+    "RoleChange",
+    "decode_privileges",
+    "encode_privileges",
+]
+
+PUBLIC: Final = "PUBLIC"
+# In place of a database's number; -1 is that of ``system``.
+EVERY_DATABASE: Final = -2
+HOME_DATABASE: Final = -3
+
+
+class Privilege(Struct, frozen=True, array_like=True, gc=False):
+    """One grant or denial. An empty ``name`` or ``key`` stands for all.
+
+    Fields are stored by position: append new ones.
+    """
+
+    action: PrivilegeAction
+    denied: bool = False
+    database: int = EVERY_DATABASE
+    element: str = ""  # NODE or RELATIONSHIP, for privileges on graphs
+    name: str = ""  # a label, a type, a user, or a pattern for procedures or functions
+    key: str = ""
+
+
+class RoleChange(Struct, frozen=True, array_like=True, gc=False):
+    """What one log entry adds to a role and removes from it. It creates a role that is missing."""
+
+    name: str
+    added: tuple[Privilege, ...] = ()
+    removed: tuple[Privilege, ...] = ()
+
+
+def encode_privileges(privileges: Iterable[Privilege]) -> str:
+    """Encode privileges as JSON."""
+    return json.encode(tuple(privileges)).decode()
+
+
+def decode_privileges(text: str) -> tuple[Privilege, ...]:
+    """Decode what ``encode_privileges`` wrote. Raises ``ValueError`` if it is damaged."""
+    try:
+        return json.decode(text, type=tuple[Privilege, ...])
+    except MsgspecError as error:
+        raise ValueError(f"a list of privileges is damaged: {error}") from error
+
+
+class Role:
+    """The privileges of one role, in the order in which they were given. It never changes."""
+
+    def __init__(self, privileges: Iterable[Privilege] = ()) -> None:
+        self.privileges: Mapping[Privilege, None] = dict.fromkeys(privileges)
+
+    @cached_property
+    def encoded(self) -> str:
+        return encode_privileges(self.privileges)
+
+    @cached_property
+    def by_database(self) -> Mapping[int, list[Privilege]]:
+        """The privileges by the number of their database, ``EVERY_DATABASE`` or the home's."""
+        found: dict[int, list[Privilege]] = {}
+        for privilege in self.privileges:
+            found.setdefault(privilege.database, []).append(privilege)
+        return found
+
+    def changed(self, change: RoleChange) -> Role:
+        """The role after a change."""
+        privileges = dict(self.privileges)
+        for privilege in change.removed:
+            privileges.pop(privilege, None)
+        return Role([*privileges, *change.added])
+
+
+def _granted(*actions: PrivilegeAction) -> Role:
+    """A role with these privileges on all databases."""
+    privileges = []
+    for action in actions:
+        definition = DEFINITIONS[action]
+        assert definition.qualifier is not Qualifier.LABELS, "that would be for nodes alone"
+        elements = (NODE, RELATIONSHIP) if definition.scope is Scope.GRAPH else ("",)
+        privileges += [Privilege(action, element=element) for element in elements]
+    return Role(privileges)
+
+
+_P: Final = PrivilegeAction
+_READER: Final = (_P.ACCESS, _P.MATCH, _P.SHOW_INDEX, _P.SHOW_CONSTRAINT)
+_EDITOR: Final = (*_READER, _P.WRITE, _P.NAME_MANAGEMENT, _P.LOAD)
+_ARCHITECT: Final = (*_EDITOR, _P.INDEX_MANAGEMENT, _P.CONSTRAINT_MANAGEMENT)
+_ADMIN: Final = (
+    *_ARCHITECT,
+    _P.START,
+    _P.STOP,
+    _P.TRANSACTION_MANAGEMENT,
+    _P.READ_CHANGES,
+    _P.BACKUP,
+    _P.ALL_DBMS,
+)
+
+# Neo4j has roles of these names. Unlike there, an editor may use new labels, types and keys.
+BUILT_IN: Final[Mapping[str, Role]] = {
+    "admin": _granted(*_ADMIN),
+    "architect": _granted(*_ARCHITECT),
+    "editor": _granted(*_EDITOR),
+    "publisher": _granted(*_EDITOR),
+    "reader": _granted(*_READER),
+}
+# The roles of a new cluster. Unlike Neo4j's, PUBLIC opens no database and no file.
+FIRST_ROLES: Final[Mapping[str, Role]] = {
+    PUBLIC: _granted(_P.EXECUTE_PROCEDURE, _P.EXECUTE_FUNCTION),
+    **BUILT_IN,
+}

@@ -1,0 +1,230 @@
+"""The grammar of the commands about roles and privileges.
+
+::
+
+    CREATE [OR REPLACE] ROLE r [IF NOT EXISTS] [AS COPY OF s]
+    RENAME ROLE r [IF EXISTS] TO s                 DROP ROLE r [IF EXISTS]
+    GRANT | DENY privilege ON scope TO r, ...      REVOKE [GRANT | DENY] privilege ON scope FROM r
+    scope: DBMS | ALL DATA | HOME DATABASE | DATABASE[S] * | DATABASE[S] d, ...
+         | (HOME GRAPH | GRAPH[S] * | GRAPH[S] d, ...) [NODES | RELATIONSHIPS | ELEMENTS * | A, ...]
+    GRANT DATABASE d | * TO [USER | ROLE] name     DENY | REVOKE DATABASE d | * FROM ...    Memgraph
+
+``syntax/privileges.py`` lists the privileges. Names of roles, users and databases may be
+parameters.
+"""
+
+from __future__ import annotations
+
+from dataclasses import replace
+from typing import Final
+
+from rayft.graph.cypher.parser.commands.reader import Form, Reader, spellings
+from rayft.graph.cypher.parser.lexer import ANY_NAMES
+from rayft.graph.cypher.syntax.commands import (
+    Action,
+    ChangePrivileges,
+    CreateRole,
+    DropRole,
+    RenameRole,
+    Text,
+)
+from rayft.graph.cypher.syntax.privileges import (
+    DEFINITIONS,
+    NODE,
+    RELATIONSHIP,
+    PrivilegeAction,
+    Qualifier,
+    Scope,
+)
+from rayft.graph.errors import CypherSyntaxError
+
+__all__ = ["ROLE_FORMS"]
+
+
+def _actions_by_spelling() -> dict[str, list[PrivilegeAction]]:
+    """The privileges that each spelling may mean, the longest spellings first."""
+    found: dict[str, list[PrivilegeAction]] = {}
+    for action, definition in DEFINITIONS.items():
+        others = (" ".join(words) for words in spellings(definition.spellings) if words)
+        for words in {definition.words, *others}:
+            found.setdefault(words, []).append(action)
+    return dict(sorted(found.items(), key=lambda item: -len(item[0].split())))
+
+
+_ACTIONS: Final = _actions_by_spelling()
+# Neo4j's privileges that nothing here would enforce, and what to do instead.
+_UNSUPPORTED: Final = {
+    "IMMUTABLE": "Leave the word out",
+    "EXECUTE BOOSTED": "A procedure always runs with its user's privileges. For db.cdc.query, "
+    "grant READ CHANGES on the database",
+    "SHOW SETTING": "Whoever may use a database may list the settings",
+    "SHOW SETTINGS": "Whoever may use a database may list the settings",
+    "SET AUTH": "Grant SET PASSWORD",
+    **{
+        f"{verb}COMPOSITE DATABASE": "There are no composite databases"
+        for verb in ("", "CREATE ", "DROP ", "ALTER ")
+    },
+    **{
+        f"{verb}AUTH RULE": "Map the groups of tokens to roles with --oidc_group_to_role"
+        for verb in ("", "CREATE ", "DROP ", "ALTER ", "RENAME ", "SHOW ")
+    },
+    **{f"{verb}USER METADATA": "Users have no metadata" for verb in ("", "SET ", "SHOW ")},
+}
+_ELEMENTS: Final = {
+    **dict.fromkeys(("NODE", "NODES"), (NODE,)),
+    **dict.fromkeys(("RELATIONSHIP", "RELATIONSHIPS"), (RELATIONSHIP,)),
+    **dict.fromkeys(("ELEMENT", "ELEMENTS"), (NODE, RELATIONSHIP)),
+}
+_SCOPES: Final = {
+    "DBMS": Scope.DBMS,
+    "ALL DATA": Scope.DATA,
+    **dict.fromkeys(("HOME DATABASE", "DATABASE", "DATABASES"), Scope.DATABASE),
+    **dict.fromkeys(("HOME GRAPH", "GRAPH", "GRAPHS"), Scope.GRAPH),
+}
+_IN_PATTERNS: Final = ANY_NAMES | {".", "*"}
+
+
+def _unsupported(what: str, remedy: str) -> CypherSyntaxError:
+    return CypherSyntaxError(f"{what} is not supported here. {remedy}. Nothing was done.")
+
+
+def _create(reader: Reader) -> Action:
+    if "IMMUTABLE" in reader.keywords:
+        raise _unsupported("IMMUTABLE", _UNSUPPORTED["IMMUTABLE"])
+    name, if_not_exists = reader.identifier(), reader.accept("IF NOT EXISTS")
+    replaces = "REPLACE" in reader.keywords
+    if replaces and if_not_exists:
+        reader.error("OR REPLACE and IF NOT EXISTS exclude each other")
+    original = reader.identifier() if reader.accept("AS COPY OF") else None
+    return CreateRole(name, original, replaces, if_not_exists)
+
+
+def _rename(reader: Reader) -> Action:
+    name, if_exists = reader.identifier(), reader.accept("IF EXISTS")
+    reader.expect("TO")
+    return RenameRole(name, reader.identifier(), if_exists)
+
+
+def _drop(reader: Reader) -> Action:
+    return DropRole(reader.identifier(), reader.accept("IF EXISTS"))
+
+
+def _privileges(reader: Reader) -> Action:
+    reader.parser.at -= len(reader.keywords) - 1  # ROLE MANAGEMENT ON has only chosen this form
+    verb = reader.name = reader.keywords[0]
+    if verb == "REVOKE" and reader.next_is("GRANT", "DENY"):
+        verb += " " + reader.expect("GRANT", "DENY")
+    for words, remedy in _UNSUPPORTED.items():
+        if reader.accept(words):
+            raise _unsupported(words, remedy)
+    words = next(filter(reader.accept, _ACTIONS), "")
+    if not words:
+        if reader.accept("DATABASE"):
+            return _database_access(reader, verb)
+        reader.fail("ROLE", "a privilege, such as ACCESS, MATCH {*} or WRITE")
+    change = _qualified(reader, ChangePrivileges(verb, _ACTIONS[words][0]))
+    change = _scoped(reader, change, words)
+    if change.action is PrivilegeAction.MERGE and "DENY" in verb:
+        raise _unsupported("DENY MERGE", "Deny CREATE or SET PROPERTY")
+    reader.expect("FROM" if verb.startswith("REVOKE") else "TO")
+    return replace(change, grantees=reader.list_of(reader.identifier))
+
+
+def _qualified(reader: Reader, change: ChangePrivileges) -> ChangePrivileges:
+    """Read the keys, labels, users or patterns that stand before ON."""
+    match DEFINITIONS[change.action].qualifier:
+        case Qualifier.KEYS:
+            reader.expect("{")
+            change = replace(change, keys=_names(reader))
+            reader.expect("}")
+        case Qualifier.LABELS:
+            change = replace(change, names=_names(reader), elements=(NODE,))
+        case Qualifier.USERS if reader.accept("("):
+            users = () if reader.accept("*") else reader.list_of(reader.identifier)
+            change = replace(change, names=users)
+            reader.expect(")")
+        case Qualifier.PATTERNS:
+            change = replace(change, names=reader.list_of(lambda: _pattern(reader)))
+    return change
+
+
+def _scoped(reader: Reader, change: ChangePrivileges, words: str) -> ChangePrivileges:
+    """Read ON and what follows it. ``words`` may mean one privilege for each scope."""
+    reader.expect("ON")
+    if reader.next_is("CIDR"):
+        raise _unsupported("LOAD ON CIDR", "Grant LOAD ON ALL DATA")
+    actions = {DEFINITIONS[action].scope: action for action in _ACTIONS[words]}
+    place = reader.expect(*(place for place, scope in _SCOPES.items() if scope in actions))
+    scope = _SCOPES[place]
+    change = replace(change, action=actions[scope], home=place.startswith("HOME"))
+    if scope in (Scope.DATABASE, Scope.GRAPH) and not change.home:
+        change = replace(change, databases=_databases(reader))
+    qualifier = DEFINITIONS[change.action].qualifier
+    if scope is not Scope.GRAPH or qualifier is Qualifier.LABELS:
+        return change
+    if reader.next_is("FOR"):
+        raise _unsupported("A privilege FOR a pattern", "Mark such nodes with a label")
+    if qualifier is Qualifier.NONE or not reader.next_is(*_ELEMENTS):
+        return replace(change, elements=(NODE, RELATIONSHIP))
+    change = replace(change, elements=_ELEMENTS[reader.expect(*_ELEMENTS)], names=_names(reader))
+    reader.accept("( * )")  # as Neo4j 4 shows it
+    return change
+
+
+def _database_access(reader: Reader, verb: str) -> Action:
+    """Read Memgraph's GRANT, DENY or REVOKE DATABASE."""
+    databases = _databases(reader)
+    reader.expect("TO", "FROM")
+    kind = "USER or ROLE"
+    if reader.next_is("USER", "ROLE"):
+        kind = reader.expect("USER", "ROLE")
+        if reader.at_end():  # that word was the name
+            reader.parser.at -= 1
+            kind = "USER or ROLE"
+    return ChangePrivileges(
+        verb,
+        PrivilegeAction.ACCESS,
+        databases,
+        grantees=reader.list_of(reader.identifier),
+        to_roles="ROLE" in kind,
+        to_users="USER" in kind,
+    )
+
+
+def _databases(reader: Reader) -> tuple[Text, ...]:
+    return () if reader.accept("*") else reader.list_of(reader.dashed_name)
+
+
+def _names(reader: Reader) -> tuple[str, ...]:
+    """Read labels, types or keys; none for ``*``."""
+    if reader.accept("*"):
+        return ()
+    return reader.list_of(lambda: reader.parser.any_name("a name or '*'"))
+
+
+def _pattern(reader: Reader) -> str:
+    """Read a name with dots and stars. A question mark needs backquotes."""
+    parser, begin = reader.parser, reader.parser.at
+    while parser.kinds[parser.at] in _IN_PATTERNS and (
+        parser.at == begin or parser.starts[parser.at] == parser.ends[parser.at - 1]
+    ):
+        parser.at += 1
+    if parser.at == begin:
+        reader.fail("a name or '*'")
+    return "".join(parser.values[begin : parser.at])
+
+
+_CREATE: Final = "CREATE [OR REPLACE] ROLE name [IF NOT EXISTS] [AS COPY OF other]"
+_SCOPE: Final = "privilege ON DBMS | DATABASE name | GRAPH name [NODES label | RELATIONSHIPS type]"
+_GRANT: Final = f"GRANT | DENY {_SCOPE} TO role, or GRANT ROLE role TO user"
+_REVOKE: Final = f"REVOKE [GRANT | DENY] {_SCOPE} FROM role, or REVOKE ROLE role FROM user"
+ROLE_FORMS: Final = (
+    Form("CREATE [IMMUTABLE] ROLE", _create, _CREATE),
+    Form("CREATE OR REPLACE [IMMUTABLE] ROLE", _create, _CREATE),
+    Form("RENAME ROLE", _rename, "RENAME ROLE name [IF EXISTS] TO new_name"),
+    Form("DROP ROLE", _drop, "DROP ROLE name [IF EXISTS]"),
+    Form("GRANT|DENY", _privileges, _GRANT),
+    Form("GRANT ROLE MANAGEMENT ON", _privileges, _GRANT),
+    Form("REVOKE", _privileges, _REVOKE),
+    Form("REVOKE ROLE MANAGEMENT ON", _privileges, _REVOKE),
+)
