@@ -212,6 +212,8 @@ DIGEST_DATABASES_MAX = 256
 DISK_FREE_BYTES_MIN = 256 * 2**20
 # How long SHOW STORAGE INFO (the original's limit) and SHOW TRANSACTIONS wait for a server.
 INFORMATION_SECONDS_MAX = 1.0
+# How long SHOW DATABASES waits for one server before it asks the next.
+LISTING_SECONDS_MAX = 2.0
 # What a client may say of a transaction for others to see; a longer text is not kept. Neo4j's limit
 # is 2,048 characters.
 METADATA_BYTES_MAX = 4 * 2**10

@@ -82,7 +82,6 @@ class CreateDatabase(_Change, frozen=True):
 class AlterDatabase(_Change, frozen=True):
     """Set those fields of a database's record that are not None. START and STOP are this, too."""
 
-    if_exists: bool = False
     online: bool | None = None
     read_only: bool | None = None
     language: int | None = None
@@ -163,7 +162,7 @@ def decide(change: Change, directory: Directory, given: Circumstances) -> Direct
     if isinstance(change, (CreateAlias, AlterAlias, DropAlias)):
         return _change_alias(name, change, found, directory, given)
     if found is None:
-        if not isinstance(change, RenameDatabase) and change.if_exists:
+        if isinstance(change, DropDatabase) and change.if_exists:
             return None
         raise not_found(change.name)
     if isinstance(change, AlterDatabase):

@@ -142,7 +142,7 @@ def privileges_for_databases(change: changes.Change) -> list[PrivilegeAction]:
                 _P.SET_DATABASE_LANGUAGE: change.language is not None,
             }
             finer = dict.fromkeys(("online", "read_only", "language"))
-            rest = replace(change, if_exists=False, **finer)
+            rest = replace(change, **finer)
             needed[_P.ALTER_DATABASE] = rest != type(change)(change.name) or not any(
                 needed.values()
             )

@@ -20,8 +20,8 @@ from typing import Any, Final
 
 from msgspec import structs
 
-from rayft.actors.execution.context import RequestContext
-from rayft.actors.execution.database import Database
+from rayft.actors.execution.context import UNBOUND, RequestContext
+from rayft.actors.execution.database import Databases
 from rayft.actors.execution.failures import for_client
 from rayft.actors.rpc.replies import SUCCESSES, Reply, Status
 from rayft.actors.rpc.requests import Begin, Commit, Discard, Pull, ReadPart, Request, Run
@@ -59,6 +59,7 @@ class _Entry(Totals, gc=False):
     """The totals of one query text, with the details that only this server needs."""
 
     indexes: tuple[AdvisedIndex, ...] = ()
+    database: int = 0  # the number of the database for which ``indexes`` are advised
     plan_identity: int = 0  # of the plan that ``plan`` and ``indexes`` belong to
     weight: float = 0.0  # the decayed time as of ``weighed_seconds``
     weighed_seconds: float = 0.0
@@ -144,13 +145,15 @@ class QueryLog:
                         {"outcome": outcome, "lines_left_out": count - LINES_PER_SECOND_MAX}
                     )
 
-    def totals(self, database: Database) -> list[dict[str, Any]]:
+    def totals(self, databases: Databases) -> list[dict[str, Any]]:
         """Return the ``Totals`` of each query text as a dictionary."""
         with self._lock:
             entries = list(self._entries.values())
         found = []
         for entry in entries:
-            missing = [index for index in entry.indexes if not index.exists(database.head)]
+            database, missing = databases.get(entry.database), []
+            if database is not None and database.is_open:
+                missing = [index for index in entry.indexes if not index.exists(database.head)]
             fields = structs.asdict(entry) | {"advice": "; ".join(map(str, missing))}
             found.append({name: fields[name] for name in Totals.__struct_fields__})
         return found
@@ -189,6 +192,7 @@ class QueryLog:
             entry.max_memory_bytes = max(entry.max_memory_bytes, call.memory_bytes)
         if context.prepared and (call.run_seconds >= _EXAMINED_SECONDS or is_slow):
             _examine(entry, context.prepared.shape, _root_of(context))
+            entry.database = context.database.record.number
         if is_slow or code:
             self._log(call, entry, code)
 
@@ -210,6 +214,7 @@ class QueryLog:
             count = self._lines[outcome] = self._lines.get(outcome, 0) + 1
         if count > LINES_PER_SECOND_MAX:
             return
+        is_bound = context.bound_in != UNBOUND
         began_with = context.request if transaction is None else transaction.request
         self._write(
             {
@@ -218,6 +223,7 @@ class QueryLog:
                 "query": entry.query or None,
                 "query_id": query_id(entry.query) if entry.query else None,
                 "user": self._user_name(context.request) or None,
+                "database": context.database.name if is_bound else context.request.database,
                 "transaction": transaction_name(context.gateway, began_with.id),
                 "time_ms": round(call.seconds * 1000, 3),
                 "wait_time_ms": round((call.seconds - call.run_seconds) * 1000, 3),

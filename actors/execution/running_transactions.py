@@ -12,6 +12,7 @@ from typing import Any
 
 from neo4j.time import Duration
 
+from rayft.actors.databases.directory import SYSTEM
 from rayft.actors.execution.context import OpenTransaction, Stage
 from rayft.actors.execution.executor import Executor
 from rayft.actors.execution.failures import terminated
@@ -88,4 +89,5 @@ def _row(executor: Executor, transaction: OpenTransaction) -> list[Any]:
         transaction.idempotency_key.decode("utf-8", "replace"),
         executor.guard.name(request),
         None if (job := transaction.job) is None else job.shown(),
+        request.database if transaction.database.record is SYSTEM else transaction.database.name,
     ]

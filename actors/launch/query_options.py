@@ -27,6 +27,7 @@ __all__ = ["check_import_directory", "query_options", "read_query_options"]
 
 SECONDS_MAX = 86_400
 MEBIBYTES_MAX = 1 << 20
+DATABASES_MAX = 100_000
 # An empty server takes about 160 MiB, and data may take 70% of the limit.
 SERVER_MEBIBYTES_MIN, SERVER_MEBIBYTES_MAX = 256, 1 << 26
 
@@ -89,6 +90,13 @@ query_options = flags(
         "some libraries, such as cognee, create databases only if it is enterprise.",
     ),
     click.option(
+        "--max_databases",
+        metavar="COUNT",
+        default=str(limits.DATABASES_MAX),
+        show_default=True,
+        help="CREATE DATABASE is refused when the cluster has this many databases.",
+    ),
+    click.option(
         "--read_staleness_limit_sec",
         metavar="SECONDS",
         default=str(int(limits.READ_STALENESS_SECONDS_MAX)),
@@ -134,6 +142,7 @@ def read_query_options(
     read_level: str,
     isolation_level: str,
     edition: str,
+    max_databases: str,
     read_staleness_limit_sec: str,
     allow_user_functions: bool,
     import_directory: str | None,
@@ -162,6 +171,7 @@ def read_query_options(
         import_hosts=tuple(map(_import_host, import_hosts.replace(",", " ").split())),
         download_bytes_max=download << 20,
         edition=edition,
+        databases_max=read_number("--max_databases", max_databases, DATABASES_MAX),
     )
 
 

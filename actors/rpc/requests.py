@@ -293,7 +293,10 @@ class ShowDatabases(StateRequest, kw_only=True, tag=38):
 
 
 class ChangeDatabases(Request, kw_only=True, tag=39):
-    """Have the leader create, alter or drop a database or an alias."""
+    """Have the leader create, alter or drop a database or an alias.
+
+    The reply has a body only if there was nothing to change.
+    """
 
     change: bytes  # see ``databases/changes.py``
 

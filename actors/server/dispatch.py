@@ -255,8 +255,7 @@ class Dispatcher:
         query_log = self._executor.query_log
         if context.request_as(requests.QueryStatistics).reset:
             query_log.reset()
-        self._bind_loosely(context)
-        return _packed(context, query_log.totals(context.database))
+        return _packed(context, query_log.totals(self._executor.databases))
 
     def _terminate(self, context: RequestContext) -> None:
         request = context.request_as(requests.Terminate)

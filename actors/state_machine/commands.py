@@ -33,11 +33,13 @@ from rayft.actors.state_machine.replica import Replica
 from rayft.actors.state_machine.restore import Restorer
 from rayft.actors.state_machine.user_registry import users_change
 from rayft.actors.state_machine.writer import Writer, done, transaction_id
+from rayft.bolt.packer import Packer
 
 __all__ = ["CommandQueue"]
 
 # Commands that wait; each takes a round of the log.
 WAITING_MAX = 256
+_UNCHANGED = Packer().pack("unchanged")
 
 
 class CommandQueue:
@@ -119,7 +121,7 @@ class CommandQueue:
         )
         decided = decide(change, replica.databases.directory, given)
         if decided is None:
-            executor.reply(context, context.reply(Status.DONE, replica.applied_index))
+            executor.reply(context, context.reply(Status.DONE, replica.applied_index, _UNCHANGED))
             return
         formats.require(formats.DATABASES, replica.format, "A change of databases")
         if self._writer.room.disk_refusal and not decided.dropped:

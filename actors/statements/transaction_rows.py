@@ -21,6 +21,7 @@ ROW = (
     "name",
     "username",
     "job",  # for gds.listProgress: id, name and progress, or None
+    "database",
 )
 
 

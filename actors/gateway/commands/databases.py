@@ -1,130 +1,165 @@
-"""Commands about the database: SHOW DATABASES, ALTER DATABASE, and the steps of a restore.
+"""Commands that create, alter and drop databases and aliases, and the steps of a restore.
 
-There is one graph, called ``neo4j`` or ``memgraph``. Tools for Neo4j also expect a database
-``system``, which has no graph.
+The gateway resolves parameters and checks options. The leader decides (``databases/changes.py``).
 """
 
 from __future__ import annotations
 
 import secrets
-from collections.abc import Collection
-from functools import partial
+from collections.abc import Callable
 from typing import Any, Final
 
+from rayft.actors.databases import changes
+from rayft.actors.databases.changes import Change, IfTaken
+from rayft.actors.databases.directory import SYSTEM_DATABASE, not_found
+from rayft.actors.databases.options import Options, read_options
 from rayft.actors.gateway.cluster.caller import Caller, value_of
-from rayft.actors.gateway.cluster.steps import ServerLost
-from rayft.actors.gateway.cluster.view import ClusterView
 from rayft.actors.gateway.commands.context import Context
 from rayft.actors.gateway.commands.tables import Table
-from rayft.actors.gateway.session.options import DATABASES, SYSTEM
 from rayft.actors.rpc import requests
+from rayft.actors.rpc.replies import Reply
 from rayft.bolt import status as codes
 from rayft.bolt.packer import Packer
+from rayft.graph.cypher.syntax import Parameter
 from rayft.graph.cypher.syntax import commands as c
-from rayft.graph.cypher.syntax.server_tables import MORE_COLUMNS, SHOWN_COLUMNS
 from rayft.graph.errors import GraphError
-from rayft.graph.storage.cdc.change_log import MODES
+from rayft.graph.storage.cdc.change_log import OFF
 
-__all__ = ["FUNCTIONS", "change_log", "database_rows", "default_language"]
+__all__ = ["FUNCTIONS", "change_log"]
 
 _PACKER = Packer()
+# No name or alias is longer, and no server is sent a longer text.
+_NAME_CHARS_MAX: Final = 256
 
 
-async def default_language(caller: Caller) -> int | None:
-    """Fetch the default version of Cypher; None if no server answers in time."""
-    view = caller.view
-    try:
-        version: int = await caller.ask(view.serving_leader or view.home, requests.ShowLanguage())
-    except (ServerLost, TimeoutError):
-        return None
-    except GraphError as error:
-        if error.code != codes.DATABASE_UNAVAILABLE:
-            raise
-        return 5  # an older server, which knows no other
-    return version
+def _name(context: Context, text: c.Text) -> str:
+    return context.string(text)[:_NAME_CHARS_MAX]
 
 
-def database_rows(view: ClusterView, names: Collection[str], version: int | None = None) -> Table:
-    """The rows of SHOW DATABASES, for all databases or for those in ``names``.
-
-    No server is asked, since clients want the answer most when there is no leader.
-    """
-    known = sorted({*view.servers, *view.gateways, *view.silent()})
-    servers = [server for server in known if not view.is_witness(server)]
-    readable = sum(map(view.may_read, servers))
-    rows: list[list[Any]] = []
-    for name, *aliases in (DATABASES, (SYSTEM,)):
-        if names and {name, *aliases}.isdisjoint(names):
-            continue
-        standard = name != SYSTEM
-        for server in servers:
-            row = [name, "standard" if standard else "system", aliases, *_on_server(view, server)]
-            row += [standard, standard, [], None, str(server), readable, len(servers) - readable]
-            rows.append([*row, *[None] * 8, version and f"CYPHER {version}", {}])
-    return [*SHOWN_COLUMNS["databases"], *MORE_COLUMNS["databases"]], rows
+def _if_taken(action: c.CreateDatabase | c.CreateAlias) -> IfTaken:
+    if action.replaces:
+        return IfTaken.REPLACE
+    return IfTaken.SKIP if action.if_not_exists else IfTaken.FAIL
 
 
-def _on_server(view: ClusterView, server: int) -> list[Any]:
-    """One server's values for the columns ``access`` to ``statusMessage`` of SHOW DATABASES."""
-    gateway, alive = view.gateways.get(server), server in view.servers
-    return [
-        "read-write",
-        None if gateway is None else gateway.address,
-        "primary" if view.may_read(server) else "secondary",
-        server == view.serving_leader,
-        "online",
-        "online" if alive else "unknown",
-        "" if alive else f"Server {server} is out of reach.",
-    ]
+def _options(context: Context, given: tuple[c.DatabaseOption, ...] | Parameter) -> Options:
+    if not isinstance(given, Parameter):
+        return read_options(
+            (key, context.value(value) if isinstance(value, Parameter) else value)
+            for key, value in given
+        )
+    if not isinstance(values := context.value(given), dict):
+        text = f"The parameter ${given.name} must be a map. Nothing was changed."
+        raise GraphError(text, code=codes.STATEMENT_TYPE_ERROR)
+    return read_options(values.items())
 
 
-async def _show(context: Context, action: c.ShowDatabases) -> Table:
-    names = [str(context.value(name)).lower() for name in action.names]
-    selection = context.step.command.selection
-    with_language = selection is not None and (
-        selection.all_columns or "defaultLanguage" in dict(selection.yields or ())
-    )
-    version = await default_language(context.caller) if with_language else None
-    return database_rows(context.caller.view, names, version)
+def _request(change: Change) -> requests.Request:
+    return requests.ChangeDatabases(change=changes.encode_change(change))
 
 
-async def _alter(
-    context: Context, action: c.SetChangeCapture | c.SetDefaultLanguage
+async def _apply(
+    context: Context,
+    sent: list[requests.Request],
+    on_error: Callable[[GraphError], None] | None = None,
 ) -> Table | None:
-    caller, name = context.caller, str(context.value(action.database))
-    if name.lower() == SYSTEM:
-        raise GraphError(
-            "The database 'system' has no settings of its own: alter 'neo4j'. Nothing was changed.",
-            code=codes.UNSUPPORTED_COMMAND,
-        )
-    if name.lower() not in DATABASES:
-        if action.if_exists:
-            return [], []
-        raise GraphError(
-            f"There is no database '{name}' here. Nothing was changed.",
-            code=codes.DATABASE_NOT_FOUND,
-        )
-    if isinstance(action, c.SetDefaultLanguage):
-        await context.apply(partial(_set_language, caller, action.version))
-        return None
-    mode = str(context.value(action.mode)).upper()
-    if mode not in MODES:
-        raise GraphError(
-            f"txLogEnrichment is one of {', '.join(MODES)}, not '{mode}'. Nothing was changed.",
-            code=codes.STATEMENT_ARGUMENT_ERROR,
-        )
-    await context.apply(partial(change_log, caller, {"mode": mode}))
-    return None
+    """Send the leader a command's requests, now or at COMMIT; no rows if nothing has changed.
+
+    ``on_error`` may let a refusal pass, or raise another error in its place.
+    """
+    replies: list[Reply] = []
+
+    async def send() -> int:
+        try:
+            replies.extend([await context.caller.write(request) for request in sent])
+        except GraphError as error:
+            if on_error is None:
+                raise
+            on_error(error)
+        return replies[-1].index if replies else 0
+
+    await context.apply(send)
+    is_deferred = context.step.held is not None
+    return None if is_deferred or any(not reply.body for reply in replies) else ([], [])
 
 
-async def _set_language(caller: Caller, version: int) -> int:
-    return (await caller.write(requests.SetLanguage(version=version))).index
+async def _create(context: Context, action: c.CreateDatabase) -> Table | None:
+    options = _options(context, action.options)
+    if options.fallback is not None:
+        text = "A new database cannot have the option fallback. Nothing was changed."
+        raise GraphError(text, code=codes.STATEMENT_ARGUMENT_ERROR)
+    change = changes.CreateDatabase(
+        _name(context, action.name),
+        _if_taken(action),
+        action.language,
+        options.memory_bytes_max or 0,
+        options.capture or OFF,
+        guarded=context.step.database != SYSTEM_DATABASE,
+    )
+
+    def as_before_the_upgrade(error: GraphError) -> None:
+        # Programs that fall back to the default database do so only after this error.
+        if change.guarded and error.code == codes.DATABASE_UNAVAILABLE:
+            raise GraphError(error.message, code=codes.UNSUPPORTED_COMMAND)
+        raise error
+
+    return await _apply(context, [_request(change)], as_before_the_upgrade)
+
+
+async def _alter(context: Context, action: c.AlterDatabase) -> Table | None:
+    """Alter a database. Its language and change log have requests that format 3 knows, too."""
+    name, options = _name(context, action.name).lower(), _options(context, action.options)
+    if not name:  # which a request would take for the home database
+        raise not_found(name)
+    change = changes.AlterDatabase(
+        name,
+        read_only=action.read_only,
+        memory_bytes_max=options.memory_bytes_max,
+        fallback=options.fallback,
+    )
+    sent: list[requests.Request] = []
+    if action.language is not None:
+        sent.append(requests.SetLanguage(version=action.language, database=name))
+    if options.capture is not None:
+        sent.append(_change_log_request({"mode": options.capture}, name))
+    if change != changes.AlterDatabase(name) or not sent:
+        sent.insert(0, _request(change))
+
+    def unless_missing(error: GraphError) -> None:
+        if not (action.if_exists and error.code == codes.DATABASE_NOT_FOUND):
+            raise error
+
+    return await _apply(context, sent, unless_missing)
+
+
+async def _change(context: Context, action: c.Action) -> Table | None:
+    change: Change
+    match action:
+        case c.StartDatabase(name) | c.StopDatabase(name):
+            online = isinstance(action, c.StartDatabase)
+            change = changes.AlterDatabase(_name(context, name), online=online)
+        case c.DropDatabase(name, if_exists, with_aliases):
+            change = changes.DropDatabase(_name(context, name), if_exists, with_aliases)
+        case c.RenameDatabase(name, new_name):
+            change = changes.RenameDatabase(_name(context, name), _name(context, new_name))
+        case c.CreateAlias(name, target):
+            names = _name(context, name), _name(context, target)
+            change = changes.CreateAlias(*names, _if_taken(action))
+        case c.AlterAlias(name, target, if_exists):
+            change = changes.AlterAlias(_name(context, name), _name(context, target), if_exists)
+        case c.DropAlias(name, if_exists):
+            change = changes.DropAlias(_name(context, name), if_exists)
+    return await _apply(context, [_request(change)])
+
+
+def _change_log_request(change: dict[str, Any], database: str = "") -> requests.Request:
+    packed = _PACKER.pack({**change, "branch": secrets.randbits(32)})
+    return requests.ChangeLog(change=packed, database=database)
 
 
 async def change_log(caller: Caller, change: dict[str, Any]) -> int:
     """Send the leader a ``ChangeLog`` request (``state_machine/cdc.py``); return its log index."""
-    packed = _PACKER.pack({**change, "branch": secrets.randbits(32)})
-    return (await caller.write(requests.ChangeLog(change=packed))).index
+    return (await caller.write(_change_log_request(change))).index
 
 
 async def _forward(
@@ -140,9 +175,15 @@ async def _forward(
 
 
 FUNCTIONS: Final[dict[type, Any]] = {
-    c.ShowDatabases: _show,
-    c.SetChangeCapture: _alter,
-    c.SetDefaultLanguage: _alter,
+    c.CreateDatabase: _create,
+    c.AlterDatabase: _alter,
+    c.StartDatabase: _change,
+    c.StopDatabase: _change,
+    c.DropDatabase: _change,
+    c.RenameDatabase: _change,
+    c.CreateAlias: _change,
+    c.AlterAlias: _change,
+    c.DropAlias: _change,
     c.BackupLog: _forward,
     c.RestoreDatabase: _forward,
     c.RestorePart: _forward,

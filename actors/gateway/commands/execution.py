@@ -13,6 +13,7 @@ from rayft.actors.gateway.cluster.caller import Caller
 from rayft.actors.gateway.cluster.steps import ServerLost
 from rayft.actors.gateway.commands import (
     current_database,
+    database_tables,
     databases,
     query_statistics,
     role_tables,
@@ -67,6 +68,7 @@ FUNCTIONS: Final[Mapping[type, Callable[[Context, Any], Awaitable[Table | None]]
     **transactions.FUNCTIONS,
     **query_statistics.FUNCTIONS,
     **databases.FUNCTIONS,
+    **database_tables.FUNCTIONS,
     **current_database.FUNCTIONS,
     ProcedureCalls: call_procedures,
     c.NoEffect: _no_effect,
@@ -156,11 +158,12 @@ async def _check_need(caller: Caller, rule: Rule) -> None:
 
 async def _table_parameters(context: Context, action: QueryWithTables) -> dict[str, Any]:
     """The rows of a query's SHOW clauses, as the parameters that the engine expects."""
-    default = await databases.default_language(context.caller)
+    default = await database_tables.default_language(context.caller)
     parameters = {}
     for what in sorted(action.tables):
         if what == "databases":
-            fields, rows = databases.database_rows(context.caller.view, (), default)
+            listing = await database_tables.shown_databases(context.caller)
+            fields, rows = database_tables.database_rows(context.caller.view, listing)
         else:
             fields, rows = await transactions.transaction_rows(context, (), default)
         parameters[parameter_of(what)] = [

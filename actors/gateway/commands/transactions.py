@@ -15,11 +15,12 @@ from neo4j.time import DateTime, Duration
 
 from rayft.actors import formats, limits
 from rayft.actors.bookmarks import bookmark_of
+from rayft.actors.databases.directory import DEFAULT_DATABASE
 from rayft.actors.errors import NotDone
 from rayft.actors.gateway.cluster.termination import IN_DOUBT, NOWHERE, stop_retries
 from rayft.actors.gateway.commands.clients import BoltClient, all_clients, call_actor
 from rayft.actors.gateway.commands.context import Context
-from rayft.actors.gateway.commands.databases import default_language
+from rayft.actors.gateway.commands.database_tables import default_language
 from rayft.actors.gateway.commands.servers import ask_all
 from rayft.actors.gateway.commands.tables import Table, select
 from rayft.actors.gateway.commands.user_tables import own_name_unless_administrator
@@ -174,6 +175,7 @@ def _own_row(context: Context) -> dict[str, Any]:
         "status": "Running",
         "name": "",
         "username": caller.client.impersonated or caller.client.login.name,
+        "database": context.step.shown_database,
     }
 
 
@@ -181,7 +183,7 @@ def _shown(row: dict[str, Any], server: int, client: BoltClient | None, version:
     key = {"rayft.transaction_id": row["name"]} if row["name"] else {}
     started = row["started"]  # a string in Cypher 5
     return [
-        "neo4j",
+        row.get("database", DEFAULT_DATABASE),
         row["transaction"],
         f"query-{row['query_id']}" if row["query_id"] else "",
         "" if client is None else connection_name(row["gateway"], row["connection"]),

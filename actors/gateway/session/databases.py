@@ -44,8 +44,6 @@ _PERMANENT: Final = {
 def requested_name(name: Any) -> str:
     """A client's name of a database in lower case; empty for none. Raises ``RequestFailed``."""
     text = str(name).lower() if name else ""
-    if text and text not in _PERMANENT:  # servers have no others yet
-        raise _not_found(text)
     if len(text) > NAME_CHARS_MAX:
         raise _not_found(f"{text[:NAME_CHARS_MAX]}...")
     return text

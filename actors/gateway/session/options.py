@@ -39,13 +39,11 @@ from rayft.bolt import status as codes
 from rayft.bolt.packer import Packer
 
 __all__ = [
-    "DATABASES",
     "KEY",
     "LEVEL",
     "PART",
     "SNAPSHOT",
     "STALENESS",
-    "SYSTEM",
     "begin_request",
     "bookmark_index",
     "checked_key",
@@ -54,10 +52,6 @@ __all__ = [
 
 LEVEL, STALENESS, ISOLATION = "rayft.read", "rayft.max_staleness_ms", "rayft.isolation"
 KEY, SNAPSHOT, PART = "rayft.transaction_id", "rayft.snapshot", "rayft.part"
-
-# The names of the one database with a graph, and of the one for statements about servers.
-DATABASES = ("neo4j", "memgraph")
-SYSTEM = "system"
 
 _PACKER = Packer()
 

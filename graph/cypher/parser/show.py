@@ -7,7 +7,7 @@
          CONSTRAINT[S]                                                       Neo4j
     SHOW [ALL | BUILT IN | USER DEFINED] FUNCTION[S] [EXECUTABLE [BY user]]  Neo4j
     SHOW PROCEDURE[S] [EXECUTABLE ...]    SHOW [ALL] DATABASE[S]             Neo4j
-    SHOW ALIASES FOR DATABASE[S]    SHOW [CURRENT] USER[S]                   Neo4j
+    SHOW [CURRENT] USER[S]                                                   Neo4j
     SHOW SETTING[S] [name, ...]                                              Neo4j
     SHOW INDEX INFO, CONSTRAINT INFO, STORAGE INFO, RAFT INFO, VERSION       Memgraph
     SHOW SCHEMA INFO, NODE_LABELS INFO, EDGE_TYPES INFO, CONFIG, TRIGGERS    Memgraph
@@ -55,8 +55,6 @@ _NAMES_FOLLOW: Final = [
     [word + plural] for word in ("DATABASE", "SETTING", "TRANSACTION") for plural in ("", "S")
 ]
 _SHOWN: Final = {
-    "ALIASES FOR DATABASE": "aliases",
-    "ALIASES FOR DATABASES": "aliases",
     "CONSTRAINT INFO": "constraint info",
     "CURRENT USER": "current user",
     "DATABASE": "databases",

@@ -356,23 +356,80 @@ class ShowCurrentDatabase(Action):
 
 @dataclass(frozen=True, slots=True)
 class ShowDatabases(Action):
-    names: tuple[Text, ...] = ()  # empty: all
+    names: tuple[Text, ...] = ()  # empty: all. An empty name stands for the home database.
+
+
+# The name of an option and its value; None removes the option.
+DatabaseOption: TypeAlias = tuple[str, Text | int | None]
 
 
 @dataclass(frozen=True, slots=True)
-class SetChangeCapture(Action):
-    """ALTER DATABASE with the option txLogEnrichment."""
-
-    database: Text
-    if_exists: bool
-    mode: Text
+class CreateDatabase(Action):
+    name: Text
+    replaces: bool = False
+    if_not_exists: bool = False
+    language: int = 5
+    options: tuple[DatabaseOption, ...] | Parameter = ()
 
 
 @dataclass(frozen=True, slots=True)
-class SetDefaultLanguage(Action):
-    database: Text
-    if_exists: bool
-    version: int
+class AlterDatabase(Action):
+    """The clauses of ALTER DATABASE. None stands for a clause that is left out."""
+
+    name: Text
+    if_exists: bool = False
+    read_only: bool | None = None
+    language: int | None = None
+    options: tuple[DatabaseOption, ...] = ()
+
+
+@dataclass(frozen=True, slots=True)
+class StartDatabase(Action):
+    name: Text
+
+
+@dataclass(frozen=True, slots=True)
+class StopDatabase(Action):
+    name: Text
+
+
+@dataclass(frozen=True, slots=True)
+class DropDatabase(Action):
+    name: Text
+    if_exists: bool = False
+    with_aliases: bool = False
+
+
+@dataclass(frozen=True, slots=True)
+class RenameDatabase(Action):
+    name: Text
+    new_name: Text
+
+
+@dataclass(frozen=True, slots=True)
+class CreateAlias(Action):
+    name: Text
+    target: Text
+    replaces: bool = False
+    if_not_exists: bool = False
+
+
+@dataclass(frozen=True, slots=True)
+class AlterAlias(Action):
+    name: Text
+    target: Text
+    if_exists: bool = False
+
+
+@dataclass(frozen=True, slots=True)
+class DropAlias(Action):
+    name: Text
+    if_exists: bool = False
+
+
+@dataclass(frozen=True, slots=True)
+class ShowAliases(Action):
+    name: Text | None = None
 
 
 @dataclass(frozen=True, slots=True)

@@ -2,56 +2,181 @@
 
 ::
 
+    CREATE [OR REPLACE] DATABASE name [IF NOT EXISTS] [[SET] DEFAULT LANGUAGE CYPHER 5 | 25]
+                                      [[SET] TOPOLOGY ...] [OPTIONS {key: value, ...}]
+    ALTER DATABASE name [IF EXISTS] SET ACCESS READ ONLY | READ WRITE
+                                    SET DEFAULT LANGUAGE CYPHER 5 | 25    SET TOPOLOGY ...
+                                    SET OPTION key value                  REMOVE OPTION key
+    START | STOP DATABASE name          Memgraph: RESUME | SUSPEND DATABASE name
+    DROP DATABASE name [IF EXISTS] [RESTRICT | CASCADE ALIASES] [DESTROY DATA]    Memgraph: [FORCE]
+    RENAME DATABASE name TO name
     SHOW [ALL | DEFAULT | HOME] DATABASE[S] [name, ...] [YIELD ... | WHERE ...]
-    ALTER DATABASE neo4j [IF EXISTS] SET OPTION txLogEnrichment 'OFF' | 'DIFF' | 'FULL'
-                                     REMOVE OPTION txLogEnrichment
-                                     SET DEFAULT LANGUAGE CYPHER 5 | 25
-                                     ... [WAIT [n [SECONDS]] | NOWAIT]
+
+    CREATE [OR REPLACE] ALIAS name [IF NOT EXISTS] FOR DATABASE name
+    ALTER ALIAS name [IF EXISTS] SET DATABASE TARGET name
+    DROP ALIAS name [IF EXISTS] FOR DATABASE
+    SHOW ALIAS[ES] [name] FOR DATABASE[S] [YIELD ... | WHERE ...]
+
     BACKUP DATABASE    BACKUP LOG    RESTORE DATABASE BEGIN | PART | END | CANCEL
 
+A change of a database may end with ``WAIT [n [SECONDS]]`` or ``NOWAIT``.
 ``actors/statements/restore_statements.py`` has the parameters of BACKUP and RESTORE.
 """
 
 from __future__ import annotations
 
+from dataclasses import replace
 from typing import Final
 
 from rayft.graph.cypher.parser.commands.reader import Form, Reader
+from rayft.graph.cypher.syntax import Parameter
 from rayft.graph.cypher.syntax.commands import (
     Action,
+    AlterAlias,
+    AlterDatabase,
     BackupDatabase,
     BackupLog,
+    CreateAlias,
+    CreateDatabase,
+    DatabaseOption,
+    DropAlias,
+    DropDatabase,
+    RenameDatabase,
     RestoreDatabase,
     RestorePart,
-    SetChangeCapture,
-    SetDefaultLanguage,
+    ShowAliases,
     ShowDatabases,
+    StartDatabase,
+    StopDatabase,
+    Text,
 )
 
 __all__ = ["DATABASE_FORMS"]
 
+_SHOWN_NAMES: Final = {"DEFAULT": ("neo4j",), "HOME": ("",)}
+
 
 def _show(reader: Reader) -> Action:
     names = () if reader.at_selection() else reader.list_of(reader.dashed_name)
-    return ShowDatabases(("neo4j",) if reader.keywords[1] in ("DEFAULT", "HOME") else names)
+    return ShowDatabases(_SHOWN_NAMES.get(reader.keywords[1], names))
+
+
+def _create(reader: Reader) -> Action:
+    name = reader.dashed_name()
+    action = CreateDatabase(name, *_if_taken(reader))
+    while True:
+        is_set = reader.accept("SET")
+        if reader.accept("DEFAULT LANGUAGE CYPHER"):
+            action = replace(action, language=_language(reader))
+        elif reader.accept("TOPOLOGY"):
+            _skip_topology(reader)
+        elif is_set:
+            reader.fail("DEFAULT LANGUAGE", "TOPOLOGY")
+        else:
+            break
+    if reader.accept("OPTIONS"):
+        action = replace(action, options=_options(reader))
+    _skip_wait(reader)
+    return action
+
+
+def _if_taken(reader: Reader) -> tuple[bool, bool]:
+    """Read IF NOT EXISTS; return whether the command says OR REPLACE, and whether it says that."""
+    replaces, if_not_exists = "REPLACE" in reader.keywords, reader.accept("IF NOT EXISTS")
+    if replaces and if_not_exists:
+        reader.error("OR REPLACE and IF NOT EXISTS exclude each other")
+    return replaces, if_not_exists
 
 
 def _alter(reader: Reader) -> Action:
-    database, if_exists = reader.dashed_name(), reader.accept("IF EXISTS")
-    change = reader.expect("SET DEFAULT LANGUAGE CYPHER", "SET OPTION", "REMOVE OPTION")
-    action: Action
-    if change.endswith("CYPHER"):
-        version = reader.integer("5 or 25")
-        if version not in (5, 25):
-            reader.error(f"Invalid Cypher version '{version}'")
-        action = SetDefaultLanguage(database, if_exists, version)
-    else:
-        if str(reader.identifier()).lower() != "txlogenrichment":
-            reader.error("The only option of a database is txLogEnrichment")
-        mode = reader.text() if change == "SET OPTION" else "OFF"
-        action = SetChangeCapture(database, if_exists, mode)
+    action = AlterDatabase(reader.dashed_name(), reader.accept("IF EXISTS"))
+    options: list[DatabaseOption] = []
+    while True:
+        clause = reader.expect(
+            "SET ACCESS READ",
+            "SET DEFAULT LANGUAGE CYPHER",
+            "SET OPTION",
+            "SET TOPOLOGY",
+            "REMOVE OPTION",
+        )
+        if clause == "SET ACCESS READ":
+            action = replace(action, read_only=reader.expect("ONLY", "WRITE") == "ONLY")
+        elif clause == "SET DEFAULT LANGUAGE CYPHER":
+            action = replace(action, language=_language(reader))
+        elif clause == "SET TOPOLOGY":
+            _skip_topology(reader)
+        else:
+            key = reader.parser.any_name("the name of an option")
+            options.append((key, _value(reader) if clause == "SET OPTION" else None))
+        if not reader.next_is("SET", "REMOVE"):
+            break
     _skip_wait(reader)
-    return action
+    return replace(action, options=tuple(options))
+
+
+def _start_or_stop(reader: Reader) -> Action:
+    name = reader.dashed_name()
+    _skip_wait(reader)
+    return StartDatabase(name) if reader.keywords[0] in ("START", "RESUME") else StopDatabase(name)
+
+
+def _drop(reader: Reader) -> Action:
+    name, if_exists = reader.dashed_name(), reader.accept("IF EXISTS")
+    with_aliases = not reader.accept("RESTRICT") and reader.accept("CASCADE")
+    if with_aliases:
+        reader.expect("ALIASES", "ALIAS")
+    if reader.next_is("DUMP"):
+        reader.error("There is no DUMP DATA: keep a copy with memgraph_ha backup, and then drop it")
+    _ = reader.accept("DESTROY DATA") or reader.accept("FORCE")  # both are what always happens
+    _skip_wait(reader)
+    return DropDatabase(name, if_exists, with_aliases)
+
+
+def _rename(reader: Reader) -> Action:
+    name = reader.dashed_name()
+    reader.expect("TO")
+    return RenameDatabase(name, reader.dashed_name())
+
+
+def _language(reader: Reader) -> int:
+    version = reader.integer("5 or 25")
+    if version not in (5, 25):
+        reader.error(f"Invalid Cypher version '{version}'")
+    return version
+
+
+def _options(reader: Reader) -> tuple[DatabaseOption, ...] | Parameter:
+    def option() -> DatabaseOption:
+        key = reader.parser.any_name("the name of an option")
+        reader.expect(":")
+        return key, _value(reader)
+
+    if reader.next_is("parameter") and isinstance(parameter := reader.text(), Parameter):
+        return parameter
+    reader.expect("{")
+    options = () if reader.next_is("}") else reader.list_of(option)
+    reader.expect("}")
+    return options
+
+
+def _value(reader: Reader) -> Text | int:
+    parser = reader.parser
+    if reader.next_is("TRUE", "FALSE"):
+        return reader.expect("TRUE", "FALSE") == "TRUE"
+    digits = parser.values[parser.at]
+    if reader.next_is("integer") and digits.isdecimal() and len(digits) < 19:
+        parser.at += 1
+        return int(digits)
+    return reader.text()
+
+
+def _skip_topology(reader: Reader) -> None:
+    """Skip the numbers of primaries and secondaries, since every server has every database."""
+    while True:
+        _ = reader.text() if reader.next_is("parameter") else reader.integer("a number of servers")
+        reader.expect("PRIMARIES", "PRIMARY", "SECONDARIES", "SECONDARY")
+        if not reader.next_is("integer", "parameter"):
+            return
 
 
 def _skip_wait(reader: Reader) -> None:
@@ -62,21 +187,74 @@ def _skip_wait(reader: Reader) -> None:
             reader.expect("SECONDS", "SECOND", "SECS", "SEC")
 
 
+# --- Aliases --------------------------------------------------------------------------------------
+
+
+def _create_alias(reader: Reader) -> Action:
+    name = reader.dashed_name()
+    replaces, if_not_exists = _if_taken(reader)
+    reader.expect("FOR DATABASE")
+    return CreateAlias(name, _target(reader), replaces, if_not_exists)
+
+
+def _alter_alias(reader: Reader) -> Action:
+    name, if_exists = reader.dashed_name(), reader.accept("IF EXISTS")
+    reader.expect("SET DATABASE TARGET")
+    return AlterAlias(name, _target(reader), if_exists)
+
+
+def _target(reader: Reader) -> Text:
+    target = reader.dashed_name()
+    if reader.next_is("AT", "USER", "PASSWORD", "DRIVER", "PROPERTIES"):
+        reader.error("An alias stands for a database of this cluster, and has no properties")
+    return target
+
+
+def _drop_alias(reader: Reader) -> Action:
+    action = DropAlias(reader.dashed_name(), reader.accept("IF EXISTS"))
+    reader.expect("FOR DATABASE")
+    return action
+
+
+def _show_aliases(reader: Reader) -> Action:
+    name = None if reader.next_is("FOR") else reader.dashed_name()
+    reader.expect("FOR DATABASES", "FOR DATABASE")
+    return ShowAliases(name)
+
+
+# --- Backups --------------------------------------------------------------------------------------
+
+
 def _restore(reader: Reader) -> Action:
     reader.error("RESTORE DATABASE needs the name of a step")
 
 
+_CREATE: Final = (
+    "CREATE [OR REPLACE] DATABASE name [IF NOT EXISTS] [DEFAULT LANGUAGE CYPHER 5 | 25] "
+    "[OPTIONS {memoryLimit: '100MB'}]"
+)
+_ALTER: Final = (
+    "ALTER DATABASE name [IF EXISTS], and then SET ACCESS READ ONLY | READ WRITE, SET DEFAULT "
+    "LANGUAGE CYPHER 5 | 25, SET OPTION txLogEnrichment 'FULL', or REMOVE OPTION memoryLimit"
+)
+_CREATE_ALIAS: Final = "CREATE [OR REPLACE] ALIAS name [IF NOT EXISTS] FOR DATABASE target"
 _RESTORE: Final = (
     "RESTORE DATABASE BEGIN, PART, END or CANCEL. `memgraph_ha restore FILE` does all of it"
 )
 DATABASE_FORMS: Final = (
     Form("SHOW [ALL|DEFAULT|HOME] DATABASE|DATABASES", _show, "SHOW DATABASES [name] [YIELD ...]"),
-    Form(
-        "ALTER DATABASE",
-        _alter,
-        "ALTER DATABASE neo4j SET DEFAULT LANGUAGE CYPHER 5 | 25, or ALTER DATABASE neo4j SET "
-        "OPTION txLogEnrichment 'FULL'",
-    ),
+    Form("CREATE DATABASE", _create, _CREATE),
+    Form("CREATE OR REPLACE DATABASE", _create, _CREATE),
+    Form("ALTER DATABASE", _alter, _ALTER),
+    Form("START|STOP|RESUME|SUSPEND DATABASE", _start_or_stop, "START | STOP DATABASE name"),
+    Form("DROP DATABASE", _drop, "DROP DATABASE name [IF EXISTS] [CASCADE ALIASES]"),
+    Form("RENAME DATABASE", _rename, "RENAME DATABASE name TO new_name"),
+    # Neo4j's aliases for other clusters have a password.
+    Form("CREATE ALIAS", _create_alias, _CREATE_ALIAS, secret=True),
+    Form("CREATE OR REPLACE ALIAS", _create_alias, _CREATE_ALIAS, secret=True),
+    Form("ALTER ALIAS", _alter_alias, "ALTER ALIAS name SET DATABASE TARGET target", secret=True),
+    Form("DROP ALIAS", _drop_alias, "DROP ALIAS name [IF EXISTS] FOR DATABASE"),
+    Form("SHOW ALIAS|ALIASES", _show_aliases, "SHOW ALIASES FOR DATABASES [YIELD ...]"),
     Form("BACKUP DATABASE", lambda _: BackupDatabase()),
     Form("BACKUP LOG", lambda _: BackupLog()),
     Form("RESTORE DATABASE", _restore, _RESTORE),

@@ -16,7 +16,6 @@ __all__ = ["FOREIGN_FORMS"]
 _ARGUMENT_ERROR: Final = "Neo.ClientError.Statement.ArgumentError"
 _SYNTAX_ERROR: Final = "Neo.ClientError.Statement.SyntaxError"
 _UNSUPPORTED: Final = "Neo.ClientError.Statement.UnsupportedAdministrationCommand"
-_ONE_DATABASE: Final = "There is one database, called 'neo4j' or 'memgraph'."
 
 
 def _accepted(keywords: str, *columns: str, rows: tuple[tuple[str, ...], ...] = ()) -> Form:
@@ -102,10 +101,14 @@ FOREIGN_FORMS: Final = (
         "CREATE|ALTER|DROP ENUM",
     ),
     *_refused(
-        f"{_ONE_DATABASE} Start another cluster for another graph.",
-        "CREATE|DROP|START|STOP [COMPOSITE] DATABASE|ALIAS",
-        "CREATE OR REPLACE [COMPOSITE] DATABASE|ALIAS",
-        "ALTER ALIAS",
+        "There are no composite databases: a transaction has one database.",
+        "CREATE|DROP COMPOSITE DATABASE",
+        "CREATE OR REPLACE COMPOSITE DATABASE",
+        code=_UNSUPPORTED,
+    ),
+    *_refused(
+        "There are no tenant profiles. Write: ALTER DATABASE name SET OPTION memoryLimit '500MB'.",
+        "CREATE|ALTER|DROP|SET|REMOVE|SHOW TENANT PROFILE|PROFILES",
         code=_UNSUPPORTED,
     ),
     *_refused(
@@ -115,7 +118,8 @@ FOREIGN_FORMS: Final = (
         code=_UNSUPPORTED,
     ),
     *_refused(
-        "Delete the graph with MATCH (n) CALL (n) { DETACH DELETE n } IN TRANSACTIONS.",
+        "Empty a database with CREATE OR REPLACE DATABASE name. To keep its indexes, write "
+        "MATCH (n) CALL (n) { DETACH DELETE n } IN TRANSACTIONS.",
         "DROP GRAPH",
     ),
     *_refused(

@@ -11,7 +11,7 @@ from router_fakes import REPLICATION_TIMEOUT, Servers, quick, run, run_command
 from rayft.actors import limits
 from rayft.actors.errors import NoLeader, NotLeader, OutcomeUnknown, Overloaded
 from rayft.actors.gateway.cluster.routing_table import home_routing_table, routing_table
-from rayft.actors.gateway.commands.databases import database_rows
+from rayft.actors.gateway.commands.database_tables import Listing, database_rows
 from rayft.actors.gateway.session.failures import RequestFailed
 from rayft.actors.gateway.session.transaction import Transaction
 from rayft.actors.rpc.introduction import Introduction
@@ -335,7 +335,7 @@ def test_a_witness_answers_statements_about_servers_alone() -> None:
             gateway = Introduction("gateway", server, 1, None, f"host:{server}", key=server)
             servers.router.meet(gateway)
         assert {await reader(servers) for _ in range(6)} == {2, 3}
-        databases = database_rows(servers.caller.view, ("neo4j",))[1]
+        databases = database_rows(servers.caller.view, Listing([]))[1]
         assert [row[4] for row in databases] == ["host:2", "host:3"]
         servers.elect(1, 5)
         table = routing_table(servers.router.view, "neo4j")["servers"]

@@ -59,7 +59,7 @@ def test_the_default_is_shown_and_outlives_the_leader_and_is_in_snapshots():
         meta, root = cluster.do(replica.capture)
         restored = type(replica)()
         restored.restore(type(meta)(**meta.fields()), root)
-        assert restored.language == 25
+        assert restored.database.record.language == 25
 
 
 @pytest.mark.parametrize(

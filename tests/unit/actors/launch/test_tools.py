@@ -108,7 +108,7 @@ def test_what_tools_ask(driver: neo4j.Driver, query: str, columns: str) -> None:
         ("SHOW SERVERS YIELD nothing", "Neo.ClientError.Statement.SyntaxError"),
         ("CREATE TRIGGER t ON CREATE EXECUTE RETURN 1", "Neo.ClientError.Statement.ArgumentError"),
         (
-            "CREATE DATABASE x IF NOT EXISTS",
+            "CREATE COMPOSITE DATABASE x IF NOT EXISTS",
             "Neo.ClientError.Statement.UnsupportedAdministrationCommand",
         ),
         (

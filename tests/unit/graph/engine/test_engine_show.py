@@ -122,7 +122,7 @@ def test_memgraph_forms() -> None:
     ]
 
 
-def test_procedures_and_aliases() -> None:
+def test_procedures() -> None:
     graph = Graph()
     names = named(graph, "SHOW PROCEDURES")
     assert names == sorted(names)
@@ -142,8 +142,6 @@ def test_procedures_and_aliases() -> None:
     )
     rows = graph.run("CALL mg.procedures() YIELD name, signature WHERE name = 'db.labels' RETURN *")
     assert rows == [("db.labels", "db.labels() :: (label :: STRING)")]
-    text = "SHOW ALIASES FOR DATABASES YIELD name, database"
-    assert graph.run(text) == [("memgraph", "neo4j")]
 
 
 @pytest.fixture(scope="module")
