@@ -42,6 +42,7 @@ class ProcessMemory:
     shared_bytes = 0  # the part of it that falls to others, with whom it shares pages
 
     def resident_bytes(self) -> int:
+        """The memory that the system cannot reclaim: pages of mapped files do not count."""
         return 0
 
     def trim(self) -> None:
@@ -71,7 +72,8 @@ class RealMemory(ProcessMemory):
 
     def resident_bytes(self) -> int:
         if self._statm is not None:
-            return int(os.pread(self._statm, 128, 0).split()[1]) * self._page_bytes
+            _, resident, of_files, *_ = os.pread(self._statm, 128, 0).split()
+            return (int(resident) - int(of_files)) * self._page_bytes
         import psutil
 
         return int(psutil.Process().memory_info().rss)
@@ -113,15 +115,17 @@ def _object_allocators() -> dict[bool, _Allocator]:
 
 
 def _shared_bytes() -> int:
-    """Resident memory less the proportional set size (proc_pid_smaps(5)); 0 if it is not known."""
+    """Anonymous memory less its proportional share (proc_pid_smaps(5)); 0 if it is not known."""
     try:
         text = Path("/proc/self/smaps_rollup").read_text()
     except OSError:
         return 0
     sizes = {
-        name: int(kib) for name, kib in re.findall(r"^(Rss|Pss): +(\d+) kB", text, re.MULTILINE)
+        name: int(kib)
+        for name, kib in re.findall(r"^(Anonymous|Pss_Anon): +(\d+) kB", text, re.MULTILINE)
     }
-    return 1024 * (sizes.get("Rss", 0) - sizes.get("Pss", sizes.get("Rss", 0)))
+    anonymous = sizes.get("Anonymous", 0)
+    return 1024 * (anonymous - sizes.get("Pss_Anon", anonymous))
 
 
 def machine_bytes(root: Path = Path("/")) -> int:

@@ -71,6 +71,7 @@ class Database:
     leader_view: View | None = None  # the newest view, once this leader has used the database
     ids: IdAllocator | None = None  # likewise
     dropped = False
+    checkpointed: tuple[Root, StoredRoot] | None = None  # the view, if a checkpoint has stored it
     # Only a leader's transactions take locks and conflict. ``lead`` replaces these empty ones.
     conflicts = ConflictLog()
     locks = WriteLocks()
@@ -119,6 +120,7 @@ class Database:
     def reset(self, record: DatabaseRecord, stored: Root | StoredRoot | None) -> None:
         """Take the state of a snapshot."""
         self.record, self._stored, self._view = record, stored, None
+        self.checkpointed = None
         self.__dict__.pop("head", None)
 
     def scoped(self, idempotency_key: bytes) -> bytes:
@@ -252,7 +254,7 @@ class Databases:
     def written(self, database: Database, root: Root) -> None:
         """Record that ``root`` is a database's committed graph after a write."""
         self.uncompacted[database] = self.uncompared[database] = self.unswept[database] = None
-        record = database.record
+        record, database.checkpointed = database.record, None
         # The directory repeats these two, so that SHOW DATABASES need not open any graph.
         if root.database != record.uuid or root.changes.mode != record.capture:
             record = structs.replace(record, uuid=root.database, capture=root.changes.mode)

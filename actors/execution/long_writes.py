@@ -113,6 +113,7 @@ class LongWrites:
         self._submit = submit
         self.writes: list[LongWrite] = []  # the oldest first
         self.held: list[RequestContext] = []
+        self.processor_seconds = 0.0  # of all that have run without an error
         self._was_long: dict[object, int] = {}  # by database and plan: the size of its request
 
     # ----------------------------------------------------------------- which writes are long
@@ -262,6 +263,7 @@ class LongWrites:
     def _finished(self, context: RequestContext, attempt: Attempt, seconds: float) -> None:
         attempt.finished = True
         if attempt.error is None:
+            self.processor_seconds += seconds
             self._remember(context, seconds)
 
     # ----------------------------------------------------------------- ending

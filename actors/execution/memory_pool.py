@@ -1,7 +1,8 @@
 """One limit on a server's memory, on which all running statements and open results draw.
 
-The limit is on what the operating system counts, the resident memory. Estimates only decide whom to
-stop. Parts of the limit are reserved in this order::
+The limit is on what the operating system counts: resident memory, without the pages of mapped
+files, which the system can drop. Estimates only decide whom to stop. Parts of the limit are
+reserved in this order::
 
     70%   LARGE_WRITES_PART   data may grow to here (``state_machine/room_watch.py``)
     78%   SMALL_WRITES_PART   small writes may add data to here

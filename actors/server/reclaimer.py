@@ -1,5 +1,8 @@
 """How a server gets its memory back: by itself from time to time, and at once on FREE MEMORY.
 
+A graph holds in memory what was written since the last checkpoint, so one is taken when that has
+used up a part of the room that was left.
+
 Three things hold memory that no data needs. The graph has garbage, which the state machine's thread
 compacts (``graph/storage/compaction.py``). The log since the last snapshot is in memory, so a
 snapshot is taken when the log is large for the limit, or when large writes have ended. What is
@@ -16,6 +19,7 @@ from rayft.actors import limits
 from rayft.actors.addresses import Place
 from rayft.actors.config import host_key, is_loopback
 from rayft.actors.execution.database import Database
+from rayft.actors.execution.memory_pool import LARGE_WRITES_PART
 from rayft.actors.raft.membership import Membership
 from rayft.actors.server.threads import MachineThread
 from rayft.graph.storage.compaction import compact, takes_long
@@ -31,6 +35,11 @@ _CALM_LOG_BYTES_MIN = 16 * 2**20
 # Writes have calmed down when so many seconds have brought less than this.
 _CALM_SECONDS = 5.0
 _CALM_BYTES = 4 * 2**20
+# A checkpoint is taken when data has grown by one part in so many of its room, and by this.
+_ROOM_PARTS = 4
+_GROWN_BYTES_MIN = 2 * 2**20
+# Above this part of the limit, checkpoints do not wait for writes to end, and do not pause.
+_SHORT_PART = 0.6
 # Compaction holds up writes. It begins no further piece after this time.
 _COMPACTION_SECONDS = 0.05
 # A large column is compacted on a fork. If it was written meanwhile, that was in vain, and is not
@@ -63,6 +72,10 @@ class Reclaimer:
         self._pool = thread.machine.executor.memory
         self._clock = clock
         self._busy_at, self._busy_bytes = clock(), 0  # when the log last grew much, and to what
+        self._least = (
+            -1,
+            0,
+        )  # the count of snapshots, and the least data measured since the last one
         self._compacting = False
         self._fork_from = clock()  # when a column may be compacted on a fork
         self._asking: deque[Callable[[], None]] = deque()  # FREE MEMORY, not yet begun
@@ -124,6 +137,7 @@ class Reclaimer:
             if has_freed or is_large or not goes_on():
                 waiting[database] = None
         self._limit_log(thorough)
+        self._thread.sweep(frees_memory=self._has_grown() or thorough)
         self._compacting = False
 
     def _compact_fork(self, database: Database, start: Root, thorough: bool) -> None:
@@ -141,6 +155,17 @@ class Reclaimer:
             self._compact(thorough=thorough)
 
         self._thread.worker.submit(adopt)
+
+    def _has_grown(self) -> bool:
+        """Whether data has taken so much of its room that a checkpoint should free it."""
+        data, thread = self._pool.measured.data_bytes, self._thread
+        count, least = self._least
+        least = min(least, data) if count == thread.saved_count else data
+        self._least = thread.saved_count, least
+        room = LARGE_WRITES_PART * self._pool.limit_bytes - least
+        is_short = data > _SHORT_PART * self._pool.limit_bytes
+        thread.is_short = is_short or data - least > room / 2 or bool(self._freeing)
+        return data - least > max(room / _ROOM_PARTS, _GROWN_BYTES_MIN)
 
     def _limit_log(self, thorough: bool) -> None:
         pool, now = self._pool, self._clock()

@@ -15,7 +15,7 @@ from typing import Any
 
 import structlog
 
-from rayft.actors import limits
+from rayft.actors import formats
 from rayft.actors.errors import DirectoryRefused, NoDiskRoom, Restart
 from rayft.actors.raft.errors import CodecError
 from rayft.actors.raft.messages import (
@@ -36,10 +36,11 @@ from rayft.actors.raft.ready import (
     SoftState,
 )
 from rayft.actors.rpc.peer_messages import ImageChunk, ImageWanted, Note, SendNote
+from rayft.actors.server.adoption import Adoption
 from rayft.actors.server.worker import NewWorker, Task, Worker
 from rayft.actors.state_machine.state_machine import StateMachine
 from rayft.actors.state_machine.witness import WitnessMachine
-from rayft.actors.storage.compaction import Compaction
+from rayft.actors.storage.compaction import IDLE_SECONDS, Compaction
 from rayft.actors.storage.neighbour_files import NeighbourFiles
 from rayft.actors.storage.roots import Roots
 from rayft.actors.storage.snapshots import SnapshotMeta, SnapshotStore, mark_of
@@ -248,7 +249,15 @@ class MachineThread:
         self._spawn = spawn
         self._clock = clock
         self._pause = pause
-        self.worker = new_worker("machine", on_failure, machine.turn)
+        self._has_image = newest is not None and not snapshots.meta(newest).is_checkpoint
+        self._applied_at = clock()
+        self._long_seconds = 0.0  # of long writes, which are counted as work already
+        self.is_short = False  # of memory: checkpoints come sooner, and do not pause
+        self.saved_count = 0
+        self._paused_seconds = 0.0  # in the snapshot that is being written
+        self.worker = new_worker("machine", on_failure, self._turn)
+        databases = machine.replica.databases
+        self._adoption = Adoption(databases, snapshots.blocks, self.worker.submit, clock)
 
     def start(self) -> None:
         self.worker.start()
@@ -260,7 +269,10 @@ class MachineThread:
 
     def apply(self, entries: Sequence[Entry]) -> None:
         def task() -> None:
+            started = self._clock()
             self.machine.apply(entries)
+            self._applied_at = self._clock()
+            self._compaction.work_seconds += self._applied_at - started
             self._compaction.applied(entries)
             self._maybe_save()
 
@@ -268,6 +280,15 @@ class MachineThread:
             self.worker.submit_later(task)
         else:
             self.worker.submit(task)
+
+    def _turn(self) -> float:
+        """Let the state machine execute the waiting writes, and count their time."""
+        replica = self.machine.replica
+        started, version = self._clock(), replica.version
+        wait = self.machine.turn()
+        if replica.version != version:
+            self._compaction.work_seconds += self._clock() - started
+        return wait
 
     def role_changed(self, state: SoftState) -> None:
         self.worker.submit(lambda: self.machine.role_changed(state))
@@ -296,6 +317,23 @@ class MachineThread:
         self._compaction.bytes_max, self._compaction.kept_bytes_max = bytes_max, kept_bytes_max
         self._maybe_save()
 
+    def sweep(self, *, frees_memory: bool) -> None:
+        """Take a checkpoint if writes have ended, or if it ``frees_memory`` that is needed.
+
+        Call this in the state machine's thread.
+        """
+        compaction, long_seconds = (
+            self._compaction,
+            self.machine.writer.long_writes.processor_seconds,
+        )
+        compaction.work_seconds += long_seconds - self._long_seconds
+        self._long_seconds = long_seconds
+        if compaction.incremental and not self._saving:
+            is_time = self.is_short or self._clock() - self._applied_at >= IDLE_SECONDS
+            if frees_memory or self._has_image or (is_time and compaction.leaves_much):
+                self._wanted = max(self._wanted, self.machine.replica.applied_index)
+        self._maybe_save()
+
     def save_now(self, at_least: int) -> None:
         """Take a snapshot now, unless there is one of log index ``at_least`` or later."""
 
@@ -314,7 +352,7 @@ class MachineThread:
         def task() -> None:
             self._ending = True
             replays = not isinstance(self.machine, WitnessMachine)
-            if replays and self._compaction.bytes_to_replay > limits.LOG_LEFT_BYTES_MAX:
+            if self._compaction.leaves_much:
                 self._wanted = self.machine.replica.applied_index
                 self._maybe_save()
             if not (self._saving and replays):
@@ -325,9 +363,13 @@ class MachineThread:
             log.warning("no time for a snapshot: the next start has to apply the log")
 
     def _maybe_save(self) -> None:
-        wanted = self._wanted <= self.machine.replica.applied_index and (
-            self._compaction.lacks(self._wanted)
+        replica, compaction = self.machine.replica, self._compaction
+        compaction.incremental = (
+            replica.format >= formats.CHECKPOINTS
+            and self.machine.has_graph
+            and compaction.is_enabled
         )
+        wanted = self._wanted <= replica.applied_index and compaction.lacks(self._wanted)
         if self._saving or not (wanted or self._compaction.due):
             return
         if not self._snapshots.has_room():
@@ -346,17 +388,26 @@ class MachineThread:
             return
         self._saving = True
         self._compaction.begin()
-        self._spawn("snapshot", partial(self._save, *captured))
+        meta, roots = captured
+        if meta.is_checkpoint:
+            roots = self._adoption.to_write(roots)
+        self._spawn("snapshot", partial(self._save, meta, roots))
 
     def _save(self, meta: SnapshotMeta, roots: Roots) -> None:
         """Write a snapshot. It runs in a thread of its own."""
         try:
             started, saved = self._clock(), self._neighbours.load if self._neighbours else None
+            self._paused_seconds = 0.0
             written = self._snapshots.write(meta, roots, self._new_rest(), saved)
             seconds = round(self._clock() - started, 3)
+            self._compaction.cost_seconds = seconds - self._paused_seconds
             sizes = {} if written is None else written.sizes()
             log.info("snapshot saved", index=meta.index, seconds=seconds, **sizes)
-            self.worker.submit(lambda: self._saved(meta))
+            saved_task = partial(self._saved, meta)
+            if written is None:
+                self.worker.submit(saved_task)
+            else:
+                self.worker.submit(partial(self._adoption.begin, roots, written, saved_task))
         except NoDiskRoom:
             self.worker.submit(partial(self._given_up, meta.index))
         except BaseException as error:
@@ -381,14 +432,18 @@ class MachineThread:
         def rest() -> None:
             nonlocal begun
             worked = self._clock() - begun
-            if worked >= PIECE_SECONDS_MIN and not self._ending:
+            if worked >= PIECE_SECONDS_MIN and not (self._ending or self.is_short):
                 self._pause(min(PAUSE * worked, PAUSE_SECONDS_MAX))
-                begun = self._clock()
+                now = self._clock()
+                self._paused_seconds += now - begun - worked
+                begun = now
 
         return rest
 
     def _saved(self, meta: SnapshotMeta) -> None:
-        self._saving = False
+        self._saving, self._has_image = False, not meta.is_checkpoint
+        self.saved_count += 1
+        self.machine.executor.memory.freed()
         newest = self._snapshots.newest()
         self._compaction.at(meta.index, self._snapshots.size(newest) if newest is not None else 0)
         archiving, archived = self.machine.archiving, self.machine.replica.archived.index
@@ -449,6 +504,7 @@ class MachineThread:
                 self._post(SnapshotRefused(*mark))
                 return
             self.machine.restored()
+            self._has_image = not meta.is_checkpoint
             self._compaction.at(meta.index, self._snapshots.size(name))
             self._snapshots.remove_older(name)
             log.info("snapshot installed", index=meta.index)

@@ -5,6 +5,11 @@ has (within ``limits.LOG_REPLAYED_BYTES`` and ``LOG_BYTES_MAX``), whichever come
 that started together do not take theirs together: the first one comes earlier by a part of the
 threshold that depends on the server, so that a majority is undisturbed while one server writes.
 
+A checkpoint writes only what has changed, so it is due sooner: when the log behind the last one
+would take ``REPLAY_SECONDS`` to apply. The estimate is the time that its writes took at first.
+Where checkpoints take long, they come more rarely, so that they cost a tenth of that time at most.
+When writes have ended, or the server is to stop, one is due for far less.
+
 A witness copies its snapshots from the leader. So that this takes no more of the network than the
 log does, it also waits until the log is as large as the last snapshot, within
 ``limits.WITNESS_LOG_BYTES_MAX``.
@@ -29,13 +34,19 @@ from rayft.actors import limits
 from rayft.actors.raft.log import ENTRY_OVERHEAD_BYTES
 from rayft.actors.raft.messages import Entry
 
-__all__ = ["Compaction"]
+__all__ = ["IDLE_SECONDS", "Compaction"]
 
 # The log is kept for followers that lag by this part of the threshold.
 KEPT_PART = 10
 # How far apart in their first snapshots servers are, in parts of the threshold, and how many ways.
 PHASES = 4
 PHASE_PARTS = 8
+# A checkpoint is due after so many seconds of writes, or so many times the last one's cost.
+REPLAY_SECONDS, REPLAY_SECONDS_MAX = 2.0, 10.0
+COST_TIMES = 10
+# When no entry has come for ``IDLE_SECONDS``, a checkpoint is due for this much time or log.
+IDLE_SECONDS = 2.0
+LEFT_SECONDS, LEFT_BYTES = 0.25, 2**20
 
 
 class Compaction:
@@ -69,7 +80,14 @@ class Compaction:
         self._runs: deque[tuple[int, int]] = deque()
         # What the server's memory allows the log since a snapshot, and the log kept behind one.
         self.bytes_max = self.kept_bytes_max = limits.LOG_BYTES_MAX
+        self.incremental = False  # whether snapshots are this server's own checkpoints
+        self.work_seconds = 0.0  # that the writes took since the last snapshot was begun
+        self.cost_seconds = 0.0  # that the last checkpoint took, without its pauses
         self.unarchived = 0  # what followed this index was dropped before it was archived
+
+    @property
+    def is_enabled(self) -> bool:
+        return self._threshold >= 0
 
     def applied(self, entries: Sequence[Entry]) -> None:
         """Count entries that were applied towards the next snapshot."""
@@ -91,14 +109,21 @@ class Compaction:
             is_long = entries >= self._due or size >= limits.LOG_REPLAYED_BYTES
             return is_long and size >= min(self._snapshot_bytes, limits.WITNESS_LOG_BYTES_MAX)
         wanted = max(limits.LOG_REPLAYED_BYTES, self._snapshot_bytes)
+        if self.incremental:
+            wanted = limits.LOG_REPLAYED_BYTES
+            seconds = min(max(REPLAY_SECONDS, COST_TIMES * self.cost_seconds), REPLAY_SECONDS_MAX)
+            if entries and self.work_seconds >= seconds:
+                return True
         return entries >= self._due or self._bytes >= min(
             wanted, limits.LOG_BYTES_MAX, self.bytes_max
         )
 
     @property
-    def bytes_to_replay(self) -> int:
-        """The bytes of log that the next start must apply if no snapshot is taken."""
-        return self._bytes
+    def leaves_much(self) -> bool:
+        """Whether the next start has enough to apply that a snapshot is due once writes end."""
+        if self.incremental:
+            return self.work_seconds > LEFT_SECONDS or self._bytes > LEFT_BYTES
+        return not self._copies and self._bytes > limits.LOG_LEFT_BYTES_MAX
 
     @property
     def halfway(self) -> int:
@@ -111,7 +136,7 @@ class Compaction:
 
     def begin(self) -> None:
         """Reset the counts, because a snapshot is being written."""
-        self._bytes = 0
+        self._bytes, self.work_seconds = 0, 0.0
         self._due = self._threshold
 
     def at(self, index: int, size: int = 0) -> None:
@@ -120,7 +145,7 @@ class Compaction:
         self._snapshot_index = max(self._snapshot_index, index)
         if index > self._index:
             self._index = index
-            self._bytes = 0
+            self._bytes, self.work_seconds = 0, 0.0
             self._runs.clear()
 
     def keep_from(self, index: int, sending: int | None, archived: int = 0) -> int:

@@ -39,10 +39,14 @@ NOOP = EntryKind.NOOP
 
 
 class FakeMachine:
+    has_graph = True
+
     def __init__(self) -> None:
         self.replica = Replica()
         self.archiving = SimpleNamespace(lost=0)
-        memory = SimpleNamespace(has_room_for_graph=lambda: True, expect_growth=lambda: None)
+        memory = SimpleNamespace(
+            has_room_for_graph=lambda: True, expect_growth=lambda: None, freed=lambda: None
+        )
         self.executor = SimpleNamespace(memory=memory)
 
     def apply(self, entries: list[Entry]) -> None:
