@@ -182,7 +182,8 @@ class LocalCluster:
     """Fresh servers, three by default; a context manager.
 
     ``keep`` leaves the directory for inspection. ``constants`` are put in place of those of
-    ``raft.json``.
+    ``raft.json``. ``program`` is the ``memgraph_ha`` of another installation, and ``flags`` are
+    given to it.
     """
 
     def __init__(
@@ -190,24 +191,28 @@ class LocalCluster:
         keep: bool = False,
         constants: Mapping[str, int] | None = None,
         servers: int = SERVERS,
+        program: str = "",
+        flags: Sequence[str] = (),
     ) -> None:
         self.root = Path(tempfile.mkdtemp(prefix="rayft-"))
         self.directory = self.root / "data"
         self.log = self.root / "memgraph_ha.log"
         self.addresses = gateways(f"127.0.0.1:{free_ports(servers)}", servers)
         self._keep = keep
+        self._program = program
+        self._flags = flags
         self._constants = dict(constants or {})
         self._process: subprocess.Popen[bytes] | None = None
 
-    def start(self) -> None:
+    def start(self, *, wait: bool = True) -> None:
         """Start and wait until all servers answer and one leads. ClusterError if they do not."""
-        program = Path(sys.executable).parent / "memgraph_ha"
-        if program.exists():
+        program = Path(self._program or Path(sys.executable).parent / "memgraph_ha")
+        if self._program or program.exists():
             command = [str(program)]
         else:
             command = [sys.executable, "-c", "from rayft.actors.cli.main import main; main()"]
         port = split_address(self.addresses[0])[1]
-        command += [f"--port={port}", f"--durability_directory={self.directory}"]
+        command += [f"--port={port}", f"--durability_directory={self.directory}", *self._flags]
         if self._constants or len(self.addresses) != SERVERS:
             seed = json.loads((Path(__file__).resolve().parent.parent / "raft.json").read_text())
             raft, members = self.root / "raft.json", self.root / "coordination.json"
@@ -230,8 +235,9 @@ class LocalCluster:
                 start_new_session=True,
                 env=environment,
             )
-        self._wait_for_ports()
-        asyncio.run(wait_until_healthy(self.addresses))
+        if wait:
+            self._wait_for_ports()
+            asyncio.run(wait_until_healthy(self.addresses))
 
     def _wait_for_ports(self) -> None:
         assert self._process is not None

@@ -270,9 +270,13 @@ def test_free_memory_answers_when_even_a_little_garbage_is_gone(
     assert leader.view().node_columns[name].heap.count == 4501
 
 
-@pytest.mark.parametrize(("used_mib", "restarts"), [(10, False), (60, True)])
-def test_a_snapshot_is_not_loaded_beside_a_large_graph(used_mib: int, restarts: bool) -> None:
-    cluster = limited_cluster(log_size_snapshot_threshold=10)
+@pytest.mark.parametrize(
+    ("log_format", "used_mib", "restarts"), [(3, 10, False), (3, 60, True), (4, 60, False)]
+)
+def test_an_image_is_not_loaded_beside_a_large_graph(
+    log_format: int, used_mib: int, restarts: bool
+) -> None:
+    cluster = limited_cluster(log_size_snapshot_threshold=10, newest_format=log_format)
     server = follower(cluster)
     server.memory.used_mib, server.cut = used_mib, True
     for _ in range(30):

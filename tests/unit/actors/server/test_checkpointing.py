@@ -1,0 +1,134 @@
+"""Whole servers with checkpoints: when they take one, and what they do about a damaged file."""
+
+from __future__ import annotations
+
+from typing import Any
+
+import pytest
+from little_cluster import LittleCluster, Server
+
+from rayft.actors.errors import Diverged
+from rayft.actors.execution.query_settings import QuerySettings
+from rayft.actors.process_memory import ProcessMemory
+from rayft.actors.rpc.replies import Status
+from rayft.actors.server import scrubber
+from rayft.actors.state_machine import log_commands
+from rayft.actors.storage import checkpoint_writer, compaction
+from rayft.actors.storage.snapshots import mark_of
+from rayft.graph.storage.digest import digest
+
+MIB = 2**20
+TEXTS = "UNWIND range(1, 300) AS i CREATE (:N {text: 'needle ' + toString(i)})"
+
+
+def new_cluster(size: int = 3, **settings: Any) -> LittleCluster:
+    cluster = LittleCluster(size, log_size_snapshot_threshold=1_000, **settings)
+    assert cluster.write(TEXTS).status is Status.DONE
+    return cluster
+
+
+def checkpoint(cluster: LittleCluster) -> None:
+    cluster.pass_time(0.3)
+    for server in cluster.servers.values():
+        server.assembly.machine_thread.save_now(server.machine.replica.applied_index)
+    cluster.settle()
+
+
+def is_up_to_date(server: Server) -> bool:
+    name = server.assembly.snapshots.newest()
+    return name is not None and mark_of(name)[0] == server.machine.replica.applied_index
+
+
+def damage(server: Server) -> None:
+    """Stop a server, and change a byte of its strings on the disk."""
+    server.die()
+    for path, data in server.disk.files.items():
+        if path.endswith(".blocks") and b"needle 7" in data:
+            server.disk.overwrite(path, data.replace(b"needle 7", b"noodle 7", 1))
+            return
+    raise AssertionError("no file has the strings")
+
+
+def test_a_checkpoint_is_due_when_the_log_would_take_long_to_apply() -> None:
+    cluster = new_cluster(1)
+    server = cluster.leader()
+    apply = server.machine.apply
+
+    def slowly(entries: Any) -> None:
+        cluster.now += 0.3 * compaction.REPLAY_SECONDS
+        apply(entries)
+
+    server.machine.apply = slowly
+    for taken in (False, False, False, True, False):
+        cluster.write("CREATE ()")
+        assert is_up_to_date(server) == taken
+    assert cluster.pass_time(compaction.IDLE_SECONDS + 0.2, lambda: is_up_to_date(server))
+
+
+@pytest.mark.parametrize(("grown_mib", "taken"), [(5, False), (20, True)])
+def test_a_checkpoint_is_due_when_data_has_used_much_of_its_room(
+    grown_mib: int, taken: bool
+) -> None:
+    cluster = new_cluster(1, queries=QuerySettings(server_bytes_max=100 * MIB))
+    server, used = cluster.leader(), [10 * MIB]
+    server.memory = ProcessMemory()
+    server.memory.resident_bytes = lambda: used[0]  # type: ignore[method-assign]
+    server.start()
+    cluster.write("CREATE ()")
+    used[0] += grown_mib * MIB
+    cluster.pass_time(1.0)
+    assert is_up_to_date(server) == taken
+
+
+def test_a_graph_that_has_not_changed_is_not_visited(monkeypatch: pytest.MonkeyPatch) -> None:
+    cluster = new_cluster()
+    checkpoint(cluster)
+    visited, write_root = [], checkpoint_writer.write_root
+    monkeypatch.setattr(
+        checkpoint_writer, "write_root", lambda *given: visited.append(1) or write_root(*given)
+    )
+    for statement, visits in (("MATCH (n:None) DELETE n", 0), ("CREATE ()", 3)):
+        cluster.leader().machine.writer.propose(log_commands.DIGEST_ASKED)
+        cluster.write(statement)
+        checkpoint(cluster)
+        assert all(map(is_up_to_date, cluster.servers.values())) and len(visited) == visits
+
+
+def test_the_image_of_an_older_version_is_replaced_after_the_upgrade() -> None:
+    cluster = new_cluster(1, newest_format=3)
+    checkpoint(cluster)
+    server = cluster.leader()
+    before = digest(server.view())
+    assert not any(path.endswith(".blocks") for path in server.disk.files)
+    cluster._settings["newest_format"] = 4
+    server.start()
+    assert cluster.pass_time(5.0, lambda: any(p.endswith(".blocks") for p in server.disk.files))
+    assert digest(server.start().view()) == before
+
+
+def test_damage_that_nobody_reads_is_found_and_repaired(monkeypatch: pytest.MonkeyPatch) -> None:
+    monkeypatch.setattr(scrubber, "FIRST_SECONDS", 1.0)
+    cluster = new_cluster()
+    checkpoint(cluster)
+    leader = cluster.leader()
+    victim = next(server for server in cluster.servers.values() if server is not leader)
+    damage(victim)
+    victim.start()
+    assert cluster.pass_time(2.0, lambda: not victim.alive)
+    assert isinstance(victim.ended, Diverged) and "wrong checksum" in str(victim.ended)
+    victim.start()
+    assert cluster.pass_time(5.0, lambda: not victim.alive)
+    victim.start()
+    cluster.pass_time(2.0)
+    assert victim.alive and digest(victim.view()) == digest(leader.view())
+
+
+def test_a_server_alone_fails_only_the_statements_that_need_a_damaged_block() -> None:
+    cluster = new_cluster(1)
+    checkpoint(cluster)
+    server = cluster.leader()
+    damage(server)
+    server.start()
+    reply = cluster.write("MATCH (n:N) SET n.copy = n.text + '!'")
+    assert reply.status is Status.FAILED and b"Restore a backup" in reply.body
+    assert cluster.write("MATCH (n:N) SET n.seen = true").status is Status.DONE
