@@ -46,6 +46,7 @@ from rayft.graph.cypher.syntax import Expression, InTransactions, Mode, Query
 from rayft.graph.cypher.temporal.values import Moment
 from rayft.graph.errors import CypherArgumentError, GraphError
 from rayft.graph.notifications import Notification
+from rayft.graph.restricted.view import restricted
 from rayft.graph.result import Result
 from rayft.graph.storage.store import Root
 from rayft.graph.storage.write_set import Counters
@@ -156,6 +157,7 @@ class BatchedStatement:
         self._prepared = replace(prepared, mode=Mode.RUN, may_batch=False, literals={})
         self._pieces: tuple[PieceShape, ...] = prepared.shape.pieces  # type: ignore[assignment]
         self._chunk_rows = limits.chunk_rows
+        self._restrictions = limits.restrictions
         self._counters = Counters()
         self._result: Result | None = None
         self._at = 0  # the piece that is being run
@@ -184,6 +186,7 @@ class BatchedStatement:
         """
         if self._missing:
             raise missing_parameter(*self._missing)
+        root = partial(self._seen, root)
         while True:
             shape = self._pieces[self._at]
             call = call_columns(shape.piece.clauses)
@@ -198,6 +201,9 @@ class BatchedStatement:
             if step is not None:
                 return step
             self._at += 1
+
+    def _seen(self, root: Callable[[], Root]) -> Root:
+        return restricted(root(), self._restrictions, writes=False)
 
     def _rows_of(self, shape: Shape, root: Root) -> _Rows:
         """The rows of a piece that only reads, as they are asked for, from one root."""
@@ -356,7 +362,8 @@ class BatchedStatement:
 
     def notifications(self, root: Root) -> tuple[Notification, ...]:
         """What the client should know of the statement, judged by the graph as it is now."""
-        return notifications_of(self._prepared, root) if self._prepared.shape.remarks else ()
+        seen = self._seen(lambda: root)
+        return notifications_of(self._prepared, seen) if self._prepared.shape.remarks else ()
 
     # ----------------------------------------------------------------- rows for what follows
 

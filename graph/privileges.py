@@ -122,6 +122,10 @@ class Restrictions:
     """The privileges of a user who may not do everything in a graph."""
 
     privileges: frozenset[Privilege]
+    # NAME MANAGEMENT: whether a write may use a name that the graph has never had.
+    new_labels: bool = True
+    new_types: bool = True
+    new_keys: bool = True
 
     def rule(self, action: Action, *, of_nodes: bool, key: str | None = None) -> Rule:
         """The rule for an action. ``key`` is for READ and SET PROPERTY; None: any key not named."""
@@ -140,7 +144,8 @@ class Restrictions:
     @cached_property
     def limits_writes(self) -> bool:
         """Whether there is a change of the graph that the user may not make."""
-        return not self._allows_all(_WRITES)
+        names = self.new_labels and self.new_types and self.new_keys
+        return not (names and self._allows_all(_WRITES))
 
     @cached_property
     def may_write(self) -> bool:
@@ -177,7 +182,12 @@ def _rule(given: Sequence[Privilege]) -> Rule:
     return Rule(frozenset(name for name in granted if name is not None) - refused, refused)
 
 
-def restrictions_of(given: Iterable[Privilege]) -> Restrictions | None:
+def restrictions_of(
+    given: Iterable[Privilege],
+    new_labels: bool = True,
+    new_types: bool = True,
+    new_keys: bool = True,
+) -> Restrictions | None:
     """The restrictions of a user with these privileges; None if the user may do everything."""
-    restrictions = Restrictions(frozenset(given))
+    restrictions = Restrictions(frozenset(given), new_labels, new_types, new_keys)
     return restrictions if restrictions.hides or restrictions.limits_writes else None

@@ -12,7 +12,7 @@ shared run writes in one step or is given a fork to fall back to, so a failure l
 
 from __future__ import annotations
 
-from collections.abc import Callable, Iterator, Mapping, Sequence
+from collections.abc import Callable, Container, Iterator, Mapping, Sequence
 from dataclasses import dataclass, field
 from typing import TYPE_CHECKING, Any
 
@@ -28,6 +28,7 @@ from rayft.graph.cypher.runtime.references import materialise_column, tighten
 from rayft.graph.cypher.syntax import Mode
 from rayft.graph.cypher.temporal.values import Moment
 from rayft.graph.errors import CypherArgumentError, GraphError
+from rayft.graph.restricted.view import stored_root
 from rayft.graph.result import Batch, Result
 from rayft.graph.storage.store import IdAllocator, Root
 from rayft.graph.storage.write_set import Counters, CreateNodes, CreateRelationships, WriteSet
@@ -73,6 +74,7 @@ def run_batch(
     limits: QueryLimits = _DEFAULT_LIMITS,
     limits_of: Callable[[int], QueryLimits] | None = None,
     shared_min: int = SHARED_REQUESTS_MIN,
+    restricted: Container[int] = (),
 ) -> BatchOutcome:
     """Run requests, each a transaction of its own, as if one after the other.
 
@@ -81,12 +83,16 @@ def run_batch(
         limits: for each request; a shared run has the deadline of one and the memory of one.
         limits_of: gives those of the request at a position when it runs alone, if they differ.
         shared_min: how many requests with one plan it takes to share a run.
+        restricted: the positions for which ``limits_of`` gives restrictions. These share no run.
     """
     run = _Run(engine, allocator, now, limits, random, root)
     run.limits_of = limits_of
     run.results = [None] * len(requests)
-    for positions in _groups(requests):
-        if len(positions) >= shared_min and run.together(requests, positions):
+    if limits.restrictions is not None:
+        restricted = range(len(requests))
+    for positions in _groups(requests, restricted):
+        shares = len(positions) >= shared_min and positions[0] not in restricted
+        if shares and run.together(requests, positions):
             continue
         for position in positions:
             run.alone(requests[position], position)
@@ -95,13 +101,15 @@ def run_batch(
     return BatchOutcome(run.root, results, run.writes)
 
 
-def _groups(requests: Sequence[Request]) -> Iterator[list[int]]:
+def _groups(requests: Sequence[Request], restricted: Container[int]) -> Iterator[list[int]]:
     """Positions that may run together, in an order that keeps every write in its place."""
     group: list[int] = []
     for position, (prepared, _) in enumerate(requests):
         if group:
             before = requests[group[0]][0]
             same = prepared.batchable and before.batchable
+            if restricted and (position in restricted or group[0] in restricted):
+                same = False
             if not same or prepared.plan_key != before.plan_key or len(group) >= _REQUESTS_MAX:
                 yield group
                 group = []
@@ -151,7 +159,7 @@ class _Run:
         try:
             result = transaction.run_small(prepared, parameters)
             if result is None:
-                fallback = self._fallback(prepared)
+                fallback = self._fallback(prepared, transaction.base)
                 result = transaction.run(prepared, parameters)
             if prepared.kind in ("read", "show"):
                 result = self._held(result)
@@ -169,7 +177,8 @@ class _Run:
             )
             return
         self.results[position] = result
-        self.root = transaction.root  # another one where a part of the statement was taken back
+        # Another root where a part of the statement was taken back.
+        self.root = stored_root(transaction.root)
         self._wrote((position,), transaction.write_set)
 
     def _held(self, result: Result) -> Result:
@@ -188,11 +197,11 @@ class _Run:
         held.notifications = result.notifications
         return held
 
-    def _fallback(self, prepared: Prepared) -> Root | None:
+    def _fallback(self, prepared: Prepared, seen: Root) -> Root | None:
         """A fork to return to, where a failure might leave half a statement behind."""
         if prepared.kind != "write" or prepared.mode is Mode.EXPLAIN:
             return None
-        if prepared.shape.executable(self.root).one_step:
+        if prepared.mode is Mode.RUN and prepared.shape.executable(seen).one_step:
             return None
         return self.root.fork()
 

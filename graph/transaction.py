@@ -7,6 +7,9 @@ the caller, unless ``untouched`` says that the statement changed nothing.
 A small statement that runs often is run by a generated function (``cypher/codegen``), which writes
 to an ``Overlay``. In an explicit transaction these changes stay *pending* beside the root until
 somebody needs a root that has them, so most small transactions never change or copy a chunk.
+
+For a user with restrictions, a view takes the place of the root from the start
+(``restricted/view.py``). Nothing that runs in the transaction gets hold of the root itself.
 """
 
 from __future__ import annotations
@@ -35,6 +38,7 @@ from rayft.graph.cypher.temporal.values import Moment
 from rayft.graph.errors import CypherArgumentError, GraphError
 from rayft.graph.in_transactions import BatchedStatement
 from rayft.graph.notifications import NO_DIMENSIONS, no_effect
+from rayft.graph.restricted.view import restricted, stored_root
 from rayft.graph.result import Batch, Result, VectorBatch
 from rayft.graph.storage.growth import growth_bytes
 from rayft.graph.storage.schema import VECTOR
@@ -118,6 +122,8 @@ class Transaction:
         self._shared = shared
         # The root without the pending changes: enough for the schema and for estimates.
         self.base = root
+        if limits.restrictions is not None:
+            self.base = restricted(root, limits.restrictions, writes=not read_only)
         self._pending: WriteSet | None = None
         self._overlay: Overlay | None = None
         # The statement for which ``run_small`` has just tried the generated function in vain.
@@ -223,7 +229,10 @@ class Transaction:
             return self._schema(prepared, parameters)
         if prepared.in_transactions:
             return self._in_transactions(prepared, parameters)
-        executable = prepared.shape.executable(self.root)
+        if prepared.mode is Mode.RUN:
+            executable = prepared.shape.executable(self.root)
+        else:
+            executable = prepared.shape.explained(self.root)
         if prepared.mode is Mode.EXPLAIN:
             return Result(
                 prepared.fields,
@@ -314,14 +323,15 @@ class Transaction:
         if memory is not None and memory.refusing and growth_bytes(self.base, write_set):
             self._overlay = None
             return None  # the operators will say why
-        if self._explicit and self._pending is None:
-            self._pending = write_set
-        elif self._pending is not None:
+        if self._pending is not None:
             self._pending.extend(write_set)
-        else:
+        elif self._explicit and self._limits.restrictions is None:
+            self._pending = write_set
+        else:  # an overlay knows neither privileges nor hidden keys, so a view is asked at once
+            self._overlay = None
             self._own_root()
             try:
-                self.base.apply(write_set)
+                self.base.apply(write_set, partial=self._explicit)
             except GraphError:
                 return None
         self.write_set.extend(write_set)
@@ -442,8 +452,8 @@ class Transaction:
         command = prepared.schema_command
         execution = self._execution(prepared, parameters)
         given = evaluated_options(command, execution.context)
-        step = schema_write_set(command, self.root, parameters, given)
-        execution.budget.admit(growth_bytes(self.root, step))
+        step = schema_write_set(command, stored_root(self.root), parameters, given)
+        execution.budget.admit(growth_bytes(stored_root(self.root), step))
         counters = self.root.apply(step) if not step.empty else Counters()
         self._add(step, counters)
         result = Result((), iter(()), prepared.query_type, counters, plan)

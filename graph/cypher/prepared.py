@@ -5,7 +5,7 @@ Three levels, each cheaper to miss than the one below it to recompute:
 * exact text -> ``Prepared``;
 * text with its literals lifted out -> ``Shape``: tree and analysis, shared by all texts that differ
   in literals only;
-* schema and magnitude of the graph -> ``Executable``: the plan and its operators.
+* restrictions, schema and size of the graph -> ``Executable``: the plan and its operators.
 
 All are immutable once made and shared by threads; the caches are bounded.
 """
@@ -20,10 +20,10 @@ from typing import Any
 from rayft.graph.cypher.analysis.analysis import Analysed
 from rayft.graph.cypher.analysis.remarks import multiplies
 from rayft.graph.cypher.codegen import Generated
-from rayft.graph.cypher.compiler import compile_plan
+from rayft.graph.cypher.compiler import compile_plan, walk
 from rayft.graph.cypher.functions.definition import Functions
 from rayft.graph.cypher.operators.base import ONE_ROW, Operator
-from rayft.graph.cypher.plan import Plan
+from rayft.graph.cypher.plan import CountStore, Plan
 from rayft.graph.cypher.planner.planner import plan_query
 from rayft.graph.cypher.planner.statistics import graph_magnitude, schema_key, statistics_of
 from rayft.graph.cypher.procedures.procedures import Procedures
@@ -33,6 +33,7 @@ from rayft.graph.cypher.rules.steps import one_step
 from rayft.graph.cypher.runtime.evaluation import Context
 from rayft.graph.cypher.syntax import Mode, Query, SchemaCommand
 from rayft.graph.errors import CypherSemanticError
+from rayft.graph.restricted.view import stored_root
 from rayft.graph.storage.schema import Schema
 from rayft.graph.storage.store import Root
 from rayft.graph.values.vector import Chunk
@@ -42,6 +43,8 @@ __all__ = ["Executable", "Prepared", "Shape"]
 # Plans kept for one shape: a server sees few different schemas at one time (its committed and
 # its speculative root, and those of open transactions).
 _EXECUTABLES_MAX = 4
+# Different restrictions for which plans of one shape are kept.
+_RESTRICTIONS_MAX = 64
 
 
 @dataclass(frozen=True, slots=True)
@@ -61,12 +64,25 @@ class Executable:
     generated: Generated | None = None
 
 
+@dataclass(slots=True)
+class _Plans:
+    """The plans of one shape for users with the same restrictions."""
+
+    executables: dict[Hashable, Executable] = field(default_factory=dict)
+    latest: tuple[weakref.ref[Schema], Hashable, Executable] | None = None
+
+
+def _make_room(cache: dict[Hashable, Any], size_max: int) -> None:
+    while len(cache) >= size_max:
+        cache.pop(next(iter(cache), None), None)  # another thread may have removed it just now
+
+
 class Shape:
     """A statement with its literals lifted out."""
 
     __slots__ = (
-        "_executables",
-        "_latest",
+        "_plans",
+        "_restricted_plans",
         "analysed",
         "functions",
         "pieces",
@@ -95,26 +111,40 @@ class Shape:
         self.unfold: Callable[[list[Any], Context], tuple[Shape, Any]] | None = None
         self.procedures = procedures
         self.functions = functions or {}
-        self._executables: dict[Hashable, Executable] = {}
-        self._latest: tuple[weakref.ref[Schema], Hashable, Executable] | None = None
+        self._plans = _Plans()
+        # A plan follows the counts and indexes of what its user sees, and EXPLAIN shows them.
+        self._restricted_plans: dict[Hashable, _Plans] = {}
 
     def executable(self, root: Root) -> Executable:
         """The plan for a root, made now if there is none yet that fits."""
-        latest = self._latest
-        magnitude = graph_magnitude(root)
+        if root.restrictions is None:
+            plans, magnitude = self._plans, graph_magnitude(root)
+        else:
+            plans = self._plans_for(root.restrictions)
+            magnitude = graph_magnitude(stored_root(root))
+        latest = plans.latest
         if latest is not None and latest[0]() is root.schema and latest[1] == magnitude:
             return latest[2]
         epoch = (magnitude, schema_key(root))
-        found = self._executables.get(epoch)
+        found = plans.executables.get(epoch)
         if found is None:
             found = self._plan(root)
-            while len(self._executables) >= _EXECUTABLES_MAX:
-                # Another thread may have removed it just now.
-                self._executables.pop(next(iter(self._executables), None), None)
-            self._executables[epoch] = found
+            _make_room(plans.executables, _EXECUTABLES_MAX)
+            plans.executables[epoch] = found
         # A weak reference: an index that was dropped must not live on in a cache of plans.
-        self._latest = (weakref.ref(root.schema), magnitude, found)
+        plans.latest = (weakref.ref(root.schema), magnitude, found)
         return found
+
+    def explained(self, root: Root) -> Executable:
+        """A plan that is made now. One from the cache may have the counts of another database."""
+        return self._plan(root)
+
+    def _plans_for(self, restrictions: Hashable) -> _Plans:
+        plans = self._restricted_plans.get(restrictions)
+        if plans is None:
+            _make_room(self._restricted_plans, _RESTRICTIONS_MAX)
+            plans = self._restricted_plans[restrictions] = _Plans()
+        return plans
 
     def _plan(self, root: Root) -> Executable:
         try:
@@ -134,6 +164,8 @@ class Shape:
         operator = compile_plan(plan, self.procedures, self.functions)
         if self.analysed.uses_gds:  # it needs its own caller, and may write in an aggregation
             return Executable(plan, operator, planned.fields, False, False, multiplies(plan))
+        # A view counts by a scan, which a generated function could not interrupt.
+        scans = root.restrictions is not None and CountStore in map(type, walk(plan))
         return Executable(
             plan,
             operator,
@@ -141,7 +173,7 @@ class Shape:
             batchable(plan, returns=bool(planned.fields)),
             one_step(plan),
             multiplies(plan),
-            Generated(plan, planned.fields, self.procedures, self.functions),
+            None if scans else Generated(plan, planned.fields, self.procedures, self.functions),
         )
 
 

@@ -69,6 +69,9 @@ class Root(SingleReads):
 
     __slots__ = ()
 
+    # A root hides nothing. A user's view of one has the user's restrictions (``graph/restricted``).
+    restrictions = None
+
     @staticmethod
     def empty() -> Root:
         """A graph with nothing in it."""

@@ -20,6 +20,7 @@ from rayft.graph.cypher.procedures.procedures import Call
 from rayft.graph.cypher.runtime.references import NodeRef, RelationshipRef
 from rayft.graph.cypher.runtime.semantics import NAN_KEY, group_key
 from rayft.graph.errors import CypherArgumentError
+from rayft.graph.restricted.estimates import counts_of
 from rayft.graph.values.vector import IntArray
 
 __all__ = ["MERGING"]
@@ -45,10 +46,10 @@ class _Kind:
         self.labels, self.keys = labels, keys
         self._call = call
         self._known: dict[Any, list[int]] = {}
-        known = all(root.label_count(label) for label in labels)
+        known = all(counts_of(root).label_count(label) for label in labels)
         self._index = index_for(root, labels, keys) if known else None
         if known and self._index is None:
-            rarest = min(labels, key=root.label_count) if labels else None
+            rarest = min(labels, key=counts_of(root).label_count) if labels else None
             start: int | None = 0
             while start is not None:
                 call.budget.check()

@@ -77,7 +77,7 @@ class _Nodes:
         self.root = root
 
     def known(self, name: str) -> bool:
-        return bool(self.root.label_count(name))
+        return self.root.label_id(name) is not None
 
     def has(self, name: str) -> BoolArray:
         found: BoolArray = self.root.has_label(self.ids, name)

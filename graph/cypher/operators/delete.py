@@ -13,6 +13,7 @@ from rayft.graph.cypher.runtime.deleted_relationships import DeletedRelationship
 from rayft.graph.cypher.runtime.evaluation import Compiled
 from rayft.graph.cypher.runtime.references import NodeRef, PathRef, RelationshipRef
 from rayft.graph.errors import CypherTypeError
+from rayft.graph.restricted.view import stored_root
 from rayft.graph.storage.distinct import distinct
 from rayft.graph.storage.growth import copied_bytes
 from rayft.graph.storage.write_set import WriteSet
@@ -62,7 +63,8 @@ class DeleteOperator(Operator):
                 relationships = _joined(attached)
             del attached
         size = _DELETED_BYTES * (len(nodes) + len(relationships))
-        with execution.budget.reserving(size + copied_bytes(root, nodes, relationships)):
+        size += copied_bytes(stored_root(root), nodes, relationships)
+        with execution.budget.reserving(size):
             self._remove(execution, nodes, relationships)
 
     def _remove(self, execution: Execution, nodes: IntArray, relationships: IntArray) -> None:

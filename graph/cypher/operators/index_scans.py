@@ -28,6 +28,7 @@ from rayft.graph.cypher.operators.scans import cross
 from rayft.graph.cypher.runtime.evaluation import Compiled
 from rayft.graph.cypher.runtime.references import boxed
 from rayft.graph.cypher.runtime.semantics import as_list, group_key
+from rayft.graph.restricted.estimates import counts_of
 from rayft.graph.storage.distinct import distinct
 from rayft.graph.storage.index.point_keys import box_around
 from rayft.graph.storage.index.ranges import RangeShape
@@ -129,8 +130,8 @@ def _worth_paging(execution: Execution, index: IndexInfo, keys: int) -> bool:
     """Whether so many keys are better read one by one, since a LIMIT may end that early."""
     if not execution.soon or index.constraint is not None:
         return False
-    root = execution.context.root
-    return bool(keys == 1 or root.index_size(index) > _PAGED_ROWS * root.index_distinct(index))
+    counts = counts_of(execution.context.root)
+    return keys == 1 or counts.index_size(index) > _PAGED_ROWS * counts.index_distinct(index)
 
 
 class IndexSeekOperator(_RowsOperator):

@@ -15,7 +15,7 @@ from rayft.graph.cypher.operators.statement_writer import consume
 from rayft.graph.cypher.runtime.evaluation import Compiled
 from rayft.graph.cypher.runtime.references import boxed
 from rayft.graph.cypher.runtime.semantics import equals, group_key
-from rayft.graph.storage.store import Root
+from rayft.graph.storage.single.overlay import Overlay
 from rayft.graph.values.vector import Chunk, IntArray, Kind, Vector
 
 __all__ = ["CartesianOperator", "HashJoinOperator", "UnionOperator"]
@@ -50,7 +50,7 @@ def _hold(right: Operator, execution: Execution) -> _Held:
     chunks = consume(right, execution.alone().limited(0))
     held = _Held(concat_chunks(chunks) if chunks else None, budget.used_bytes - before, writes)
     # Generated code writes to an overlay in place of a root, and its writes are not counted here.
-    if execution.partition is not None and isinstance(execution.context.root, Root):
+    if execution.partition is not None and not isinstance(execution.context.root, Overlay):
         cache[right, "held"] = held
     return held
 

@@ -20,6 +20,7 @@ from rayft.graph.cypher.operators.merge import index_for, row_keys
 from rayft.graph.cypher.operators.scans import NodeScanOperator
 from rayft.graph.cypher.runtime.evaluation import Compiled
 from rayft.graph.cypher.runtime.references import boxed
+from rayft.graph.restricted.estimates import counts_of
 from rayft.graph.storage.schema import NODE
 from rayft.graph.values.vector import BoolArray, Chunk, IntArray, Kind, Vector
 
@@ -83,14 +84,14 @@ class DynamicLabelOperator(Operator):
 
     def _nodes(self, execution: Execution, chunk: Chunk, names: tuple[str, ...]) -> Iterator[Chunk]:
         root = execution.context.root
-        known = tuple(name for name in names if root.label_count(name))
+        known = tuple(name for name in names if counts_of(root).label_count(name))
         if not self.every:
             yield from self._alternatives(execution, chunk, known)
             return
         if len(known) < len(names):
             return
         index = index_for(root, names, self.values)
-        rarest = min(names, key=root.label_count) if names else None
+        rarest = min(names, key=counts_of(root).label_count) if names else None
         for found in self._labelled(execution, chunk, rarest if index is None else index[0]):
             ids = found.columns[self.variable].data
             mask = np.ones(len(ids), dtype=np.bool_)

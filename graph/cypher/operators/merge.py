@@ -32,6 +32,7 @@ from rayft.graph.cypher.operators.update import UpdateItems
 from rayft.graph.cypher.runtime.references import PathRef, boxed
 from rayft.graph.cypher.runtime.semantics import group_key
 from rayft.graph.errors import CypherArgumentError
+from rayft.graph.restricted.estimates import counts_of
 from rayft.graph.storage.distinct import distinct
 from rayft.graph.storage.schema import NODE, POINT, SEARCHED, TEXT
 from rayft.graph.storage.write_set import WriteSet
@@ -271,7 +272,7 @@ class MergeNodeOperator(BatchMergeOperator):
             _, ids = root.index_lookup(root.find_index(label, index_keys), probes)
             self._keep(execution, distinct(ids), columns, wanted, found)
             return found
-        rarest = min(labels, key=root.label_count) if labels else None
+        rarest = min(labels, key=counts_of(root).label_count) if labels else None
         start: int | None = 0
         while start is not None:
             execution.budget.check()

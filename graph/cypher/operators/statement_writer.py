@@ -26,6 +26,7 @@ from rayft.graph.errors import (
     write_set_too_large,
 )
 from rayft.graph.limits import WRITE_SET_BYTES_MAX
+from rayft.graph.restricted.view import stored_root
 from rayft.graph.storage.growth import growth_bytes
 from rayft.graph.storage.store import IdAllocator, Root
 from rayft.graph.storage.write_set import (
@@ -121,7 +122,7 @@ class StatementWriter:
         assert self._last is None or self.write_set.empty, "the plan was to write in one step"
         self._budget.before_rows(step.rows)
         # Before it is applied: its values would stay in heaps that other roots share.
-        self._budget.admit(growth_bytes(self.root, step))
+        self._budget.admit(growth_bytes(stored_root(self.root), step))
         partial = self._open or self._last is None
         try:
             self.counters.add(self.root.apply(step, partial=partial))

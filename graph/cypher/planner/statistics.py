@@ -6,6 +6,7 @@ from typing import Any
 
 from rayft.graph.cypher.planner.context import IndexUse, Statistics
 from rayft.graph.cypher.planner.samples import Sample
+from rayft.graph.restricted.estimates import counts_of
 from rayft.graph.storage.schema import POINT, RANGE, SEARCHED, TEXT
 from rayft.graph.storage.store import Root
 
@@ -18,6 +19,7 @@ _BITS = 3
 
 def statistics_of(root: Root) -> Statistics:
     """Counts and indexes of a root at this moment."""
+    counts = counts_of(root)
 
     def indexes(entity: str, label: str) -> tuple[IndexUse, ...]:
         return tuple(
@@ -25,8 +27,8 @@ def statistics_of(root: Root) -> Statistics:
                 info.properties,
                 info.kind if info.kind in (TEXT, POINT) else RANGE,
                 info.constraint is not None,
-                float(root.index_size(info)),
-                float(max(root.index_distinct(info), 1)),
+                float(counts.index_size(info)),
+                float(max(counts.index_distinct(info), 1)),
             )
             for info in root.indexes()
             if info.entity == entity
@@ -37,10 +39,10 @@ def statistics_of(root: Root) -> Statistics:
 
     sample = Sample(root)
     return Statistics(
-        nodes=float(root.node_count),
-        relationships=float(root.relationship_count),
-        label_count=root.label_count,
-        type_count=root.type_count,
+        nodes=float(counts.node_count),
+        relationships=float(counts.relationship_count),
+        label_count=counts.label_count,
+        type_count=counts.type_count,
         degree=sample.degree,
         share=sample.share,
         indexes=indexes,

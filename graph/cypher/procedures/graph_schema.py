@@ -10,13 +10,18 @@ from __future__ import annotations
 from collections import Counter
 from collections.abc import Callable, Iterable
 from dataclasses import dataclass, field
+from functools import partial
 from typing import Any
+
+import numpy as np
 
 from rayft.graph.cypher.procedures.chunk_counts import ChunkCounts, node_counts, relationship_counts
 from rayft.graph.cypher.runtime.budget import Budget
+from rayft.graph.restricted.reads import pages
 from rayft.graph.storage.columns import Column
+from rayft.graph.storage.property_types import type_of
 from rayft.graph.storage.store import Root
-from rayft.graph.values.vector import IntArray, Vector
+from rayft.graph.values.vector import IntArray, Kind, Vector
 
 __all__ = ["Group", "Survey", "survey"]
 
@@ -50,13 +55,17 @@ def survey(root: Root, budget: Budget, *, properties: bool = True) -> Survey:
         LimitError: the time is up.
     """
     budget.check()
-    names = root.key_names.names if properties else ()
-    of_nodes = node_counts(root, budget)
-    columns = dict(zip(names, root.node_columns, strict=False))
-    nodes = _added(of_nodes.values(), columns, root.node_property, budget)
-    columns = dict(zip(names, root.relationship_columns, strict=False))
-    chunks = relationship_counts(root, of_nodes, budget)
-    joined = _added(chunks, columns, root.relationship_property, budget)
+    if root.restrictions is None:
+        names = root.key_names.names if properties else ()
+        of_nodes = node_counts(root, budget)
+        columns = dict(zip(names, root.node_columns, strict=False))
+        nodes = _added(of_nodes.values(), columns, root.node_property, budget)
+        columns = dict(zip(names, root.relationship_columns, strict=False))
+        chunks = relationship_counts(root, of_nodes, budget)
+        joined = _added(chunks, columns, root.relationship_property, budget)
+    else:
+        nodes = _scanned(root, budget, of_nodes=True, properties=properties)
+        joined = _scanned(root, budget, of_nodes=False, properties=properties)
     connections: dict[tuple[str, int, int], Group] = {}
     places = {labels: place for place, labels in enumerate(nodes)}
     for (name, *ends), group in joined.items():
@@ -89,6 +98,41 @@ def _added(
                 held = groups[place].properties
                 (held.get(key) or held.setdefault(key, Counter()))[name] += count
     return found
+
+
+def _scanned(root: Root, budget: Budget, *, of_nodes: bool, properties: bool) -> dict[Any, Group]:
+    """Like ``_added``, by a scan of a restricted view: the chunks count hidden entities, too."""
+    found: dict[Any, Group] = {}
+    read = root.node_property if of_nodes else root.relationship_property
+    for ids in pages(partial(root.scan_nodes if of_nodes else root.scan_relationships, None)):
+        budget.check()
+        places, names = root.label_sets(ids) if of_nodes else _connections(root, ids)
+        _, first, sizes = np.unique(places, return_index=True, return_counts=True)
+        for place in np.argsort(first).tolist():
+            found.setdefault(names[place], Group(names[place])).count += sizes.item(place)
+        for key, rows in root.keys_held(ids, of_nodes=of_nodes) if properties else ():
+            budget.check()
+            values = read(ids[rows], key)
+            if values.kind is Kind.OBJECT:
+                types = [*map(type_of, values.to_list())]
+            else:
+                types = [type_of(values.slice(0, 1).to_list()[0])] * len(rows)
+            counts = Counter(zip(places[rows].tolist(), types, strict=True))
+            for (place, name), count in counts.items():
+                found[names[place]].properties.setdefault(key, Counter())[name] += count
+    return found
+
+
+def _connections(root: Root, ids: IntArray) -> tuple[IntArray, list[Any]]:
+    """Like ``Root.label_sets``, for the types of relationships with the labels of both ends."""
+    ends, sets = root.label_sets(np.concatenate(root.relationship_ends(ids)))
+    width = len(sets)
+    codes = (root.relationship_types(ids) * width + ends[: len(ids)]) * width + ends[len(ids) :]
+    codes, places = np.unique(codes, return_inverse=True)
+    return places, [
+        (root.type_name(code // width**2), sets[code // width % width], sets[code % width])
+        for code in codes.tolist()
+    ]
 
 
 def _by_type(connections: dict[tuple[str, int, int], Group]) -> dict[str, Group]:

@@ -179,7 +179,7 @@ def show_procedures(procedures: Procedures) -> dict[str, Procedure]:
     """
     listed = {**procedures, "mg.procedures": _LISTING, "mg.functions": _FUNCTIONS}
     rows: Mapping[str, Callable[[Root], Iterable[Row]]] = {
-        "indexes": lambda root: map(_index_row, _numbered(root.schema.indexes.values())),
+        "indexes": lambda root: map(_index_row, _numbered(_listed(root))),
         "constraints": lambda root: map(_constraint_row, _numbered(root.constraints())),
         CONSTRAINTS_25: lambda root: map(_constraint_row_25, _numbered(root.constraints())),
         "aliases": lambda root: [("memgraph", None, "neo4j", "local", None, None)],
@@ -248,10 +248,14 @@ def _given(what: str) -> Procedure:
     return Procedure(f"@given {what}", inputs, outputs, run, defaults=((),))
 
 
+def _listed(root: Root) -> list[Index]:
+    return [root.schema.indexes[info.name] for info in root.indexes()]
+
+
 def _dump(call: Call, arguments: Row) -> Iterator[Chunk]:
     root = call.root
     schema = [_create_constraint(rule) for rule in root.constraints()]
-    for index in root.schema.indexes.values():
+    for index in _listed(root):
         if index.info.constraint is None:
             kind = index.info.kind.upper()
             schema.append(_create_index(index.info, kind))

@@ -23,6 +23,7 @@ from math import inf
 from typing import Any, NamedTuple, Protocol
 
 from rayft.graph.errors import LimitError
+from rayft.graph.privileges import Restrictions
 from rayft.graph.rights import Authorize, Right
 from rayft.graph.values.vector import CHUNK_ROWS, Chunk, Kind, Vector
 
@@ -94,6 +95,8 @@ class QueryLimits:
     before_rows: Callable[[int], None] | None = None
     # Finds the caller by ``owner``, for the few procedures that ask.
     caller: Callable[[Any], Caller] | None = None
+    # What the user may see and change of the graph (``graph/restricted``); None: everything.
+    restrictions: Restrictions | None = None
 
     def validate(self) -> None:
         """Raises ValueError for limits that make no sense."""

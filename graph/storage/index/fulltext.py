@@ -11,6 +11,7 @@ from __future__ import annotations
 from collections.abc import Callable, Iterable, Iterator, Sequence
 from dataclasses import replace
 from functools import partial
+from itertools import islice
 from typing import Final, NamedTuple
 
 import numpy as np
@@ -289,7 +290,8 @@ class _Search:
         ):
             alike = 1 - changes / min(len(text), len(term)) if changes else 1.0
             near.append((-max(alike, 0.0), term))
-        best = sorted(near)[:_EXPANSIONS_MAX]
+        count = self._index.fields[field].count  # 0 for a term that only hidden texts have
+        best = islice((each for each in sorted(near) if count(each[1])), _EXPANSIONS_MAX)
         return _sum([_times(self._term(field, term), -alike) for alike, term in best])
 
     def _phrase(self, field: str, terms: list[str], slop: int) -> Documents | None:

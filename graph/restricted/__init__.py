@@ -1,0 +1,1 @@
+"""The graph as a user with restrictions sees and changes it (``DESIGN.md``)."""

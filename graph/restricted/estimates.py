@@ -1,0 +1,112 @@
+"""Estimated counts of what a restricted user sees, for choosing between plans.
+
+The root's own counts would show in EXPLAIN, and in the order of a plan's steps. Exact counts of a
+view take a scan, which no small statement may cost. So they are taken from a sample of the view,
+and are exact where the sample is all that there is.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Callable
+from typing import Any, cast
+
+import numpy as np
+
+from rayft.graph.restricted.view import RestrictedRoot
+from rayft.graph.storage.schema import NODE, IndexInfo
+from rayft.graph.storage.store import Root
+from rayft.graph.values.vector import IntArray
+
+__all__ = ["counts_of"]
+
+_SAMPLE_ROWS = 1_024
+# A sample of relationships is taken from so many places.
+_PLACES = 8
+
+
+def counts_of(root: Any) -> Root:
+    """Something with the counts of ``root`` that takes no long time: for a view, estimates.
+
+    It has ``node_count``, ``relationship_count``, ``label_count``, ``type_count``, ``index_size``
+    and ``index_distinct``. An estimate is 0 only if the exact count is.
+    """
+    return cast(Root, root if root.restrictions is None else _Estimates(root))
+
+
+class _Estimates:
+    """The counts of a view, from samples. The view keeps them until it is changed."""
+
+    __slots__ = ("_root", "_view")
+
+    def __init__(self, view: RestrictedRoot) -> None:
+        self._view, self._root = view, view._root
+
+    @property
+    def node_count(self) -> int:
+        return self._sample(NODE, None)[1]
+
+    @property
+    def relationship_count(self) -> int:
+        return sum(map(self.type_count, self._view._visible.types(tuple(self._root.types())) or ()))
+
+    def label_count(self, label: str) -> int:
+        return self._sample(NODE, label)[1]
+
+    def type_count(self, type: str) -> int:
+        return self._sample("relationship", type)[1]
+
+    def index_size(self, index: IndexInfo) -> int:
+        return self._entries(index)[0]
+
+    def index_distinct(self, index: IndexInfo) -> int:
+        return self._entries(index)[1]
+
+    def _entries(self, index: IndexInfo) -> tuple[int, int]:
+        """The number of an index's entries, and of its distinct keys."""
+        ids, count = self._sample(index.entity, index.label)
+        found = self._view.entry_keys(self._root.serving_index(index), ids) if len(ids) else []
+        keys = [key for key in found if key is not None]
+        if not keys:
+            return (0, 0) if count == len(ids) else (1, 1)
+        size, different = count * len(keys) // len(ids), len(set(keys))
+        # The fewer values a sample repeats, the more there are outside it (Haas and others, 1995).
+        once = max(2 * different - len(keys), 0)
+        return size, round(len(keys) * different / (len(keys) - once + once * len(keys) / size))
+
+    def _sample(self, entity: str, name: str | None) -> tuple[IntArray, int]:
+        """Some visible entities with a label or type, and the estimated number of all such."""
+        kept = self._view._counts
+        if ("sample", entity, name) not in kept:
+            take: Callable[[Any], Any] = self._nodes if entity == NODE else self._relationships
+            kept["sample", entity, name] = take(name)
+        found: tuple[IntArray, int] = kept["sample", entity, name]
+        return found
+
+    def _nodes(self, label: str | None) -> tuple[IntArray, int]:
+        view, root = self._view, self._root
+        found, count, is_exact = [np.empty(0, dtype=np.int64)], 0.0, True
+        sources = view._sources(label)
+        for source in sources:
+            total = root.node_count if source is None else root.label_count(source)
+            if total <= _SAMPLE_ROWS:
+                ids = root.scan_nodes(source, 0, _SAMPLE_ROWS)[0]
+            else:
+                ids, is_exact = root.some_nodes(source, _SAMPLE_ROWS), False
+            found.append(
+                ids[view.nodes_alive(ids) if label is None else view.has_label(ids, label)]
+            )
+            count += total * len(found[-1]) / max(len(ids), 1)
+        ids = np.unique(np.concatenate(found), return_index=True)[0]
+        return ids, len(ids) if is_exact else max(round(count), len(ids) + 1)
+
+    def _relationships(self, type: str) -> tuple[IntArray, int]:
+        view, root = self._view, self._root
+        total = root.type_count(type) if view._visible.types((type,)) else 0
+        if total <= _SAMPLE_ROWS:
+            ids = view.scan_relationships(type, 0, _SAMPLE_ROWS)[0]
+            return ids, len(ids)
+        starts = range(0, root.next_relationship_id, root.next_relationship_id // _PLACES)
+        found = [root.scan_relationships(type, at, _SAMPLE_ROWS // _PLACES)[0] for at in starts]
+        sample = np.unique(np.concatenate(found), return_index=True)[0]
+        ids = sample[view.relationships_alive(sample)]
+        return ids, max(total * len(ids) // len(sample), len(ids) + 1)

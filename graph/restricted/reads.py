@@ -1,0 +1,343 @@
+"""The vectorized reads of a restricted view, with the meaning of those in ``storage/reads.py``.
+
+Each asks the root, and takes out what is hidden. A hidden entity behaves like a deleted one, and a
+hidden property like one that is not there. Counts are exact, and so take a scan.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Callable, Iterator
+from dataclasses import replace
+from functools import partial
+from itertools import pairwise
+from typing import Any
+
+import numpy as np
+
+from rayft.graph.errors import GraphError
+from rayft.graph.restricted.writes import CheckedWrites
+from rayft.graph.storage.distinct import distinct
+from rayft.graph.values import Node, Relationship
+from rayft.graph.values.element_ids import relationship_element_id
+from rayft.graph.values.vector import BoolArray, IntArray, Kind, Vector
+
+__all__ = ["RestrictedReads", "pages"]
+
+Page = tuple[IntArray, int | None]
+Edges = tuple[IntArray, IntArray, IntArray]
+Types = tuple[str, ...] | None
+
+_EMPTY: IntArray = np.empty(0, dtype=np.int64)
+# A scan looks at no fewer ids at a time, because most of them may be hidden.
+_PAGE_ROWS_MIN = 256
+_PAGE_ROWS_MAX = 65_536
+# Relationships, visible or not, that an expansion holds at a time, unless one node has more.
+_EXPAND_ROWS_MAX = 262_144
+
+
+def pages(scan: Callable[[int, int], Page]) -> Iterator[IntArray]:
+    """Yield all that ``scan(start, limit)`` finds, in pages that grow and are not empty."""
+    start: int | None = 0
+    size = _PAGE_ROWS_MIN
+    while start is not None:
+        ids, start = scan(start, size)
+        size = min(4 * size, _PAGE_ROWS_MAX)
+        if len(ids):
+            yield ids
+
+
+class RestrictedReads(CheckedWrites):
+    """The base class of ``RestrictedRoot`` that has its vectorized reads."""
+
+    __slots__ = ()
+
+    # ----------------------------------------------------------------- counts and names
+
+    @property
+    def node_count(self) -> int:
+        return self._node_count(None) if self._visible.hides_nodes() else self._root.node_count
+
+    @property
+    def relationship_count(self) -> int:
+        return sum([count for count, _ in self._type_counts().values()])
+
+    def label_count(self, label: str) -> int:
+        if self._visible.hides_nodes():
+            return self._node_count(label)
+        return self._root.label_count(label)
+
+    def type_count(self, type: str) -> int:
+        return self._type_counts().get(type, (0, 0))[0]
+
+    def end_count(self, type: str) -> int:
+        return self._type_counts().get(type, (0, 0))[1]
+
+    def value_count(self, key: str) -> int:
+        if not self._visible.hides_nodes() and self._visible.rules.key(key, True) is None:
+            return self._root.value_count(key)
+        return self._value_count(key, True)
+
+    def _value_count(self, key: str, of_nodes: bool) -> int:
+        scan = partial(self.scan_nodes if of_nodes else self.scan_relationships, None)
+        found = (self._property(ids, key, of_nodes) for ids in pages(scan))
+        return sum([int(np.count_nonzero(~values.null_mask())) for values in found])
+
+    def labels(self) -> list[str]:
+        scans = {label: partial(self.scan_nodes, label) for label in self._root.labels()}
+        return [label for label, scan in scans.items() if any(map(len, pages(scan)))]
+
+    def types(self) -> list[str]:
+        scans = {name: partial(self.scan_relationships, name) for name in self._root.types()}
+        return [name for name, scan in scans.items() if any(map(len, pages(scan)))]
+
+    def keys(self) -> list[str]:
+        known, found = self._root.keys(), set[str]()
+        for of_nodes, scan in ((True, self.scan_nodes), (False, self.scan_relationships)):
+            for ids in pages(partial(scan, None)):
+                if len(found) == len(known):
+                    break
+                found.update(key for key, _ in self.keys_held(ids, of_nodes=of_nodes))
+        return [key for key in known if key in found]
+
+    def _node_count(self, label: str | None) -> int:
+        if ("nodes", label) not in self._counts:
+            self._counts["nodes", label] = sum(map(len, pages(partial(self.scan_nodes, label))))
+        count: int = self._counts["nodes", label]
+        return count
+
+    def _type_counts(self) -> dict[str, tuple[int, int]]:
+        """For each type, how many relationships are visible, and how many ends they have."""
+        if "types" not in self._counts:
+            self._counts["types"] = self._count_types()
+        counts: dict[str, tuple[int, int]] = self._counts["types"]
+        return counts
+
+    def _count_types(self) -> dict[str, tuple[int, int]]:
+        root, visible = self._root, self._visible
+        names = root.type_names.names
+        if not visible.hides_nodes() and not visible.has_own_relationships():
+            allowed = visible.types(names) or ()
+            return {name: (root.type_count(name), root.end_count(name)) for name in allowed}
+        counts, loops = np.zeros((2, len(names)), dtype=np.int64)
+        for ids in pages(partial(self.scan_relationships, None)):
+            numbers = root.relationship_types(ids)
+            counts += np.bincount(numbers, minlength=len(names))
+            is_loop = np.equal(*root.relationship_ends(ids))
+            loops += np.bincount(numbers[is_loop], minlength=len(names))
+        pairs = zip(counts.tolist(), (2 * counts - loops).tolist(), strict=True)
+        return dict(zip(names, pairs, strict=True))
+
+    # ----------------------------------------------------------------- scans and membership
+
+    def scan_nodes(self, label: str | None, start: int, limit: int) -> Page:
+        """Like ``Root.scan_nodes``, but a page before the last may be short, or empty."""
+        root, size = self._root, max(limit, _PAGE_ROWS_MIN)
+        found = [root.scan_nodes(source, start, size) for source in self._sources(label)]
+        if not found:
+            return _EMPTY, None
+        end = min((end for _, end in found if end is not None), default=None)
+        ids = found[0][0] if len(found) == 1 else distinct(np.concatenate([f[0] for f in found]))
+        if end is not None and len(found) > 1:
+            ids = ids[ids < end]
+        mask = self._visible.nodes(ids)
+        if label is not None:
+            mask &= root.has_label(ids, label)
+        return _trimmed(ids[mask], end, limit)
+
+    def _sources(self, label: str | None) -> list[str | None]:
+        """Labels with few nodes, among which are all visible nodes that have ``label``."""
+        root, rule = self._root, self._visible.rules.nodes
+        if not self._visible.follows_labels:
+            return [label]
+        if label in rule.denied:
+            return []
+        if rule.granted is not None:
+            granted = sorted(filter(root.label_count, rule.granted))
+            count = root.node_count if label is None else root.label_count(label)
+            if sum(map(root.label_count, granted)) < count:
+                return [*granted]
+        return [label]
+
+    def some_nodes(self, label: str | None, limit: int) -> IntArray:
+        sources = self._sources(label)
+        found = [self._root.some_nodes(source, limit) for source in sources]
+        ids = distinct(np.concatenate([_EMPTY, *found]))
+        ids = ids[self.nodes_alive(ids) if label is None else self.has_label(ids, label)]
+        return ids[:: max(-(-len(ids) // limit), 1)]
+
+    def scan_relationships(self, type: str | None, start: int, limit: int) -> Page:
+        """Like ``Root.scan_relationships``, but a page before the last may be short, or empty."""
+        if self._visible.types(None if type is None else (type,)) == ():
+            return _EMPTY, None
+        ids, end = self._root.scan_relationships(type, start, max(limit, _PAGE_ROWS_MIN))
+        return _trimmed(ids[self._visible.relationships(ids)], end, limit)
+
+    def nodes_holding(
+        self, label: str | None, key: str, value: int | str
+    ) -> Iterator[IntArray] | None:
+        # The time that a search of the column takes would tell how common a hidden value is.
+        if self._visible.rules.key(key, True) is not None or self._sources(label) != [label]:
+            return None
+        found = self._root.nodes_holding(label, key, value)
+        return None if found is None else (ids[self._visible.nodes(ids)] for ids in found)
+
+    def nodes_alive(self, ids: IntArray) -> BoolArray:
+        return self._root.nodes_alive(ids) & self._visible.nodes(ids)
+
+    def relationships_alive(self, ids: IntArray) -> BoolArray:
+        return self._root.relationships_alive(ids) & self._visible.relationships(ids)
+
+    def has_label(self, ids: IntArray, label: str) -> BoolArray:
+        return self._root.has_label(ids, label) & self._visible.nodes(ids)
+
+    def has_any_label(self, ids: IntArray) -> BoolArray:
+        return self._root.has_any_label(ids) & self._visible.nodes(ids)
+
+    def labels_of(self, node_id: int) -> tuple[str, ...]:
+        return self._root.labels_of(node_id) if self._visible.node_test()(node_id) else ()
+
+    def label_sets(self, ids: IntArray) -> tuple[IntArray, list[tuple[str, ...]]]:
+        return self._root.label_sets(self._or_absent(ids, self._visible.nodes(ids), True))
+
+    def _or_absent(self, ids: IntArray, mask: BoolArray, of_nodes: bool) -> IntArray:
+        """The ids where ``mask`` is true, and elsewhere one that the root has not given out."""
+        if mask.all():
+            return ids
+        root = self._root
+        return np.where(mask, ids, root.next_node_id if of_nodes else root.next_relationship_id)
+
+    # ----------------------------------------------------------------- properties
+
+    def node_property(self, ids: IntArray, key: str) -> Vector:
+        return self._property(ids, key, True)
+
+    def relationship_property(self, ids: IntArray, key: str) -> Vector:
+        return self._property(ids, key, False)
+
+    def _property(self, ids: IntArray, key: str, of_nodes: bool) -> Vector:
+        mask = self._visible.values(ids, (key,), of_nodes)
+        if not mask.any():
+            return Vector.nulls(Kind.OBJECT, len(ids))
+        read = self._root.node_property if of_nodes else self._root.relationship_property
+        return read(self._or_absent(ids, mask, of_nodes), key)
+
+    def keys_held(self, ids: IntArray, *, of_nodes: bool) -> Iterator[tuple[str, IntArray]]:
+        shown = self._or_absent(ids, self._visible.entities(ids, of_nodes), of_nodes)
+        for key, held in self._root.keys_held(shown, of_nodes=of_nodes):
+            rows = held[self._visible.keys(ids[held], key, of_nodes)]
+            if len(rows):
+                yield key, rows
+
+    def node_properties(self, node_id: int) -> dict[str, Any]:
+        if not self._visible.node_test()(node_id):
+            return {}
+        return self._readable(node_id, self._root.node_properties(node_id), True)
+
+    def relationship_properties(self, relationship_id: int) -> dict[str, Any]:
+        if not self._visible.relationship_test()(relationship_id):
+            return {}
+        properties = self._root.relationship_properties(relationship_id)
+        return self._readable(relationship_id, properties, False)
+
+    def _readable(self, owner: int, properties: dict[str, Any], of_nodes: bool) -> dict[str, Any]:
+        if not self._visible.rules.hides_keys[of_nodes]:
+            return properties
+        test_for = self._visible.key_test
+        return {
+            key: value
+            for key, value in properties.items()
+            if (test := test_for(key, of_nodes)) is None or test(owner)
+        }
+
+    # ----------------------------------------------------------------- whole entities
+
+    def node(self, node_id: int) -> Node:
+        properties = self.node_properties(node_id)
+        return Node(node_id, self.labels_of(node_id), properties, self._root.database)
+
+    def relationship(self, relationship_id: int) -> Relationship:
+        if not self._visible.relationship_test()(relationship_id):
+            raise self._absent(relationship_id)
+        found = self._root.relationship(relationship_id)
+        return replace(found, properties=self._readable(found.id, dict(found.properties), False))
+
+    def nodes(self, ids: IntArray) -> list[Node]:
+        if not self._visible.nodes(ids).all():
+            return [*map(self.node, ids.tolist())]
+        found = self._root.nodes(ids)
+        self._remove_hidden_keys(ids, found, True)
+        return found
+
+    def relationships(self, ids: IntArray) -> list[Relationship]:
+        for hidden in ids[~self.relationships_alive(ids)][:1].tolist():
+            raise self._absent(hidden)
+        found = self._root.relationships(ids)
+        self._remove_hidden_keys(ids, found, False)
+        return found
+
+    def _remove_hidden_keys(self, ids: IntArray, entities: list[Any], of_nodes: bool) -> None:
+        if self._visible.rules.hides_keys[of_nodes]:
+            for key in set().union(*[entity.properties for entity in entities]):
+                for row in np.flatnonzero(~self._visible.keys(ids, key, of_nodes)).tolist():
+                    entities[row].properties.pop(key, None)
+
+    def _absent(self, relationship_id: int) -> GraphError:
+        element_id = relationship_element_id(self._root.database, relationship_id)
+        return GraphError(
+            f"relationship {element_id} has been deleted or does not exist",
+            code="Neo.ClientError.Statement.EntityNotFound",
+        )
+
+    def relationship_ends(self, ids: IntArray) -> tuple[IntArray, IntArray]:
+        shown = self._or_absent(ids, self._visible.relationships(ids), False)
+        return self._root.relationship_ends(shown)
+
+    def relationship_types(self, ids: IntArray) -> IntArray:
+        shown = self._or_absent(ids, self._visible.relationships(ids), False)
+        return self._root.relationship_types(shown)
+
+    # ----------------------------------------------------------------- topology
+
+    def expand(self, ids: IntArray, direction: str, types: Types = None) -> Edges:
+        found = [*self._edges(ids, direction, types)]
+        if len(found) < 2:
+            return found[0] if found else (_EMPTY, _EMPTY, _EMPTY)
+        rows, relationships, neighbours = map(np.concatenate, zip(*found, strict=True))
+        return rows, relationships, neighbours
+
+    def degree(self, ids: IntArray, direction: str, types: Types = None) -> IntArray:
+        visible = self._visible
+        if not visible.hides_nodes() and not visible.has_own_relationships():
+            return self._root.degree(ids, direction, visible.types(types))
+        degrees = np.zeros(len(ids), dtype=np.int64)
+        for rows, _, _ in self._edges(ids, direction, types):
+            degrees += np.bincount(rows, minlength=len(ids))
+        return degrees
+
+    def _edges(self, ids: IntArray, direction: str, types: Types) -> Iterator[Edges]:
+        """Yield the visible relationships of some nodes, in pieces of bounded size."""
+        root, visible = self._root, self._visible
+        types = visible.types(types)
+        if not len(ids) or types == ():
+            return
+        hides_nodes = visible.hides_nodes()
+        if hides_nodes:
+            ids = self._or_absent(ids, visible.nodes(ids), True)
+        cuts = [0, len(ids)]
+        if len(ids) > 1 and len(ids) * root.degree_max(direction, types) > _EXPAND_ROWS_MAX:
+            piece = np.cumsum(root.degree(ids, direction, types)) // _EXPAND_ROWS_MAX
+            cuts[1:1] = (np.flatnonzero(np.diff(piece)) + 1).tolist()
+        for start, stop in pairwise(cuts):
+            rows, relationships, neighbours = root.expand(ids[start:stop], direction, types)
+            if start:
+                rows = rows + start
+            if visible.has_own_relationships():
+                mask = visible.relationships(relationships)
+            elif not hides_nodes or (mask := visible.nodes(neighbours)).all():
+                yield rows, relationships, neighbours
+                continue
+            yield rows[mask], relationships[mask], neighbours[mask]
+
+
+def _trimmed(ids: IntArray, end: int | None, limit: int) -> Page:
+    return (ids, end) if len(ids) <= limit else (ids[:limit], ids.item(limit))

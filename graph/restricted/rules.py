@@ -1,0 +1,78 @@
+"""What follows from a user's privileges to read, before any graph is looked at."""
+
+from __future__ import annotations
+
+from functools import lru_cache
+
+from rayft.graph.privileges import Action, Restrictions, Rule
+from rayft.graph.storage.schema import NODE, RANGE, UNIQUE, ConstraintInfo, IndexInfo
+
+__all__ = ["ReadRules", "read_rules"]
+
+
+class ReadRules:
+    """The rules for TRAVERSE and READ. ``of_nodes`` chooses between nodes and relationships."""
+
+    __slots__ = ("_keys", "hides_keys", "nodes", "relationships")
+
+    def __init__(self, restrictions: Restrictions) -> None:
+        self.nodes = restrictions.rule(Action.TRAVERSE, of_nodes=True)
+        self.relationships = restrictions.rule(Action.TRAVERSE, of_nodes=False)
+        self._keys: dict[tuple[bool, str | None], Rule | None] = {}
+        for of_nodes, found in ((True, self.nodes), (False, self.relationships)):
+            for key in {None, *(each.key for each in restrictions.privileges)}:
+                rule = restrictions.rule(Action.READ, of_nodes=of_nodes, key=key)
+                self._keys[of_nodes, key] = None if _implies(found, rule) else rule
+        # For relationships and for nodes: whether one that is visible can have a hidden property.
+        self.hides_keys = tuple(
+            any(rule for place, rule in self._keys.items() if place[0] is of_nodes)
+            for of_nodes in (False, True)
+        )
+
+    def key(self, key: str, of_nodes: bool) -> Rule | None:
+        """The rule for reading a property; None if every visible entity may be asked for it."""
+        keys = self._keys
+        return keys.get((of_nodes, key), keys[of_nodes, None])
+
+    def may_hide(self, key: str, of_nodes: bool, name: str) -> bool:
+        """Whether a visible entity with the label or type ``name`` can hide this property."""
+        rule = self.key(key, of_nodes)
+        if rule is None or not of_nodes:
+            return rule is not None and not rule.allows((name,))
+        return not rule.allows((name,)) or not rule.denied <= self.nodes.denied
+
+    def lists(self, rule: IndexInfo | ConstraintInfo) -> bool:
+        """Whether the user is told of an index or a constraint, and the planner may use it.
+
+        It is left out if it names a label, type or key of which the user can never see anything.
+        So is a composite index whose entries could be in another order without hidden values.
+        """
+        of_nodes = rule.entity == NODE
+        names = rule.labels if isinstance(rule, IndexInfo) else (rule.label,)
+        for name in filter(None, names):
+            if name in self.nodes.denied if of_nodes else not self.relationships.allows((name,)):
+                return False
+            if any(self._always_hides(key, of_nodes, name) for key in rule.properties):
+                return False
+        if isinstance(rule, IndexInfo) and rule.kind in (RANGE, UNIQUE) and rule.properties[1:]:
+            return not any(self.may_hide(key, of_nodes, rule.label) for key in rule.properties)
+        return True
+
+    def _always_hides(self, key: str, of_nodes: bool, name: str) -> bool:
+        rule = self.key(key, of_nodes)
+        if rule is None or not of_nodes:
+            return self.may_hide(key, of_nodes, name)
+        return rule.allows_none or name in rule.denied
+
+
+def _implies(first: Rule, second: Rule) -> bool:
+    """Whether ``second`` allows all that ``first`` does."""
+    if not second.denied <= first.denied:
+        return False
+    return second.granted is None or (first.granted is not None and first.granted <= second.granted)
+
+
+@lru_cache(maxsize=1_024)
+def read_rules(restrictions: Restrictions) -> ReadRules:
+    """The ``ReadRules`` of some restrictions, which all their transactions share."""
+    return ReadRules(restrictions)

@@ -1,0 +1,201 @@
+"""The restricted view: a root as one transaction of a user with restrictions sees it.
+
+    writes.py              fork, apply
+      reads.py             counts, scans, properties, entities, topology
+        index_reads.py     lookups in indexes
+          view.py          one entity at a time, for generated code; and ``RestrictedRoot``
+
+A view is not a ``Root``, and inherits nothing from it. It offers the methods that are written out
+in these files, and the attributes in ``SHARED``. Whatever else is asked of it is refused. So a new
+method of ``Root`` fails for restricted users until somebody has decided what they may see of it.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Callable, Iterator
+from functools import partial
+from itertools import compress
+from operator import attrgetter
+from typing import Any, cast
+
+import numpy as np
+
+from rayft.graph.errors import GraphError
+from rayft.graph.privileges import Restrictions
+from rayft.graph.restricted.index_reads import RestrictedIndexReads
+from rayft.graph.restricted.reads import Types
+from rayft.graph.restricted.visibility import Test
+from rayft.graph.restricted.writes import CheckedWrites
+from rayft.graph.storage.adjacency import Incident
+from rayft.graph.storage.single.overlay import NeedsRootError
+from rayft.graph.storage.single.reads import Connector, Expander
+from rayft.graph.storage.store import Root
+
+__all__ = ["SHARED", "RestrictedRoot", "restricted", "stored_root"]
+
+# What a view takes from its root unchanged. None of it says anything about an entity.
+SHARED = (
+    "database",
+    "dangling",  # nodes that the transaction itself has deleted
+    "degree_max",  # it only sizes the pieces of an expansion
+    "key_id",
+    "key_names",
+    "label_id",
+    "label_names",
+    "next_node_id",
+    "next_relationship_id",
+    "projections",  # graph/gds decides who may use which
+    "range_index",
+    "schema",  # to find an index by its name; what lists indexes asks ``indexes()``
+    "type_id",
+    "type_name",
+    "type_names",
+)
+# More neighbours of one node are judged as an array.
+_FEW_NEIGHBOURS = 48
+# Generated code gives up after so many pages without a visible node.
+_EMPTY_PAGES_MAX = 16
+_PAGE_ROWS = 256
+
+
+class RestrictedRoot(RestrictedIndexReads):
+    """A root without what a user may not see, which takes only the writes that the user may make.
+
+    Creating one costs a microsecond, whatever the size of the graph.
+    """
+
+    __slots__ = ()
+
+    @property
+    def restrictions(self) -> Restrictions:
+        """Whoever keeps something that was read from a view keeps it under this key."""
+        return self._restrictions
+
+    def __getattr__(self, name: str) -> Any:
+        if name.startswith("__"):
+            raise AttributeError(name)
+        raise GraphError(
+            "This is not available to a user who may not see the whole graph, since it would show"
+            f" hidden data (`{name}`). Nothing was done.",
+            code="Neo.ClientError.Security.Forbidden",
+        )
+
+    # Shortcuts that have all entities in them. Their callers then take the ordinary way.
+
+    def coded_property(self, ids: Any, key: str, *, of_nodes: bool) -> None:
+        return None
+
+    def counted_property(self, label: str | None, key: str) -> None:
+        return None
+
+    def flat_adjacency(self, direction: str, types: Types = None) -> None:
+        return None
+
+    # accessors
+
+    def node_reader(self, key: str) -> Callable[[int], Any]:
+        return partial(_if, self._visible.value_test((key,), True), self._root.node_reader(key))
+
+    def relationship_reader(self, key: str) -> Callable[[int], Any]:
+        read = self._root.relationship_reader(key)
+        return partial(_if, self._visible.value_test((key,), False), read)
+
+    def label_test(self, label: str) -> Test:
+        has_label, visible = self._root.label_test(label), self._visible.node_test()
+        return lambda node: has_label(node) and visible(node)
+
+    def expander(self, direction: str, types: Types) -> Expander:
+        stored = self._root.expander(direction, self._visible.types(types))
+        return partial(self._incident, stored, self._visible.node_test())
+
+    def _incident(self, stored: Expander, visible: Test, node: int) -> Incident:
+        if not visible(node):
+            return (), ()
+        relationships, neighbours = stored(node)
+        if self._visible.has_own_relationships():
+            mask = self._visible.relationships(np.array(relationships, dtype=np.int64))
+        elif len(neighbours) > _FEW_NEIGHBOURS:
+            mask = self._visible.nodes(np.array(neighbours, dtype=np.int64))
+        elif all(shown := [*map(visible, neighbours)]):
+            return relationships, neighbours
+        else:
+            return [*compress(relationships, shown)], [*compress(neighbours, shown)]
+        kept = np.array((relationships, neighbours), dtype=np.int64)[:, mask]
+        return kept[0].tolist(), kept[1].tolist()
+
+    def connector(self, direction: str, types: Types) -> Connector:
+        stored = self._root.connector(direction, self._visible.types(types))
+        visible = self._visible.relationship_test()
+
+        def between(source: int, target: int) -> tuple[list[int], int]:
+            found, looked_at = stored(source, target)
+            return [*filter(visible, found)], looked_at
+
+        return between
+
+    def seeker(
+        self, entity: str, label: str, keys: tuple[str, ...]
+    ) -> Callable[[tuple[Any, ...]], list[int]]:
+        return partial(self.index_lookup_one, self._root.range_index(entity, label, keys))
+
+    # single entities
+
+    def has_node(self, node: int) -> bool:
+        return self._root.has_node(node) and self._visible.node_test()(node)
+
+    def has_relationship(self, relationship: int) -> bool:
+        return self._visible.relationship_test()(relationship)
+
+    def relationship_entry(self, relationship: int) -> tuple[str, int, int] | None:
+        visible = self.has_relationship(relationship)
+        return self._root.relationship_entry(relationship) if visible else None
+
+    def node_degree(self, node: int, direction: str, types: Types) -> int:
+        visible = self._visible
+        if visible.hides_nodes() or visible.has_own_relationships():
+            return len(self.expander(direction, types)(node)[0])
+        return self._root.node_degree(node, direction, visible.types(types))
+
+    def each_node(self, label: str | None) -> Iterator[int]:
+        """Like ``Root.each_node``, for generated code. Raises ``NeedsRootError`` if it is slow."""
+        start: int | None = 0
+        empty = 0
+        while start is not None:
+            ids, start = self.scan_nodes(label, start, _PAGE_ROWS)
+            yield from ids.tolist()
+            if (empty := empty + (not len(ids))) > _EMPTY_PAGES_MAX:
+                raise NeedsRootError
+
+
+for _name in SHARED:
+    setattr(RestrictedRoot, _name, property(attrgetter(f"_root.{_name}")))
+
+
+class _CheckedRoot(CheckedWrites):
+    """A root of which the user sees everything, and may not change everything."""
+
+    __slots__ = ()
+
+    def __getattr__(self, name: str) -> Any:
+        return getattr(self._root, name)
+
+
+def _if(test: Test, read: Callable[[int], Any], owner: int) -> Any:
+    return read(owner) if test(owner) else None
+
+
+def restricted(root: Root, restrictions: Restrictions | None, *, writes: bool) -> Root:
+    """What stands for ``root`` in one transaction of a user; ``root`` itself if that will do.
+
+    ``writes`` says whether the transaction may change the graph. A view stays as it is.
+    """
+    if restrictions is None or isinstance(root, CheckedWrites):
+        return root
+    if restrictions.hides:
+        return cast(Root, RestrictedRoot(root, restrictions))
+    return cast(Root, _CheckedRoot(root, restrictions)) if writes else root
+
+
+def stored_root(root: Root) -> Root:
+    """The root behind a view, with everything in it. Nothing read from it may reach the user."""
+    return root._root if isinstance(root, CheckedWrites) else root

@@ -1,0 +1,245 @@
+"""Decides which nodes, relationships and properties of a root one transaction sees.
+
+A node is judged by the labels that it had when the transaction began, or when the transaction
+created it. So the transaction's own writes neither uncover nor hide anything that was there. And it
+sees what it has written itself, whatever its privileges say, until it ends.
+
+Nothing is computed ahead: each question looks at the labels of the ids that it is about. An id that
+does not exist may be called visible, since the root says nothing about it anyway.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Callable
+from functools import partial
+
+import numpy as np
+
+from rayft.graph.privileges import Rule
+from rayft.graph.restricted.rules import ReadRules
+from rayft.graph.storage.bitmaps import Bitmap
+from rayft.graph.storage.chunked import Epoch, pieces
+from rayft.graph.storage.distinct import distinct
+from rayft.graph.storage.schema import Schema
+from rayft.graph.storage.store import Root
+from rayft.graph.storage.write_set import WriteSet
+from rayft.graph.values.vector import BoolArray, IntArray
+
+__all__ = ["Visibility"]
+
+Test = Callable[[int], bool]
+
+# With more labels in a rule, it is faster to read those of a single node than to test for each.
+_TESTED_LABELS_MAX = 4
+# Up to so many ids are judged one by one, which is faster than NumPy's calls.
+_FEW_IDS = 6
+
+
+class Visibility:
+    """What one transaction sees of ``root``. ``of_nodes`` chooses nodes or relationships."""
+
+    __slots__ = ("_first_labels", "_own", "_tests", "root", "rules")
+
+    def __init__(self, root: Root, rules: ReadRules) -> None:
+        self.root = root
+        self.rules = rules
+        # A root in which no node has gained or lost a label; None while ``root`` is such a one.
+        self._first_labels: Root | None = None
+        # What the transaction has written and might not see otherwise: by key the entities whose
+        # property it has set, and under None those that it has created.
+        self._own: dict[tuple[bool, str | None], Bitmap] = {}
+        self._tests: dict[int, Test] = {}  # by the identity of a rule, until the root changes
+
+    def fork(self, root: Root) -> Visibility:
+        """The same for a fork of the root."""
+        twin = Visibility(root, self.rules)
+        if self._first_labels is not None:
+            twin._first_labels = self._first_labels.fork()
+        # Neither side owns the chunks that both now share.
+        twin._own = {place: ids.copy(Epoch()) for place, ids in self._own.items()}
+        self._own = {place: ids.copy(Epoch()) for place, ids in self._own.items()}
+        return twin
+
+    # ----------------------------------------------------------------- the transaction's writes
+
+    @property
+    def judged(self) -> Root:
+        """The root whose labels decide about privileges."""
+        return self._first_labels or self.root
+
+    @property
+    def follows_labels(self) -> bool:
+        """Whether the nodes' present labels alone say which of them are visible."""
+        return self._first_labels is None and (True, None) not in self._own
+
+    def keep_labels(self) -> None:
+        """Go on judging by the present labels. Call it before the root's labels change."""
+        if self._first_labels is None:
+            self._first_labels = self.root.fork()
+            self._first_labels.schema, self._first_labels.ranges = Schema(), {}
+            self._tests.clear()
+
+    def note_new_nodes(self, ids: IntArray, labels: tuple[str, ...]) -> None:
+        """Record the labels with which nodes are about to be created."""
+        if self._first_labels is not None:
+            created = WriteSet()
+            created.create_nodes(ids[~self._first_labels.nodes_alive(ids)], labels, {})
+            self._first_labels.apply(created)
+            self._tests.clear()
+
+    def note_own(self, ids: IntArray, of_nodes: bool, key: str | None) -> None:
+        """Make entities visible, or with a ``key`` that property of theirs."""
+        self._own.setdefault((of_nodes, key), Bitmap(Epoch())).add(pieces(distinct(ids)))
+
+    def note_change(self) -> None:
+        """Forget what was looked up in the root, which has changed."""
+        self._tests.clear()
+
+    # ----------------------------------------------------------------- whether anything is hidden
+
+    def hides_nodes(self) -> bool:
+        """Whether a node of this root may be hidden."""
+        rule = self.rules.nodes
+        return rule.granted is not None or any(map(self.judged.label_count, rule.denied))
+
+    def hides_relationships(self) -> bool:
+        """Whether a relationship of this root may be hidden."""
+        return not self.rules.relationships.allows_all or self.hides_nodes()
+
+    def has_own_relationships(self) -> bool:
+        """Whether the transaction has created relationships of types that it may not traverse."""
+        return (False, None) in self._own
+
+    def types(self, types: tuple[str, ...] | None) -> tuple[str, ...] | None:
+        """Those of ``types`` of which a relationship may be visible. None stands for all."""
+        rule = self.rules.relationships
+        if rule.allows_all or (False, None) in self._own:
+            return types
+        names = self.root.type_names.names if types is None else types
+        return tuple([name for name in names if rule.allows((name,))])
+
+    # ----------------------------------------------------------------- many ids
+
+    def allowed(self, rule: Rule, ids: IntArray, of_nodes: bool) -> BoolArray:
+        """Which of the entities a rule allows, by their labels or types alone."""
+        if rule.allows_all or rule.allows_none:
+            return np.full(len(ids), rule.allows_all)
+        if not of_nodes:
+            allowed = [rule.allows((name,)) for name in self.root.type_names.names]
+            return np.array([*allowed, False])[self.root.relationship_types(ids)]
+        if len(ids) <= _FEW_IDS:
+            return np.array([*map(self._label_test(rule), ids.tolist())], dtype=np.bool_)
+        mask = ~self._has_any(ids, rule.denied)
+        return mask if rule.granted is None else mask & self._has_any(ids, rule.granted)
+
+    def _has_any(self, ids: IntArray, labels: frozenset[str]) -> BoolArray:
+        root, found = self.judged, np.zeros(len(ids), dtype=np.bool_)
+        for label in filter(root.label_count, labels):
+            found |= root.has_label(ids, label)
+        return found
+
+    def _or_own(self, rule: Rule, ids: IntArray, of_nodes: bool, key: str | None) -> BoolArray:
+        mask, own = self.allowed(rule, ids, of_nodes), self._own.get((of_nodes, key))
+        return mask if own is None or not len(ids) else mask | own.mask(ids)
+
+    def nodes(self, ids: IntArray) -> BoolArray:
+        """Which of the nodes are visible."""
+        return self._or_own(self.rules.nodes, ids, True, None)
+
+    def relationships(self, ids: IntArray) -> BoolArray:
+        """Which of the relationships are visible."""
+        mask = self._or_own(self.rules.relationships, ids, False, None)
+        if self.hides_nodes():
+            sources, targets = self.root.relationship_ends(ids)
+            mask &= self.nodes(sources) & self.nodes(targets)
+        return mask
+
+    def entities(self, ids: IntArray, of_nodes: bool) -> BoolArray:
+        """Which of the nodes or relationships are visible."""
+        return self.nodes(ids) if of_nodes else self.relationships(ids)
+
+    def keys(self, ids: IntArray, key: str, of_nodes: bool) -> BoolArray:
+        """Of which of the entities a property may be read, given that they are visible."""
+        rule = self.rules.key(key, of_nodes)
+        if rule is None:
+            return np.ones(len(ids), dtype=np.bool_)
+        return self._or_own(rule, ids, of_nodes, key)
+
+    def values(self, ids: IntArray, keys: tuple[str, ...], of_nodes: bool) -> BoolArray:
+        """Which of the entities are visible, and show all these properties."""
+        mask = self.entities(ids, of_nodes)
+        for key in keys:
+            if self.rules.key(key, of_nodes) is not None:
+                mask &= self.keys(ids, key, of_nodes)
+        return mask
+
+    # ----------------------------------------------------------------- single ids
+
+    def node_test(self) -> Test:
+        """A function that tells whether a node is visible. It holds until the root changes."""
+        return self._or_own_test(self._label_test(self.rules.nodes), True, None)
+
+    def relationship_test(self) -> Test:
+        """Like ``node_test``, for relationships."""
+        typed = self._or_own_test(partial(self._has_type, self.rules.relationships), False, None)
+        return partial(_with_ends, typed, self.node_test(), self.root)
+
+    def key_test(self, key: str, of_nodes: bool) -> Test | None:
+        """Like ``node_test``, for a property of a visible entity; None if it is always shown."""
+        rule = self.rules.key(key, of_nodes)
+        if rule is None:
+            return None
+        test = self._label_test(rule) if of_nodes else partial(self._has_type, rule)
+        return self._or_own_test(test, of_nodes, key)
+
+    def value_test(self, keys: tuple[str, ...], of_nodes: bool) -> Test:
+        """Like ``node_test``, for an entity and all these properties of it."""
+        test = self.node_test() if of_nodes else self.relationship_test()
+        for key in keys:
+            if (shown := self.key_test(key, of_nodes)) is not None:
+                test = partial(_both, test, shown)
+        return test
+
+    def _or_own_test(self, test: Test, of_nodes: bool, key: str | None) -> Test:
+        own = self._own.get((of_nodes, key)) if self._own else None
+        return test if own is None else partial(_either, test, own.__contains__)
+
+    def _has_type(self, rule: Rule, relationship: int) -> bool:
+        entry = self.root.relationship_entry(relationship)
+        return entry is not None and rule.allows(entry[:1])
+
+    def _label_test(self, rule: Rule) -> Test:
+        test = self._tests.get(id(rule))
+        if test is None:
+            test = self._tests[id(rule)] = _label_test(rule, self.judged)
+        return test
+
+
+def _label_test(rule: Rule, root: Root) -> Test:
+    if len(rule.denied) + len(rule.granted or ()) > _TESTED_LABELS_MAX:
+        return lambda node: rule.allows(root.labels_of(node))
+    denied = [root.label_test(label) for label in rule.denied]
+    granted = None if rule.granted is None else [root.label_test(each) for each in rule.granted]
+    if granted is not None and len(granted) == 1 and not denied:
+        return granted[0]
+
+    def test(node: int) -> bool:
+        for has_label in denied:
+            if has_label(node):
+                return False
+        return granted is None or any([has_label(node) for has_label in granted])  # noqa: C419
+
+    return test
+
+
+def _both(first: Test, second: Test, entity: int) -> bool:
+    return first(entity) and second(entity)
+
+
+def _either(first: Test, second: Test, entity: int) -> bool:
+    return first(entity) or second(entity)
+
+
+def _with_ends(typed: Test, visible: Test, root: Root, relationship: int) -> bool:
+    entry = root.relationship_entry(relationship)
+    return entry is not None and typed(relationship) and visible(entry[1]) and visible(entry[2])

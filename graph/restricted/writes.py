@@ -1,0 +1,325 @@
+"""Checks a user's write sets against the privileges to write, and applies them.
+
+Every change of a graph is a step of a write set, whether a clause, a procedure or generated code
+has made it. So these checks cover all of them. A kind of step that is not known here is refused.
+"""
+
+from __future__ import annotations
+
+import re
+from collections.abc import Callable, Iterable
+from typing import Any, NamedTuple, Self
+
+import numpy as np
+
+from rayft.graph.errors import ConflictError, ConnectedNodeError, ConstraintError, GraphError
+from rayft.graph.privileges import Action, Restrictions
+from rayft.graph.restricted.rules import read_rules
+from rayft.graph.restricted.visibility import Visibility
+from rayft.graph.storage import write_set as w
+from rayft.graph.storage.distinct import distinct
+from rayft.graph.storage.schema import NODE
+from rayft.graph.storage.store import Root
+from rayft.graph.storage.writes import entity_changes as e
+from rayft.graph.values.vector import IntArray, Vector
+
+__all__ = ["CheckedWrites", "forbidden"]
+
+_NO_IDS: IntArray = np.empty(0, dtype=np.int64)
+_TAKEN = re.compile(r"(Node|Relationship)\((\d+)\) already exists")
+_CREATION_FAILED = "Neo.DatabaseError.Schema.ConstraintCreationFailed"
+
+
+def forbidden(what: str, privilege: str) -> GraphError:
+    """The error for a write that the user may not make. ``what`` begins a sentence."""
+    return GraphError(
+        f"{what} is not allowed: the privilege {privilege} is missing or denied. Nothing was done."
+        " SHOW USER PRIVILEGES lists what this user may do.",
+        code="Neo.ClientError.Security.Forbidden",
+    )
+
+
+class _Change(NamedTuple):
+    """A step of a write set, in one form for single entities and for columns."""
+
+    action: Action
+    of_nodes: bool
+    ids: IntArray
+    names: tuple[str, ...] = ()  # the labels or the type that it creates, sets or removes
+    keys: tuple[str, ...] = ()  # the properties that it sets or removes
+    values: Any = None  # a vector or the one value; of a creation, one such for each key
+    ends: IntArray = _NO_IDS  # of new relationships
+
+
+def _ids(*ids: int) -> IntArray:
+    return np.array(ids, dtype=np.int64)
+
+
+def _creation(
+    ids: IntArray, names: tuple[str, ...], values: dict[str, Any], ends: IntArray = _NO_IDS
+) -> _Change:
+    keys = tuple([key for key, value in values.items() if not _is_null(value)])
+    return _Change(Action.CREATE, ends is _NO_IDS, ids, names, keys, values, ends)
+
+
+def _is_null(value: Any) -> bool:
+    return value is None or (type(value) is Vector and bool(value.null_mask().all()))
+
+
+_CHANGES: dict[type, Callable[[Any], _Change]] = {
+    e.NewNode: lambda s: _creation(_ids(s.id), s.labels, s.properties),
+    w.CreateNodes: lambda s: _creation(s.ids, s.labels, s.properties),
+    e.NewRelationship: lambda s: _creation(
+        _ids(s.id), (s.type,), s.properties, _ids(s.source, s.target)
+    ),
+    w.CreateRelationships: lambda s: _creation(
+        s.ids, (s.type,), s.properties, np.concatenate((s.sources, s.targets))
+    ),
+    e.NodeValue: lambda s: _Change(Action.SET_PROPERTY, True, _ids(s.id), (), (s.key,), s.value),
+    w.SetNodeProperty: lambda s: _Change(Action.SET_PROPERTY, True, s.ids, (), (s.key,), s.values),
+    e.RelationshipValue: lambda s: _Change(
+        Action.SET_PROPERTY, False, _ids(s.id), (), (s.key,), s.value
+    ),
+    w.SetRelationshipProperty: lambda s: _Change(
+        Action.SET_PROPERTY, False, s.ids, (), (s.key,), s.values
+    ),
+    e.LabelAdded: lambda s: _Change(Action.SET_LABEL, True, _ids(s.id), (s.label,)),
+    w.AddLabel: lambda s: _Change(Action.SET_LABEL, True, s.ids, (s.label,)),
+    e.LabelRemoved: lambda s: _Change(Action.REMOVE_LABEL, True, _ids(s.id), (s.label,)),
+    w.RemoveLabel: lambda s: _Change(Action.REMOVE_LABEL, True, s.ids, (s.label,)),
+    e.NodeDeleted: lambda s: _Change(Action.DELETE, True, _ids(s.id)),
+    w.DeleteNodes: lambda s: _Change(Action.DELETE, True, s.ids),
+    e.RelationshipDeleted: lambda s: _Change(Action.DELETE, False, _ids(s.id)),
+    w.DeleteRelationships: lambda s: _Change(Action.DELETE, False, s.ids),
+}
+
+
+class CheckedWrites:
+    """The methods that change a root, for a user with restrictions. One transaction uses it."""
+
+    __slots__ = ("_counts", "_restrictions", "_root", "_visible")
+
+    def __init__(self, root: Root, restrictions: Restrictions) -> None:
+        self._root = root
+        self._restrictions = restrictions
+        self._visible = Visibility(root, read_rules(restrictions))
+        self._counts: dict[Any, Any] = {}  # what has been counted, until the root changes
+
+    def fork(self) -> Self:
+        """The same user's view of a fork of the root, with the transaction's writes so far."""
+        twin = type(self)(self._root.fork(), self._restrictions)
+        twin._visible = self._visible.fork(twin._root)
+        return twin
+
+    def apply(self, write_set: w.WriteSet, *, partial: bool = False) -> w.Counters:
+        """Like ``Root.apply``. Also raises ``GraphError`` if the user lacks a privilege."""
+        steps = [step for step in write_set.steps if not isinstance(step, w.SCHEMA_OPERATIONS)]
+        changes = [_CHANGES[type(step)](step) for step in steps]
+        self._keep_labels(changes)
+        for change in changes:
+            if self._restrictions.hides:
+                self._check_visible(change)
+            if self._restrictions.limits_writes:
+                self._check_privileges(change, changes)
+                self._check_names(change)
+        unseen = self._hidden_removals(changes)
+        try:
+            counters = self._root.apply(write_set, partial=partial)
+        except ConstraintError as error:
+            raise self._without_hidden(error) from None
+        self._counts.clear()
+        self._visible.note_change()
+        for change in changes if self._restrictions.hides else ():
+            self._note_own(change)
+        counters.properties_set -= unseen
+        return counters
+
+    def check(self, write_set: w.WriteSet) -> None:
+        """Like ``Root.check``."""
+        self._root.check(write_set)
+
+    def _keep_labels(self, changes: list[_Change]) -> None:
+        """See to it that every node in ``changes`` can be judged by its first labels."""
+        actions = {change.action for change in changes if change.of_nodes}
+        if actions - {Action.CREATE, Action.SET_PROPERTY} or len(actions) > 1:
+            self._visible.keep_labels()
+        for change in changes:
+            if change.of_nodes and change.action is Action.CREATE:
+                self._visible.note_new_nodes(change.ids, change.names)
+
+    # ----------------------------------------------------------------- privileges
+
+    def _check_privileges(self, change: _Change, changes: list[_Change]) -> None:
+        action, of_nodes = change.action, change.of_nodes
+        rule_for = self._restrictions.rule
+        if action is Action.CREATE:
+            self._check_creation(change)
+        elif action in (Action.SET_LABEL, Action.REMOVE_LABEL):
+            (label,) = change.names
+            if not rule_for(action, of_nodes=True).allows(change.names):
+                # It takes no privilege to leave a node as it was.
+                had = self._visible.judged.has_label(change.ids, label)
+                if (had != (action is Action.SET_LABEL)).any():
+                    verb = "Setting" if action is Action.SET_LABEL else "Removing"
+                    raise forbidden(f"{verb} the label `{label}`", action.value)
+        else:
+            key = change.keys[0] if change.keys else None
+            rule = rule_for(action, of_nodes=of_nodes, key=key)
+            refused = change.ids[~self._visible.allowed(rule, change.ids, of_nodes)]
+            for names in self._names_of(refused, of_nodes, changes):
+                if not rule.allows(names):
+                    verb = "Deleting" if key is None else f"Setting the property `{key}` of"
+                    raise forbidden(f"{verb} {_entity(of_nodes, names)}", action.value)
+
+    def _names_of(
+        self, ids: IntArray, of_nodes: bool, changes: list[_Change]
+    ) -> Iterable[tuple[str, ...]]:
+        """The labels or types by which entities are judged, also those that ``changes`` create."""
+        if of_nodes or not len(ids):
+            return map(self._visible.judged.labels_of, ids[:1].tolist())
+        numbers = self._root.relationship_types(ids)
+        found = [(self._root.type_name(number),) for number in numbers[numbers >= 0][:1].tolist()]
+        for change in changes:
+            if change.action is Action.CREATE and not change.of_nodes:
+                found += [change.names] * bool(np.isin(change.ids, ids).any())
+        return found
+
+    def _check_creation(self, change: _Change) -> None:
+        of_nodes, names, rule_for = change.of_nodes, change.names, self._restrictions.rule
+        rule = rule_for(Action.CREATE, of_nodes=of_nodes)
+        if not rule.allows(names):
+            raise forbidden(f"Creating {_entity(of_nodes, names)}", Action.CREATE.value)
+        for label in names if of_nodes else ():
+            # Or one granted label would let a user hand out all others.
+            setting = rule_for(Action.SET_LABEL, of_nodes=True)
+            if label in setting.denied or not (rule.allows((label,)) or setting.allows((label,))):
+                raise forbidden(f"Setting the label `{label}`", Action.SET_LABEL.value)
+        for key in change.keys:
+            if not rule_for(Action.SET_PROPERTY, of_nodes=of_nodes, key=key).allows(names):
+                what = f"Setting the property `{key}` of {_entity(of_nodes, names)}"
+                raise forbidden(what, Action.SET_PROPERTY.value)
+
+    def _check_names(self, change: _Change) -> None:
+        """Refuse a label, type or key that is new to the graph, unless the user may add one."""
+        root, may = self._root, self._restrictions
+        if not (may.new_labels if change.of_nodes else may.new_types):
+            known = root.label_id if change.of_nodes else root.type_id
+            for name in () if change.action is Action.REMOVE_LABEL else change.names:
+                if known(name) is None:
+                    what = "node label" if change.of_nodes else "relationship type"
+                    raise forbidden(f"Using the new {what} `{name}`", f"CREATE NEW {what.upper()}")
+        # A key becomes known even if its value is null.
+        keys = change.values if change.action is Action.CREATE else change.keys
+        for key in () if may.new_keys else keys:
+            if root.key_id(key) is None:
+                raise forbidden(f"Using the new property name `{key}`", "CREATE NEW PROPERTY NAME")
+
+    # ----------------------------------------------------------------- what is hidden
+
+    def _check_visible(self, change: _Change) -> None:
+        """Refuse to change what is hidden, in the words for what does not exist."""
+        root, creates = self._root, change.action is Action.CREATE
+        ids, of_nodes = (change.ends, True) if creates else (change.ids, change.of_nodes)
+        if not len(ids):
+            return
+        unseen = ids[~self._visible.entities(ids, of_nodes)]
+        if len(unseen):
+            alive = root.nodes_alive if of_nodes else root.relationships_alive
+            for hidden in unseen[alive(unseen)][:1].tolist():
+                what = "node" if of_nodes else "relationship"
+                raise ConflictError(
+                    f"{what} {hidden} does not exist any more; retry the transaction"
+                )
+        if of_nodes and change.action is Action.DELETE and self._visible.hides_relationships():
+            rows, relationships, _ = root.expand(ids, "both")
+            for row in rows[~self._visible.relationships(relationships)][:1].tolist():
+                raise ConnectedNodeError(
+                    f"Cannot delete node<{ids.item(row)}>, because it still has relationships."
+                    " This user cannot see all of them, so somebody who can must delete them first."
+                )
+
+    def _hidden_removals(self, changes: list[_Change]) -> int:
+        """Count the hidden values that ``changes`` remove, of which the summary must not tell."""
+        count = 0
+        earlier: dict[tuple[bool, str], list[IntArray]] = {}
+        for change in changes:
+            if change.action is not Action.SET_PROPERTY:
+                continue
+            (key,), ids, of_nodes = change.keys, change.ids, change.of_nodes
+            if self._visible.rules.key(key, of_nodes) is None:
+                continue
+            before = earlier.setdefault((of_nodes, key), [_NO_IDS])
+            removed = _removed(ids, change.values)
+            removed = removed[~self._visible.keys(removed, key, of_nodes)]
+            if len(removed):
+                removed = removed[~np.isin(removed, np.concatenate(before))]
+                read = self._root.node_property if of_nodes else self._root.relationship_property
+                count += int(np.count_nonzero(~read(removed, key).null_mask()))
+            before.append(ids)
+        return count
+
+    def _note_own(self, change: _Change) -> None:
+        visible, of_nodes = self._visible, change.of_nodes
+        found = visible.rules.nodes if of_nodes else visible.rules.relationships
+        creates = change.action is Action.CREATE
+        if creates and not found.allows(change.names):
+            visible.note_own(change.ids, of_nodes, None)
+        for key in change.keys:
+            rule = visible.rules.key(key, of_nodes)
+            if rule is not None and not (creates and rule.allows(change.names)):
+                visible.note_own(change.ids, of_nodes, key)
+
+    def _without_hidden(self, error: ConstraintError) -> ConstraintError:
+        """The error of a constraint, without ids and values that are hidden from the user."""
+        if not self._restrictions.hides:
+            return error
+        if error.code == _CREATION_FAILED:
+            return ConstraintError(
+                "Unable to create the constraint: the data of the graph breaks it. A user who sees"
+                " all data is told where.",
+                code=error.code,
+            )
+        if type(error) is not ConstraintError:  # the other kinds show no value
+            return error
+        taken = _TAKEN.match(error.message)
+        if taken is not None and self._shows_unique_values(int(taken[2]), taken[1] == "Node"):
+            return error
+        return ConstraintError(
+            f"{taken[1] if taken else 'An entity'} already exists with a value that a constraint"
+            " requires to be unique. It, or the value, is hidden from this user."
+        )
+
+    def _shows_unique_values(self, holder: int, of_nodes: bool) -> bool:
+        """Whether the user sees an entity, and its values of all keys that must be unique."""
+        root, ids = self._root, _ids(holder)
+        exists = root.has_node(holder) if of_nodes else root.has_relationship(holder)
+        if not exists:  # the refused write set creates it, with the user's own values
+            return True
+        rules = [
+            rule
+            for rule in root.constraints()
+            if rule.indexed and (rule.entity == NODE) is of_nodes
+        ]
+        if not self._visible.entities(ids, of_nodes).item(0):
+            return False
+        held = root.node_properties(holder) if of_nodes else root.relationship_properties(holder)
+        keys = tuple({key for rule in rules for key in rule.properties if key in held})
+        return bool(self._visible.values(ids, keys, of_nodes).item(0))
+
+
+def _removed(ids: IntArray, values: Any) -> IntArray:
+    """The distinct ids whose last value is null."""
+    if type(values) is not Vector:
+        return ids if values is None else _NO_IDS
+    null = values.null_mask()
+    if not null.any():
+        return _NO_IDS
+    last = len(ids) - 1 - np.unique(ids[::-1], return_index=True)[1]
+    return distinct(ids[last[null[last]]])
+
+
+def _entity(of_nodes: bool, names: tuple[str, ...]) -> str:
+    if not of_nodes:
+        return f"a relationship of the type `{names[0]}`"
+    labels = ", ".join(f"`{name}`" for name in names)
+    return f"a node with the label{'s' * (len(names) > 1)} {labels}" if names else "a node"

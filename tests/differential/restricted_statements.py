@@ -1,0 +1,149 @@
+"""Random statements for ``restricted.py``: what ``Maker`` does not write.
+
+Counts, searches, exports and lists of names are forms as in ``shapes.py``. Calls of procedures are
+made from their signatures, so a procedure that is added to the engine is tried without more ado.
+"""
+
+from __future__ import annotations
+
+import re
+from random import Random
+
+from rayft.graph.cypher.procedures.procedures import Procedure
+from rayft.graph.engine import Engine
+from rayft.graph.rights import Right
+
+__all__ = ["PROCEDURES", "call_of", "formed"]
+
+_TEXTS: dict[str, tuple[str, ...]] = {
+    "l": ("A", "B", "C"),
+    "L": (":A", ":B", ":C", ""),
+    "t": ("R", "S"),
+    "T": (":R", ":S", ""),
+    "k": ("i", "k", "s", "t"),
+    "n": ("0", "1", "2", "3", "5"),
+    "w": ("red", "green", "blue", "gren~", "re*", '"red green"', "t:red", "*:*", "red -blue"),
+    "step": ("-[r<T>]->", "<-[r<T>]-", "-[r<T>]-"),
+    "text index": ("texts", "all_texts"),
+    "algorithm": ("pageRank", "wcc", "scc", "degree", "triangleCount", "kCore", "betweenness"),
+    "read": (
+        "MATCH (a<L>) RETURN count(*)",
+        "MATCH (a) RETURN count(a.<k>)",
+        "MATCH ()<step>() RETURN count(*)",
+        "MATCH (a<L>) RETURN a.<k> AS key, count(*) ORDER BY key",
+        "MATCH ()<step>() RETURN r.w AS key, count(*) ORDER BY key",
+        "MATCH (a<L>) RETURN a, keys(a), labels(a), properties(a), a{.*}, a['<k>']",
+        "MATCH p = (a<L>)<step>(b) RETURN p, keys(r), type(r), startNode(r), endNode(r)",
+        "MATCH (a<L>) RETURN a.i, COUNT { (a)<step>() }, degree(a), apoc.node.degree(a)",
+        "MATCH (a<L>) RETURN apoc.node.relationship.types(a), apoc.any.properties(a)",
+        "MATCH (a) WHERE id(a) = <n> RETURN a",
+        "MATCH ()-[r]->() WHERE id(r) = <n> RETURN r",
+        "MATCH (a<L>) WHERE point.distance(a.p, point({x: 1, y: 1})) < <n> RETURN a",
+        "MATCH (a<L> {s: 'a'}) RETURN a",
+        "MATCH (a<L>), (b<L>) WHERE a <> b MATCH p = shortestPath((a)-[*]-(b)) RETURN p",
+        "CALL db.index.fulltext.queryNodes('<text index>', '<w> <w>')",
+        "CALL db.index.fulltext.queryNodes('<text index>', '<w>', {limit: 2})",
+        "CALL db.index.fulltext.queryRelationships('notes', '<w>')",
+        "CALL db.index.vector.queryNodes('vectors', 2, [1.0, <n>])",
+        "MATCH (a:B) SEARCH a IN (VECTOR INDEX vectors FOR [<n>, 1.0] LIMIT 2) RETURN a",
+        "CALL algo.<algorithm>({})",
+        "CALL db.labels()",
+        "CALL db.relationshipTypes()",
+        "CALL db.propertyKeys()",
+        "CALL db.schema.nodeTypeProperties()",
+        "CALL db.stats.retrieve('GRAPH COUNTS')",
+        "RETURN apoc.meta.nodes.count(['<l>'])",
+        "RETURN apoc.cypher.runFirstColumnMany('MATCH (a<L>) RETURN a', {})",
+        "CALL apoc.export.json.query('MATCH (a<L>) RETURN a', null, {stream: true}) YIELD data",
+        "CALL apoc.export.csv.query('MATCH ()<step>() RETURN r', null, {stream: true}) YIELD data",
+        "DUMP DATABASE",
+        "SHOW SCHEMA INFO",
+        "SHOW INDEX INFO",
+        "SHOW INDEXES",
+        "SHOW CONSTRAINTS",
+        "EXPLAIN MATCH (a<L>)<step>(b<L>) WHERE a.<k> = <n> RETURN b",
+        "PROFILE MATCH (a<L>)<step>(b<L>) WHERE a.<k> > <n> RETURN b",
+    ),
+    "write": (
+        "CREATE (a<L><L> {<k>: <n> + 20}) RETURN a",
+        "CREATE (a<L>)-[r:<t> {w: <n>}]->(b<L> {k: <n>}) RETURN a, r, b",
+        "MERGE (a:<l> {<k>: <n>}) ON CREATE SET a.z = 1 ON MATCH SET a.z = 2 RETURN a",
+        "MATCH (a<L>), (b<L> {k: <n>}) MERGE (a)-[r:<t>]->(b) RETURN count(r)",
+        "MATCH (a<L>) WITH a ORDER BY id(a) LIMIT 1 DETACH DELETE a",
+        "MATCH (a<L>) WHERE NOT (a)--() DELETE a",
+        "MATCH (<L>)<step>() DELETE r",
+        "MATCH (<L>)<step>() SET r.w = <n> RETURN r",
+        "MATCH (<L>)<step>() REMOVE r.w RETURN r",
+        "MATCH (a<L>) REMOVE a.<k> RETURN a",
+        "MATCH (a<L>) SET a.k = <n> RETURN a",
+        "MATCH (a<L>) SET a = {k: <n>} RETURN a",
+        "MATCH (a<L>) SET a += {s: null, k: <n>} RETURN a",
+        "MATCH (a<L>) SET a:<l> RETURN a",
+        "MATCH (a<L>) REMOVE a:<l> RETURN a",
+        "MATCH (a<L>) CALL (a) { CREATE (:<l> {k: a.k}) } IN TRANSACTIONS OF 2 ROWS",
+    ),
+    # Arguments of procedures, by their names or kinds.
+    "a label": ("'<l>'",),
+    "a type": ("'<t>'",),
+    "a key": ("'<k>'", "'w'"),
+    "a statement": ("'MATCH (x<L>) RETURN x'", "'MATCH (x<L>) RETURN count(x.<k>) AS c'"),
+    "a search": ("'<w>'",),
+    "an index": ("'<text index>'", "'notes'", "'vectors'"),
+    "node": ("a", "b"),
+    "relationship": ("r",),
+    "path": ("p",),
+    "map": ("{}",),
+    "integer": ("1", "2"),
+    "float": ("0.5",),
+    "boolean": ("true", "false"),
+    "string": ("''", "'<t>'"),
+    "any": ("a", "[a, b]", "r", "[0, 1, 2, 3]", "[1.0, <n>]"),
+    "list of node": ("[a, b]",),
+    "list of relationship": ("[r]",),
+    "list of path": ("[p]",),
+    "list of string": ("[]", "['<t>']", "['<l>']", "['<k>']"),
+}
+_NAME = re.compile(r"<([A-Za-z ]+)>")
+_BY_NAME = (
+    ("index", "an index"),
+    ("search_query|queryString", "a search"),
+    ("statement|query|cypher", "a statement"),
+    ("label", "a label"),
+    ("type", "a type"),
+    ("prop|key|name", "a key"),
+)
+# These tell of the server and not of the graph, or are refused to anybody from whom data is hidden.
+_LEFT_OUT = ("db.cdc.", "rayft.changes.", "db.clearQueryCaches", "uuid_generator.", "dbms.")
+
+PROCEDURES = {
+    name: procedure
+    for name, procedure in sorted(Engine()._procedures.items())
+    if re.fullmatch(r"[\w.]+", name)
+    and procedure.right is Right.READ
+    and not name.startswith(_LEFT_OUT)
+}
+
+
+def formed(random: Random, text: str) -> str:
+    """``text`` with each ``<name>`` replaced by a random text of that name."""
+    while _NAME.search(text):
+        text = _NAME.sub(lambda found: random.choice(_TEXTS[found[1]]), text)
+    return text
+
+
+def call_of(random: Random, procedure: Procedure) -> str:
+    """A call with arguments that fit the signature, though not always the procedure."""
+    arguments = ", ".join(_argument(random, *each) for each in procedure.required)
+    columns = ", ".join(f"`{name}` AS c{place}" for place, name in enumerate(procedure.columns))
+    call = f"CALL {procedure.name}({arguments}) " + (f"YIELD {columns} " if columns else "")
+    if not re.search(r"(?<![\w'])[abrp](?![\w'])", arguments):
+        return f"WITH 1 AS one {call}RETURN *"
+    shown = "count(*)" if procedure.writes else "*"
+    rows = f"ORDER BY id(r) LIMIT {1 if procedure.writes else 3}"
+    return f"MATCH p = (a)-[r]->(b) WITH * {rows} {call}RETURN {shown}"
+
+
+def _argument(random: Random, name: str, kind: str) -> str:
+    if kind == "string":
+        kind = next((kind for words, kind in _BY_NAME if re.search(words, name, re.I)), kind)
+    return formed(random, f"<{kind}>") if kind in _TEXTS else "[]"
