@@ -69,7 +69,12 @@ class Allowed:
     def restrictions(self) -> graph.Restrictions | None:
         """What the user may see and change in the graph; None for everything."""
         on_graph = (p for p in self.privileges if DEFINITIONS[p.action].scope is Scope.GRAPH)
-        return graph.restrictions_of(each for p in on_graph for each in _in_graph(p))
+        return graph.restrictions_of(
+            (each for p in on_graph for each in _in_graph(p)),
+            new_labels=self.allows(_P.CREATE_LABEL),
+            new_types=self.allows(_P.CREATE_TYPE),
+            new_keys=self.allows(_P.CREATE_KEY),
+        )
 
     @property
     def sees_all(self) -> bool:

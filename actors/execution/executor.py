@@ -53,6 +53,7 @@ from rayft.graph.cypher.runtime.budget import TERMINATED, Caller, QueryLimits
 from rayft.graph.cypher.syntax import Mode
 from rayft.graph.engine import BatchOutcome, Engine, Prepared, Result, Transaction, run_batch
 from rayft.graph.errors import GraphError
+from rayft.graph.privileges import Restrictions
 from rayft.graph.rights import Right
 from rayft.graph.storage.store import Root
 from rayft.graph.storage.write_set import WriteSet
@@ -397,7 +398,9 @@ class Executor:
             cancelled=trial.stops_shared,
             before_rows=trial.before_rows,
             authorize=authorize,
+            restrictions=None,  # those who have any run by themselves
         )
+        restricted = {at for at, each in enumerate(transactions) if self.restrictions(each)}
         statements: list[Any] = [(context.prepared, context.parameters) for context in contexts]
         started = self.runtime.clock()
         outcome = run_batch(
@@ -407,6 +410,7 @@ class Executor:
             statements,
             limits=shared,
             limits_of=limits_of,
+            restricted=restricted,
             **self.surroundings(),
         )
         share = (self.runtime.clock() - started) / len(contexts)
@@ -431,7 +435,12 @@ class Executor:
             owner=transaction,
             before_rows=before_rows,
             caller=self._caller,
+            restrictions=self.restrictions(transaction),
         )
+
+    def restrictions(self, transaction: OpenTransaction) -> Restrictions | None:
+        """What a transaction's user may see and change in its graph; None for everything."""
+        return self.guard.restrictions(transaction.request, transaction.database.record)
 
     def _caller(self, transaction: OpenTransaction) -> Caller:
         return caller_of(transaction, self.guard)

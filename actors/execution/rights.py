@@ -139,9 +139,6 @@ class Guard:
             if database is not SYSTEM or DEFINITIONS[action].scope is not Scope.DATABASE:
                 self._require(users, user, allowed, action, about, database, name)
         if database is not SYSTEM:
-            restrictions = allowed.restrictions  # the engine is not given these yet
-            if restrictions and (restrictions.hides or need is Right.WRITE):
-                raise _forbidden("This needs MATCH {*} and WRITE on all of the graph", user, users)
             allowed.passed.add((need, name))
 
     def check_rights(

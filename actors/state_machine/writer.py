@@ -405,8 +405,11 @@ class Writer:
         except ConstraintError as error:
             # Its statements kept the constraint on its view, so another transaction was first.
             # Run again, MERGE finds what is there, and CREATE is told that it exists.
+            restrictions = self._executor.restrictions(transaction)
+            hides = restrictions is not None and restrictions.hides
+            taken = "An entity with the same unique value exists" if hides else error
             conflict = ConflictError(
-                f"{error}. It was created after this transaction had begun. Nothing of the "
+                f"{taken}. It was created after this transaction had begun. Nothing of the "
                 "transaction was done; run it again."
             )
             batch.fail(context, conflict)

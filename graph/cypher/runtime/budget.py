@@ -219,8 +219,7 @@ class Budget:
 
     def require(self, right: Right, name: str, /) -> None:
         """Raises GraphError if the user lacks the right that the procedure ``name`` requires."""
-        # Whoever runs a statement at all may read.
-        if right is not Right.READ and self._authorize is not None:
+        if self._authorize is not None:
             self._authorize(right, name)
 
     @contextmanager
