@@ -6,6 +6,9 @@ one has started at its address. Its backups must never push out those of the los
 A backup names the cluster in which its graph began, and that id survives a restore. A log file
 names the cluster that wrote it, and the backup that it leads on from. A backup counts as another
 cluster's if either says so. A file whose head cannot be read is never deleted.
+
+Backups of one chosen database count as a cluster of their own (``BackupHead.series``), so they
+never push out those of all databases.
 """
 
 from __future__ import annotations
@@ -76,7 +79,7 @@ def clusters_of(backups: Mapping[str, BackupHead]) -> dict[str, list[str]]:
     """The names of each cluster's backups, the oldest first."""
     clusters: dict[str, list[str]] = {}
     for name, head in backups.items():
-        clusters.setdefault(head.cluster_id, []).append(name)
+        clusters.setdefault(head.series, []).append(name)
     return clusters
 
 
@@ -94,7 +97,7 @@ def expired_files(
         log_cluster_id: the cluster whose log is archived behind that backup; empty for none.
     """
     foreign = {head.backup for head in logs.values() if head.cluster_id != log_cluster_id}
-    same_graph = clusters_of(backups)[backups[newest].cluster_id]
+    same_graph = clusters_of(backups)[backups[newest].series]
     own = [name for name in same_graph if name != newest and name not in foreign] + [newest]
     expired, oldest_kept = own[:-keep], min(own[-keep:])
     remaining = backups.keys() - set(expired)

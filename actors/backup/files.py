@@ -1,22 +1,32 @@
 """The client's side of backup and restore: rows to a file, a file to requests.
 
 Knows files, not connections: whoever calls gives the rows of ``BACKUP DATABASE``, or a function
-that runs one step of ``RESTORE DATABASE``. A backup is written beside its place, synced, checked as
-a whole, and only then renamed; a file is checked before anything of it is sent.
+that runs one step of ``RESTORE DATABASE`` in one database (``restoring.py`` chooses them).
+A backup is written beside its place, synced, checked as a whole, and only then renamed; a file is
+checked before anything of it is sent.
 """
 
 from __future__ import annotations
 
 import os
 import tempfile
-from collections.abc import Callable, Iterable, Iterator
+from collections.abc import Callable, Iterable, Iterator, Sequence
 from contextlib import contextmanager, suppress
 from pathlib import Path
 from typing import Any, BinaryIO
 
 from rayft.actors import limits
 from rayft.actors.errors import RayftError
-from rayft.actors.storage.backup_file import MAGIC, BackupHead, read_backup, read_backup_head
+from rayft.actors.storage.backup_file import (
+    MAGIC,
+    BackupHead,
+    Contents,
+    graph_files,
+    in_pieces,
+    read_backup_head,
+    read_contents,
+    read_graphs,
+)
 from rayft.actors.storage.disk import sync, sync_directory
 from rayft.actors.storage.snapshot_file import FileReader
 from rayft.graph.errors import CorruptionError
@@ -27,11 +37,15 @@ __all__ = [
     "HEAD_BYTES_MAX",
     "BackupRefused",
     "ShowProgress",
+    "backup_contents",
+    "backup_graphs",
+    "check_restorable",
     "inspect_backup",
     "inspect_file",
-    "load_graph",
+    "load_graphs",
     "receive_backup",
     "send_backup",
+    "send_graph",
     "temporary_file",
     "verify_backup",
 ]
@@ -41,7 +55,7 @@ FILE_MODE = 0o600
 HEAD_BYTES_MAX = 4096
 
 ShowProgress = Callable[[int, int], None]  # bytes so far, bytes in all (0: not known)
-RunStep = Callable[[str, dict[str, Any]], list[list[Any]]]  # (statement, parameters) to its rows
+RunStep = Callable[[str, dict[str, Any]], Sequence[Any]]  # (statement, parameters) to its rows
 
 
 class BackupRefused(RayftError):
@@ -113,15 +127,32 @@ def _inspected(reader: FileReader) -> BackupHead:
     return head
 
 
-def verify_backup(path: Path, name: str = "") -> BackupHead:
-    """Load a backup's graph into memory to verify its digest, and return its head."""
-    return load_graph(path, name)[0]
-
-
-def load_graph(path: Path, name: str = "") -> tuple[BackupHead, Root]:
-    """Load and verify a backup, and return its head and its graph."""
+def backup_contents(path: Path, name: str = "") -> Contents:
+    """Verify a backup file's checksums, and return which databases it holds."""
     with _opened(path, name) as reader:
-        return read_backup(reader)
+        return read_contents(reader)
+
+
+def backup_graphs(path: Path) -> Iterator[tuple[int, Iterator[bytes]]]:
+    """Yield the number of each database in a backup, and the bytes for ``send_graph``."""
+    with _opened(path, "") as reader:
+        yield from graph_files(reader)
+
+
+def verify_backup(path: Path, name: str = "") -> BackupHead:
+    """Load a backup's graphs one at a time to verify their digests, and return its head."""
+    with _opened(path, name) as reader:
+        contents = read_contents(reader)
+        for _ in read_graphs(reader, contents):
+            pass
+        return contents.head
+
+
+def load_graphs(path: Path, name: str = "") -> tuple[Contents, dict[int, Root]]:
+    """Load and verify all graphs of a backup, by the numbers of their databases."""
+    with _opened(path, name) as reader:
+        contents = read_contents(reader)
+        return contents, dict(read_graphs(reader, contents))
 
 
 def send_backup(
@@ -131,34 +162,39 @@ def send_backup(
     replace: bool,
     progress: ShowProgress = lambda done, size: None,
 ) -> BackupHead:
-    """Restore a backup file, and return its head once it has become the graph.
+    """Restore a backup of one database, and return its head once it has become the graph.
 
     Raises ``BackupRefused`` (the file is damaged), and what ``run`` raises.
     """
-    head = inspect_backup(path)
-    size = path.stat().st_size
+    contents = backup_contents(path)
+    if len(contents.sizes) > 1:
+        raise BackupRefused(f"{path} holds several databases")
+    for number, pieces in backup_graphs(path):
+        send_graph(pieces, contents.sizes[number], run, replace=replace, progress=progress)
+    return contents.head
+
+
+def check_restorable(size: int, run: RunStep, *, replace: bool) -> None:
+    """Begin a restore of ``size`` bytes and cancel it, to raise what ``run`` raises for that."""
     ((restore,),) = run("RESTORE DATABASE BEGIN", {"size": size, "replace": replace})
-    ended = False
-    try:
-        with path.open("rb") as file:
-            for offset, data in _pieces(file):
-                step = {"restore": restore, "offset": offset, "data": data}
-                run("RESTORE DATABASE PART", step)
-                progress(offset + len(data), size)
-        ended = True
-        run("RESTORE DATABASE END", {"restore": restore})
-    except BaseException:
-        if not ended:
-            _cancel(run, restore)
-        raise
-    return head
+    run("RESTORE DATABASE CANCEL", {"restore": restore})
 
 
-def _pieces(file: BinaryIO) -> Iterator[tuple[int, bytes]]:
+def send_graph(
+    pieces: Iterable[bytes], size: int, run: RunStep, *, replace: bool, progress: ShowProgress
+) -> None:
+    """Replace a database's graph by a file of ``size`` bytes. Raises what ``run`` raises."""
+    ((restore,),) = run("RESTORE DATABASE BEGIN", {"size": size, "replace": replace})
     offset = 0
-    while data := file.read(limits.RESTORE_PART_BYTES_MAX):
-        yield offset, data
-        offset += len(data)
+    try:
+        for data in in_pieces(pieces, limits.RESTORE_PART_BYTES_MAX):
+            run("RESTORE DATABASE PART", {"restore": restore, "offset": offset, "data": data})
+            offset += len(data)
+            progress(offset, size)
+    except BaseException:
+        _cancel(run, restore)
+        raise
+    run("RESTORE DATABASE END", {"restore": restore})
 
 
 def _cancel(run: RunStep, restore: str) -> None:

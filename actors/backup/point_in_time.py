@@ -1,4 +1,4 @@
-"""Restoring a graph to a moment: a backup, and the archived log behind it (``log_archive.py``).
+"""Restoring databases to a moment: a backup, and the archived log behind it (``log_archive.py``).
 
 The log files of a cluster are *chains*: each file goes on where those before it end. A backup that
 a chain leads on from can be brought to any later moment of it. ``plan_restore`` finds the newest
@@ -12,25 +12,33 @@ behind it are not.
 from __future__ import annotations
 
 import re
-from collections.abc import Iterable, Iterator, Sequence
-from dataclasses import asdict, dataclass, field
+from collections.abc import Iterable, Iterator, Mapping, Sequence
+from dataclasses import dataclass, field
 from datetime import UTC, datetime
 from itertools import takewhile
 from typing import BinaryIO
 from zoneinfo import ZoneInfo, ZoneInfoNotFoundError
 
+from msgspec import structs
+
+from rayft.actors import formats
 from rayft.actors.backup.catalog import log_heads
 from rayft.actors.backup.files import BackupRefused
 from rayft.actors.backup.locations import Location
+from rayft.actors.databases.directory import FIRST, DatabaseRecord, Directory
 from rayft.actors.raft.messages import Entry
 from rayft.actors.state_machine.committed_entries import CommandAssembler
 from rayft.actors.state_machine.replica import Replica
-from rayft.actors.storage.backup_file import MAGIC, BackupHead
+from rayft.actors.storage.backup_file import (
+    BackupHead,
+    Contents,
+    DatabasesHead,
+    LogPlace,
+    write_databases,
+    write_graph,
+)
 from rayft.actors.storage.log_file import LogHead, read_log_file
-from rayft.actors.storage.snapshot_file import file_pieces
-from rayft.graph.errors import CorruptionError
-from rayft.graph.storage.digest import digest
-from rayft.graph.storage.snapshot import write_snapshot
+from rayft.graph.errors import CorruptionError, GraphError
 from rayft.graph.storage.store import Root
 
 __all__ = [
@@ -43,7 +51,7 @@ __all__ = [
     "read_chains",
     "replay",
     "spans_text",
-    "write_graph",
+    "write_replayed",
 ]
 
 
@@ -169,37 +177,45 @@ def cut_of(commands: Iterable[tuple[int, int]], moment: datetime, after: int) ->
     return cut
 
 
-def replay(location: Location, plan: Plan, root: Root, moment: datetime) -> Replica:
-    """Apply the archived log to a backup's graph up to ``moment``. Raises ``BackupRefused``."""
+def replay(
+    location: Location, plan: Plan, contents: Contents, roots: Mapping[int, Root], moment: datetime
+) -> Replica:
+    """Apply the archived log to a backup's graphs up to ``moment``. Raises ``BackupRefused``."""
     cut = _cut(location, plan, moment)
     replica = Replica()
-    replica.database.head = root
+    directory = contents.directory
+    if isinstance(contents.head, DatabasesHead):
+        replica.format = formats.DATABASES
+    else:
+        root = roots[FIRST.number]
+        directory = Directory(
+            [structs.replace(FIRST, uuid=root.database, capture=root.changes.mode)]
+        )
+    replica.databases.restore(directory, roots)
     replica.applied_index = plan.after
     try:
         for entry in _entries(location, plan.files, plan.after):
             if entry.index > cut:
                 break
             replica.apply(entry)
-    except CorruptionError as error:
+    except GraphError as error:
         raise BackupRefused(f"the archived log cannot be applied: {error.message}") from error
     return replica
 
 
-def write_graph(file: BinaryIO, replica: Replica, made: BackupHead, moment: datetime) -> BackupHead:
-    """Write a replayed graph as a backup file. ``made``: the head of the backup it began with."""
-    root = replica.database.view()
-    head = BackupHead(
-        made.cluster_id,
-        replica.applied_index,
-        replica.applied_term or made.term,
-        digest(root).hex(),
-        root.node_count,
-        root.relationship_count,
-        moment.astimezone(UTC).replace(tzinfo=None).isoformat(),
-    )
-    for piece in file_pieces(MAGIC, asdict(head), write_snapshot(root)):
-        file.write(piece)
-    return head
+def write_replayed(file: BinaryIO, replica: Replica, made: BackupHead, moment: datetime) -> None:
+    """Write replayed databases as a backup file. ``made`` is the backup that they began with."""
+    databases = replica.databases
+    place = LogPlace(replica.applied_index, replica.applied_term or made.term, made.cluster_id)
+    created = moment.astimezone(UTC).replace(tzinfo=None).isoformat()
+
+    def graph_of(record: DatabaseRecord) -> Root:
+        return databases.named(record.name).view()
+
+    if replica.format < formats.DATABASES and len(databases.directory) == 1:
+        file.writelines(write_graph(databases.default.view(), place, created))
+    else:
+        file.writelines(write_databases(databases.directory, graph_of, place, created))
 
 
 def _cut(location: Location, plan: Plan, moment: datetime) -> int:

@@ -122,9 +122,10 @@ class Schedule:
         backups = {**heads.readable, newest: made}
         for reason in heads.unreadable.values():
             self._report(f"{reason}. It is not deleted, because its cluster is unknown")
-        for cluster_id in clusters_of(backups).keys() - {made.cluster_id}:
+        for cluster_id in clusters_of(backups).keys() - {made.series}:
             self._report(
-                f"{self._location.describe()} also holds backups of another cluster, {cluster_id}. "
+                f"{self._location.describe()} also holds backups of another "
+                f"{'database' if '@' in cluster_id else 'cluster'}, {cluster_id}. "
                 "They are not deleted"
             )
         logs = {} if self._archiver is None else log_heads(self._location).readable

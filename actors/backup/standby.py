@@ -1,4 +1,4 @@
-"""A standby: a cluster that gets a copy of another one's graph, and then its transactions in order.
+"""A standby: a database that gets a copy of another cluster's, and then its transactions in order.
 
 ::
 
@@ -29,18 +29,18 @@ import neo4j
 from neo4j.exceptions import DriverError, Neo4jError
 
 from rayft.actors.backup.files import receive_backup, send_backup, temporary_file
+from rayft.actors.databases.directory import DEFAULT_DATABASE, SYSTEM_DATABASE
 from rayft.actors.storage.backup_file import BackupHead
 from rayft.bolt import status as codes
 from rayft.bolt.limits import AUTHENTICATED
 from rayft.graph.cypher.procedures.cdc_procedures import INVALID
 
-__all__ = ["NotFollowing", "Progress", "Standby"]
+__all__ = ["NotFollowing", "Progress", "Standby", "cluster_id", "is_transient", "persistently"]
 
 # What is applied together. A message to a server has at most 16 MiB.
 BATCH_BYTES: Final = 4 * 2**20
 BATCH_RECORDS: Final = 1_000
 RECORD_BYTES_MAX: Final = AUTHENTICATED.message_bytes_max - 65_536
-POLL_SECONDS: Final = 0.25
 RETRY_SECONDS: Final = 1.0
 FETCH_ROWS: Final = 100
 # For a follower's answer. The gateway of a frozen server keeps the connection alive for minutes.
@@ -66,47 +66,34 @@ class Progress:
     transactions: int
     seconds: float
     applied: int  # since it was started
+    databases: int = 1  # how many are followed
+    skipped: tuple[str, ...] = ()  # the databases that are not followed at present
 
 
 class Standby:
-    """Keeps one cluster up to date with another.
+    """Keeps a database of one cluster up to date with that of the same name in another.
 
     Args:
         source: a driver for the cluster that is followed, at ``address``.
         target: a driver for the one that follows.
     """
 
-    def __init__(self, source: neo4j.Driver, address: str, target: neo4j.Driver) -> None:
+    def __init__(
+        self,
+        source: neo4j.Driver,
+        address: str,
+        target: neo4j.Driver,
+        database: str = DEFAULT_DATABASE,
+    ) -> None:
+        self._database = database
+        self._idle_at = ""  # the source's newest change, when nothing was behind it
         self._source = source
         self._address = address
         self._target = target
-        self._applied = 0
+        self.applied = 0
         self._claimed = False  # whether this object has stopped the target's writes
         self._caught_up_at = time.monotonic()
         self._leader_only_until = 0.0
-
-    def run(self, *, replace: bool, report: Callable[[str], None]) -> Iterator[Progress]:
-        """Begin, and then follow without end, however long servers of either side are away.
-
-        Raises ``NotFollowing``, or the ``Neo4jError`` of a refusal that waiting cannot mend.
-        """
-        begun, last_failure = False, ""
-        while True:
-            try:
-                if not begun:
-                    self.begin(replace=replace, report=report)
-                    begun = True
-                for progress in self.follow():
-                    last_failure = ""
-                    yield progress
-            except (DriverError, Neo4jError) as error:
-                if not _is_transient(error):
-                    raise
-                failure = str(getattr(error, "message", None) or error).partition("\n")[0]
-                if failure != last_failure:
-                    report(f"trying again: {failure}")
-                last_failure = failure
-                time.sleep(RETRY_SECONDS)
 
     # ----------------------------------------------------------------- beginning
 
@@ -116,20 +103,21 @@ class Standby:
         Raises ``NotFollowing``, and what the driver raises: clients can write here again only after
         ``take_over``.
         """
-        mode, _, following = _row(self._target, _STATUS)
+        mode, _, following = self._row(self._target, _STATUS)
         if self._claimed and not following:  # its clients may have written since
             raise NotFollowing("it has taken over while the graph was being copied")
         if following and mode != "OFF" and not replace:
             report("going on")  # if this is another database, it will not know the position
             return
-        if _cluster(self._source) == _cluster(self._target):
+        if cluster_id(self._source) == cluster_id(self._target):
             raise NotFollowing(f"the servers at {self._address} belong to the same cluster")
-        if _row(self._source, _STATUS)[0] == "OFF":
-            _run(self._source, "ALTER DATABASE neo4j SET OPTION txLogEnrichment 'DIFF'")
+        if self._row(self._source, _STATUS)[0] == "OFF":
+            capture = "ALTER DATABASE $name SET OPTION txLogEnrichment 'DIFF'"
+            self._run(self._source, capture, {"name": self._database})
             report(f"{self._address} captures changes from now on")
         values = {"source": self._address, "replace": replace}
-        _run(self._target, "CALL rayft.follow.begin($source, $replace)", values)
-        self._claimed = True
+        self._run(self._target, "CALL rayft.follow.begin($source, $replace)", values)
+        self._claimed, self._idle_at = True, ""
         self._copy(report)
 
     def _copy(self, report: Callable[[str], None]) -> None:
@@ -141,7 +129,7 @@ class Standby:
                 return receive_backup(file, (row["part"] for row in session.run("BACKUP DATABASE")))
 
             head = self._read_source(back_up)
-            with self._target.session() as session:
+            with self._target.session(database=self._database) as session:
 
                 def step(statement: str, values: dict[str, Any]) -> list[list[Any]]:
                     return [record.values() for record in session.run(statement, values)]
@@ -149,32 +137,37 @@ class Standby:
                 send_backup(file, step, replace=True)
         report(f"copied {head.nodes:,} nodes and {head.relationships:,} relationships")
 
+    def followed(self) -> str:
+        """The address of the cluster that the database follows; empty if it follows none."""
+        return str(self._row(self._target, _STATUS)[2] or "")
+
     def take_over(self) -> str:
         """End the following so that clients can write, and return the source's address."""
-        following = _row(self._target, _STATUS)[2]
+        following = self.followed()
         if not following:
             raise NotFollowing("it does not follow another database")
-        _run(self._target, "CALL rayft.follow.end()")
-        return str(following)
+        self._run(self._target, "CALL rayft.follow.end()")
+        return following
 
     # ----------------------------------------------------------------- following
 
-    def follow(self) -> Iterator[Progress]:
-        """Apply what comes, and yield after each batch and each poll.
+    def step(self) -> Progress:
+        """Apply one batch of what has come, and return the lag.
 
         Errors of either side are raised as they come. Then it can be called again.
         """
-        while True:
-            since = self._position()
-            records = self._next_records(since)
-            if records:
-                self._apply(since, records)
-            yield self._progress()
-            if not records:
-                time.sleep(POLL_SECONDS)
+        if self._idle_at and self._read_source(_current) == self._idle_at:
+            self._caught_up_at = time.monotonic()
+            return Progress(0, 0.0, self.applied)
+        since = self._position()
+        records = self._next_records(since)
+        if records:
+            self._apply(since, records)
+        self._idle_at = "" if records else since
+        return self._progress()
 
     def _position(self) -> str:
-        return str(_row(self._target, "CALL db.cdc.current()")[0])
+        return str(self._row(self._target, "CALL db.cdc.current()")[0])
 
     def _next_records(self, since: str) -> list[bytes]:
         try:
@@ -190,22 +183,22 @@ class Standby:
     def _apply(self, since: str, records: list[bytes]) -> None:
         try:
             values = {"from": since, "records": records}
-            _run(self._target, "CALL rayft.follow.apply($from, $records)", values)
+            self._run(self._target, "CALL rayft.follow.apply($from, $records)", values)
         except Neo4jError as error:
             # An attempt whose answer was lost may have been committed after the position was read.
             late = error.code == codes.STATEMENT_ARGUMENT_ERROR and self._position() != since
-            if not late or not _row(self._target, _STATUS)[2]:
+            if not late or not self.followed():
                 raise
         else:
-            self._applied += len(records)
+            self.applied += len(records)
 
     def _progress(self) -> Progress:
         newest = self._read_source(_newest)
-        behind = max(0, newest - _row(self._target, _STATUS)[1])
+        behind = max(0, newest - self._row(self._target, _STATUS)[1])
         now = time.monotonic()
         if not behind:
             self._caught_up_at = now
-        return Progress(behind, now - self._caught_up_at, self._applied)
+        return Progress(behind, now - self._caught_up_at, self.applied)
 
     def _read_source(self, read: Read[T]) -> T:
         """Read from one of the source's followers, or from its leader if that fails."""
@@ -221,8 +214,26 @@ class Standby:
             raise
 
     def _read_in_mode(self, mode: str, read: Read[T]) -> T:
-        with self._source.session(default_access_mode=mode, fetch_size=FETCH_ROWS) as session:
+        with self._source.session(
+            database=self._database, default_access_mode=mode, fetch_size=FETCH_ROWS
+        ) as session:
             return read(session, FOLLOWER_SECONDS_MAX if mode == neo4j.READ_ACCESS else None)
+
+    def _row(self, driver: neo4j.Driver, query: str) -> list[Any]:
+        """The only row of a query, from the leader."""
+        with driver.session(database=self._database) as session:
+            return session.run(query).single(strict=True).values()
+
+    def _run(self, driver: neo4j.Driver, query: str, values: dict[str, Any] | None = None) -> None:
+        """Run a statement in autocommit mode, and discard its result."""
+        with driver.session(database=self._database) as session:
+            session.run(query, values or {}).consume()
+
+
+def _current(session: neo4j.Session, timeout: float | None) -> str:
+    """The identifier of the newest change."""
+    query = neo4j.Query("CALL db.cdc.current()", timeout=timeout)
+    return str(session.run(query).single(strict=True)[0])
 
 
 def _newest(session: neo4j.Session, timeout: float | None) -> int:
@@ -250,26 +261,32 @@ def _records(session: neo4j.Session, timeout: float | None, since: str) -> list[
     return found
 
 
-def _row(driver: neo4j.Driver, query: str) -> list[Any]:
-    """The only row of a query, from the leader."""
-    with driver.session() as session:
-        return session.run(query).single(strict=True).values()
-
-
-def _cluster(driver: neo4j.Driver) -> str:
-    """The id of a cluster, which a copy of its graph does not have."""
-    with driver.session() as session:
+def cluster_id(driver: neo4j.Driver) -> str:
+    """The id of a cluster, which a copy of its graphs does not have."""
+    with driver.session(database=SYSTEM_DATABASE) as session:
         values = {"after": -1, "archived": 0, "archived_ms": 0}
         return str(session.run("BACKUP LOG", values).single(strict=True)["cluster"])
 
 
-def _run(driver: neo4j.Driver, query: str, values: dict[str, Any] | None = None) -> None:
-    """Run a statement in autocommit mode, and discard its result."""
-    with driver.session() as session:
-        session.run(query, values or {}).consume()
+def persistently(work: Callable[[], Iterator[T]], report: Callable[[str], None]) -> Iterator[T]:
+    """Yield what ``work`` yields, and call it again for as long as servers are away."""
+    last_failure = ""
+    while True:
+        try:
+            for result in work():
+                last_failure = ""
+                yield result
+        except (DriverError, Neo4jError) as error:
+            if not is_transient(error):
+                raise
+            failure = str(getattr(error, "message", None) or error).partition("\n")[0]
+            if failure != last_failure:
+                report(f"trying again: {failure}")
+            last_failure = failure
+            time.sleep(RETRY_SECONDS)
 
 
-def _is_transient(error: DriverError | Neo4jError) -> bool:
+def is_transient(error: DriverError | Neo4jError) -> bool:
     """Whether waiting may help. Every step can be repeated, even if it may have been done."""
     if isinstance(error, DriverError) or error.is_retryable():
         return True

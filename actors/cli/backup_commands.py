@@ -1,7 +1,10 @@
 """``memgraph_ha backup`` and ``memgraph_ha restore``. ``backup/schedule.py`` has the schedule.
 
 Both connect over Bolt to any one server (``--address``). Exit status: 0 done; 1 certainly not done;
-2 called wrongly; 3 unknown whether it was done (a restore whose last answer was lost).
+2 called wrongly; 3 a restore was done in part, or its last answer was lost.
+
+Neither reads NEO4J_DATABASE: a variable that is set for other programs must not make a backup leave
+databases out.
 """
 
 from __future__ import annotations
@@ -27,8 +30,7 @@ from rayft.actors.backup.files import (
     BackupRefused,
     ShowProgress,
     inspect_backup,
-    load_graph,
-    send_backup,
+    load_graphs,
     temporary_file,
     verify_backup,
 )
@@ -40,13 +42,16 @@ from rayft.actors.backup.point_in_time import (
     read_chains,
     replay,
     spans_text,
-    write_graph,
+    write_replayed,
 )
+from rayft.actors.backup.remote_directory import listed
+from rayft.actors.backup.restoring import Choice, PartlyRestored, Restored, restore_backup
 from rayft.actors.backup.schedule import BackupMetrics, Schedule
 from rayft.actors.bookmarks import bookmark_of
 from rayft.actors.cli.command_client import Failed, HostPort, Unknown, address_option, connected
 from rayft.actors.cli.subcommand import NOT_DONE_STATUS, run_subcommand
-from rayft.actors.storage.backup_file import BackupHead
+from rayft.actors.databases.directory import SYSTEM_DATABASE
+from rayft.actors.storage.backup_file import BackupHead, DatabasesHead
 from rayft.bolt import status as codes
 
 __all__ = ["backup", "restore"]
@@ -74,12 +79,15 @@ class Duration(click.ParamType[timedelta]):
 
 @click.group(context_settings={"max_content_width": 100})
 def _group() -> None:
-    """Save and restore the graph of a running cluster."""
+    """Save and restore the databases of a running cluster."""
 
 
 @_group.command("backup")
 @click.argument("target")
 @address_option
+@click.option(
+    "-d", "--database", metavar="NAME", help="Save only this database.  [default: all of them]"
+)
 @click.option("--force", is_flag=True, help="Replace the file if it exists.")
 @click.option(
     "--verify",
@@ -114,6 +122,7 @@ def _group() -> None:
 def _backup(
     target: str,
     address: str,
+    database: str | None,
     force: bool,
     verify: bool,
     every: timedelta | None,
@@ -121,32 +130,40 @@ def _backup(
     no_log: bool,
     metrics_address: str | None,
 ) -> None:
-    """Write the graph of a running cluster to TARGET, while clients go on working.
+    """Write the databases of a running cluster to TARGET, while clients go on working.
 
-    The backup contains the graph at one moment. Any server can make it, not only the leader.
+    The backup contains all databases at one moment, with their settings and aliases. Any server can
+    make it, not only the leader.
 
     TARGET is a file, or a URL that ends with .backup. Or it is a folder for several backups, each
     named after its time: a directory, or a URL such as s3://bucket/folder.
 
     With --every, all transactions between the backups are archived, too. Then `memgraph_ha restore
-    TARGET --until MOMENT` restores the graph as it was at any moment. --verify says which moments.
+    TARGET --until MOMENT` restores them as they were at any moment. --verify says which moments.
     """
     if verify:
         _verify(target)
         return
     if (metrics_address or no_log) and not every:
         raise click.UsageError(f"{'--no_log' if no_log else '--metrics_address'} needs --every")
+    if database == "":
+        raise click.UsageError("--database needs a name; leave it out to save all databases")
+    if database and every and not no_log:
+        raise click.UsageError(
+            "the archived log holds all databases. Leave --database out, or add --no_log"
+        )
+    database = database or SYSTEM_DATABASE
     location, name = (location_of(target), "") if every or keep else resolve(target)
     if not name:
         if force:
             raise click.UsageError("--force is for a single file")
-        _into_folder(location, address, every, keep or 0, metrics_address, log=not no_log)
+        _into_folder(location, address, database, every, keep or 0, metrics_address, log=not no_log)
         return
     if not force and location.exists(name):
         raise Failed(
             f"{location.describe(name)} exists already; choose another name, or add --force"
         )
-    with _rows(address) as (rows, show):
+    with _rows([address], database) as (rows, show):
         head = location.receive(name, rows, show)
     click.echo(f"{location.describe(name)}: {_described(head)}")
 
@@ -216,6 +233,7 @@ def _overview(heads: Heads[BackupHead]) -> str:
 def _into_folder(
     location: Location,
     address: str,
+    database: str,
     every: timedelta | None,
     keep: int,
     metrics_address: str | None,
@@ -228,7 +246,7 @@ def _into_folder(
     def make(name: str) -> BackupHead:
         archived = archiver.archived if archiver is not None else 0
         try:
-            with _rows(*addresses, archived=archived) as (rows, show):
+            with _rows(addresses, database, archived) as (rows, show):
                 head = location.receive(name, rows, show)
         except click.ClickException as error:
             if not every:
@@ -273,7 +291,9 @@ def _other_addresses(address: str) -> list[str]:
     scheme, separator, _ = address.rpartition("://")
     try:
         with connected(address) as driver:
-            found, _, _ = driver.execute_query("SHOW SERVERS YIELD bolt_address")
+            found, _, _ = driver.execute_query(
+                "SHOW SERVERS YIELD bolt_address", database_=SYSTEM_DATABASE
+            )
     except (click.ClickException, DriverError, Neo4jError):
         return []
     return [f"{scheme}{separator}{row[0]}" for row in found if row[0]]
@@ -303,7 +323,7 @@ class _LogSource:
         try:
             if self._session is None:
                 address = _first_that_answers(self._addresses)
-                self._session = self._open.enter_context(_session(address))
+                self._session = self._open.enter_context(_session(address, SYSTEM_DATABASE))
             values = {"after": after, "archived": archived, "archived_ms": archived_ms}
             (row,) = self._session.run("BACKUP LOG", values)
             return AnswerOfLog(*row.values())
@@ -318,15 +338,18 @@ def _first_that_answers(addresses: Sequence[str]) -> str:
 
 
 @contextmanager
-def _rows(*addresses: str, archived: int = 0) -> Iterator[tuple[Iterator[bytes], ShowProgress]]:
+def _rows(
+    addresses: Sequence[str], database: str, archived: int = 0
+) -> Iterator[tuple[Iterator[bytes], ShowProgress]]:
     """The parts of a new backup, from the first server that answers; and a progress bar.
 
-    ``archived``: the log index that the server must have applied.
+    The backup of ``system`` is that of all databases. The server must have applied the log up to
+    the index ``archived``.
     """
     address = _first_that_answers(addresses)
     bookmarks = neo4j.Bookmarks.from_raw_values([bookmark_of(archived)]) if archived else None
     access = {"default_access_mode": neo4j.READ_ACCESS, "bookmarks": bookmarks}
-    with _session(address, **access) as session, _bar() as show:
+    with _session(address, database, **access) as session, _bar() as show:
         yield (record["part"] for record in session.run("BACKUP DATABASE")), show
 
 
@@ -342,12 +365,21 @@ def _answers(address: str) -> bool:
 @click.argument("source")
 @address_option
 @click.option(
-    "--replace", is_flag=True, help="Replace a graph that is not empty. The old graph is lost."
+    "-d",
+    "--database",
+    metavar="NAME",
+    help="Restore only this database of the backup.  [default: all of them]",
+)
+@click.option(
+    "--as", "target", metavar="NAME", help="Restore one database under this name, as a copy."
+)
+@click.option(
+    "--replace", is_flag=True, help="Replace graphs that are not empty. The old ones are lost."
 )
 @click.option(
     "--until",
     metavar="MOMENT",
-    help="Restore the graph as it was at that moment: '2026-12-23 14:05', with seconds and a time "
+    help="Restore what was there at that moment: '2026-12-23 14:05', with seconds and a time "
     "zone if you like ('2026-12-23 14:05:30 UTC'). SOURCE is where `backup --every` keeps its "
     "backups.  [default time zone: this machine's]",
 )
@@ -358,14 +390,23 @@ def _answers(address: str) -> bool:
     "its id are enough.",
 )
 def _restore(
-    source: str, address: str, replace: bool, until: str | None, cluster: str | None
+    source: str,
+    address: str,
+    database: str | None,
+    target: str | None,
+    replace: bool,
+    until: str | None,
+    cluster: str | None,
 ) -> None:
-    """Replace the graph of a running cluster by the one in SOURCE, on all servers at once.
+    """Restore the databases in SOURCE into a running cluster, and create those that it lacks.
 
     SOURCE is a file, a URL such as s3://bucket/folder/name.backup, or a directory, whose newest
-    backup is used. Clients see the old graph until then. If the command fails, the old graph is
-    unchanged.
+    backup is used. Each database changes on all servers at once; clients see its old graph until
+    then. Databases that SOURCE lacks are left as they are.
     """
+    if "" in (database, target):
+        raise click.UsageError("--database and --as need a name")
+    choice = Choice(database or "", target or "", replace)
     try:
         moment = None if until is None else moment_of(until)
     except ValueError as error:
@@ -376,22 +417,22 @@ def _restore(
         raise Failed(f"{flag} needs the directory or URL where `backup --every` keeps its backups")
     names = [name] if name else _backups_of_one_cluster(location, cluster)
     if moment is not None:
-        _restore_moment(location, names, address, replace, moment)
+        _restore_moment(location, names, address, choice, moment)
         return
     with location.local_copy(names[-1]) as file:
-        _send(file, location.describe(names[-1]), address, replace)
+        _send(file, location.describe(names[-1]), address, choice)
 
 
 def _restore_moment(
-    location: Location, names: list[str], address: str, replace: bool, moment: datetime
+    location: Location, names: list[str], address: str, choice: Choice, moment: datetime
 ) -> None:
     """Restore ``moment`` from the newest usable backup before it, and the archived log."""
     plans = plan_restore(read_chains(location), names, moment)
     for number, plan in enumerate(plans, 1):
         try:
             with location.local_copy(plan.backup) as backup:
-                made, root = load_graph(backup, location.describe(plan.backup))
-            replica = replay(location, plan, root, moment)
+                contents, roots = load_graphs(backup, location.describe(plan.backup))
+            replica = replay(location, plan, contents, roots, moment)
             break
         except BackupRefused as error:
             if number == len(plans):
@@ -399,31 +440,35 @@ def _restore_moment(
             click.echo(f"{error}. An older backup is used", err=True)
     with temporary_file() as file:
         with file.open("wb") as opened:
-            write_graph(opened, replica, made, moment)
+            write_replayed(opened, replica, contents.head, moment)
         click.echo(f"used {plan.backup} and the log from there to index {replica.applied_index}")
-        _send(file, f"the graph of {moment:%Y-%m-%d %H:%M:%S %Z}", address, replace)
+        _send(file, f"the state of {moment:%Y-%m-%d %H:%M:%S %Z}", address, choice)
 
 
-def _send(file: Path, name: str, address: str, replace: bool) -> None:
+def _send(file: Path, name: str, address: str, choice: Choice) -> None:
     click.echo(f"{name}: {_described(inspect_backup(file, name))}")
-    with _session(address) as session, _bar() as show:
-        ending = [False]
+    with connected(address) as driver, _bar() as show:
 
-        def run(statement: str, parameters: dict[str, Any]) -> list[list[Any]]:
-            ending[0] = statement == "RESTORE DATABASE END"
-            return [record.values() for record in session.run(statement, parameters)]
+        def run(database: str, statement: str, parameters: dict[str, Any]) -> list[Any]:
+            ends = statement == "RESTORE DATABASE END"
+            with _refusals(address, ends=ends), driver.session(database=database) as session:
+                return list(session.run(statement, parameters))
 
         try:
-            head = send_backup(file, run, replace=replace, progress=show)
-        except DriverError as error:
-            if ending[0]:
-                raise Unknown(
-                    f"the connection to {address} was lost ({error}). It is unknown whether the "
-                    "graph was restored; check before you run this again."
-                ) from None
-            raise
+            restored = restore_backup(file, run, choice, show)
+        except PartlyRestored as error:
+            raise Unknown(f"{error}.") from None
     with suppress(OSError):  # the exit status must say that it was done
-        click.echo(f"restored {head.nodes} nodes and {head.relationships} relationships")
+        _report(restored)
+
+
+def _report(restored: Restored) -> None:
+    head, names = restored.head, restored.names
+    has_all = len(names) == (head.databases if isinstance(head, DatabasesHead) else 1)
+    size = f"{head.nodes} nodes and {head.relationships} relationships" if has_all else "a graph"
+    click.echo(f"restored {size} into {listed(names)}")
+    for remark in restored.remarks:
+        click.echo(remark)
 
 
 def _run(name: str, arguments: Sequence[str]) -> int:
@@ -440,20 +485,33 @@ restore = partial(_run, "restore")
 
 
 @contextmanager
-def _session(address: str, **options: Any) -> Iterator[neo4j.Session]:
+def _session(address: str, database: str, **options: Any) -> Iterator[neo4j.Session]:
     """A session with one server; what the server refuses is raised as ``Failed``."""
-    with connected(address) as driver:
-        try:
-            with driver.session(fetch_size=FETCH_ROWS, **options) as session:
-                yield session
-        except Neo4jError as error:
-            if error.code == codes.COMMIT_OUTCOME_UNKNOWN:
-                raise Unknown(f"{error.message}") from None
-            raise Failed(f"{error.message}") from None
-        except DriverError as error:
-            raise Failed(
-                f"the connection to {address} was lost ({error}). Nothing was done."
+    with (
+        connected(address) as driver,
+        _refusals(address),
+        driver.session(database=database, fetch_size=FETCH_ROWS, **options) as session,
+    ):
+        yield session
+
+
+@contextmanager
+def _refusals(address: str, *, ends: bool = False) -> Iterator[None]:
+    """Raise the driver's errors as those of a command. ``ends``: a restore is being completed."""
+    try:
+        yield
+    except Neo4jError as error:
+        if error.code == codes.COMMIT_OUTCOME_UNKNOWN:
+            raise Unknown(f"{error.message}") from None
+        raise Failed(f"{error.message}") from None
+    except DriverError as error:
+        lost = f"the connection to {address} was lost ({error})."
+        if ends:
+            raise Unknown(
+                f"{lost} It is unknown whether the graph was restored; check before you run this "
+                "again."
             ) from None
+        raise Failed(f"{lost} Nothing was done.") from None
 
 
 @contextmanager
@@ -467,7 +525,13 @@ def _bar() -> Iterator[Callable[[int, int], None]]:
 
 
 def _described(head: BackupHead) -> str:
+    scope = ""
+    if isinstance(head, DatabasesHead) and head.only:
+        scope = f"only the database {head.only}, with "
+    elif isinstance(head, DatabasesHead) and head.databases > 1:
+        scope = f"all {head.databases} databases, with "
     return (
-        f"{head.nodes} nodes and {head.relationships} relationships of cluster {head.cluster_id}, "
-        f"as of log index {head.index}, made {head.created}, digest {head.digest}"
+        f"{scope}{head.nodes} nodes and {head.relationships} relationships of cluster "
+        f"{head.cluster_id}, as of log index {head.index}, made {head.created}, "
+        f"digest {head.digest}"
     )

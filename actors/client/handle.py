@@ -28,7 +28,8 @@ from functools import partial
 from pathlib import Path
 from typing import TYPE_CHECKING, Any, Concatenate, Literal, ParamSpec, TypeVar, overload
 
-from rayft.actors.backup.files import receive_backup, send_backup
+from rayft.actors.backup.files import receive_backup
+from rayft.actors.backup.restoring import Choice, restore_backup
 from rayft.actors.client import embedded_registry
 from rayft.actors.client.asynchronous import Aside
 from rayft.actors.client.batch_writer import write_frame
@@ -41,6 +42,7 @@ from rayft.actors.client.handle_result import Record, Result
 from rayft.actors.client.import_summary import ImportSummary
 from rayft.actors.client.query_runner import NOT_OPEN, Options, QueryRunner, Session, retry_pauses
 from rayft.actors.data_frames.frame import Frame
+from rayft.actors.databases.directory import SYSTEM_DATABASE
 from rayft.actors.errors import RayftError
 from rayft.actors.storage.backup_file import BackupHead
 from rayft.graph.cypher.syntax.commands import (
@@ -498,26 +500,40 @@ class Database:
         return Changes._made(query, self._aside, since, selectors, wait)
 
     def backup(self, path: str | Path) -> BackupHead:
-        """Write a backup of the graph to a file, and return a description of its contents.
+        """Write a backup to a file, and return a description of its contents.
 
-        The database stays in service. The backup shows one moment, and includes all that this
-        handle has seen or written. An existing file is replaced only when the new one is complete.
-        Raises ``QueryError`` or ``BackupRefused``.
+        The backup holds the database that this handle names, or all databases if it names none.
+        They stay in service. The backup shows one moment, and includes all that this handle has
+        seen or written. An existing file is replaced only when the new one is complete. Raises
+        ``QueryError`` or ``BackupRefused``.
         """
-        return receive_backup(Path(path), (row["part"] for row in self.query("BACKUP DATABASE")))
+        rows = self.use(self.name or SYSTEM_DATABASE).query("BACKUP DATABASE")
+        return receive_backup(Path(path), (row["part"] for row in rows))
 
-    def restore(self, path: str | Path, *, replace: bool = False) -> BackupHead:
-        """Restore the graph from a backup file, atomically on all servers.
+    def restore(
+        self, path: str | Path, *, replace: bool = False, source: str | None = None
+    ) -> BackupHead:
+        """Restore a backup file, and return a description of it.
 
-        The database must be empty, unless ``replace`` allows its graph to be overwritten. Returns a
-        description of the backup. Raises ``BackupRefused`` if the file is damaged, or
-        ``QueryError``; if its ``outcome`` is "not done", the graph is unchanged.
+        If this handle names a database, the backup's graph becomes that of this database. Otherwise
+        all databases of the backup are restored under their own names. A missing database is
+        created, and each one changes atomically on all servers.
+
+        Args:
+            replace: whether a database that is not empty may be overwritten.
+            source: restore only this database of a backup that has several.
+
+        Raises:
+            BackupRefused: the file is damaged, or lacks the database. Nothing was changed.
+            QueryError: if its ``outcome`` is "not done", nothing was changed.
+            PartlyRestored: the message says which databases were restored.
         """
 
-        def run(statement: str, parameters: dict[str, Any]) -> list[list[Any]]:
-            return [record.values() for record in self.query(statement, parameters)]
+        def run(database: str, statement: str, parameters: dict[str, Any]) -> list[Record]:
+            return self.use(database).query(statement, parameters).all()
 
-        return send_backup(Path(path), run, replace=replace)
+        target = "" if self.name in (None, SYSTEM_DATABASE) else str(self.name)
+        return restore_backup(Path(path), run, Choice(source or "", target, replace)).head
 
     def register(
         self,
@@ -802,9 +818,11 @@ class Database:
         """Write a backup as ``backup`` does, without blocking the event loop."""
         return await self._aside.aside(lambda: self.backup(path))
 
-    async def arestore(self, path: str | Path, *, replace: bool = False) -> BackupHead:
+    async def arestore(
+        self, path: str | Path, *, replace: bool = False, source: str | None = None
+    ) -> BackupHead:
         """Restore a backup as ``restore`` does, without blocking the event loop."""
-        return await self._aside.aside(lambda: self.restore(path, replace=replace))
+        return await self._aside.aside(lambda: self.restore(path, replace=replace, source=source))
 
     async def aregister(
         self,

@@ -1,74 +1,46 @@
-"""Backups: a graph as the bytes of a file, streamed to whoever asks.
+"""Backups: databases as the bytes of a file, streamed to whoever asks.
 
 ``BACKUP DATABASE`` is answered by the server behind the gateway that is asked, leader or not, with
-rows of bytes; one after another they are a backup file (``snapshot_file.py``):
+rows of bytes; one after another they are a backup file (``storage/backup_file.py``). It holds the
+database of its session. On ``system``, or if the session names no database, it holds all of them.
 
-    head     cluster id, log index and term, digest, counts, when it was made
-    stream   the image of the graph as of that index
-
-The graph is a root, so nobody waits for a backup and a backup waits for nobody: it shows the graph
-of one moment, at which its bookmark had been applied, however long the client takes to fetch it.
-The rows are made as they are fetched. What a backup does not hold is what belongs to the cluster
-and not to the graph: the outcomes of transactions, the members.
+Graphs are roots, so nobody waits for a backup and a backup waits for nobody: it shows one moment,
+at which its bookmark had been applied, however long the client takes to fetch it. The rows are made
+as they are fetched. A backup lacks what belongs to the cluster: users, members, and the outcomes of
+transactions.
 """
 
 from __future__ import annotations
 
 import threading
 import weakref
-from collections.abc import Iterator
-from dataclasses import asdict, dataclass
+from collections.abc import Callable, Iterable, Iterator
+from dataclasses import replace
 from functools import partial
 
-from rayft.actors import limits
+from rayft.actors import formats, limits
+from rayft.actors.databases.directory import FIRST, DatabaseRecord, Directory
 from rayft.actors.execution.context import RequestContext, Stage
+from rayft.actors.execution.database import Database
 from rayft.actors.execution.executor import Executor
 from rayft.actors.execution.failures import failure, no_room
 from rayft.actors.execution.results import Cursor
 from rayft.actors.rpc.replies import Reply
-from rayft.actors.storage.backup_file import MAGIC, BackupHead
-from rayft.actors.storage.snapshot_file import file_pieces
+from rayft.actors.storage.backup_file import LogPlace, in_pieces, write_databases, write_graph
 from rayft.graph.cypher.temporal.values import date_time_of
 from rayft.graph.result import Batch, Result
-from rayft.graph.storage.digest import digest
-from rayft.graph.storage.snapshot import write_snapshot
 from rayft.graph.storage.store import Root
 
-__all__ = ["Backups", "LogPlace", "backup_rows"]
+__all__ = ["Backups"]
 
 # The size of a row of a backup: large enough to be efficient, small enough for any driver.
 ROW_BYTES = 128 * 1024
 
 
-@dataclass(frozen=True, slots=True)
-class LogPlace:
-    """The position in a cluster's log at which a backup shows the graph."""
-
-    index: int
-    term: int
-    cluster_id: str
-
-
-def backup_rows(root: Root, place: LogPlace, created: str) -> Iterator[Batch]:
-    """Return the rows of a backup. The whole graph is read at once, for the digest in its head."""
-    head = BackupHead(
-        root.database.replace("-", "") or place.cluster_id,
-        place.index,
-        place.term,
-        digest(root).hex(),
-        root.node_count,
-        root.relationship_count,
-        created,
-    )
-    rest = bytearray()
-    for piece in file_pieces(MAGIC, asdict(head), write_snapshot(root)):
-        rest += piece
-        start = 0
-        while len(rest) - start >= ROW_BYTES:
-            yield 1, [[bytes(rest[start : start + ROW_BYTES])]]
-            start += ROW_BYTES
-        del rest[:start]
-    yield 1, [[bytes(rest)]]
+def _rows(file: Iterable[bytes]) -> Iterator[Batch]:
+    """Cut the bytes of a backup file into rows."""
+    for row in in_pieces(file, ROW_BYTES):
+        yield 1, [[row]]
 
 
 class Backups:
@@ -79,16 +51,50 @@ class Backups:
         self._lock = threading.Lock()
         self._open: weakref.WeakSet[Iterator[Batch]] = weakref.WeakSet()
 
-    def begin(self, context: RequestContext, root: Root, place: LogPlace) -> None:
-        """Have a reader thread answer BACKUP DATABASE with the first rows."""
-        self._executor.scheduler.long(partial(self._first_reply, root, place), context)
+    def begin(self, context: RequestContext, place: LogPlace, log_format: int) -> None:
+        """Take the committed graphs, and have a reader thread answer with the first rows.
 
-    def _first_reply(self, root: Root, place: LogPlace, context: RequestContext) -> Reply:
+        This runs in the state machine's thread, at the log position ``place``.
+        """
+        databases = self._executor.databases
+        directory, only = databases.directory, ""
+        if context.request.database and context.database is not databases.system:
+            only = context.database.name
+            directory = Directory((context.database.record,), inherited=directory.inherited)
+        found = (databases.get(record.number) for record in directory)
+        graphs = {one.record.number: one.committed() for one in found if one is not None}
+        first = databases.directory.numbered(FIRST.number)
+        if first is not None and first.uuid:  # this id survives a restore into another cluster
+            place = replace(place, cluster_id=first.uuid.replace("-", ""))
+
+        def graph_of(record: DatabaseRecord) -> Root:
+            stored, copy = graphs[record.number], Database(record, databases)
+            copy.reset(record, stored.fork() if isinstance(stored, Root) else stored)
+            copy.head.changes = copy.head.changes.without_transactions()
+            return copy.head
+
+        # Clients of earlier releases name no database, and read only the format of one graph.
+        is_one_graph = first is not None and len(directory) == 1 and not context.request.database
+
+        def file(created: str) -> Iterator[bytes]:
+            if is_one_graph or log_format < formats.DATABASES:
+                return write_graph(graph_of(directory.default), place, created)
+            return write_databases(directory, graph_of, place, created, only)
+
+        self._executor.scheduler.long(partial(self._first_reply, directory, file, place), context)
+
+    def _first_reply(
+        self,
+        directory: Directory,
+        file: Callable[[str], Iterator[bytes]],
+        place: LogPlace,
+        context: RequestContext,
+    ) -> Reply:
         executor = self._executor
         try:
-            root = root.fork()
-            root.changes = root.changes.without_transactions()
-            rows = backup_rows(root, place, date_time_of(executor.runtime.now()).iso_format())
+            for record in directory:
+                executor.guard.check_access(context.request, record)
+            rows = _rows(file(date_time_of(executor.runtime.now()).iso_format()))
             with self._lock:
                 if len(self._open) >= limits.BACKUPS_MAX:
                     raise no_room(

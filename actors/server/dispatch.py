@@ -24,7 +24,7 @@ from typing import Any
 from rayft.actors.databases.directory import SYSTEM, DatabaseRecord, encode_records
 from rayft.actors.errors import OLDER, NotLeader
 from rayft.actors.execution import running_transactions
-from rayft.actors.execution.backup import Backups, LogPlace
+from rayft.actors.execution.backup import Backups
 from rayft.actors.execution.context import UNBOUND, OpenTransaction, RequestContext
 from rayft.actors.execution.database import View
 from rayft.actors.execution.failures import failure
@@ -37,6 +37,7 @@ from rayft.actors.state_machine.call_in_transactions import BatchedRun
 from rayft.actors.state_machine.outcome_reply import outcome_reply
 from rayft.actors.state_machine.state_machine import StateMachine
 from rayft.actors.state_machine.user_registry import identity, shown_users
+from rayft.actors.storage.backup_file import LogPlace
 from rayft.bolt import status as codes
 from rayft.bolt.packer import Packer
 from rayft.graph.cypher.syntax import Mode
@@ -274,7 +275,7 @@ class Dispatcher:
 
         def begin() -> None:
             place = LogPlace(replica.command_index, replica.applied_term, replica.cluster_id)
-            self._backups.begin(context, context.database.view(), place)
+            self._backups.begin(context, place, replica.format)
 
         self._transactions.open(context)
         self._read(context, lambda *_: self._machine.host.submit(begin))

@@ -32,7 +32,7 @@ from rayft.actors.execution.database import Database
 from rayft.actors.execution.executor import Executor
 from rayft.actors.execution.failures import no_room
 from rayft.actors.execution.memory_pool import QUERIES_PART
-from rayft.actors.formats import CHANGE_LOG, PROJECTIONS, SEARCHED_INDEXES, require
+from rayft.actors.formats import CHANGE_LOG, DATABASES, PROJECTIONS, SEARCHED_INDEXES, require
 from rayft.actors.rpc.replies import Status
 from rayft.actors.rpc.requests import Restore
 from rayft.actors.state_machine import log_commands
@@ -51,7 +51,8 @@ from rayft.actors.statements.restore_statements import (
     PartOfRestore,
     parse_restore,
 )
-from rayft.actors.storage.backup_file import load_backup
+from rayft.actors.storage.backup_file import MAGIC, DatabasesHead, read_backup
+from rayft.actors.storage.snapshot_file import FileReader, read_parts
 from rayft.bolt import status as codes
 from rayft.bolt.packer import Packer
 from rayft.graph.errors import CorruptionError, GraphError
@@ -195,7 +196,10 @@ class Restorer:
                 loan.resize(grown)
 
             try:
-                found: Root | Exception = load_backup(parts, check)
+                head, root = read_backup(FileReader(*read_parts(parts), MAGIC), check)
+                if isinstance(head, DatabasesHead):  # clients of this version send its graph alone
+                    require(DATABASES, self._replica.format, "A backup of named databases")
+                found: Root | Exception = root
             except Exception as error:
                 found = error
             self._loaded.append(partial(self._exchange, context, upload, found))
@@ -258,8 +262,8 @@ def _check_target(database: Database, replace: bool) -> None:
     if replace or not (root.node_count or schema):
         return
     raise _refused(
-        f"The database is not empty ({root.node_count} nodes, {schema} indexes and "
-        "constraints) and would be overwritten. To allow that, restore with --replace",
+        f"The database '{database.name}' is not empty ({root.node_count} nodes, {schema} indexes "
+        "and constraints) and would be overwritten. To allow that, restore with --replace",
         codes.REQUEST_INVALID,
     )
 

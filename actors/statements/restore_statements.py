@@ -2,7 +2,8 @@
 
 ::
 
-    BACKUP DATABASE            rows of one column, ``part``: the bytes of a backup file
+    BACKUP DATABASE            rows of one column, ``part``: the bytes of a backup file, with the
+                               session's database, or with all if that is ``system`` or unnamed
     BACKUP LOG                 $after, $archived, $archived_ms: one row: the cluster's id, the log
                                index at which a new archive begins, and as ``log_file.py`` has them
                                some committed entries behind $after (-1: none), or null if they are
@@ -10,7 +11,7 @@
                                (0: none) and the time $archived_ms
     RESTORE DATABASE BEGIN     $size, $replace: one row, ``restore``: the name of this restore
     RESTORE DATABASE PART      $restore, $offset, $data: the next bytes of the file
-    RESTORE DATABASE END       $restore: the file becomes the graph
+    RESTORE DATABASE END       $restore: the file becomes the graph of the session's database
     RESTORE DATABASE CANCEL    $restore
 
 They are sent as autocommit statements. ``memgraph_ha backup`` and ``restore``, and ``backup`` and

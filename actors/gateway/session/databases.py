@@ -19,7 +19,7 @@ from rayft.actors.databases.directory import (
 )
 from rayft.actors.errors import NotDone
 from rayft.actors.gateway.cluster import error_texts
-from rayft.actors.gateway.cluster.client import Client
+from rayft.actors.gateway.cluster.client import CLUSTER, Client
 from rayft.actors.gateway.cluster.delivery import Delivery
 from rayft.actors.gateway.cluster.steps import ServerLost, Steps
 from rayft.actors.gateway.session.failures import RequestFailed
@@ -54,7 +54,7 @@ def known_name(delivery: Delivery, client: Client, name: str) -> str:
     if not client.impersonated:  # else a server must check that right
         if name in _PERMANENT:
             return _PERMANENT[name]
-        if not name:  # no user, and so no other home
+        if not name and client.login.number == CLUSTER.number:  # no user, and so no other home
             return DEFAULT_DATABASE
     key = client.login, client.impersonated, name
     return delivery.database_names.fresh(key, delivery.view.clock())

@@ -18,14 +18,14 @@ from rayft.actors.backup.files import (
 )
 from rayft.actors.cli.backup_commands import backup as backup_command
 from rayft.actors.cli.backup_commands import restore as restore_command
-from rayft.actors.execution.backup import LogPlace, backup_rows
+from rayft.actors.storage.backup_file import LogPlace, write_graph
 from rayft.graph.storage.digest import digest
 from rayft.graph.storage.store import Root
 
 
 def rows() -> list[bytes]:
-    result = backup_rows(Root.empty(), LogPlace(9, 2, "ab" * 16), "2024-02-29T12:00:00Z")
-    return [columns[0][0] for _, columns in result]
+    result = write_graph(Root.empty(), LogPlace(9, 2, "ab" * 16), "2024-02-29T12:00:00Z")
+    return list(result)
 
 
 def pieces(size: int) -> list[bytes]:

@@ -15,8 +15,7 @@ import pytest
 from rayft.actors.backup.files import BackupRefused, inspect_backup
 from rayft.actors.backup.locations import location_of, resolve
 from rayft.actors.backup.schedule import BackupMetrics, Schedule
-from rayft.actors.execution.backup import LogPlace, backup_rows
-from rayft.actors.storage.backup_file import BackupHead
+from rayft.actors.storage.backup_file import BackupHead, LogPlace, write_graph
 from rayft.graph.storage.store import Root
 
 HOUR = timedelta(hours=1)
@@ -24,8 +23,8 @@ START = datetime(2026, 12, 24, 6, tzinfo=UTC)
 
 
 def rows(index: int = 9, cluster_id: str = "ab" * 16) -> list[bytes]:
-    result = backup_rows(Root.empty(), LogPlace(index, 2, cluster_id), "2026-12-24T06:00:00Z")
-    return [columns[0][0] for _, columns in result]
+    result = write_graph(Root.empty(), LogPlace(index, 2, cluster_id), "2026-12-24T06:00:00Z")
+    return list(result)
 
 
 class Ended(BaseException):

@@ -17,7 +17,7 @@ from rayft.actors.auth.users import User, UserChange
 from rayft.actors.backup import log_archive
 from rayft.actors.backup.catalog import backup_heads, expired_files, log_heads
 from rayft.actors.backup.file_names import name_at
-from rayft.actors.backup.files import BackupRefused, load_graph
+from rayft.actors.backup.files import BackupRefused, load_graphs
 from rayft.actors.backup.locations import Location, location_of
 from rayft.actors.backup.log_archive import AnswerOfLog, LogArchiver
 from rayft.actors.backup.point_in_time import (
@@ -27,10 +27,9 @@ from rayft.actors.backup.point_in_time import (
     read_chains,
     replay,
     spans_text,
-    write_graph,
+    write_replayed,
 )
 from rayft.actors.backup.schedule import Schedule
-from rayft.actors.execution.backup import LogPlace, backup_rows
 from rayft.actors.raft.log import RaftLog
 from rayft.actors.raft.messages import EntryKind
 from rayft.actors.raft.ready import HardState, Restored, SnapshotMark
@@ -40,7 +39,7 @@ from rayft.actors.state_machine import log_archiving
 from rayft.actors.state_machine.committed_entries import EntriesAsked, find_entries
 from rayft.actors.state_machine.log_archiving import LATE_SECONDS
 from rayft.actors.state_machine.log_commands import TransactionId, UsersChanged, encode_users, split
-from rayft.actors.storage.backup_file import BackupHead
+from rayft.actors.storage.backup_file import BackupHead, LogPlace, write_graph
 from rayft.actors.storage.log_file import read_log_file
 from rayft.bolt.limits import RESULTS
 from rayft.bolt.packstream import unpack
@@ -103,8 +102,8 @@ class World:
             replica = self.machines.servers[2].machine.replica
             index, term = replica.command_index, replica.applied_term
             created = self.time.replace(tzinfo=None).isoformat()
-            result = backup_rows(replica.database.view(), LogPlace(index, term, graph_id), created)
-            rows = [columns[0][0] for _, columns in result]
+            result = write_graph(replica.database.view(), LogPlace(index, term, graph_id), created)
+            rows = list(result)
             names.append(name)
             return self.place.receive(name, rows, lambda *_: None)
 
@@ -116,12 +115,12 @@ class World:
         """The backup that was used, and the graph."""
         (plan, *_) = plan_restore(read_chains(self.place), self.place.names(), moment)
         folder = Path(str(self.place._path))  # type: ignore[attr-defined]
-        made, root = load_graph(folder / plan.backup)
-        replica = replay(self.place, plan, root, moment)
+        contents, roots = load_graphs(folder / plan.backup)
+        replica = replay(self.place, plan, contents, roots, moment)
         file = folder / "restored"
         with file.open("wb") as opened:
-            head = write_graph(opened, replica, made, moment)
-        assert load_graph(file)[0] == head
+            write_replayed(opened, replica, contents.head, moment)
+        assert load_graphs(file)[0].head.digest == digest(replica.database.view()).hex()
         return plan.backup, replica.database.view()
 
 

@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 from collections.abc import Callable, Iterator
+from itertools import islice
 from typing import Any
 
 import neo4j
@@ -10,18 +11,21 @@ import pytest
 from bolt_cluster import BoltCluster
 from neo4j.exceptions import ClientError, Neo4jError, ServiceUnavailable, SessionExpired
 
+import rayft
 from rayft.actors.backup import standby as standby_module
+from rayft.actors.backup import standby_cluster
 from rayft.actors.backup.standby import NotFollowing, Standby
+from rayft.actors.backup.standby_cluster import StandbyCluster
 from rayft.graph.cypher.procedures.cdc_procedures import INVALID
 
 
 @pytest.fixture(autouse=True)
 def no_pauses(monkeypatch: pytest.MonkeyPatch) -> None:
     monkeypatch.setattr(standby_module, "RETRY_SECONDS", 0.01)
-    monkeypatch.setattr(standby_module, "POLL_SECONDS", 0.01)
+    monkeypatch.setattr(standby_cluster, "POLL_SECONDS", 0.01)
 
 
-def catch_up(standby: Standby, *, replace: bool = False) -> list[str]:
+def catch_up(standby: StandbyCluster, *, replace: bool = False) -> list[str]:
     """Run as the command does, until nothing is missing; what was reported."""
     said: list[str] = []
     next(one for one in standby.run(replace=replace, report=said.append) if not one.transactions)
@@ -48,13 +52,13 @@ def test_a_second_cluster_follows() -> None:
         assert "copied" in said[-1]
         source.execute_query("MATCH (f:F) CREATE (f)-[:R {y: [1.5]}]->(:F {x: 2})")
         source.execute_query("CREATE INDEX FOR (f:F) ON (f.x)")
-        catch_up(standby)
+        catch_up(StandbyCluster(source, "neo4j://there", target))
         again = Standby(source, "neo4j://there", target)  # nothing was remembered here
         again.begin(replace=False, report=said.append)
         assert said[-1] == "going on"
         cluster.kill(cluster.leader())
         source.execute_query("MATCH (f:F {x: 2}) SET f.x = 3")
-        catch_up(again)
+        catch_up(StandbyCluster(source, "neo4j://there", target))
         rows = target.execute_query(query).records
         assert rows and rows == source.execute_query(query).records
         with pytest.raises(ClientError, match="follows the one at neo4j://there"):
@@ -100,7 +104,7 @@ def drivers() -> Iterator[tuple[neo4j.Driver, neo4j.Driver]]:
         second.driver(scheme="neo4j") as target,
     ):
         source.execute_query("CREATE ()")
-        catch_up(Standby(source, "there", target))
+        catch_up(StandbyCluster(source, "there", target))
         yield source, target
 
 
@@ -119,7 +123,7 @@ def test_the_leaders_answer_if_the_readers_do_not(drivers: Any, error: Exception
     source, target = (Faulty(driver, no_readers) for driver in drivers)
     for replace in (True, False):
         drivers[0].execute_query("CREATE ()")
-        said = catch_up(Standby(source, "there", target), replace=replace)
+        said = catch_up(StandbyCluster(source, "there", target), replace=replace)
         assert nodes(drivers[1]) == nodes(drivers[0])
         assert not any("trying again" in line for line in said)
 
@@ -145,7 +149,7 @@ def test_each_step_is_tried_again(drivers: Any, error: Exception) -> None:
     source, target = (Faulty(driver, fail_twice) for driver in drivers)
     for replace in (True, False):
         drivers[0].execute_query("CREATE ()")
-        said = catch_up(Standby(source, "there", target), replace=replace)
+        said = catch_up(StandbyCluster(source, "there", target), replace=replace)
         assert nodes(drivers[1]) == nodes(drivers[0])
         assert any("trying again" in line for line in said)
     assert {"BACKUP DATABASE", "RESTORE DATABASE PART"} < set(failed)
@@ -156,10 +160,10 @@ def test_a_batch_that_was_committed_late_is_passed_over(drivers: Any) -> None:
 
     def overtake(query: str, mode: str) -> None:
         if "follow.apply" in query:
-            catch_up(Standby(source, "there", target))
+            catch_up(StandbyCluster(source, "there", target))
 
     source.execute_query("CREATE ()")
-    catch_up(Standby(source, "there", Faulty(target, overtake)))
+    catch_up(StandbyCluster(source, "there", Faulty(target, overtake)))
     assert nodes(target) == nodes(source)
 
 
@@ -169,7 +173,7 @@ def test_a_refusal_of_the_leader_ends_it(drivers: Any, code: str) -> None:
         raise refusal(code)
 
     with pytest.raises((NotFollowing, ClientError), match=code):
-        catch_up(Standby(Faulty(drivers[0], refuse), "there", drivers[1]))
+        catch_up(StandbyCluster(Faulty(drivers[0], refuse), "there", drivers[1]))
 
 
 def test_a_cluster_that_took_over_meanwhile_is_not_replaced(drivers: Any) -> None:
@@ -182,5 +186,48 @@ def test_a_cluster_that_took_over_meanwhile_is_not_replaced(drivers: Any) -> Non
             raise ServiceUnavailable("no server")
 
     with pytest.raises(NotFollowing, match="has taken over"):
-        catch_up(Standby(Faulty(source, lose_source), "there", target), replace=True)
-    catch_up(Standby(source, "there", target), replace=True)
+        catch_up(StandbyCluster(Faulty(source, lose_source), "there", target), replace=True)
+    catch_up(StandbyCluster(source, "there", target), replace=True)
+
+
+def test_all_databases_are_followed(monkeypatch: pytest.MonkeyPatch) -> None:
+    monkeypatch.setattr(standby_cluster, "DIRECTORY_SECONDS", 0.0)
+
+    def state(db: rayft.Database) -> list[Any]:
+        shown = db.query("SHOW DATABASES YIELD name, aliases, type WHERE type = 'standard'")
+        values = "MATCH (n) RETURN collect(n.x)"
+        return [(name, more, db.use(name).query(values).single()[0]) for name, more, _ in shown]
+
+    with (
+        BoltCluster(1) as first,
+        BoltCluster(1) as second,
+        first.driver() as source,
+        second.driver() as target,
+        rayft.connect(first.address()) as there,
+        rayft.connect(second.address()) as here,
+    ):
+        said: list[str] = []
+        rounds = StandbyCluster(source, "there", target).run(replace=False, report=said.append)
+        for statements in (
+            ["CREATE DATABASE sales", "USE sales CREATE ({x: 1})", "CREATE ({x: 2})"],
+            ["CREATE DATABASE staff", "CREATE ALIAS now FOR DATABASE sales", "USE now CREATE ()"],
+            ["CREATE OR REPLACE DATABASE sales", "USE sales CREATE ({x: 3})"],
+            ["ALTER ALIAS now SET DATABASE TARGET staff", "RENAME DATABASE sales TO sold"],
+            ["DROP DATABASE staff CASCADE ALIASES", "USE sold CREATE ({x: 4})"],
+        ):
+            for statement in statements:
+                there.query(statement).consume()
+            assert any(state(here) == state(there) for _ in islice(rounds, 100)), said
+        assert state(here) == [("neo4j", ["memgraph"], [2]), ("sold", [], [3, 4])]
+
+        only = StandbyCluster(source, "there", target, "sold")
+        assert "only sold is followed, and not neo4j" in catch_up(only)
+        there.query("STOP DATABASE sold")
+        assert next(one for one in rounds if one.skipped).skipped == ("sold",)
+
+        # A process that has not seen the database at this source cannot know that it was dropped.
+        there.query("DROP DATABASE sold")
+        assert "the source lacks sold" in catch_up(StandbyCluster(source, "there", target))[0]
+        assert standby_cluster.take_over(target) == {"neo4j": "there", "sold": "there"}
+        here.use("sold").query("CREATE ({x: 5})")
+        assert state(here)[1] == ("sold", [], [3, 4, 5])

@@ -8,13 +8,12 @@ import pytest
 from machines import Machines
 
 from rayft.actors import formats
-from rayft.actors.execution.backup import LogPlace, backup_rows
 from rayft.actors.raft.messages import Entry, EntryKind
 from rayft.actors.rpc.replies import Status
 from rayft.actors.state_machine import log_commands
 from rayft.actors.state_machine.log_commands import RestoreEnded, RestorePart, TransactionId
 from rayft.actors.state_machine.replica import Replica
-from rayft.actors.storage.backup_file import load_backup
+from rayft.actors.storage.backup_file import LogPlace, load_backup, write_graph
 from rayft.actors.storage.snapshots import SnapshotMeta
 from rayft.graph.storage.store import Root
 
@@ -30,8 +29,8 @@ def told(replica: Replica, *payloads: bytes) -> Replica:
 def backup(database: str, cluster_id: str) -> bytes:
     root = Root.empty()
     root.database = database
-    parts = backup_rows(root, LogPlace(1, 1, cluster_id), "2026-01-01T00:00:00Z")
-    return b"".join(part for _, ((part,),) in parts)
+    parts = write_graph(root, LogPlace(1, 1, cluster_id), "2026-01-01T00:00:00Z")
+    return b"".join(parts)
 
 
 def restored(data: bytes) -> tuple[bytes, bytes]:

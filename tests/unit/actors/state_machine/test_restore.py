@@ -10,7 +10,6 @@ import pytest
 from machines import GATEWAY, Machines
 
 from rayft.actors import limits
-from rayft.actors.execution.backup import LogPlace, backup_rows
 from rayft.actors.raft.messages import EntryKind
 from rayft.actors.raft.ready import RefusalReason
 from rayft.actors.rpc.dialects import DIALECTS
@@ -21,7 +20,14 @@ from rayft.actors.state_machine import restore as restore_module
 from rayft.actors.state_machine.log_commands import RestorePart, decode, encode_restore, join
 from rayft.actors.state_machine.restore_parts import RestoreParts
 from rayft.actors.statements.restore_statements import BeginRestore, parse_restore
-from rayft.actors.storage.backup_file import MAGIC, load_backup, read_backup, read_backup_head
+from rayft.actors.storage.backup_file import (
+    MAGIC,
+    LogPlace,
+    load_backup,
+    read_backup,
+    read_backup_head,
+    write_graph,
+)
 from rayft.actors.storage.snapshot_file import FileReader, read_parts
 from rayft.bolt.limits import RESULTS
 from rayft.bolt.packstream import unpack
@@ -48,8 +54,8 @@ def backup_of(nodes: int, changes: ChangeLog | None = None) -> tuple[bytes, byte
     source.done(source.write(f"UNWIND range(1, {nodes}) AS x CREATE (:Old {{x: x}})"))
     root = source.leader.machine.replica.database.view()
     root.changes = changes or root.changes
-    result = backup_rows(root, LogPlace(9, 2, CLUSTER), "2024-02-29T12:00:00Z")
-    data = b"".join(row for _, columns in result for row in columns[0])
+    result = write_graph(root, LogPlace(9, 2, CLUSTER), "2024-02-29T12:00:00Z")
+    data = b"".join(result)
     return data, digest(root)
 
 
@@ -222,10 +228,10 @@ def test_a_damaged_backup(machines: Machines, place: float) -> None:
 def test_another_graph_than_the_head_says(machines: Machines) -> None:
     """Sound by its checksums: made by somebody with a bug, or a purpose."""
     root = Machines(1).leader.machine.replica.database.view()
-    result = backup_rows(root, LogPlace(9, 2, CLUSTER), "2024-02-29T12:00:00Z")
-    with patch("rayft.actors.execution.backup.digest", return_value=bytes(16)):
+    result = write_graph(root, LogPlace(9, 2, CLUSTER), "2024-02-29T12:00:00Z")
+    with patch("rayft.actors.storage.backup_file.digest", return_value=bytes(16)):
         result = list(result)
-    data = b"".join(row for _, columns in result for row in columns[0])
+    data = b"".join(result)
     assert "digests differ" in said(Client(machines).restore(data))
 
 

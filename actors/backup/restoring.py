@@ -1,0 +1,240 @@
+"""Restores the databases of a backup into a cluster, one after the other.
+
+Everything that can be foreseen is checked before the first change. Then each database is created if
+it is missing, and its graph is replaced atomically. A database that the backup lacks is left alone.
+
+Settings and aliases come from the backup if all of a cluster's databases are restored, or if a
+database has to be created. A copy under another name gets no aliases, and is online and writable.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Iterator, Mapping
+from dataclasses import dataclass
+from functools import partial
+from pathlib import Path
+from typing import Any
+
+from msgspec import structs
+
+from rayft.actors.backup.files import (
+    BackupRefused,
+    ShowProgress,
+    backup_contents,
+    backup_graphs,
+    check_restorable,
+    send_graph,
+)
+from rayft.actors.backup.remote_directory import (
+    SET_ALIAS,
+    SET_FALLBACK,
+    Run,
+    listed,
+    read_directory,
+    setting_statements,
+)
+from rayft.actors.databases.directory import (
+    DEFAULT_ALIAS,
+    DEFAULT_DATABASE,
+    SYSTEM_DATABASE,
+    DatabaseRecord,
+)
+from rayft.actors.errors import RayftError
+from rayft.actors.storage.backup_file import BackupHead, Contents, DatabasesHead
+
+__all__ = ["Choice", "PartlyRestored", "Restored", "restore_backup"]
+
+
+class PartlyRestored(RayftError):
+    """A restore has failed after it had changed something. The message says what."""
+
+
+@dataclass(frozen=True, slots=True)
+class Choice:
+    """Which databases of a backup are restored, and how."""
+
+    only: str = ""  # one database of the backup; empty for all
+    target: str = ""  # another name for it
+    replace: bool = False  # a database that is not empty may be overwritten
+
+
+@dataclass(frozen=True, slots=True)
+class Restored:
+    """What a restore has done."""
+
+    head: BackupHead
+    names: tuple[str, ...]  # of the databases in the cluster that were restored
+    remarks: tuple[str, ...]  # what else the user should know
+
+
+def restore_backup(
+    path: Path, run: Run, choice: Choice, progress: ShowProgress = lambda done, size: None
+) -> Restored:
+    """Restore a backup file.
+
+    Raises ``PartlyRestored``; or else ``BackupRefused`` or what ``run`` raises, and then no
+    database has changed, unless the outcome of the last statement is unknown.
+    """
+    contents = backup_contents(path)
+    restore = _Restore(contents, run, choice)
+    restore.check()
+    try:
+        restore.send(backup_graphs(path), progress)
+        restore.finish()
+    except Exception as error:
+        if not restore.done and not restore.created:
+            raise
+        raise PartlyRestored(restore.progress_text(error)) from error
+    names = tuple(restore.targets.values())
+    if restore.is_whole and (others := sorted(set(restore.existing.values()) - set(names))):
+        restore.remarks.append(f"not in the backup, and left as they are: {listed(others)}")
+    return Restored(contents.head, names, tuple(restore.remarks))
+
+
+class _Restore:
+    """One restore, and how far it has come."""
+
+    def __init__(self, contents: Contents, run: Run, choice: Choice) -> None:
+        self._contents = contents
+        self._run = run
+        self._choice = choice
+        self.targets = _targets(contents, choice)
+        head = contents.head
+        is_part = isinstance(head, DatabasesHead) and head.only
+        self.is_whole = not (is_part or choice.only or choice.target)
+        self._present = read_directory(run)
+        # The names of the cluster's databases, by their names and aliases.
+        self.existing = {name: each.name for each in self._present for name in each.names}
+        self.done: list[str] = []
+        self.created: list[str] = []
+        self.remarks: list[str] = []
+
+    def check(self) -> None:
+        """Raise if a name is taken, or if a database cannot take its graph."""
+        for record, name in self.targets.items():
+            holder = self.existing.get(name)
+            if holder not in (None, name) and not self._choice.target:
+                raise BackupRefused(
+                    f"'{name}' is an alias of '{holder}' in this cluster. Drop the alias, or "
+                    "restore the database under another name"
+                )
+            for alias in self._aliases(record, name):
+                if self.existing.get(alias) == alias:
+                    raise BackupRefused(
+                        f"'{alias}' is a database in this cluster, and an alias of '{name}' in the "
+                        "backup. Rename that database first"
+                    )
+            if holder and len(self.targets) > 1:
+                size = self._contents.sizes[record.number]
+                check_restorable(size, partial(self._run, name), replace=self._choice.replace)
+
+    def send(self, graphs: Iterator[tuple[int, Iterator[bytes]]], progress: ShowProgress) -> None:
+        """Create the missing databases, and replace the graphs."""
+        records = {record.number: record for record in self.targets}
+        total, sent = sum(self._contents.sizes[number] for number in records), 0
+
+        def show(done: int, size: int) -> None:
+            progress(sent + done, total)
+
+        for number, pieces in graphs:
+            if number not in records:
+                continue
+            name, size = self.targets[records[number]], self._contents.sizes[number]
+            if name not in self.existing:
+                self._command("CREATE DATABASE $name", name=name)
+                self.created.append(name)
+            run = partial(self._run, name)
+            send_graph(pieces, size, run, replace=self._choice.replace, progress=show)
+            self.done.append(name)
+            sent += size
+
+    def finish(self) -> None:
+        """Give the databases their settings and aliases."""
+        for record, name in self.targets.items():
+            present = self._present.named(name) or DatabaseRecord(0, name)
+            is_copy = name != record.name
+            wanted = structs.replace(record, online=True, read_only=False) if is_copy else record
+            for text in setting_statements(present, wanted) if self._gets_settings(name) else ():
+                self._command(text, name=name)
+            for alias in self._aliases(record, name):
+                self._command(SET_ALIAS, alias=alias, name=name)
+        self._keep_fallback()
+
+    def _keep_fallback(self) -> None:
+        """Let programs that have fallen back to the default database go on finding it."""
+        head = self._contents.head
+        is_old = not isinstance(head, DatabasesHead) and head.nodes > 0
+        in_place = any(
+            record.name == self.existing.get(name) == DEFAULT_DATABASE
+            for record, name in self.targets.items()
+        )
+        if self._present.inherited or not (
+            in_place and (is_old or self._contents.directory.inherited)
+        ):
+            return
+        try:
+            self._command(SET_FALLBACK)
+        except Exception as error:  # the graph is restored, and the command must say so
+            self.remarks.append(
+                f"the option fallback of neo4j was not set ({_reason(error)}). An upgrade from a "
+                f"release with one database sets it; otherwise run: {SET_FALLBACK}"
+            )
+        else:
+            self.remarks.append(
+                "the data is from a release with one database, so neo4j now has the option "
+                "fallback: only sessions on system can create databases"
+            )
+
+    def _gets_settings(self, name: str) -> bool:
+        has_some = isinstance(self._contents.head, DatabasesHead)
+        return has_some and (self.is_whole or name not in self.existing)
+
+    def _aliases(self, record: DatabaseRecord, name: str) -> list[str]:
+        """The aliases that a database is to get. Only a whole restore takes one from another."""
+        if name != record.name or not self._gets_settings(name):
+            return []
+        return [
+            alias
+            for alias in record.aliases
+            if alias != DEFAULT_ALIAS
+            and self.existing.get(alias) != name
+            and (self.is_whole or alias not in self.existing)
+        ]
+
+    def _command(self, statement: str, **parameters: Any) -> None:
+        self._run(SYSTEM_DATABASE, statement, parameters)
+
+    def progress_text(self, error: Exception) -> str:
+        """Say what was done before an error."""
+        empty = [name for name in self.created if name not in self.done]
+        done = f" ({listed(self.done)})" if self.done else ""
+        text = f"{_reason(error)}. Restored before that: {len(self.done):,} of "
+        text += f"{len(self.targets):,} databases{done}"
+        text += f", and '{empty[0]}' was created. " if empty else ". "
+        return f"{text}To complete the restore, run it again with --replace"
+
+
+def _reason(error: Exception) -> str:
+    text = str(getattr(error, "message", None) or error)
+    return text.removesuffix(" Nothing was done.").rstrip(".")
+
+
+def _targets(contents: Contents, choice: Choice) -> Mapping[DatabaseRecord, str]:
+    """The chosen databases of a backup, with their names in the cluster."""
+    records = list(contents.directory)
+    names = listed([record.name for record in records])
+    if choice.only:
+        if (record := contents.directory.named(choice.only)) is None:
+            raise BackupRefused(
+                f"the backup has no database '{choice.only}', only {names}. --database chooses "
+                "among those, and --as gives another name"
+            )
+        records = [record]
+    if choice.target and len(records) > 1:
+        if (record := contents.directory.named(choice.target)) is None:
+            raise BackupRefused(
+                f"the backup has several databases ({names}). Choose one with --database, or in "
+                "Python with source="
+            )
+        records = [record]
+    return {record: choice.target.lower() or record.name for record in records}
