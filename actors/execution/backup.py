@@ -27,6 +27,7 @@ from rayft.actors.execution.failures import failure, no_room
 from rayft.actors.execution.results import Cursor
 from rayft.actors.rpc.replies import Reply
 from rayft.actors.storage.backup_file import LogPlace, in_pieces, write_databases, write_graph
+from rayft.graph.cypher.syntax.privileges import PrivilegeAction
 from rayft.graph.cypher.temporal.values import date_time_of
 from rayft.graph.result import Batch, Result
 from rayft.graph.storage.store import Root
@@ -81,19 +82,24 @@ class Backups:
                 return write_graph(graph_of(directory.default), place, created)
             return write_databases(directory, graph_of, place, created, only)
 
-        self._executor.scheduler.long(partial(self._first_reply, directory, file, place), context)
+        self._executor.scheduler.long(
+            partial(self._first_reply, directory, bool(only), file, place), context
+        )
 
     def _first_reply(
         self,
         directory: Directory,
+        is_chosen: bool,
         file: Callable[[str], Iterator[bytes]],
         place: LogPlace,
         context: RequestContext,
     ) -> Reply:
         executor = self._executor
         try:
-            for record in directory:
-                executor.guard.check_access(context.request, record)
+            if not is_chosen:
+                executor.guard.require_everywhere(context.request, PrivilegeAction.BACKUP)
+                for record in directory:  # nothing may be hidden from the user in any of them
+                    executor.guard.check_access(context.request, record)
             rows = _rows(file(date_time_of(executor.runtime.now()).iso_format()))
             with self._lock:
                 if len(self._open) >= limits.BACKUPS_MAX:
