@@ -5,7 +5,7 @@ PYTHON ?= python
 # How long what runs for a while does so.
 SECONDS ?= 60
 
-.PHONY: verify fix reference test slow libraries conformance differential both-ways referee fuzz fuzz-bolt simulate mutations nemesis soak bad-neighbours hosts screenshots bench
+.PHONY: verify fix reference test slow libraries conformance differential both-ways stored referee fuzz fuzz-bolt simulate mutations nemesis soak bad-neighbours hosts screenshots bench
 
 verify:
 	$(PYTHON) -m ruff format --check .
@@ -55,6 +55,12 @@ both-ways:
 	$(PYTHON) -m tests.tck --generated
 	$(PYTHON) -m tests.referee.both_ways --seed $(SEED) --statements $(STATEMENTS)
 	$(PYTHON) -m pytest -q --generated tests/unit/graph/engine tests/unit/graph/algorithms
+
+# The engine's tests and the TCK on roots that are opened from blocks before each transaction. Left
+# out are two tests of what a root keeps between statements.
+stored:
+	$(PYTHON) -m pytest -q -p tests.stored_roots tests/unit/graph/engine tests/tck \
+	    -k 'not reads_have_merged and not only_written_chunks_are_counted_again'
 
 # The same statements on Rayft and on Neo4j. NEO4J: the address of one whose graph may be replaced.
 NEO4J ?=

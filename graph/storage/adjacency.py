@@ -19,6 +19,10 @@ such reads have cost as much as merging the group, they merge it.
 rebuild, all groups are laid end to end into one CSR for all nodes, and the groups become views
 of it. A group written afterwards is dirty and is read on its own until the next rebuild.
 
+*Stored runs.* The arrays of a run may be read-only views of a block (``stored/groups.py``). Once an
+adjacency has been stored, its flat form is a page table that points at the runs where they lie
+(``stored/page_tables.py``). Only the lists of nodes that have other entries as well are copied.
+
 Whatever the history, entries come out in one order: by row, then by relationship id.
 """
 
@@ -38,13 +42,26 @@ from rayft.graph.storage.chunked import (
     Epoch,
     is_scattered,
     pieces,
+    worth_reading,
     zeros_with_holes,
 )
 from rayft.graph.storage.relationships import RelationshipTable
 from rayft.graph.storage.spare_memory import SPARE_MEMORY
+from rayft.graph.storage.stored.blocks import Block, Extent
+from rayft.graph.storage.stored.page_tables import ListPage, ListPages
 from rayft.graph.values.vector import BoolArray, IntArray
 
-__all__ = ["Adjacency", "Alive", "Edges", "Incident", "spans"]
+__all__ = [
+    "Adjacency",
+    "Alive",
+    "Edges",
+    "FlatLists",
+    "Group",
+    "Incident",
+    "Run",
+    "merged",
+    "spans",
+]
 
 Alive = Callable[[IntArray], BoolArray]  # which relationship ids exist in the asking root
 Edges = tuple[IntArray, IntArray, IntArray]  # rows, relationship ids, neighbour ids
@@ -56,6 +73,8 @@ _TAIL_MAX = 1_024
 _DEAD_SPARE = 256
 # Entries that a flat rebuild moves in the time that one group costs an expansion.
 _ENTRIES_PER_PIECE = 2_048
+# A hole takes a few bytes in a page table.
+_PAGES_SPARSENESS_MAX = 256
 # Entries that merging a group moves in the time that one node read from several runs loses.
 _ENTRIES_PER_READ = 128
 # A node with more entries in a run gives views of them: the reader may want only the first few.
@@ -68,18 +87,35 @@ _NOT_INCIDENT: Incident = ((), ())
 _ALL_NODES = -1
 
 
-def spans(starts: IntArray, counts: IntArray) -> IntArray:
-    """Indices ``starts[i] .. starts[i] + counts[i] - 1`` for all ``i``, end to end."""
-    ends = np.cumsum(counts)
+def spans(starts: IntArray, counts: IntArray, step: int = 1) -> IntArray:
+    """For each ``i``, ``counts[i]`` indices from ``starts[i]`` on, ``step`` apart; end to end."""
+    lengths = counts if step == 1 else counts * step
+    ends = np.cumsum(lengths)
     total = ends.item(-1) if len(ends) else 0
-    shifts: IntArray = starts - ends + counts
-    return np.repeat(shifts, counts) + np.arange(total)
+    shifts: IntArray = starts - ends + lengths
+    return np.repeat(shifts, counts) + np.arange(0, total, step)
 
 
-class _Run:
-    """Adjacency in CSR form for the 4,096 nodes of a group. ``offsets`` index the whole arrays."""
+class Run:
+    """Adjacency in CSR form for the 4,096 nodes of a group. ``offsets`` index the whole arrays.
 
-    __slots__ = ("neighbours", "offsets", "relationships", "views")
+    ``block`` is where the run was stored, and ``extent`` where its arrays lie if they are not in
+    the heap. ``merged_into`` has the runs before this one and the block that holds them all.
+    """
+
+    is_read = True  # False for a stored run whose block nobody has looked at
+
+    __slots__ = (
+        "__weakref__",
+        "block",
+        "extent",
+        "merged_into",
+        "neighbours",
+        "offsets",
+        "relationships",
+        "size",
+        "views",
+    )
 
     def __init__(self, offsets: IntArray, neighbours: IntArray, relationships: IntArray) -> None:
         self.offsets = offsets
@@ -87,9 +123,13 @@ class _Run:
         self.relationships = relationships
         # A memoryview gives single elements and short slices faster than NumPy does.
         self.views = (offsets.data, relationships.data, neighbours.data)
+        self.size: int = offsets.item(CHUNK_IDS) - offsets.item(0)
+        self.block: Block | None = None
+        self.extent: Extent | None = None
+        self.merged_into: tuple[tuple[Run, ...], Block] | None = None
 
     def __len__(self) -> int:
-        return self.offsets.item(CHUNK_IDS) - self.offsets.item(0)
+        return self.size
 
     def entries(self) -> Edges:
         """Return the run's entries as arrays of local nodes, relationships and neighbours."""
@@ -97,18 +137,18 @@ class _Run:
         local = np.repeat(np.arange(CHUNK_IDS), np.diff(self.offsets))
         return local, self.relationships[low:high], self.neighbours[low:high]
 
-    def copy(self) -> _Run:
+    def copy(self) -> Run:
         """Copy the run's entries into arrays of their own."""
         low, high = self.offsets.item(0), self.offsets.item(CHUNK_IDS)
         neighbours, relationships = self.neighbours[low:high], self.relationships[low:high]
-        return _Run(self.offsets - low, neighbours.copy(), relationships.copy())
+        return Run(self.offsets - low, neighbours.copy(), relationships.copy())
 
     @staticmethod
-    def of(local: IntArray, relationships: IntArray, neighbours: IntArray) -> _Run:
+    def of(local: IntArray, relationships: IntArray, neighbours: IntArray) -> Run:
         """Build a run from entries that are ordered by node and relationship."""
         offsets = np.zeros(CHUNK_IDS + 1, dtype=np.int64)
         np.cumsum(np.bincount(local, minlength=CHUNK_IDS), out=offsets[1:])
-        return _Run(offsets, neighbours, relationships)
+        return Run(offsets, neighbours, relationships)
 
 
 def _ordered(entries: Edges) -> Edges:
@@ -121,7 +161,7 @@ def _ordered(entries: Edges) -> Edges:
     return local[order], relationships[order], neighbours[order]
 
 
-def _merged(parts: list[Edges]) -> Edges:
+def merged(parts: list[Edges]) -> Edges:
     """Merge entries that are ordered in each part, oldest part first."""
     parts = [part for part in parts if len(part[0])]
     entries = _concatenated(parts)
@@ -135,7 +175,7 @@ def _merged(parts: list[Edges]) -> Edges:
     return local[order], relationships[order], neighbours[order]
 
 
-class _Group:
+class Group:
     """The adjacency entries of 4,096 nodes. ``dead`` counts entries whose relationship is deleted.
 
     ``scattered`` counts reads of nodes whose entries were in several places. While entries are
@@ -144,9 +184,13 @@ class _Group:
     The tail has ``tail_count`` entries in two parts. ``older`` is a table with rows of local nodes,
     relationships and neighbours; the first read of a single node makes ``by_node`` of it. Copies of
     a group share both, so they are replaced and never changed. ``latest`` is the group's own.
+
+    ``tail_block`` is where the tail was stored, and ``tail_extent`` where ``older`` lies if it is
+    not in the heap. ``page`` is kept for page tables until somebody writes.
     """
 
     __slots__ = (
+        "__weakref__",
         "_tail",
         "by_node",
         "dead",
@@ -154,29 +198,36 @@ class _Group:
         "latest",
         "nodes_with_dead",
         "older",
+        "page",
         "runs",
         "scattered",
         "size",
+        "tail_block",
         "tail_count",
+        "tail_extent",
     )
 
     def __init__(self, epoch: Epoch | None) -> None:
         self.epoch = epoch
-        self.runs: tuple[_Run, ...] = ()
+        self.runs: tuple[Run, ...] = ()
         self.size = self.dead = self.nodes_with_dead = self.scattered = 0
-        self._set_tail(_NO_TAIL, {})
+        self.page: ListPage | None = None
+        self.tail_block: Block | None = None
+        self.tail_extent: Extent | None = None
+        self.set_tail(_NO_TAIL, {})
 
-    def _set_tail(self, table: IntArray, by_node: _ByNode | None) -> None:
+    def set_tail(self, table: IntArray, by_node: _ByNode | None) -> None:
         self.older, self.by_node, self.tail_count = table, by_node, table.shape[1]
         self.latest: _ByNode = {}
         self._tail: IntArray | None = table
 
-    def copy(self, epoch: Epoch) -> _Group:
-        twin = _Group.__new__(_Group)
+    def copy(self, epoch: Epoch) -> Group:
+        twin = Group.__new__(Group)
         twin.epoch, twin.runs, twin.size = epoch, self.runs, self.size
         twin.dead, twin.nodes_with_dead, twin.scattered = self.dead, self.nodes_with_dead, 0
         twin.older, twin.by_node, twin.latest = self.older, self.by_node, self.latest.copy()
         twin.tail_count, twin._tail = self.tail_count, self._tail
+        twin.page = twin.tail_block = twin.tail_extent = None
         return twin
 
     @property
@@ -196,7 +247,7 @@ class _Group:
             by_node = self.by_node
             if by_node is not None:
                 by_node = by_node | {node: self.in_tail(node) for node in self.latest}
-            self._set_tail(self.tail, by_node)
+            self.set_tail(self.tail, by_node)
         self.latest[local] = (*self.latest.get(local, ()), (relationship, neighbour))
         self._tail = None
         self.tail_count += 1
@@ -213,7 +264,7 @@ class _Group:
         table = np.empty((3, count + len(local)), dtype=np.int64)
         table[:, :count] = self.tail
         table[0, count:], table[1, count:], table[2, count:] = local, relationships, neighbours
-        self._set_tail(table, None)
+        self.set_tail(table, None)
 
     def _tail_entries(self) -> Edges:
         local, relationships, neighbours = self.tail
@@ -227,16 +278,16 @@ class _Group:
         added = (local, relationships, neighbours)
         parts = [_ordered(_concatenated([tail, added]))]
         size = len(parts[0][0])
-        self._set_tail(_NO_TAIL, {})
+        self.set_tail(_NO_TAIL, {})
         runs = list(self.runs)
         while runs and size * 2 >= len(runs[-1]):
             parts.insert(0, runs.pop().entries())
             size += len(parts[0][0])
-        entries = _merged(parts)
+        entries = merged(parts)
         if self.dead:
             entries = self._without_dead(entries, alive)
         if len(entries[0]):
-            runs.append(_Run.of(*entries))
+            runs.append(Run.of(*entries))
         self.runs = tuple(runs)
 
     def _without_dead(self, entries: Edges, alive: Alive) -> Edges:
@@ -253,18 +304,18 @@ class _Group:
         parts = [run.entries() for run in self.runs]
         if self.tail_count:
             parts.append(_ordered(self._tail_entries()))
-        entries = _merged(parts)
+        entries = merged(parts)
         if self.dead:
             mask = alive(entries[1])
             entries = entries[0][mask], entries[1][mask], entries[2][mask]
         return entries
 
-    def merged(self, alive: Alive) -> _Group:
+    def merged(self, alive: Alive) -> Group:
         """Return a copy of the group with all entries in one run, which no epoch owns."""
-        twin = _Group(None)
+        twin = Group(None)
         entries = self.entries(alive)
         twin.size = len(entries[0])
-        twin.runs = (_Run.of(*entries),) if twin.size else ()
+        twin.runs = (Run.of(*entries),) if twin.size else ()
         return twin
 
     def count_deleted(self, count: int, nodes: int, alive: Alive) -> None:
@@ -275,9 +326,9 @@ class _Group:
         self.dead += count
         if 2 * self.dead > self.size + _DEAD_SPARE or self.dead == self.size:
             entries = self.entries(alive)
-            self._set_tail(_NO_TAIL, {})
+            self.set_tail(_NO_TAIL, {})
             self.size, self.dead = len(entries[0]), 0
-            self.runs = (_Run.of(*entries),) if self.size else ()
+            self.runs = (Run.of(*entries),) if self.size else ()
 
     def neighbourhood(self, local: int, alive: Alive) -> tuple[IntArray, IntArray]:
         """Relationships and neighbours of one node, ascending by relationship."""
@@ -350,6 +401,40 @@ class _Group:
             rows, relationships, neighbours = rows[mask], relationships[mask], neighbours[mask]
         return rows, relationships, neighbours
 
+    def list_page(self, alive: Alive) -> ListPage | None:
+        """Where the list of each node lies; None if there is no room for those to be copied."""
+        if self.page is not None:
+            return self.page
+        runs = self.runs
+        first = runs[0] if runs and runs[0].extent is not None else None
+        if first is not None and self.size == len(first) and not self.dead:
+            self.page = ListPage.of_run(first.offsets, first.relationships)
+            return self.page
+        if not SPARE_MEMORY.has_room(16 * (CHUNK_IDS + self.size)):
+            return None
+        changed = np.zeros(CHUNK_IDS, dtype=np.bool_)
+        changed[self.tail[0]] = True
+        for run in runs[first is not None :]:
+            changed |= run.offsets[1:] > run.offsets[:-1]
+        if first is not None and self.dead:
+            changed[self._nodes_with_dead(first, alive)] = True
+        nodes = np.flatnonzero(changed)
+        rows, relationships, neighbours = self.expand(nodes, alive)
+        order = np.lexsort((relationships, rows))
+        stored = None if first is None else ListPage.of_run(first.offsets, first.relationships)
+        counts = np.bincount(rows, minlength=len(nodes))
+        lists = relationships[order], neighbours[order]
+        self.page = ListPage.with_lists(stored, CHUNK_IDS, nodes, counts, lists)
+        return self.page
+
+    def _nodes_with_dead(self, run: Run, alive: Alive) -> IntArray:
+        """At least those nodes that have a dead entry in ``run``."""
+        if self.nodes_with_dead >= 0:
+            bits = np.frombuffer(self.nodes_with_dead.to_bytes(CHUNK_IDS // 8, "little"), np.uint8)
+            return np.flatnonzero(np.unpackbits(bits, bitorder="little"))
+        local, relationships, _ = run.entries()
+        return local[~alive(relationships)]
+
 
 def _join_tail(tail: IntArray, local: IntArray) -> Edges:
     """Match every row of ``local`` (repeats allowed) with the tail entries of that node."""
@@ -370,29 +455,45 @@ def _concatenated(found: list[Edges]) -> Edges:
     return np.concatenate(rows), np.concatenate(relationships), np.concatenate(neighbours)
 
 
-class _Flat:
+class _Lists:
     """The adjacency of all nodes in CSR form. A node's entries start at ``bounds[node + 1]``.
 
     One further cell at either end makes a clipped ``take`` give nothing for unknown nodes.
     """
 
-    __slots__ = ("bounds", "dirty", "dirty_any", "longest", "neighbours", "relationships")
+    step = 1  # from one entry to the next
+
+    __slots__ = ("bounds", "longest", "neighbours", "relationships")
 
     def __init__(self, bounds: IntArray, relationships: IntArray, neighbours: IntArray) -> None:
         self.bounds = bounds
         self.longest = int(np.diff(bounds).max())  # how many entries a node has at most
         self.relationships = relationships
         self.neighbours = neighbours
-        groups = (len(bounds) - 3) >> CHUNK_BITS
-        self.dirty: npt.NDArray[np.bool_] = np.zeros(groups + 2, dtype=np.bool_)
-        self.dirty_any = False
+
+    def of(self, ids: IntArray) -> tuple[IntArray, IntArray]:
+        """Where the entries of each node start, and how many they are."""
+        starts = self.bounds.take(ids + 1, mode="clip")
+        return starts, self.bounds.take(ids + 2, mode="clip") - starts
+
+
+# The lists of all nodes: ``of`` gives places from which ``relationships`` and ``neighbours`` can be
+# taken, ``step`` apart, for as long as this object lives.
+FlatLists = _Lists | ListPages
+
+
+class _Flat:
+    """The flat form of an adjacency, and the groups that have been written since it was made."""
+
+    __slots__ = ("dirty", "dirty_any", "lists")
+
+    def __init__(self, lists: FlatLists, dirty: BoolArray, dirty_any: bool) -> None:
+        self.lists = lists
+        self.dirty = dirty  # index: group number + 1; the last one stands for all beyond the end
+        self.dirty_any = dirty_any
 
     def copy(self) -> _Flat:
-        twin = _Flat.__new__(_Flat)
-        twin.bounds, twin.relationships = self.bounds, self.relationships
-        twin.neighbours, twin.longest = self.neighbours, self.longest
-        twin.dirty, twin.dirty_any = self.dirty.copy(), self.dirty_any
-        return twin
+        return _Flat(self.lists, self.dirty.copy(), self.dirty_any)
 
     def mark(self, number: int) -> None:
         last = len(self.dirty) - 1
@@ -400,38 +501,41 @@ class _Flat:
         self.dirty_any = True
 
     def expand(self, ids: IntArray) -> Edges:
-        starts = self.bounds.take(ids + 1, mode="clip")
-        counts = self.bounds.take(ids + 2, mode="clip") - starts
-        index = spans(starts, counts)
+        lists = self.lists
+        starts, counts = lists.of(ids)
+        index = spans(starts, counts, lists.step)
         rows = np.repeat(np.arange(len(ids)), counts)
-        return rows, self.relationships.take(index), self.neighbours.take(index)
+        return rows, lists.relationships.take(index), lists.neighbours.take(index)
 
 
 class Adjacency:
     """The adjacency lists of one relationship type in one direction, copied on write by group."""
 
-    __slots__ = ("_debt", "_flat", "epoch", "groups")
+    __slots__ = ("_debt", "_flat", "epoch", "groups", "is_stored")
 
     def __init__(self, epoch: Epoch) -> None:
         self.epoch = epoch
-        self.groups: dict[int, _Group] = {}
+        self.groups: dict[int, Group] = {}
         self._flat: _Flat | None = None
         self._debt = 0
+        self.is_stored = False
 
     def copy(self, epoch: Epoch) -> Adjacency:
         twin = Adjacency(epoch)
         twin.groups = self.groups.copy()
         flat = self._flat
         twin._flat = None if flat is None else flat.copy()
-        twin._debt = self._debt
+        twin._debt, twin.is_stored = self._debt, self.is_stored
         return twin
 
-    def _own(self, number: int) -> _Group:
+    def _own(self, number: int) -> Group:
         group = self.groups.get(number)
         if group is None:
-            group = self.groups[number] = _Group(self.epoch)
+            group = self.groups[number] = Group(self.epoch)
         elif group.epoch is not self.epoch:
             group = self.groups[number] = group.copy(self.epoch)
+        elif group.page is not None:
+            group.page, group.scattered = None, 0
         if self._flat is not None:
             self._flat.mark(number)
         return group
@@ -468,28 +572,28 @@ class Adjacency:
 
     # reads
 
-    def flat(self) -> tuple[IntArray, IntArray, IntArray] | None:
-        """The CSR arrays of all nodes (bounds, relationships, neighbours); None if outdated.
-
-        The entries of a node stand from ``bounds[node + 1]`` up to ``bounds[node + 2]``; a node
-        beyond the end has none if bounds are taken with ``mode="clip"``.
-        """
+    def flat(self) -> FlatLists | None:
+        """The lists of all nodes in flat form; None if there is none, or it is outdated."""
         flat = self._flat
-        if flat is None or flat.dirty_any:
-            return None
-        return flat.bounds, flat.relationships, flat.neighbours
+        return None if flat is None or flat.dirty_any else flat.lists
 
     def neighbourhood(self, node: int, alive: Alive) -> tuple[IntArray, IntArray]:
         """Relationships and neighbours of one node, ascending by relationship."""
         flat = self._flat
-        if flat is not None and not flat.dirty_any and node + 2 < len(flat.bounds):
-            low, high = flat.bounds.item(node + 1), flat.bounds.item(node + 2)
-            return flat.relationships[low:high], flat.neighbours[low:high]
+        lists = None if flat is None or flat.dirty_any else flat.lists
+        if type(lists) is _Lists and node + 2 < len(lists.bounds):
+            low, high = lists.bounds.item(node + 1), lists.bounds.item(node + 2)
+            return lists.relationships[low:high], lists.neighbours[low:high]
         group = self.groups.get(node >> CHUNK_BITS)
         if group is None:
             return _EMPTY, _EMPTY
         if group.scattered * _ENTRIES_PER_READ > group.size + CHUNK_IDS:
-            group = self.groups[node >> CHUNK_BITS] = group.merged(alive)
+            if self.is_stored:  # a merge would copy the group into the heap
+                page = group.list_page(alive)
+                if page is not None:
+                    return page.list_of(node & CHUNK_MASK)
+            else:
+                group = self.groups[node >> CHUNK_BITS] = group.merged(alive)
         return group.neighbourhood(node & CHUNK_MASK, alive)
 
     def incident(self, table: RelationshipTable, node: int) -> Incident:
@@ -550,13 +654,13 @@ class Adjacency:
     def degree_max(self, count: int) -> int:
         """An upper bound on any node's number of entries. ``count`` is the total."""
         flat = self._flat
-        return count if flat is None or flat.dirty_any else flat.longest
+        return count if flat is None or flat.dirty_any else flat.lists.longest
 
     def degrees(self, ids: IntArray, alive: Alive) -> IntArray:
         """Count the live entries of each of the nodes ``ids``."""
         flat = self._flat
         if flat is not None and not flat.dirty_any:
-            return flat.bounds.take(ids + 2, mode="clip") - flat.bounds.take(ids + 1, mode="clip")
+            return flat.lists.of(ids)[1]
         counts = np.zeros(len(ids), dtype=np.int64)
         for number, rows, offsets, _ in pieces(ids):
             group = self.groups.get(number)
@@ -635,7 +739,9 @@ class Adjacency:
         """Count work that a flat form would have saved, and build one if that pays."""
         self._debt += groups
         spare = self._debt - len(self.groups) - 16
-        if spare > 0 and spare > self._size() // _ENTRIES_PER_PIECE:
+        if spare > 0 and self.is_stored:
+            self._make_pages(alive)
+        elif spare > 0 and spare > self._size() // _ENTRIES_PER_PIECE:
             self._flatten(alive)
 
     def _size(self) -> int:
@@ -669,22 +775,49 @@ class Adjacency:
             offsets[0] = position
             np.cumsum(np.bincount(part[0], minlength=CHUNK_IDS), out=offsets[1:])
             offsets[1:] += position
-            group = _Group(None)
-            group.runs = (_Run(offsets, neighbours, relationships),)
+            group = Group(None)
+            group.runs = (Run(offsets, neighbours, relationships),)
             group.size = end - position
             self.groups[number] = group
             position = end
         assert position == total, "each group counts its dead entries"
         bounds[-1] = position
-        self._flat = _Flat(bounds, relationships, neighbours)
+        dirty = np.zeros(group_count + 2, dtype=np.bool_)
+        self._flat = _Flat(_Lists(bounds, relationships, neighbours), dirty, False)
+
+    def _make_pages(self, alive: Alive) -> None:
+        """Make a page table the flat form. Groups that are left out of it count as dirty."""
+        self._debt = 0
+        groups = self.groups.copy()
+        last = max(groups)
+        if last > _PAGES_SPARSENESS_MAX * len(groups):
+            return
+        unread = {n for n, group in groups.items() if group.runs and not group.runs[0].is_read}
+        if worth_reading(len(unread), len(groups)):
+            unread.clear()
+        dirty = np.zeros(last + 3, dtype=np.bool_)
+        pages = {}
+        for number, group in groups.items():
+            page = None if number in unread else group.list_page(alive)
+            if page is None:
+                dirty[number + 1] = True
+            else:
+                pages[number] = page
+        self._flat = _Flat(ListPages(pages, CHUNK_BITS), dirty, len(pages) < len(groups))
+
+    def exchanged(self) -> None:
+        """Let go of the flat form, after runs were replaced by stored ones of equal contents."""
+        flat, self._flat = self._flat, None
+        if flat is not None:
+            self._debt = len(self.groups) + 16  # the next expansion makes a page table
 
     def stale_part(self) -> float:
         """The fraction of the flat arrays that later writes have made obsolete, from 0 to 1."""
         flat = self._flat
-        if flat is None or not flat.dirty_any:
+        if flat is None or not flat.dirty_any or not isinstance(flat.lists, _Lists):
             return 0.0
         viewed = [run for group in list(self.groups.values()) for run in _views(group, flat)]
-        return 1 - sum(map(len, viewed)) / max(len(flat.neighbours), 1)
+        return 1 - sum(map(len, viewed)) / max(len(flat.lists.neighbours), 1)
 
     def leave_flat(self) -> None:
         """Copy each group's entries out of the flat arrays, so that those can be freed."""
@@ -699,13 +832,13 @@ class Adjacency:
         total = 0
         for group in self.groups.values():
             total += len(group.runs) * (CHUNK_IDS + 1) * 8 + group.size * 16
-            total += group.older.nbytes
+            total += group.tail_count * 8
         return total
 
 
-def _views(group: _Group, flat: _Flat) -> list[_Run]:
+def _views(group: Group, flat: _Flat) -> list[Run]:
     """The runs of a group that are views of the flat arrays."""
-    return [run for run in group.runs if run.neighbours is flat.neighbours]
+    return [run for run in group.runs if run.is_read and run.neighbours is flat.lists.neighbours]
 
 
 def _row_order(rows: IntArray, count: int) -> npt.NDArray[Any]:

@@ -22,6 +22,10 @@ memory is not doubled. A chunk written afterwards is *dirty*: its rows are fetch
 which adds to the debt again, until the next rebuild pays it off. Like renting skis until the
 rent equals the price, this costs at most about twice what the best schedule would.
 
+*Stored chunks.* The arrays of a chunk may be read-only views of a block (``stored/chunks.py``).
+Such a chunk keeps its edits beside them for good. Once an array has been stored, its flat form is a
+page table that points at the chunks where they lie (``stored/page_tables.py``), and copies nothing.
+
 *Threads.* Only readers build a flat form, and a reader's root is not written to meanwhile. The
 build replaces chunks by views with equal contents and then publishes the flat form in one
 assignment; two readers that build at once do the work twice and no harm. Code that writes must
@@ -39,6 +43,8 @@ import numpy as np
 import numpy.typing as npt
 
 from rayft.graph.storage.spare_memory import SPARE_MEMORY
+from rayft.graph.storage.stored.blocks import Block, Extent
+from rayft.graph.storage.stored.page_tables import CellPages
 from rayft.graph.values.vector import IntArray
 
 __all__ = [
@@ -49,8 +55,10 @@ __all__ = [
     "Chunked",
     "Epoch",
     "Piece",
+    "StoredChunk",
     "is_scattered",
     "pieces",
+    "worth_reading",
     "zeros_with_holes",
 ]
 
@@ -62,6 +70,8 @@ CHUNK_MASK = CHUNK_IDS - 1
 _FLAT_SPARSENESS_MAX = 8
 _FLAT_SPARE_CHUNKS = 64
 _DENSE_PART = 0.8
+# A hole takes a few bytes in a page table.
+_PAGES_SPARSENESS_MAX = 256
 # The edits of a chunk are copied by its first write in each epoch.
 _EDITS_MAX = 48
 # More ids are never handled one by one, during which no deadline is checked.
@@ -89,6 +99,14 @@ class Piece(NamedTuple):
     rows: Any
     offsets: Any
     length: int
+
+
+class StoredChunk(NamedTuple):
+    """A chunk as a block of its arrays, and the encoded cells in which it differs from that."""
+
+    base: Block
+    patch: bytes
+    layout: Layout
 
 
 def pieces(ids: IntArray) -> list[Piece]:
@@ -164,6 +182,14 @@ def zeros_with_holes(length: int, dtype: Any, filled_part: float) -> npt.NDArray
     return np.frombuffer(pages, dtype)
 
 
+def worth_reading(unread: int, total: int) -> bool:
+    """Whether a page table should read the ``unread`` ones of ``total`` stored chunks or groups.
+
+    It does if most have been read, and so leaves alone a large graph of which a part is used.
+    """
+    return 2 * unread <= total
+
+
 _FIRST_ROW = slice(0, 1)
 # Fewer ids are sooner gathered than looked at.
 _SPAN_MIN = 64
@@ -177,9 +203,26 @@ class CellChunk:
 
     A reader of one id takes its cells from ``edits``, by offset, or else from ``views``, which are
     memoryviews of the arrays. It must look in this order, since another reader may merge the two.
+
+    ``base`` is the block that this chunk or an ancestor was stored in. ``stored`` says how exactly
+    this chunk was stored, and ``extent`` where its arrays lie, if they are not in the heap.
     """
 
-    __slots__ = ("_arrays", "codes", "counts", "digest", "edits", "epoch", "views")
+    is_read = True  # False for a stored chunk whose block nobody has looked at
+
+    __slots__ = (
+        "__weakref__",
+        "_arrays",
+        "base",
+        "codes",
+        "counts",
+        "digest",
+        "edits",
+        "epoch",
+        "extent",
+        "stored",
+        "views",
+    )
 
     def __init__(
         self, epoch: Epoch | None, arrays: Arrays, digest: bytes | None = None, codes: Any = None
@@ -191,6 +234,9 @@ class CellChunk:
         self.digest = digest
         self.codes = codes
         self.counts: Any = None
+        self.base: Block | None = None
+        self.stored: StoredChunk | None = None
+        self.extent: Extent | None = None
 
     @property
     def arrays(self) -> Arrays:
@@ -199,9 +245,21 @@ class CellChunk:
             arrays = self.copied_arrays()
             views = tuple([array.data for array in arrays])
             _enter(edits, views)
-            self._arrays, self.views = arrays, views
+            if self.extent is not None and len(arrays) > 1:  # only bitmaps are small enough to keep
+                return arrays
+            self._arrays, self.views, self.extent = arrays, views, None
             self.edits = _NO_EDITS
         return self._arrays
+
+    def layers(self) -> tuple[dict[int, Cells], Arrays]:
+        """The chunk's edits, and the arrays that they apply to."""
+        return self.edits, self._arrays
+
+    def with_arrays(self, arrays: Arrays) -> CellChunk:
+        """An equal chunk that no epoch owns. ``arrays`` equal this one's with the edits applied."""
+        twin = CellChunk(None, arrays, self.digest, self.codes)
+        twin.counts, twin.base, twin.stored = self.counts, self.base, self.stored
+        return twin
 
     def copied_arrays(self) -> Arrays:
         """Copy the arrays without the edits, and without releasing the interpreter lock."""
@@ -213,7 +271,8 @@ class CellChunk:
         twin.edits = edits = self.edits.copy()
         edits[offset] = cells
         twin.epoch, twin._arrays, twin.views = epoch, self._arrays, self.views
-        twin.digest = twin.codes = twin.counts = None
+        twin.digest = twin.codes = twin.counts = twin.stored = None
+        twin.base, twin.extent = self.base, self.extent
         return twin
 
     def is_empty(self, offset: int) -> bool:
@@ -233,20 +292,29 @@ def _enter(edits: dict[int, Cells], views: tuple[Any, ...]) -> None:
 
 
 class _Flat:
-    """All chunks end to end, with one empty cell before and one after for ids out of range."""
+    """All chunks end to end, with one empty cell before and one after for ids out of range.
 
-    __slots__ = ("arrays", "chunks", "dirty", "dirty_any")
+    A stored array has ``pages`` in place of ``arrays``.
+    """
+
+    __slots__ = ("arrays", "chunks", "dirty", "dirty_any", "pages")
 
     def __init__(
-        self, arrays: Arrays, dirty: npt.NDArray[np.bool_], dirty_any: bool, chunks: int
+        self,
+        arrays: Arrays,
+        dirty: npt.NDArray[np.bool_],
+        dirty_any: bool,
+        chunks: int,
+        pages: CellPages | None = None,
     ) -> None:
         self.arrays = arrays
+        self.pages = pages
         self.chunks = chunks  # that it was made of
         self.dirty = dirty  # index: chunk number + 1; the last one stands for all beyond the end
         self.dirty_any = dirty_any
 
     def copy(self) -> _Flat:
-        return _Flat(self.arrays, self.dirty.copy(), self.dirty_any, self.chunks)
+        return _Flat(self.arrays, self.dirty.copy(), self.dirty_any, self.chunks, self.pages)
 
     def mark(self, number: int) -> None:
         last = len(self.dirty) - 1
@@ -260,7 +328,16 @@ class Chunked:
     ``layout`` gives dtype and empty value of each cell of the tuple.
     """
 
-    __slots__ = ("_debt", "_flat", "_order", "chunks", "epoch", "layout", "on_new_chunk")
+    __slots__ = (
+        "_debt",
+        "_flat",
+        "_order",
+        "chunks",
+        "epoch",
+        "is_stored",
+        "layout",
+        "on_new_chunk",
+    )
 
     def __init__(self, epoch: Epoch, layout: Layout) -> None:
         self.epoch = epoch
@@ -268,6 +345,7 @@ class Chunked:
         self.chunks: dict[int, CellChunk] = {}
         self._flat: _Flat | None = None
         self._debt = 0
+        self.is_stored = False
         self._order: list[int] | None = None
         self.on_new_chunk: Callable[[int], None] | None = None  # see ``single/occupancy.py``
 
@@ -277,6 +355,7 @@ class Chunked:
         flat = other._flat
         self._flat = None if flat is None else flat.copy()
         self._debt = other._debt
+        self.is_stored = other.is_stored
         self._order = other._order
         self.on_new_chunk = other.on_new_chunk
 
@@ -296,9 +375,10 @@ class Chunked:
             self._order = None
             if self.on_new_chunk is not None:
                 self.on_new_chunk(number)
-        elif chunk.epoch is not self.epoch:
-            edits = chunk.edits
+        elif chunk.epoch is not self.epoch or chunk.extent is not None:
+            edits, base = chunk.edits, chunk.base
             chunk = self.chunks[number] = CellChunk(self.epoch, chunk.copied_arrays())
+            chunk.base = base
             _enter(edits, chunk.views)
         else:
             chunk.digest = chunk.codes = chunk.counts = None
@@ -339,8 +419,11 @@ class Chunked:
         flat = self._flat
         if flat is None:
             return self._gather_pieces(ids)
-        index = ids + 1
-        out = tuple([array.take(index, mode="clip") for array in flat.arrays])
+        if flat.pages is None:
+            index = ids + 1
+            out = tuple([array.take(index, mode="clip") for array in flat.arrays])
+        else:
+            out = flat.pages.gather(ids)
         if flat.dirty_any:
             dirty = flat.dirty.take((ids >> CHUNK_BITS) + 1, mode="clip")
             rows = np.flatnonzero(dirty)
@@ -351,17 +434,31 @@ class Chunked:
         return out
 
     def span(self, ids: IntArray) -> Arrays | None:
-        """Return views of the cells at consecutive ``ids``, or None if they need a copy.
+        """Return the cells at consecutive ``ids``, as views if possible; None if that is slow.
 
         The arrays must not be written to.
         """
         flat = self._flat
+        if (flat is None and self.is_stored) or (flat is not None and flat.pages is not None):
+            return self._joined(ids) if len(ids) >= _SPAN_MIN and _is_range(ids) else None
         if flat is None or flat.dirty_any or len(ids) < _SPAN_MIN or not _is_range(ids):
             return None
         start = ids.item(0) + 1
         if start + len(ids) > len(flat.arrays[0]):
             return None
         return tuple([array[start : start + len(ids)] for array in flat.arrays])
+
+    def _joined(self, ids: IntArray) -> Arrays | None:
+        """The cells at consecutive ``ids``, from their chunks; None if a chunk is absent."""
+        parts = []
+        for number, _, offsets, _ in _range_pieces(ids.item(0), len(ids)):
+            chunk = self.chunks.get(number)
+            if chunk is None:
+                return None
+            parts.append([array[offsets] for array in chunk.arrays])
+        if len(parts) == 1:
+            return tuple(parts[0])
+        return tuple([np.concatenate(field) for field in zip(*parts, strict=True)])
 
     def _gather_pieces(self, ids: IntArray) -> Arrays:
         count = len(ids)
@@ -413,7 +510,10 @@ class Chunked:
             return
         chunk_count = order[-1] + 1
         is_sparse = chunk_count > _FLAT_SPARSENESS_MAX * len(order) + _FLAT_SPARE_CHUNKS
-        if is_sparse or not SPARE_MEMORY.has_room(self.memory_bytes()):
+        if self.is_stored and chunk_count <= _PAGES_SPARSENESS_MAX * len(order):
+            self._make_pages(order)
+            return
+        if is_sparse or self.is_stored or not SPARE_MEMORY.has_room(self.memory_bytes()):
             self._debt = -16 * len(order)
             return
         cells = chunk_count * CHUNK_IDS
@@ -426,14 +526,37 @@ class Chunked:
             chunk = self.chunks[number]
             for view, source in zip(views, chunk.arrays, strict=True):
                 view[:] = source
-            self.chunks[number] = CellChunk(None, views, chunk.digest, chunk.codes)
-            self.chunks[number].counts = chunk.counts
+            self.chunks[number] = chunk.with_arrays(views)
         self._flat = _Flat(arrays, np.zeros(chunk_count + 2, np.bool_), False, len(order))
+
+    def _make_pages(self, order: list[int]) -> None:
+        """Make a page table the flat form. Chunks that are left unread count as dirty."""
+        chunks = self.chunks.copy()
+        unread = [number for number in order if not chunks[number].is_read]
+        dirty = np.zeros(order[-1] + 3, np.bool_)
+        if not worth_reading(len(unread), len(order)):
+            for number in unread:
+                dirty[number + 1] = True
+                del chunks[number]
+        layers = {number: chunk.layers() for number, chunk in chunks.items()}
+        pages = CellPages([dtype for dtype, _ in self.layout], layers, CHUNK_BITS)
+        self._flat = _Flat((), dirty, len(chunks) < len(order), len(order), pages)
+
+    def exchange(self, chunks: dict[int, CellChunk]) -> None:
+        """Replace some chunks by stored ones of equal contents, and let go of the old arrays."""
+        flat, self._flat = self._flat, None
+        self.is_stored = True
+        self.chunks.update(chunks)
+        if flat is None:
+            return
+        self._debt = _FLAT_SPARE_CHUNKS + len(self.chunks)  # the next gather makes a page table
+        if flat.pages is None:
+            self.leave_flat()
 
     def stale_part(self) -> float:
         """The fraction of the flat arrays that later writes have made obsolete, from 0 to 1."""
         flat = self._flat
-        if flat is None or not flat.dirty_any:
+        if flat is None or not flat.dirty_any or flat.pages is not None:
             return 0.0
         return min(int(np.count_nonzero(flat.dirty[:-1])) / flat.chunks, 1.0)
 
@@ -441,9 +564,8 @@ class Chunked:
         """Give each chunk arrays of its own, so that the flat form can be freed."""
         self._flat, self._debt = None, 0
         for number, chunk in list(self.chunks.items()):
-            if chunk.epoch is None or chunk.edits:
-                arrays = tuple([array.copy() for array in chunk.arrays])
-                self.chunks[number] = CellChunk(self.epoch, arrays, chunk.digest, chunk.codes)
+            if chunk.extent is None and (chunk.epoch is None or chunk.edits):
+                self.chunks[number] = chunk.with_arrays(tuple(map(np.copy, chunk.arrays)))
 
     def memory_bytes(self) -> int:
         """Bytes of the chunks, shared ones included; views of a flat form count once."""

@@ -14,6 +14,9 @@ other roots keep the old one as long as they live. Objects in the heap are never
 Lists of floats, as embeddings are, lie there as arrays: 4 bytes a number where that loses nothing,
 else 8. In a Python list each number takes 32 bytes. Whoever reads a value gets a list.
 
+A heap that has been stored keeps only its newest values as objects. The others are decoded from
+blocks when they are read (``stored/values.py``), and found by their hashes (``stored/hashes.py``).
+
 Threads: appends to a heap take its lock, since roots in several threads may share it. A reader
 needs none: a value is in the array before its number is in any cell.
 """
@@ -27,7 +30,7 @@ from collections.abc import Iterator
 from itertools import compress, repeat
 from operator import is_
 from struct import Struct
-from typing import Any
+from typing import Any, NamedTuple
 
 import numpy as np
 import numpy.typing as npt
@@ -42,6 +45,8 @@ from rayft.graph.storage.chunked import (
     pieces,
 )
 from rayft.graph.storage.layers import SLICE_KEYS, Layers
+from rayft.graph.storage.stored.hashes import HashRun, StoredCodes
+from rayft.graph.storage.stored.values import Page, StoredValues
 from rayft.graph.storage.value_codes import Coded, ValueCodes, chunk_codes, member_counts
 from rayft.graph.values.vector import BoolArray, IntArray, Kind, Vector
 
@@ -55,6 +60,7 @@ __all__ = [
     "TAGS",
     "Column",
     "Heap",
+    "HeapBlocks",
     "encode_vector",
 ]
 
@@ -101,30 +107,96 @@ TagArray = npt.NDArray[np.uint8]
 ObjectArray = npt.NDArray[Any]
 
 
-class Heap:
-    """A column's strings and objects by number. It only grows, and number 0 is null."""
+class HeapBlocks(NamedTuple):
+    """The blocks of a heap: pages of its values from number 1 on, and the hashes of its strings."""
 
-    __slots__ = ("_entered", "_lock", "codes", "count", "packs", "retired", "size_bytes", "values")
+    pages: tuple[Page, ...] = ()
+    runs: tuple[HashRun, ...] = ()
+
+    @property
+    def count(self) -> int:  # type: ignore[override]
+        """The first number that no page has."""
+        return self.pages[-1].first + self.pages[-1].count if self.pages else 1
+
+    @property
+    def hashed(self) -> int:
+        """The first number that no run of hashes covers."""
+        return self.runs[-1].stop if self.runs else 1
+
+
+class Heap:
+    """A column's strings and objects by number. It only grows, and number 0 is null.
+
+    ``written`` has the blocks that it was last written to, and ``adopted`` those that it reads.
+    """
+
+    __slots__ = (
+        "_entered",
+        "_first",
+        "_lock",
+        "_objects",
+        "adopted",
+        "codes",
+        "count",
+        "packs",
+        "retired",
+        "size_bytes",
+        "values",
+        "written",
+    )
 
     def __init__(self) -> None:
         self._lock = threading.Lock()
-        self.codes: Layers[str | None, int] = Layers()
+        self.codes: Layers[str | None, int] | StoredCodes = Layers()
         self.codes.add(None, 0)
-        self.values: ObjectArray = np.full(64, None, dtype=object)
+        # The values from number ``_first`` on.
+        self._first, self._objects = 0, np.full(64, None, dtype=object)
+        self.values: ObjectArray | StoredValues = self._objects
         self.count = 1
         self._entered = 0  # how often strings were added: raised when ``codes`` has them
         self.packs = False  # whether some values are packed lists
         self.size_bytes = 0  # an estimate
         self.retired = False  # it has forgotten ``codes``, so equal strings may have two numbers
+        self.written = self.adopted = HeapBlocks()
 
     def retire(self) -> None:
         """Free the dictionary of strings, to make room for the heap that replaces this one."""
         codes: Layers[str | None, int] = Layers()
         codes.add(None, 0)
         with self._lock:
+            if self.adopted.pages:  # it has no dictionary to speak of
+                return
             self.retired = True
             self.codes = codes
             self._entered += 1
+
+    def filled(self) -> int:
+        """The number of values, without those that another thread is adding."""
+        with self._lock:
+            return self.count
+
+    def peek(self, numbers: IntArray) -> ObjectArray:
+        """The values with these numbers, for a reader that will not ask for them again."""
+        values = self.values
+        return values.peek(numbers) if isinstance(values, StoredValues) else values.take(numbers)
+
+    def adopt(self, blocks: HeapBlocks) -> None:
+        """Read the first values from ``blocks``, which have places, and free their objects."""
+        with self._lock:
+            first = blocks.count
+            if first < self._first:
+                return
+            self.count = max(self.count, first)
+            objects = self._objects[first - self._first : self.count - self._first].copy()
+            values = StoredValues(blocks.pages, objects, self.values)
+            if not self.retired:
+                codes = StoredCodes(blocks.runs, values, range(blocks.hashed, first))
+                for number, value in enumerate(objects.tolist(), first):
+                    if type(value) is str:
+                        codes.add(value, number)
+                self.codes = codes
+            self._first, self._objects, self.values = first, objects, values
+            self.adopted = blocks
 
     def string(self, text: str) -> int:
         """Return the heap number of a string, adding the string if it is new."""
@@ -163,7 +235,7 @@ class Heap:
         self._make_room()
         self.size_bytes += _ENTRY_BYTES * len(texts) + sum(map(len, filter(None, texts)))
         codes = range(first, self.count)
-        self.values[first : self.count] = texts
+        self._objects[first - self._first : self.count - self._first] = texts
         self.codes.add_many(texts, codes)
         self._entered += 1
         return codes
@@ -181,7 +253,7 @@ class Heap:
         number = self.count
         self.count = number + 1
         self._make_room()
-        self.values[number] = value
+        self._objects[number - self._first] = value
         self.size_bytes += _value_bytes(value)
         return number
 
@@ -190,7 +262,7 @@ class Heap:
         first = self.count
         self.count += len(values)
         self._make_room()
-        self.values[first : self.count] = values
+        self._objects[first : self.count] = values
         rows = np.flatnonzero(are_strings)
         texts = values[rows].tolist()
         self.codes.add_many(texts, (rows + first).tolist())
@@ -199,14 +271,18 @@ class Heap:
 
     def _make_room(self) -> None:
         """Grow the array of values so that it can hold ``count`` of them."""
-        size = len(self.values)
-        if self.count <= size:
+        size, needed = len(self._objects), self.count - self._first
+        if needed <= size:
             return
-        grown = np.full(max(2 * size, self.count), None, dtype=object)
+        grown = np.full(max(2 * size, needed, 64), None, dtype=object)
         for start in range(0, size, _COPY_SLICE):
             stop = min(start + _COPY_SLICE, size)
-            grown[start:stop] = self.values[start:stop]
-        self.values = grown
+            grown[start:stop] = self._objects[start:stop]
+        self._objects = grown
+        if isinstance(self.values, StoredValues):
+            self.values.newest = grown
+        else:
+            self.values = grown
 
 
 def _value_bytes(value: Any) -> int:
@@ -256,6 +332,15 @@ class Column(Chunked):
         twin.counts = self.counts.copy()
         twin._lost, twin._searched_bytes = self._lost, self._searched_bytes
         return twin
+
+    @property
+    def suspicion(self) -> tuple[int, int]:
+        """What ``may_have_garbage`` goes by, so that it can be stored with the column."""
+        return self._lost, self._searched_bytes
+
+    @suspicion.setter
+    def suspicion(self, numbers: tuple[int, int]) -> None:
+        self._lost, self._searched_bytes = numbers
 
     @property
     def count(self) -> int:
@@ -543,7 +628,7 @@ class Column(Chunked):
         heap, size = self.heap, self.heap.size_bytes
         used = self._used()
         unused = np.flatnonzero(used == NULL)[1:]
-        sample = heap.values.take(unused[:: len(unused) // SLICE_KEYS + 1]).tolist()
+        sample = heap.peek(unused[:: len(unused) // SLICE_KEYS + 1]).tolist()
         garbage = sum(map(_value_bytes, sample)) * len(unused) // max(len(sample), 1)
         if heap.retired or garbage > part * size:
             self._rebuild_heap(used, retire=True)
@@ -569,7 +654,7 @@ class Column(Chunked):
             old.retire()
         for start in range(0, len(kept), SLICE_KEYS):
             some = kept[start : start + SLICE_KEYS]
-            values, are_strings = old.values.take(some), used[some] == STRING
+            values, are_strings = old.peek(some), used[some] == STRING
             if repeated:
                 numbers[some] = _encode_objects(values.tolist(), heap)[1]
                 continue

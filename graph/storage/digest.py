@@ -150,11 +150,11 @@ def _column_rows(state: _Hash, piece: Chunked, arrays: Arrays) -> bool:
     plain = np.flatnonzero((tags != 0) & (tags < STRING))
     _block(state, cells[plain].astype("<i8").tobytes())
     # All lengths, then all texts: one by one this would be most of the work.
-    texts = piece.heap.values.take(cells[tags == STRING]).tolist()
+    texts = piece.heap.peek(cells[tags == STRING]).tolist()
     _block(state, np.fromiter(map(len, texts), "<i8", len(texts)).tobytes())
     _block(state, "".join(texts).encode("utf-8", "surrogatepass"))
     values = bytearray()
-    for value in piece.heap.values.take(cells[tags == OBJECT]).tolist():
+    for value in piece.heap.peek(cells[tags == OBJECT]).tolist():
         write_value(values, value)
     _block(state, bytes(values))
     return True

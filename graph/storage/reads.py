@@ -13,7 +13,7 @@ from typing import Any
 import numpy as np
 
 from rayft.graph.errors import GraphError
-from rayft.graph.storage.adjacency import Adjacency, Edges
+from rayft.graph.storage.adjacency import Adjacency, Edges, FlatLists
 from rayft.graph.storage.chunked import CHUNK_BITS
 from rayft.graph.storage.columns import Column
 from rayft.graph.storage.single.occupancy import Occupancy
@@ -359,11 +359,11 @@ class Reads(RootState):
 
     def flat_adjacency(
         self, direction: str, types: tuple[str, ...] | None = None
-    ) -> list[tuple[IntArray, IntArray, IntArray]] | None:
-        """The flat adjacency arrays that ``expand`` reads (see ``Adjacency.flat``).
+    ) -> list[FlatLists] | None:
+        """The flat adjacency lists that ``expand`` reads (see ``Adjacency.flat``).
 
         ``None`` if a part of it is not laid out flat at present. With ``both``, a relationship of a
-        node with itself appears twice. The arrays must not be written to.
+        node with itself appears twice.
         """
         found = []
         for number in self._type_numbers(types):
@@ -466,7 +466,7 @@ class Reads(RootState):
             total += column.memory_bytes() + column.heap.count * 120
         for adjacency in (*self.outgoing, *self.incoming):
             total += adjacency.memory_bytes()
-        total += sum([len(segment.packed) for segment in self.changes.segments])
+        total += sum([len(segment.held or b"") for segment in self.changes.segments])
         total += self.projections.size_bytes
         total += sum([entries.memory_bytes for entries in self.ranges.values()])
         return total + sum([index.memory_bytes for index in self.schema.indexes.values()])

@@ -66,11 +66,13 @@ from rayft.graph.storage.store import Root
 from rayft.graph.storage.write_set_codec import Reader, write_options, write_vector
 from rayft.graph.values.vector import IntArray, Kind, Vector
 
-__all__ = ["VERSION", "read_snapshot", "write_snapshot"]
+__all__ = ["VERSION", "describe", "described", "read_snapshot", "write_snapshot"]
 
 VERSION = 6
 
 _READABLE = (1, 2, 3, 4, 5, VERSION)
+# Stored roots (``stored/roots.py``) have the META section of this version.
+_DESCRIPTION_VERSION = 6
 _MAGIC = b"RAYFTGRF"
 _HEADER = struct.Struct("<8sHH")
 _SECTION = struct.Struct("<BBII")
@@ -194,13 +196,18 @@ def _column_sections(tag: _Tag, number: int, column: Column) -> Iterator[tuple[_
             codes, local = np.unique(cells[rows], return_inverse=True)
             out += struct.pack("<I", len(codes))
             if len(codes):
-                values = column.heap.values.take(codes)
+                values = column.heap.peek(codes)
                 write_vector(
                     out, Vector(Kind.STRING if heap_tag == STRING else Kind.OBJECT, values)
                 )
                 out += local.astype("<u4").tobytes()
         out += cells[plain].astype("<i8").tobytes()
         yield tag, bytes(out)
+
+
+def describe(root: Root) -> bytes:
+    """A root's next ids, names and schema, as the META section of an image has them."""
+    return _meta(root, _DESCRIPTION_VERSION)
 
 
 def _meta(root: Root, version: int) -> bytes:
@@ -269,6 +276,13 @@ def read_snapshot(image: Iterable[bytes], saved: Saved | None = None) -> Root:
     if source.more():
         raise CorruptionError("bytes after the end of a snapshot image")
     return loader.finish(saved)
+
+
+def described(description: bytes) -> tuple[Root, list[IndexInfo], list[ConstraintInfo]]:
+    """Read what ``describe`` wrote: a root with names and no contents, and what its schema has."""
+    loader = _Loader(_DESCRIPTION_VERSION)
+    loader.load(_Tag.META, Reader(description, 0, len(description)))
+    return loader.root, loader.indexes, loader.constraints
 
 
 def _read_section(source: _Source, number: int) -> tuple[_Tag, bytes]:

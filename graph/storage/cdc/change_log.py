@@ -24,6 +24,7 @@ import zstandard
 
 from rayft.graph.errors import CorruptionError
 from rayft.graph.limits import CHANGE_LOG_BYTES_MAX
+from rayft.graph.storage.stored.blocks import Block
 from rayft.graph.storage.value_codec import decode_value, encode_value
 from rayft.graph.storage.write_set_codec import encode
 
@@ -51,14 +52,37 @@ _BRANCHES_MAX = 32
 _LENGTH = struct.Struct("<I")
 
 
-@dataclass(frozen=True, slots=True)
 class Segment:
-    """A compressed run of transactions from number ``first`` on, of ``size`` bytes unpacked."""
+    """A compressed run of transactions from number ``first`` on, of ``size`` bytes unpacked.
 
-    first: int
-    count: int
-    size: int
-    packed: bytes
+    Its bytes are ``held`` in the heap, or else they are in ``block``.
+    """
+
+    __slots__ = ("block", "count", "first", "held", "size")
+
+    def __init__(self, first: int, count: int, size: int, packed: bytes | Block) -> None:
+        self.first, self.count, self.size = first, count, size
+        self.block = packed if isinstance(packed, Block) else None
+        self.held = None if isinstance(packed, Block) else packed
+
+    @property
+    def packed(self) -> bytes:
+        """The compressed transactions. Raises ``CorruptionError``."""
+        held = self.held
+        if held is not None:
+            return held
+        assert self.block is not None
+        return self.block.read().tobytes()
+
+    def __eq__(self, other: object) -> bool:
+        return (
+            isinstance(other, Segment)
+            and (self.first, self.count, self.size) == (other.first, other.count, other.size)
+            and self.packed == other.packed
+        )
+
+    def __hash__(self) -> int:
+        return hash((self.first, self.count, self.size))
 
     @staticmethod
     def of(first: int, transactions: tuple[bytes, ...]) -> Segment:

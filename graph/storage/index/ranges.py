@@ -86,6 +86,10 @@ class RangeIndex(Index):
             for equals, row in rows
         ]
 
+    def set_distinct_keys(self, entries: SortedEntries, distinct: int) -> None:
+        """Take over an estimate that was made for ``entries`` earlier."""
+        self._estimate = entries.changes, distinct
+
     def distinct_keys(self, entries: SortedEntries) -> int:
         """An estimate of the number of different keys in a root's entries of this index."""
         changes, distinct = self._estimate

@@ -38,6 +38,7 @@ __all__ = [
     "entry_of",
     "id_of",
     "merged_ids",
+    "places_of",
     "rough_order",
     "sorted_runs",
     "with_end",
@@ -165,6 +166,20 @@ class Liveness:
                 last = -1 if first < 0 else page.rfind(1, begin, first)
             stop = base
 
+    def part(self, start: int, stop: int) -> Liveness:
+        """The marks from ``start``, which begins a page, to the end of the page of ``stop``."""
+        first, last = start >> _PAGE_BITS, (stop >> _PAGE_BITS) + 1
+        return Liveness(self.pages[first:last], self.occupied[first:last], stop - start)
+
+    @staticmethod
+    def of(marks: BoolArray) -> Liveness:
+        """Make the marks for the entries that are true in an array."""
+        full = b"\1" * (1 << _PAGE_BITS)
+        starts = range(0, len(marks), len(full))
+        pages = [marks[start : start + len(full)].tobytes() for start in starts]
+        pages = [full if page == full else page for page in pages]
+        return Liveness(pages, bytes([1 in page for page in pages]), int(np.count_nonzero(marks)))
+
     def without_one(self, position: int) -> Liveness:
         """Return a copy in which one live entry is marked as dead."""
         number, offset = divmod(position, 1 << _PAGE_BITS)
@@ -193,9 +208,11 @@ class Run:
     """A sorted, immutable, non-empty array of index entries of one width class.
 
     Methods that take a ``Liveness`` leave out what it marks as dead; None stands for all live.
+    ``stored`` is the same run in blocks, once it has been written (``stored/index_runs.py``).
     """
 
     __slots__ = (
+        "__weakref__",
         "_bytes",
         "_fences",
         "_ids",
@@ -206,6 +223,7 @@ class Run:
         "last",
         "owners",
         "size",
+        "stored",
         "width",
         "width_class",
     )
@@ -213,6 +231,7 @@ class Run:
     def __init__(self, entries: ByteArray, owners: IntArray) -> None:
         self.entries = entries
         self.owners = owners
+        self.stored: Any = None
         self.size = len(entries)
         self.width = entries.dtype.itemsize
         self.width_class = width_class(self.width)
@@ -231,6 +250,11 @@ class Run:
         return self.size * (self.width + 8) + len(self._fences) * (self.width + 48)
 
     # single entries
+
+    def entry(self, position: int) -> bytes:
+        """The entry at a position, without padding."""
+        entry: bytes = self.entries.item(position)
+        return entry
 
     def position(self, bound: bytes) -> int:
         """How many entries are less than ``bound``."""
@@ -297,7 +321,7 @@ class Run:
 
     def positions_of(self, entries: ByteArray, live: Liveness | None) -> IntArray:
         """The positions of those of ``entries`` that are live in this run."""
-        places = np.minimum(_places(self.entries, entries), self.size - 1)
+        places = np.minimum(places_of(self.entries, entries), self.size - 1)
         positions: IntArray = places[self.entries[places] == entries]
         return positions if live is None else positions[live.at(positions)]
 
@@ -308,7 +332,7 @@ class Run:
         entries, last = self.entries, self.size - 1
         rows = np.flatnonzero((keys <= self.last) & (ends > self.first))
         asked = keys[rows]
-        positions = _places(entries, asked)
+        positions = places_of(entries, asked)
         # A key that was cut to this run's width may be placed before an entry that is less.
         found = entries[positions]
         hits = np.flatnonzero(found < ends[rows])
@@ -319,7 +343,7 @@ class Run:
         several = np.flatnonzero(entries[np.minimum(positions + 1, last)] < ends[rows])
         if len(several):
             counts = np.ones(len(rows), dtype=np.int64)
-            counts[several] = _places(entries, ends[rows[several]]) - positions[several]
+            counts[several] = places_of(entries, ends[rows[several]]) - positions[several]
             before = np.cumsum(counts) - counts
             rows = np.repeat(rows, counts)
             positions = np.repeat(positions - before, counts) + np.arange(len(rows))
@@ -347,7 +371,7 @@ class Run:
                 np.concatenate((entries, other.entries)), np.concatenate((owners, other.owners))
             )
         size = len(entries) + other.size
-        places = _places(entries, other.entries) + np.arange(other.size)
+        places = places_of(entries, other.entries) + np.arange(other.size)
         own = np.ones(size, dtype=np.bool_)
         own[places] = False
         all_entries = np.empty(size, dtype=f"S{max(self.width, other.width)}")
@@ -365,7 +389,7 @@ def _find_aligned(block: bytes, begin: bytes, width: int) -> int:
     return offset
 
 
-def _places(entries: ByteArray, probes: ByteArray) -> IntArray:
+def places_of(entries: ByteArray, probes: ByteArray) -> IntArray:
     """How many of ``entries`` are less than each probe.
 
     NumPy would copy both arrays to the greater width. Either may be cut to the width of the other
@@ -432,7 +456,7 @@ def merged_ids(parts: list[tuple[ByteArray, IntArray]]) -> IntArray:
         places = np.arange(len(owners))
         for others, _ in parts:
             if others is not entries:
-                places += _places(others, entries)
+                places += places_of(others, entries)
         ids[places], left[places] = owners, False
     ids[left] = parts[-1][1]
     return ids

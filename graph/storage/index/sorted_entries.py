@@ -266,7 +266,7 @@ class SortedEntries:
         step = max(total // _SAMPLE_ENTRIES, 1)
         sample = self.recent[::step]
         for run, _ in self.parts:
-            sample += run.entries[::step].tolist()
+            sample += map(run.entry, range(0, run.size, step))
         keys = [entry[:-ID_BYTES] for entry in sample]
         shares = sum([1 / self.count(key, key + END) for key in keys])
         return min(shares * total / max(len(keys), 1), self.size)
@@ -311,8 +311,7 @@ class _Cursor:
         if self.stop - self.start <= count:
             return None
         position = self.stop - count if self.descending else self.start + count
-        entry: bytes = self.run.entries.item(position)
-        return entry
+        return self.run.entry(position)
 
     def advance(self, bound: bytes | None) -> tuple[ByteArray, IntArray]:
         """Consume the entries up to ``bound``, and return them ascending with their ids."""

@@ -14,30 +14,33 @@ from __future__ import annotations
 
 import hashlib
 import struct
-from collections.abc import Generator, Iterator, Sequence
-from typing import NamedTuple, Protocol, TypeVar
+from collections import deque
+from collections.abc import Callable, Generator, Hashable, Iterator
+from typing import Any, Protocol, TypeVar
+from weakref import WeakValueDictionary
 
 from rayft.graph.errors import CorruptionError
 
 __all__ = [
     "NAME_BYTES",
+    "Block",
     "Directory",
     "Extent",
+    "Listing",
+    "Shared",
     "Sink",
     "Source",
     "Steps",
     "block_name",
     "blocks_of",
-    "found",
     "put",
-    "put_directory",
-    "read_directory",
 ]
 
 # 192 bits of SHA-256: nobody can make two blocks with one name, and names keep arrays aligned.
 NAME_BYTES = 24
 
 _COUNTS = struct.Struct("<II")
+_LENGTH = struct.Struct("<I")
 
 T = TypeVar("T")
 # Work that may be paused after each step, and its result.
@@ -85,7 +88,7 @@ def put(sink: Sink, data: bytes) -> bytes:
     return name
 
 
-def found(source: Source, name: bytes) -> Extent:
+def _found(source: Source, name: bytes) -> Extent:
     """The place of a block that must be there. Raises ``CorruptionError``."""
     extent = source.find(name)
     if extent is None:
@@ -93,32 +96,151 @@ def found(source: Source, name: bytes) -> Extent:
     return extent
 
 
-class Directory(NamedTuple):
-    """The names of the directories and leaves that a directory lists, and what it says of them."""
+class Block:
+    """A block that a piece of a root was written to or opened from.
 
-    directories: list[bytes]
-    leaves: list[bytes]
-    description: memoryview
+    ``extent`` is None from the time that it is written until ``locate`` has found it.
+    """
+
+    __slots__ = ("extent", "name")
+
+    def __init__(self, name: bytes, extent: Extent | None = None) -> None:
+        self.name = name
+        self.extent = extent
+
+    def locate(self, source: Source) -> bool:
+        """Look for the block if it has no place yet or has moved. Returns whether it has one."""
+        extent = self.extent
+        if extent is None or extent.moved:
+            found = source.find(self.name)
+            if found is not None:
+                extent = self.extent = found
+        return extent is not None
+
+    def read(self) -> memoryview:
+        """The bytes of a block that has a place. Raises ``CorruptionError``."""
+        assert self.extent is not None
+        return self.extent.read()
+
+    def keep(self, sink: Sink) -> bool:
+        """See that ``sink`` has the block. Returns False if it has not and there are no bytes."""
+        if sink.keep(self.name):
+            return True
+        if self.extent is None:
+            return False
+        sink.put(self.name, self.read().tobytes())
+        return True
+
+    def malformed(self) -> CorruptionError:
+        """The error for a block whose checksum fits, but whose contents make no sense."""
+        return CorruptionError(f"block {self.name.hex()} of the stored graph is malformed")
 
 
-def put_directory(
-    sink: Sink, directories: Sequence[bytes], leaves: Sequence[bytes], description: bytes
-) -> bytes:
-    """Store a directory of blocks that the sink has already, and return its name."""
-    counts = _COUNTS.pack(len(directories), len(leaves))
-    return put(sink, b"".join([counts, *directories, *leaves, description]))
+class Shared(WeakValueDictionary[Hashable, Any]):
+    """The parts of opened roots, by their contents, for as long as a root has them."""
 
 
-def read_directory(source: Source, name: bytes) -> Directory:
-    """Read a directory. Raises ``CorruptionError``."""
-    data = found(source, name).read()
-    directories, leaves = _COUNTS.unpack_from(data) if len(data) >= _COUNTS.size else (0, 0)
-    end = _COUNTS.size + NAME_BYTES * (directories + leaves)
-    if end > len(data):
-        raise CorruptionError(f"block {name.hex()} of the stored graph is not a directory")
-    listed = data[_COUNTS.size : end].tobytes()
-    names = [listed[at : at + NAME_BYTES] for at in range(0, len(listed), NAME_BYTES)]
-    return Directory(names[:directories], names[directories:], data[end:])
+class Listing:
+    """A directory that is being written. ``Directory`` gives its items back in the same order."""
+
+    __slots__ = ("_description", "directories", "leaves")
+
+    def __init__(self) -> None:
+        self.directories: list[bytes] = []
+        self.leaves: list[bytes] = []
+        self._description = bytearray()
+
+    def numbers(self, *numbers: int) -> None:
+        self._description += struct.pack(f"<{len(numbers)}q", *numbers)
+
+    def data(self, data: bytes) -> None:
+        self._description += _LENGTH.pack(len(data))
+        self._description += data
+
+    def put(self, sink: Sink) -> bytes:
+        """Store the directory, whose blocks the sink has already, and return its name."""
+        counts = _COUNTS.pack(len(self.directories), len(self.leaves))
+        return put(sink, b"".join([counts, *self.directories, *self.leaves, self._description]))
+
+
+class Directory:
+    """A directory that is being read. All methods raise ``CorruptionError``."""
+
+    __slots__ = ("_block", "_data", "_position", "_shared", "directories", "leaves", "source")
+
+    def __init__(self, source: Source, name: bytes, shared: Shared | None = None) -> None:
+        self.source = source
+        self._shared = shared
+        self._block = Block(name, _found(source, name))
+        self._data = self._block.read().tobytes()
+        self._position = 0
+        directories, leaves = _COUNTS.unpack(self._take(_COUNTS.size))
+        self.directories = self._names(directories)
+        self.leaves = self._names(leaves)
+
+    def _take(self, length: int) -> bytes:
+        start = self._position
+        self._position = end = start + length
+        if not start <= end <= len(self._data):
+            raise self.malformed()
+        return self._data[start:end]
+
+    def _names(self, count: int) -> deque[bytes]:
+        listed = self._take(NAME_BYTES * count)
+        return deque([listed[at : at + NAME_BYTES] for at in range(0, len(listed), NAME_BYTES)])
+
+    def numbers(self, count: int) -> tuple[int, ...]:
+        """The next numbers of the description, none of which may be negative."""
+        data = self._take(8 * count)
+        numbers = struct.unpack(f"<{count}q", data)
+        if count and min(numbers) < 0:
+            raise self.malformed()
+        return numbers
+
+    def number(self) -> int:
+        return self.numbers(1)[0]
+
+    def data(self) -> bytes:
+        return self._take(_LENGTH.unpack(self._take(_LENGTH.size))[0])
+
+    def next_name(self) -> bytes:
+        """The name of the next leaf."""
+        if not self.leaves:
+            raise self.malformed()
+        return self.leaves.popleft()
+
+    def block(self, name: bytes) -> Block:
+        """A leaf, which is found but not read."""
+        return Block(name, _found(self.source, name))
+
+    def next_block(self) -> Block:
+        return self.block(self.next_name())
+
+    def next_directory(self) -> Directory:
+        if not self.directories:
+            raise self.malformed()
+        return Directory(self.source, self.directories.popleft(), self._shared)
+
+    @property
+    def name(self) -> bytes:
+        return self._block.name
+
+    @property
+    def has_more(self) -> bool:
+        """Whether a part of the description has not been read."""
+        return self._position < len(self._data)
+
+    def malformed(self) -> CorruptionError:
+        return self._block.malformed()
+
+    def share(self, key: Hashable, make: Callable[[], T]) -> T:
+        """The object that another opened root has under ``key``, or else a new one."""
+        if self._shared is None:
+            return make()
+        known: T | None = self._shared.get(key)
+        if known is None:
+            known = self._shared[key] = make()
+        return known
 
 
 def blocks_of(top: bytes, source: Source, seen: set[bytes] | None = None) -> Iterator[bytes]:
@@ -138,7 +260,7 @@ def blocks_of(top: bytes, source: Source, seen: set[bytes] | None = None) -> Ite
             continue
         seen.add(name)
         yield name
-        directory = read_directory(source, name)
+        directory = Directory(source, name)
         waiting += directory.directories
         for leaf in directory.leaves:
             if leaf not in seen:

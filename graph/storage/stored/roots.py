@@ -1,41 +1,239 @@
-"""Writes a root as blocks, and opens a root from them."""
+"""Writes a root as blocks, opens a root from blocks, and lets a root in memory adopt its blocks.
+
+The *top* is the directory from which all blocks of a root are reached. It has the version, the
+names and the schema, and then each piece that is not empty, with its counts and directories.
+
+What a root consists of does not change once the root has been forked. So each chunk, run and page
+remembers the block that it was written to, and the next ``write_root`` of any root that shares it
+only asks the sink to keep that block. ``adopt`` replaces such parts by views of their blocks.
+"""
 
 from __future__ import annotations
 
-from rayft.graph.storage.index.upkeep import Saved
-from rayft.graph.storage.snapshot import read_snapshot, write_snapshot
+import struct
+from collections.abc import Hashable
+from dataclasses import replace
+
+from rayft.graph.errors import CorruptionError, LimitError
+from rayft.graph.storage.adjacency import Adjacency
+from rayft.graph.storage.bitmaps import Bitmap
+from rayft.graph.storage.cdc.change_log import ChangeLog, Segment, log_parts, with_part
+from rayft.graph.storage.chunked import Chunked
+from rayft.graph.storage.columns import OBJECT, STRING, TAGS, Column
+from rayft.graph.storage.index.ranges import RangeIndex
+from rayft.graph.storage.index.upkeep import Saved, build_index
+from rayft.graph.storage.projections import catalog_parts, with_catalog_part
+from rayft.graph.storage.schema import Schema
+from rayft.graph.storage.snapshot import describe, described
 from rayft.graph.storage.store import Root
 from rayft.graph.storage.stored.blocks import (
+    Block,
+    Directory,
+    Listing,
+    Shared,
     Sink,
     Source,
     Steps,
     blocks_of,
-    found,
     put,
-    put_directory,
-    read_directory,
 )
+from rayft.graph.storage.stored.chunks import adopt_chunks, open_chunks, write_chunks
+from rayft.graph.storage.stored.groups import adopt_groups, open_groups, write_groups
+from rayft.graph.storage.stored.heaps import adopt_heap, open_heap, write_heap
+from rayft.graph.storage.stored.index_runs import adopt_entries, open_entries, write_entries
 
 __all__ = ["adopt", "blocks_of", "open_root", "write_root"]
+
+_VERSION = 1
+# The segments of the change log in one directory have their numbers in a range of this length.
+_TRANSACTIONS_PER_DIRECTORY = 16_384
+
+
+def _columns(root: Root) -> list[Column]:
+    return [*root.node_columns, *root.relationship_columns]
+
+
+def _arrays(root: Root) -> list[Chunked]:
+    return [root.alive, *root.labels_members, root.table, *_columns(root)]
+
+
+def _adjacencies(root: Root) -> list[Adjacency]:
+    return [*root.outgoing, *root.incoming]
+
+
+def _uses_heap(column: Column) -> bool:
+    return column.counts[STRING] + column.counts[OBJECT] > 0
+
+
+# writing
 
 
 def write_root(root: Root, sink: Sink) -> Steps[bytes]:
     """Give ``sink`` the blocks of ``root`` that it lacks, and return the name of the top one.
 
-    ``root`` must not change meanwhile.
+    ``sink.keep`` is called for every block that the root uses. Nobody may change ``root`` until the
+    last step, but its forks may be changed. Writing may be given up after any step.
+
+    Raises:
+        CorruptionError: a stored block that had to be read is damaged.
     """
-    names = []
-    for frame in write_snapshot(root):
-        names.append(put(sink, frame))
+    root = root.fork()  # ends the epoch in which its pieces could be changed in place
+    arrays = [(place, piece) for place, piece in enumerate(_arrays(root)) if piece.chunks]
+    sides = [(place, side) for place, side in enumerate(_adjacencies(root)) if side.groups]
+    for _, piece in (*arrays, *sides):
+        piece.is_stored = True  # or a reader's flat copy would replace what is being written
+    top = Listing()
+    top.numbers(_VERSION)
+    top.data(describe(root))
+    top.numbers(root.alive.count, root.table.count, *root.type_counts, *root.loops)
+    top.numbers(*[members.count for members in root.labels_members], len(arrays), len(sides))
+    for place, array in arrays:
+        top.numbers(place)
+        if isinstance(array, Column):
+            top.numbers(*array.counts[1:], *array.suspicion)
+            if _uses_heap(array):
+                top.directories.append((yield from write_heap(array.heap, sink)))
+        yield from write_chunks(array, sink, top)
+    for place, side in sides:
+        top.numbers(place)
+        yield from write_groups(side, sink, top)
+    for index in root.schema.ordered:
+        assert isinstance(index, RangeIndex)
+        entries = root.ranges[index.info.name]
+        top.numbers(index.distinct_keys(entries))
+        top.directories.append((yield from write_entries(entries, sink)))
+    yield from _write_changes(root.changes, sink, top)
+    for part in catalog_parts(root.projections):
+        top.leaves.append(put(sink, part))
         yield
-    return put_directory(sink, [], names, b"")
+    return top.put(sink)
 
 
-def open_root(top: bytes, source: Source, saved: Saved | None = None) -> Root:
-    """Open the root whose top block is named ``top``. Raises ``CorruptionError``."""
-    names = read_directory(source, top).leaves
-    return read_snapshot((found(source, name).read().tobytes() for name in names), saved)
+def _write_changes(log: ChangeLog, sink: Sink, top: Listing) -> Steps[None]:
+    listings: dict[int, Listing] = {}
+    for segment in log.segments:
+        block = segment.block
+        if block is None or not block.keep(sink):
+            block = segment.block = Block(put(sink, segment.packed))
+        listing = listings.setdefault(segment.first // _TRANSACTIONS_PER_DIRECTORY, Listing())
+        listing.numbers(segment.first, segment.count, segment.size)
+        listing.leaves.append(block.name)
+        yield
+    parts = [] if log == ChangeLog() else list(log_parts(replace(log, segments=())))
+    top.numbers(len(parts), len(listings))
+    for part in parts:
+        top.data(part)
+    top.directories += [listing.put(sink) for listing in listings.values()]
+
+
+# opening
+
+
+def open_root(
+    top: bytes, source: Source, saved: Saved | None = None, shared: Shared | None = None
+) -> Root:
+    """Open the root whose top block is named ``top``. Other blocks are read when they are needed.
+
+    Text and point indexes are built here; threads fill large vector and full-text indexes.
+
+    Args:
+        saved: finds saved HNSW graphs for vector indexes.
+        shared: roots that are opened with the same one share their equal parts in memory.
+
+    Raises:
+        CorruptionError: a block is missing, or a directory is damaged or of a later version.
+    """
+    directory = Directory(source, top, shared)
+    version = directory.number()
+    if version != _VERSION:
+        raise CorruptionError(
+            f"the graph is stored in version {version}, but this server reads version {_VERSION}; "
+            "upgrade it"
+        )
+    try:
+        return _open(directory, saved)
+    except (struct.error, ValueError, LookupError, OverflowError, TypeError, LimitError) as error:
+        raise directory.malformed() from error
+
+
+def _open(top: Directory, saved: Saved | None) -> Root:
+    root, indexes, constraints = described(top.data())
+    root.alive.count, root.table.count = top.numbers(2)
+    root.type_counts = list(top.numbers(len(root.type_names)))
+    root.loops = list(top.numbers(len(root.type_names)))
+    for members in root.labels_members:
+        members.count = top.number()
+    array_count, side_count = top.numbers(2)
+    arrays, sides = _arrays(root), _adjacencies(root)
+    for _ in range(array_count):
+        place = top.number()
+        _open_array(root, place, arrays[place], top)
+    for _ in range(side_count):
+        open_groups(sides[top.number()], top)
+    built = {info.name: build_index(root, info, saved) for info in indexes}
+    root.schema = Schema(built, {rule.name: rule for rule in constraints})
+    for index in root.schema.ordered:
+        assert isinstance(index, RangeIndex)
+        distinct = top.number()
+        entries = root.ranges[index.info.name] = open_entries(top.next_directory())
+        index.set_distinct_keys(entries, distinct)
+    root.changes = _open_changes(top)
+    while top.leaves:
+        root.projections = with_catalog_part(root.projections, top.next_block().read().tobytes())
+    if top.has_more or top.directories:
+        raise top.malformed()
+    return root
+
+
+def _open_array(root: Root, place: int, array: Chunked, top: Directory) -> None:
+    # What is kept with a chunk depends on the names of labels and types, or on the heap.
+    role: Hashable
+    if isinstance(array, Column):
+        array.counts = [0, *top.numbers(TAGS - 1)]
+        array.suspicion = top.number(), top.number()
+        role = place, "column"
+        if _uses_heap(array):
+            heap = top.next_directory()
+            array.heap, role = open_heap(heap), (place, heap.name)
+    elif isinstance(array, Bitmap):
+        role = "label", root.label_names.names[place - 1] if place else None
+    else:
+        role = "relationships", "\0".join(map(repr, root.type_names.names))
+    open_chunks(array, top, role)
+
+
+def _open_changes(top: Directory) -> ChangeLog:
+    part_count, directory_count = top.numbers(2)
+    log = ChangeLog()
+    for _ in range(part_count):
+        log = with_part(log, top.data())
+    segments = []
+    for _ in range(directory_count):
+        directory = top.next_directory()
+        while directory.has_more:
+            first, count, size = directory.numbers(3)
+            segments.append(Segment(first, count, size, directory.next_block()))
+    return replace(log, segments=tuple(segments))
+
+
+# adopting
 
 
 def adopt(root: Root, source: Source) -> None:
-    """Let ``root`` use the blocks of ``source``. No kind of piece works on blocks yet."""
+    """Let ``root`` read from ``source`` all that it shares with roots that were written to it.
+
+    That frees the heap, and the files from which blocks have moved, once older forks have ended.
+    The contents stay the same and no block is read. Others may read ``root`` meanwhile, and may
+    change its forks; only the thread that may change ``root`` may call this.
+    """
+    for array in _arrays(root):
+        adopt_chunks(array, source)
+    for column in _columns(root):
+        adopt_heap(column.heap, source)
+    for side in _adjacencies(root):
+        adopt_groups(side, source)
+    for entries in root.ranges.values():
+        adopt_entries(entries, source)
+    for segment in root.changes.segments:
+        if segment.block is not None and segment.block.locate(source):
+            segment.held = None

@@ -20,6 +20,7 @@ import numpy as np
 
 from rayft.graph.cypher.operators.paths.steps import Walker
 from rayft.graph.cypher.operators.paths.walks import Walks
+from rayft.graph.storage.adjacency import FlatLists
 from rayft.graph.storage.distinct import distinct
 from rayft.graph.values.vector import BoolArray, IntArray
 
@@ -28,8 +29,8 @@ __all__ = ["one_between"]
 # Up to here nodes that stand in a frontier twice cost less than finding them.
 _DOUBLES_MAX = 256
 _POSITIONS: IntArray = np.arange(1 << 16, dtype=np.int64)
-
-Csr = tuple[IntArray, IntArray, IntArray]  # see ``Adjacency.flat``
+# The same for lists whose entries are one or two places apart.
+_STEPPED = {1: _POSITIONS, 2: 2 * _POSITIONS}
 
 
 class _Walked:
@@ -59,19 +60,21 @@ class _Flat:
         "_ends",
         "_frontier",
         "_index",
+        "_lists",
         "_places",
-        "_relationships",
         "nbytes",
         "neighbours",
     )
 
-    def __init__(self, frontier: IntArray, ends: IntArray, index: IntArray, csr: Csr) -> None:
+    def __init__(
+        self, frontier: IntArray, ends: IntArray, index: IntArray, lists: FlatLists
+    ) -> None:
         self._frontier = frontier
         self._ends = ends
         self._index = index
         self._places: IntArray | None = None  # of the entries that passed a test
-        self._relationships = csr[1]
-        self.neighbours = csr[2].take(index, mode="clip")
+        self._lists = lists
+        self.neighbours = lists.neighbours.take(index, mode="clip")
         self.nbytes = ends.nbytes + index.nbytes + self.neighbours.nbytes
 
     def narrow(self, walker: Walker, seen: BoolArray) -> None:
@@ -79,7 +82,7 @@ class _Flat:
         places = np.flatnonzero(~seen.take(self.neighbours))
         if len(places):
             nodes = self._frontier.take(self._ends.searchsorted(places, "right"))
-            relationships = self._relationships.take(self._index.take(places))
+            relationships = self._lists.relationships.take(self._index.take(places))
             allowed = walker.allowed(nodes, relationships, self.neighbours.take(places))
             places = places if allowed is None else places[allowed]
         self._places = places
@@ -90,7 +93,7 @@ class _Flat:
         if self._places is not None:
             place = self._places.item(place)
         node = self._frontier.item(int(self._ends.searchsorted(place, "right")))
-        return node, self._relationships.item(self._index.item(place))
+        return node, int(self._lists.relationships.take(self._index.item(place)))
 
 
 class _Side:
@@ -100,7 +103,7 @@ class _Side:
 
     def __init__(self, walker: Walker, node: int, size: int) -> None:
         self._walker = walker
-        self._flat: list[Csr] | None = walker.flat()
+        self._flat: list[FlatLists] | None = walker.flat()
         self._tested = walker.tested
         self.frontier: IntArray = np.array([node], dtype=np.int64)
         self.seen: BoolArray = np.zeros(size, dtype=np.bool_)
@@ -113,9 +116,8 @@ class _Side:
             for found in self._walker.expand(frontier):
                 yield _Walked(frontier, *found)
             return
-        for csr in self._flat:
-            starts = csr[0].take(frontier + 1, mode="clip")
-            counts = csr[0].take(frontier + 2, mode="clip") - starts
+        for lists in self._flat:
+            starts, counts = lists.of(frontier)
             ends = counts.cumsum()
             total = ends.item(-1)
             if total > len(_POSITIONS):
@@ -123,12 +125,14 @@ class _Side:
                 for found in self._walker.expand(frontier):
                     yield _Walked(frontier, *found)
                 return
+            positions = _STEPPED[lists.step][:total]
             if len(frontier) == 1:
-                index = _POSITIONS[:total] + starts
+                index = positions + starts
             else:
-                index = (starts - ends + counts).repeat(counts)
-                index += _POSITIONS[:total]
-            step = _Flat(frontier, ends, index, csr)
+                before = ends - counts
+                index = (starts - (before if lists.step == 1 else before + before)).repeat(counts)
+                index += positions
+            step = _Flat(frontier, ends, index, lists)
             if self._tested:
                 step.narrow(self._walker, self.seen)
             yield step

@@ -2,17 +2,392 @@
 
 from __future__ import annotations
 
-from block_store import BlockStore
+import gc
+import threading
+import tracemalloc
+import weakref
+from collections.abc import Iterator
+from contextlib import suppress
+from random import Random
+from typing import Any
+
+import numpy as np
+import pytest
+from neo4j.time import Date
 from test_storage_snapshot import sample
 
-from rayft.graph.storage.digest import digest
-from rayft.graph.storage.stored.roots import adopt, blocks_of, open_root
+from rayft.graph.errors import CorruptionError
+from rayft.graph.storage import adjacency
+from rayft.graph.storage.cdc.change_log import FULL, LogSettings
+from rayft.graph.storage.columns import Heap
+from rayft.graph.storage.compaction import compact
+from rayft.graph.storage.digest import digest, quick_digest
+from rayft.graph.storage.index.sort_keys import END, equality_key
+from rayft.graph.storage.projections import Action, CatalogChange
+from rayft.graph.storage.schema import ConstraintSpec, IndexSpec
+from rayft.graph.storage.store import Root
+from rayft.graph.storage.stored import hashes, heaps, index_runs
+from rayft.graph.storage.stored.blocks import Directory, block_name
+from rayft.graph.storage.stored.roots import adopt, blocks_of, open_root, write_root
+from rayft.graph.storage.stored.values import DECODED
+from rayft.graph.storage.write_set import WriteSet
+from rayft.graph.values.vector import Vector
+from tests.block_store import BlockStore, Held
+
+NODES = 13_000
+
+
+@pytest.fixture(autouse=True)
+def small_blocks(monkeypatch: pytest.MonkeyPatch) -> Iterator[None]:
+    """Indexes and hashes have several blocks at the size of these graphs."""
+    monkeypatch.setattr(index_runs, "_SEGMENT_BITS", 12)
+    monkeypatch.setattr(heaps, "BLOCK_ENTRIES", 1_000)
+    monkeypatch.setattr(heaps, "_UNHASHED_MAX", 300)
+    yield
+    DECODED.clear()
+
+
+def people(nodes: int = NODES) -> Root:
+    root, write_set = Root.empty(), WriteSet()
+    write_set.create_constraint(ConstraintSpec("P", ("name",), name="names"))
+    write_set.create_index(IndexSpec("P", ("age",), name="ages"))
+    root.apply(write_set)
+    write_set, ids, rng = WriteSet(), np.arange(nodes), np.random.default_rng(1)
+    properties = {
+        "name": Vector.from_values([f"name {i}" for i in range(nodes)]),
+        "age": Vector.from_values((ids % 3).tolist()),
+    }
+    write_set.create_nodes(ids, ("P",), properties)
+    root.apply(write_set)
+    for first in range(0, 3 * nodes, nodes):
+        write_set = WriteSet()
+        ends = rng.integers(0, nodes, nodes), rng.integers(0, nodes, nodes) ** 3 // nodes**2
+        write_set.create_relationships(ids + first, "R", *ends, {})
+        root.apply(write_set)
+    return root
+
+
+def random_write(root: Root, rng: Random, count: int) -> WriteSet:
+    """A write of one kind to about ``count`` entities from all over the graph."""
+    write_set, kind = WriteSet(), rng.randrange(7)
+    nodes = np.array(rng.sample(range(root.next_node_id), count))
+    nodes = nodes[root.alive.mask(nodes)]
+    relationships = np.array(rng.sample(range(root.next_relationship_id), count))
+    names = Vector.from_values([rng.choice("n\0é") + str(rng.random()) for _ in nodes])
+    others = [None, 1, 2.5, "x", "\ud800", [0.5] * 9, [0.1] * 9, ["a"], Date(2020, 1, 2), b"b"]
+    if kind == 0:
+        write_set.create_nodes(np.arange(len(nodes)) + root.next_node_id, ("P",), {"name": names})
+    elif kind == 1:
+        ids = np.arange(len(nodes)) + root.next_relationship_id
+        write_set.create_relationships(ids, rng.choice("RRS"), nodes, nodes[::-1], {})
+    elif kind == 2:
+        write_set.set_node_property(nodes, "name", names)
+    elif kind == 3:
+        values = Vector.from_values([rng.choice(others) for _ in nodes])
+        write_set.set_node_property(nodes, rng.choice(["age", "other"]), values)
+    elif kind == 4:
+        write_set.delete_relationships(relationships[root.table.mask(relationships)])
+    elif kind == 5:
+        write_set.add_label(nodes, "Q")
+    else:
+        write_set.delete_relationships(np.unique(root.expand(nodes, "both")[1]))
+        write_set.delete_nodes(nodes)
+    return write_set
+
+
+def answers(root: Root, seed: int) -> list[Any]:
+    """What a root says to single and bulk reads of every kind."""
+    rng = np.random.default_rng(seed)
+    nodes = rng.integers(-1, root.next_node_id + 5_000, 1_500)
+    some, found = [0, *nodes[nodes >= 0][:25].tolist()], []
+    for column in root.node_columns:
+        found += [column.vector(ids).to_list() for ids in (nodes, np.arange(4_000, 9_000))]
+        found += map(column.value, some)
+    found += [members.mask(nodes).tolist() for members in (root.alive, *root.labels_members)]
+    found += [part.tolist() for part in root.table.ends(nodes * 3)]
+    for side in (*root.outgoing, *root.incoming):
+        found += [part.tolist() for part in side.expand(nodes, root.table.mask)]
+        found.append(side.degrees(nodes, root.table.mask).tolist())
+        for node in some:
+            found += map(list, side.incident(root.table, node))
+            found += [part.tolist() for part in side.neighbourhood(node, root.table.mask)]
+    names = root.node_columns[root.key_names.ids["name"]]
+    texts = [text for text in names.vector(nodes).to_list() if text] + ["nobody"]
+    found += [np.concatenate([[], *names.holders(text)]).tolist() for text in texts[-3:]]  # type: ignore[misc]
+    for name, values in (("names", texts), ("ages", [0, 1, 2, "x", *range(5, 40)])):
+        entries, keys = root.ranges[name], [equality_key((value,)) or b"" for value in values]
+        found += [part.tolist() for part in entries.lookup(keys, name == "names")]
+        found += map(entries.ids_with, keys[:20])
+        low, high = sorted(keys[:2])
+        for descending in (False, True):
+            found.append(list(entries.walk(low, high + END, descending)))
+            pages = entries.pages(b"", END, descending, iter(lambda: 3_000, 0))
+            found.append(np.concatenate(list(pages)).tolist())
+    return found
+
+
+def read_often(root: Root) -> None:
+    """Read until flat forms or page tables have been made."""
+    nodes = np.arange(0, root.next_node_id, 37)[::-1]
+    for _ in range(25):
+        root.expand(nodes, "both")
+        for piece in (root.alive, root.table, *root.labels_members, *root.node_columns):
+            piece.gather(nodes)
+
+
+def move_blocks(store: BlockStore, kept: set[bytes]) -> None:
+    """Do what a merge of files does: some blocks get new places, and the others are gone."""
+    for held in store.blocks.values():
+        held.moved = True
+    store.blocks = {name: Held(name, store.blocks[name].data) for name in kept}
+
+
+def run_history(seed: int, steps: int) -> None:
+    rng, store = Random(seed), BlockStore()
+    pairs = [[people(), people()]]  # each root with a twin that is never stored
+    for step in range(steps):
+        pair, action = rng.choice(pairs), rng.randrange(10)
+        start = pair[0].fork()
+        for _ in range(rng.randrange(6)):
+            write_set = random_write(pair[1], rng, rng.choice([1, 1, 1, 8, 60, 2_500]))
+            for root in pair:
+                root.apply(write_set)
+        if action == 0 and len(pairs) < 3:
+            pairs.append([root.fork() for root in pair])
+        elif action == 1:  # a checkpoint fails half-way
+            for _ in zip(range(rng.randrange(60)), write_root(start, BlockStore()), strict=False):
+                pass
+            adopt(pair[0], store)
+        elif action in (2, 3):
+            pair[0] = store.reopened(pair[0])
+        elif action == 4:
+            compact(pair[0], thorough=True)
+        else:  # the root has moved on since the state that is written
+            top = store.write(start if action < 8 else pair[0])
+            if action % 2:
+                move_blocks(store, set(blocks_of(top, store)))
+            for root, _ in pairs:
+                adopt(root, store)
+        if rng.random() < 0.5:
+            read_often(pair[0])
+        assert answers(pair[0], step) == answers(pair[1], step), f"seed {seed}, step {step}"
+    for root, twin in pairs:
+        assert quick_digest(root) == digest(store.reopened(root)) == digest(twin)
+
+
+def test_a_random_history_equals_that_of_a_root_that_is_never_stored() -> None:
+    run_history(0, 10)
+
+
+@pytest.mark.slow
+@pytest.mark.parametrize("seed", range(1, 7))
+def test_long_random_histories(seed: int, monkeypatch: pytest.MonkeyPatch) -> None:
+    monkeypatch.setattr(DECODED, "bytes_max", 300_000 if seed % 2 else 2**27)
+    monkeypatch.setattr(adjacency, "_TAIL_MAX", 1_024 if seed % 3 else 40)
+    run_history(seed, 50)
 
 
 def test_a_root_comes_back_from_the_blocks_that_it_lists() -> None:
     root, store = sample(), BlockStore()
-    top = store.write(root)
+    root.changes = root.changes.set(LogSettings(FULL, "", 7))
+    for number in range(150):
+        root.changes = root.changes.appended(b"transaction %d" % number)
+    transactions = list(root.changes.transactions(0))
+    creation = CatalogChange(Action.CREATE, "ada", "g", 1, 2, {"part": b"bytes"})
+    root.projections = root.projections.changed([creation])
+    before, top = digest(root), store.write(root)
     assert sorted(blocks_of(top, store)) == sorted(store.used) == sorted(store.blocks)
-    before = digest(root)
     adopt(root, store)
-    assert digest(open_root(top, store)) == digest(root) == before
+    for each in (root, open_root(top, store)):
+        assert digest(each) == before and each.indexes() == root.indexes()
+        assert each.changes == root.changes and each.projections == root.projections
+        assert list(each.changes.transactions(0)) == transactions
+        assert all(segment.held is None for segment in each.changes.segments)
+        assert store.write(each) == top and not store.written
+        assert store.used == store.blocks.keys()
+
+
+def test_opening_reads_only_directories_and_a_lookup_one_block_of_its_index() -> None:
+    store = BlockStore()
+    top = store.write(people())
+    root = open_root(top, store)
+    assert sum(len(held.data) for held in store.blocks.values() if held.verified) < 10_000
+    read = sum(held.verified for held in store.blocks.values())
+    assert root.ranges["names"].ids_with(equality_key(("name 77",)) or b"") == [77]
+    assert sum(held.verified for held in store.blocks.values()) == read + 1
+
+
+def test_small_writes_add_little_to_the_stored_graph_also_in_forks() -> None:
+    root, store, rng = people(), BlockStore(), Random(1)
+    store.write(root)
+    whole = store.written
+    adopt(root, store)
+    for fork in (root.fork(), open_root(store.write(root), store)):
+        for _ in range(40):
+            fork.apply(random_write(fork, rng, 1))
+        store.write(fork)
+        assert store.written < whole // 20
+
+
+def test_a_tiny_graph_takes_few_bytes() -> None:
+    store = BlockStore()
+    store.write(people(20))
+    assert store.written < 10_000
+
+
+def test_roots_that_are_opened_together_share_what_is_equal() -> None:
+    root, store, write_set = people(), BlockStore(), WriteSet()
+    one = store.reopened(root)
+    write_set.set_node_property([5], "age", Vector.from_values([99]))
+    root.apply(write_set)
+    other = store.reopened(root)
+    ages, other_ages = (each.node_columns[root.key_names.ids["age"]] for each in (one, other))
+    assert (ages.value(5), other_ages.value(5)) == (2, 99)
+    assert ages.chunks[1] is other_ages.chunks[1]
+    assert one.outgoing[0].groups[0] is other.outgoing[0].groups[0]
+
+
+def test_roots_with_different_deletions_of_one_node_do_not_share_its_lists() -> None:
+    root, store = people(), BlockStore()
+    relationships = root.expand(np.array([0]), "in")[1]
+    forks = []
+    for deleted in relationships[:2].tolist():
+        fork, write_set = root.fork(), WriteSet()
+        write_set.delete_relationships([deleted])
+        fork.apply(write_set)
+        forks.append((deleted, store.reopened(fork)))
+    for deleted, fork in forks:
+        read_often(fork)
+        left = fork.expand(np.array([0, 0]), "in")[1]
+        assert set(left.tolist()) == set(relationships.tolist()) - {deleted}
+
+
+def test_adoption_frees_the_heap_and_reads_do_not_fill_it_again() -> None:
+    store = BlockStore()
+    store.write(people())  # the store's own bytes are not traced
+    tracemalloc.start()
+    try:
+        root = people()
+        read_often(root)
+        before = tracemalloc.get_traced_memory()[0]
+        store.write(root)
+        adopt(root, store)
+        read_often(root)
+        gc.collect()
+        assert tracemalloc.get_traced_memory()[0] - store.written < before // 4
+    finally:
+        tracemalloc.stop()
+    assert root.outgoing[0].flat() is not None
+
+
+def test_adoption_lets_go_of_blocks_that_have_moved() -> None:
+    store, rng = BlockStore(), Random(2)
+    root = store.reopened(people())
+    for _ in range(20):
+        root.apply(random_write(root, rng, 30))
+    read_often(root)
+    expected = answers(root, 1)
+    store.write(root)
+    places = [weakref.ref(held) for held in store.blocks.values()]
+    move_blocks(store, store.used)
+    adopt(root, store)
+    gc.collect()
+    assert not any(place() for place in places)
+    assert answers(root, 1) == expected
+
+
+def test_readers_get_the_same_answers_while_blocks_are_read_and_adopted() -> None:
+    root, store = people(), BlockStore()
+    root.apply(random_write(root, Random(5), 20))
+    expected, found = answers(root, 3), []
+    root = store.reopened(root)
+    readers = [threading.Thread(target=lambda: found.append(answers(root, 3))) for _ in range(3)]
+    for reader in readers:
+        reader.start()
+    for _ in range(20):
+        move_blocks(store, store.used)
+        adopt(root, store)
+        readers[0].join(0.005)
+    for reader in readers:
+        reader.join()
+    assert found == [expected] * 3
+
+
+def use_everything(root: Root) -> None:
+    digest(root)
+    root.expand(np.arange(root.next_node_id), "both")
+    for entries in root.ranges.values():
+        list(entries.walk(b"", END))
+    for column in root.node_columns:
+        column.heap.strings([f"name {i}" for i in range(0, 1_500, 10)])
+
+
+def test_each_block_that_is_damaged_or_missing_raises_an_error() -> None:
+    store = BlockStore()
+    top = store.write(people(1_500))
+    for name, held in list(store.blocks.items()):
+        store.blocks[name] = Held(name, held.data[:-1] + bytes([held.data[-1] ^ 1]))
+        with pytest.raises(CorruptionError, match="damaged"):
+            use_everything(open_root(top, store))
+        del store.blocks[name]
+        with pytest.raises(CorruptionError, match="missing"):
+            open_root(top, store)
+        store.blocks[name] = held
+
+
+def test_blocks_with_a_fitting_checksum_and_a_wrong_form_are_refused() -> None:
+    store = BlockStore()
+    top = store.write(people(1_500))
+    for name, held in list(store.blocks.items()):
+        store.blocks[name] = Held(block_name(held.data[:-1]), held.data[:-1])
+        with pytest.raises(CorruptionError, match="malformed"):
+            use_everything(open_root(top, store))
+        store.blocks[name] = held
+
+
+def test_offsets_that_lead_out_of_a_run_are_refused() -> None:
+    store = BlockStore()
+    root = store.reopened(people())
+    block = root.outgoing[0].groups[0].runs[0].block
+    assert block is not None
+    held = store.blocks[block.name]
+    held.data, held.verified = held.data[:80] + (2**40).to_bytes(8, "little") + held.data[88:], True
+    with pytest.raises(CorruptionError, match="malformed"):
+        read_often(root)
+
+
+def test_a_directory_with_any_byte_changed_opens_or_is_called_corrupt() -> None:
+    store, rng = BlockStore(), Random(1)
+    top = store.write(people(40))
+    for name in (top, *Directory(store, top).directories):
+        held = store.blocks[name]
+        for _ in range(40):
+            data = bytearray(held.data)
+            data[rng.randrange(len(data))] ^= 1 << rng.randrange(8)
+            store.blocks[name] = Held(block_name(bytes(data)), bytes(data))
+            with suppress(CorruptionError):
+                open_root(top, store)
+        store.blocks[name] = held
+
+
+def test_strings_with_one_hash_keep_their_own_numbers(monkeypatch: pytest.MonkeyPatch) -> None:
+    monkeypatch.setattr(hashes.zlib, "crc32", lambda data: len(data))
+    monkeypatch.setattr(heaps, "BLOCK_ENTRIES", 50)
+    store = BlockStore()
+    root = store.reopened(people(400))
+    heap: Heap = root.node_columns[root.key_names.ids["name"]].heap
+    texts: list[str | None] = [f"name {i}" for i in range(0, 400, 9)]
+    assert heap.strings([*texts, None, "name 999"]).tolist() == [*range(1, 401, 9), 0, 401]
+    assert heap.string("name 399") == 400
+
+
+def test_decoded_values_stay_within_their_limit(monkeypatch: pytest.MonkeyPatch) -> None:
+    DECODED.clear()
+    monkeypatch.setattr(DECODED, "bytes_max", 400_000)
+    root = BlockStore().reopened(people())
+    names, sizes = root.node_columns[root.key_names.ids["name"]], []
+    for start in [*range(0, NODES, 1_000)] * 2:
+        ids = np.arange(start, start + 1_000)
+        assert names.vector(ids).to_list() == [f"name {i}" for i in ids]
+        sizes.append(DECODED.size_bytes)
+    assert 300_000 < max(sizes) <= 400_000

@@ -1,4 +1,4 @@
-"""The storage against the naive model, over random histories of writes, forks and restores.
+"""The storage against the naive model, over random histories of writes, forks and checkpoints.
 
 The thresholds (tail of an adjacency group, debt before a flat form, garbage before a sweep) are
 made tiny here, so that short histories pass through merges, flat forms and sweeps; ids jump so
@@ -33,9 +33,12 @@ from rayft.graph.storage.index import upkeep as index_upkeep
 from rayft.graph.storage.schema import ConstraintSpec, IndexSpec
 from rayft.graph.storage.snapshot import read_snapshot, write_snapshot
 from rayft.graph.storage.store import IdAllocator, Root
+from rayft.graph.storage.stored import chunks, groups, heaps
+from rayft.graph.storage.stored.roots import adopt
 from rayft.graph.storage.write_set import WriteSet
 from rayft.graph.storage.write_set_codec import decode, encode
 from rayft.graph.values.vector import Vector
+from tests.block_store import BlockStore
 
 VALUES = st.one_of(
     st.none(),
@@ -92,6 +95,12 @@ class StorageMachine(RuleBasedStateMachine):
         self.patch.setattr(sorted_entries, "_RECENT_MAX", 3)
         self.patch.setattr(sorted_entries, "_FEW_ENTRIES", 2)
         self.patch.setattr(text_keys, "_RUN_CHARS", 6)
+        self.patch.setattr(chunks, "_PATCH_CELLS_MAX", 2)
+        self.patch.setattr(chunks, "_LONE_CELLS_MAX", 4)
+        self.patch.setattr(groups, "_SHORT_TAIL_MAX", 1)
+        self.patch.setattr(groups, "_MERGE_RATIO", 3)
+        self.patch.setattr(heaps, "_UNHASHED_MAX", 1)
+        self.store = BlockStore()
         self.ids = IdAllocator(0, 0)
         self.live: list[Pair] = []
 
@@ -290,6 +299,19 @@ class StorageMachine(RuleBasedStateMachine):
         assert digest(restored) == digest(pair.root)
         pair.root = restored
         return pair
+
+    @rule(pair=pairs, reopen=st.booleans())
+    def checkpoint(self, pair: Pair, reopen: bool) -> None:
+        reopened = self.store.reopened(pair.root)
+        assert digest(reopened) == digest(pair.root)
+        if reopen:
+            pair.root = reopened
+        else:
+            adopt(pair.root, self.store)
+
+    @rule(pair=pairs)
+    def adopt_what_others_wrote(self, pair: Pair) -> None:
+        adopt(pair.root, self.store)
 
     @rule(pair=pairs)
     def compare(self, pair: Pair) -> None:

@@ -4,7 +4,7 @@ from __future__ import annotations
 
 from rayft.graph.errors import CorruptionError
 from rayft.graph.storage.store import Root
-from rayft.graph.storage.stored.blocks import block_name
+from rayft.graph.storage.stored.blocks import Shared, block_name
 from rayft.graph.storage.stored.roots import open_root, write_root
 
 
@@ -29,6 +29,7 @@ class BlockStore:
         self.blocks: dict[bytes, Held] = {}
         self.used: set[bytes] = set()
         self.written = 0
+        self.shared = Shared()
 
     def keep(self, name: bytes) -> bool:
         self.used.add(name)
@@ -55,6 +56,6 @@ class BlockStore:
 
     def reopened(self, root: Root) -> Root:
         """Write ``root``, and open it from its blocks."""
-        twin = open_root(self.write(root), self)
+        twin = open_root(self.write(root), self, shared=self.shared)
         twin.database = root.database
         return twin

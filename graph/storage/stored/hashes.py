@@ -1,0 +1,188 @@
+"""Finds the number of a string in a stored heap, by sorted runs of hashes.
+
+An entry has the CRC-32 of a string in its upper half, and the string's number in the lower. A run
+has the entries of a range of numbers, in blocks of 65,536. A string that is found by its hash is
+compared with the one that is asked for.
+
+Strings that no run covers are in dictionaries: the last few of the pages, and those added since.
+So a heap with few strings has no run at all.
+"""
+
+from __future__ import annotations
+
+import zlib
+from bisect import bisect_left
+from collections.abc import Sequence
+from typing import Any
+
+import numpy as np
+import numpy.typing as npt
+
+from rayft.graph.storage.layers import Layers
+from rayft.graph.storage.stored.blocks import Block, Extent
+from rayft.graph.storage.stored.values import StoredValues
+
+__all__ = ["BLOCK_ENTRIES", "Entries", "HashRun", "StoredCodes", "entries_of"]
+
+Entries = npt.NDArray[np.uint64]
+
+BLOCK_ENTRIES = 65_536
+_NUMBER_MASK = 2**32 - 1
+# Up to so many strings are sooner looked up one by one.
+_FEW_STRINGS = 16
+
+
+def _hash(text: str) -> int:
+    return zlib.crc32(text.encode("utf-8", "surrogatepass"))
+
+
+def _hashes(texts: Sequence[str]) -> Entries:
+    """The least entry that each of the strings can have."""
+    try:
+        hashes = np.fromiter(map(zlib.crc32, map(str.encode, texts)), np.uint64, len(texts))
+    except UnicodeEncodeError:
+        hashes = np.fromiter(map(_hash, texts), np.uint64, len(texts))
+    return hashes << np.uint64(32)
+
+
+def entries_of(values: list[Any], first: int) -> Entries:
+    """The entries, not sorted, of the strings among values that are numbered from ``first`` on."""
+    assert first + len(values) <= _NUMBER_MASK
+    numbers = np.arange(first, first + len(values), dtype=np.uint64)
+    if set(map(type, values)) != {str}:
+        rows = [row for row, value in enumerate(values) if type(value) is str]
+        values, numbers = [values[row] for row in rows], numbers[rows]
+    return _hashes(values) | numbers
+
+
+class HashRun:
+    """The sorted entries of the strings with numbers from ``start`` to before ``stop``.
+
+    ``lasts`` has the hash of the last entry of each block.
+    """
+
+    __slots__ = ("__weakref__", "_views", "blocks", "lasts", "start", "stop")
+
+    def __init__(self, start: int, stop: int, blocks: list[Block], lasts: list[int]) -> None:
+        self.start, self.stop, self.blocks, self.lasts = start, stop, blocks, lasts
+        self._views: list[tuple[memoryview, Extent | None] | None] = [None] * len(blocks)
+
+    def leave_old_places(self) -> None:
+        """Forget the views of blocks that have moved."""
+        for place, (known, block) in enumerate(zip(self._views, self.blocks, strict=True)):
+            if known is not None and known[1] is not block.extent:
+                self._views[place] = None
+
+    def view(self, place: int) -> memoryview:
+        """The entries of one block."""
+        known = self._views[place]
+        if known is None:
+            block = self.blocks[place]
+            extent, data = block.extent, block.read()
+            if not data or len(data) % 8:
+                raise block.malformed()
+            known = self._views[place] = data.cast("Q"), extent
+        return known[0]
+
+    def numbers(self, hashed: int) -> list[int]:
+        """The numbers of the strings with this hash."""
+        found = []
+        for place in range(bisect_left(self.lasts, hashed), len(self.lasts)):
+            entries = self.view(place)
+            for position in range(bisect_left(entries, hashed << 32), len(entries)):
+                if entries[position] >> 32 != hashed:
+                    return found
+                found.append(entries[position] & _NUMBER_MASK)
+        return found
+
+    def next_entries(self, least: Entries) -> Entries:
+        """For each of some ascending entries the first one that is not less, or else a zero."""
+        found = np.zeros(len(least), dtype=np.uint64)
+        ends = least.searchsorted(np.array(self.lasts, np.uint64) << np.uint64(32), "right")
+        start = 0
+        for place, stop in enumerate(ends.tolist()):
+            if start < stop:
+                entries = np.frombuffer(self.view(place), np.uint64)
+                found[start:stop] = entries.take(
+                    entries.searchsorted(least[start:stop]), mode="clip"
+                )
+            start = stop
+        return found
+
+
+class StoredCodes:
+    """The numbers of a stored heap's strings. One thread may add while others read.
+
+    Args:
+        unhashed: the numbers that are in pages, but in no run.
+    """
+
+    __slots__ = ("_added", "_runs", "_unhashed", "_unhashed_codes", "_values", "add", "add_many")
+
+    def __init__(self, runs: Sequence[HashRun], values: StoredValues, unhashed: range) -> None:
+        self._runs, self._values, self._unhashed = runs, values, unhashed
+        self._unhashed_codes: dict[str | None, int] | None = None
+        self._added: Layers[str | None, int] = Layers()
+        self._added.add(None, 0)
+        self.add, self.add_many = self._added.add, self._added.add_many
+
+    def _read_unhashed(self) -> dict[str | None, int]:
+        numbers = self._unhashed
+        values = self._values.peek(np.arange(numbers.start, numbers.stop)).tolist()
+        pairs = zip(values, numbers, strict=True)
+        codes: dict[str | None, int] = {text: code for text, code in pairs if type(text) is str}
+        codes[None] = 0
+        self._unhashed_codes = codes
+        return codes
+
+    def get(self, text: str | None) -> int | None:
+        code = (self._unhashed_codes or self._read_unhashed()).get(text) or self._added.get(text)
+        return self._find(text) if code is None and text is not None and self._runs else code
+
+    def _find(self, text: str) -> int | None:
+        hashed = _hash(text)
+        for run in self._runs:
+            for number in run.numbers(hashed):
+                if self._values.peek_one(number) == text:
+                    return number
+        return None
+
+    def get_many(self, texts: Sequence[Any]) -> list[int | None]:
+        """Look up many strings, with None for each one that is absent."""
+        if len(texts) <= _FEW_STRINGS:
+            return list(map(self.get, texts))
+        found = list(map((self._unhashed_codes or self._read_unhashed()).get, texts))
+        if None in found and len(self._added) > 1:
+            added = self._added.get_many(texts)
+            found = [one or other for one, other in zip(found, added, strict=True)]
+        if None in found and self._runs:
+            missing = found.count(None)
+            rows: Sequence[int] = range(missing)
+            if missing < len(found):
+                rows = [row for row, code in enumerate(found) if code is None]
+                texts = [texts[row] for row in rows]
+            for row, code in self._find_many(texts):
+                found[rows[row]] = code
+        return found
+
+    def _find_many(self, texts: Sequence[str]) -> list[tuple[int, int | None]]:
+        """The rows of those strings whose hash a run has, each with its number if it has one."""
+        least = _hashes(texts)
+        order = np.argsort(least)
+        least = least[order]
+        numbers = np.zeros(len(texts), dtype=np.int64)
+        for run in self._runs:
+            rests = run.next_entries(least) ^ least
+            hits = np.flatnonzero((rests <= _NUMBER_MASK) & (rests > 0))
+            numbers[order[hits]] = rests[hits]
+        rows = np.flatnonzero(numbers)
+        candidates = zip(
+            rows.tolist(),
+            numbers[rows].tolist(),
+            self._values.peek(numbers[rows]).tolist(),
+            strict=True,
+        )
+        return [
+            (row, number if text == texts[row] else self._find(texts[row]))
+            for row, number, text in candidates
+        ]

@@ -1,0 +1,159 @@
+"""A column's heap as blocks: pages of values (``values.py``) and runs of hashes (``hashes.py``).
+
+A heap only grows, so a checkpoint adds pages for the new values and leaves the others alone. Only a
+small last page is written again. New hashes become a run, which is merged with the runs that are
+not much larger.
+"""
+
+from __future__ import annotations
+
+from functools import partial
+
+import numpy as np
+
+from rayft.graph.storage.columns import Heap, HeapBlocks
+from rayft.graph.storage.stored.blocks import Block, Directory, Listing, Sink, Source, Steps, put
+from rayft.graph.storage.stored.hashes import BLOCK_ENTRIES, Entries, HashRun, entries_of
+from rayft.graph.storage.stored.values import PAGE_VALUES_MAX, Page, encode_page
+
+__all__ = ["adopt_heap", "open_heap", "write_heap"]
+
+# A last page with fewer bytes is written again with the values after it.
+_PAGE_BYTES_MIN = 32 * 1024
+# So many values at the end of a heap may be in no run. They are decoded at the first lookup.
+_UNHASHED_MAX = 4_096
+_SIZE_RATIO = 8
+_HASHED_PER_STEP = 16_384
+
+
+def write_heap(heap: Heap, sink: Sink) -> Steps[bytes]:
+    """Write the values that a heap has by now, and return the name of its directory.
+
+    Other threads may add to the heap meanwhile.
+    """
+    known = heap.written
+    count, size_bytes = heap.filled(), heap.size_bytes
+    pages = yield from _write_pages(heap, known.pages, count, sink)
+    runs = yield from _write_runs(heap, known.runs, count, sink)
+    if (pages, runs) != known:
+        heap.written = HeapBlocks(pages, runs)
+    listing = Listing()
+    listing.numbers(size_bytes, heap.packs, heap.retired, len(pages), len(runs))
+    for page in pages:
+        listing.numbers(page.count, page.size)
+        listing.leaves.append(page.block.name)
+    for run in runs:
+        listing.numbers(run.stop - run.start, len(run.blocks), *run.lasts)
+        listing.leaves += [block.name for block in run.blocks]
+    return listing.put(sink)
+
+
+def _write_pages(
+    heap: Heap, known: tuple[Page, ...], count: int, sink: Sink
+) -> Steps[tuple[Page, ...]]:
+    if known and HeapBlocks(known).count < count and _is_small(known[-1]):
+        known = known[:-1]
+    pages: list[Page] = []
+    for page in known:
+        if not page.block.keep(sink):
+            break
+        pages.append(page)
+        yield
+    first, step = HeapBlocks(tuple(pages)).count, PAGE_VALUES_MAX
+    while first < count:
+        data, taken = encode_page(heap.peek(np.arange(first, min(first + step, count))).tolist())
+        pages.append(Page(Block(put(sink, data)), first, taken, len(data)))
+        first, step = first + taken, min(2 * taken, PAGE_VALUES_MAX)
+        yield
+    return tuple(pages)
+
+
+def _is_small(page: Page) -> bool:
+    return page.size < _PAGE_BYTES_MIN and page.count < PAGE_VALUES_MAX
+
+
+def _write_runs(
+    heap: Heap, known: tuple[HashRun, ...], count: int, sink: Sink
+) -> Steps[tuple[HashRun, ...]]:
+    runs, merged = list(known), list[HashRun]()
+    if count - HeapBlocks(runs=known).hashed > _UNHASHED_MAX:
+        while runs and runs[-1].stop - runs[-1].start < _SIZE_RATIO * (count - runs[-1].stop):
+            merged.insert(0, runs.pop())
+    for place, run in enumerate(runs):
+        if not all(block.keep(sink) for block in run.blocks):
+            runs, merged = runs[:place], []
+            break
+        yield
+    start = position = HeapBlocks(runs=tuple(runs)).hashed
+    if count - start <= _UNHASHED_MAX:
+        return tuple(runs)
+    parts: list[Entries] = []
+    for run in merged:
+        if any(block.extent is None for block in run.blocks):
+            break
+        parts += [np.frombuffer(run.view(place), np.uint64) for place in range(len(run.blocks))]
+        position = run.stop
+    for first in range(position, count, _HASHED_PER_STEP):
+        numbers = np.arange(first, min(first + _HASHED_PER_STEP, count))
+        parts.append(entries_of(heap.peek(numbers).tolist(), first))
+        yield
+    entries = np.concatenate(parts)
+    entries.sort()
+    blocks, lasts = [], []
+    for first in range(0, len(entries), BLOCK_ENTRIES):
+        some = entries[first : first + BLOCK_ENTRIES]
+        blocks.append(Block(put(sink, some.tobytes())))
+        lasts.append(some.item(-1) >> 32)
+        yield
+    return (*runs, HashRun(start, count, blocks, lasts))
+
+
+def open_heap(directory: Directory) -> Heap:
+    """Make the heap that a directory describes."""
+    heap = Heap()
+    heap.size_bytes, packs, retired, page_count, run_count = directory.numbers(5)
+    heap.packs, heap.retired = bool(packs), bool(retired)
+    pages, runs, count, hashed = [], [], 1, 1
+    for _ in range(page_count):
+        values, size = directory.numbers(2)
+        form = (directory.next_name(), count, values, size)
+        pages.append(directory.share(("page", form), partial(_page, directory, *form)))
+        count += values
+    for _ in range(run_count):
+        values, block_count = directory.numbers(2)
+        lasts = directory.numbers(block_count)
+        key = (hashed, hashed + values, tuple([directory.next_name() for _ in lasts]), lasts)
+        runs.append(directory.share(("hashes", key), partial(_run, directory, *key)))
+        hashed += values
+    if not pages or not 0 <= count - hashed <= _UNHASHED_MAX:
+        raise directory.malformed()
+    heap.written = HeapBlocks(tuple(pages), tuple(runs))
+    heap.adopt(heap.written)
+    return heap
+
+
+def _page(directory: Directory, name: bytes, first: int, count: int, size: int) -> Page:
+    if not 0 < count <= PAGE_VALUES_MAX:
+        raise directory.malformed()
+    return Page(directory.block(name), first, count, size)
+
+
+def _run(
+    directory: Directory, start: int, stop: int, names: tuple[bytes, ...], lasts: tuple[int, ...]
+) -> HashRun:
+    if list(lasts) != sorted(lasts) or max(lasts, default=0) >> 32:
+        raise directory.malformed()
+    return HashRun(start, stop, list(map(directory.block, names)), list(lasts))
+
+
+def adopt_heap(heap: Heap, source: Source) -> None:
+    """Let a heap read the values that have been written from their blocks."""
+    blocks = heap.written
+    located = [page.block.locate(source) for page in blocks.pages]
+    located += [block.locate(source) for run in blocks.runs for block in run.blocks]
+    for page in blocks.pages:
+        page.leave_old_place()
+    for run in blocks.runs:
+        run.leave_old_places()
+    if blocks.pages and all(located) and blocks is not heap.adopted:
+        heap.adopt(blocks)

@@ -1,0 +1,264 @@
+"""The entries of range indexes as blocks.
+
+A sorted run is cut into *segments* of 65,536 entries. A segment is a block with the ids and then
+the entries, and is read as a ``Run`` of its own. The directory has the last entry of each, so a
+lookup reads one segment of each run. Runs never change: a checkpoint writes the new ones, and says
+in the directory which entries are removed and which are recent.
+"""
+
+from __future__ import annotations
+
+from bisect import bisect_left
+from collections.abc import Iterator
+from functools import partial
+
+import numpy as np
+import zstandard
+
+from rayft.graph.storage.index.runs import (
+    ID_BYTES,
+    ByteArray,
+    Liveness,
+    Run,
+    places_of,
+    width_class,
+)
+from rayft.graph.storage.index.sort_keys import END
+from rayft.graph.storage.index.sorted_entries import Part, SortedEntries
+from rayft.graph.storage.stored.blocks import (
+    Block,
+    Directory,
+    Extent,
+    Listing,
+    Sink,
+    Source,
+    Steps,
+    put,
+)
+from rayft.graph.values.vector import IntArray
+
+__all__ = ["adopt_entries", "open_entries", "write_entries"]
+
+# A segment has 2 ** this many entries, and fewer if they are wide, but whole pages of marks.
+_SEGMENT_BITS = 16
+_SEGMENT_BITS_MIN = 12
+_NARROW_BITS = 6
+_NO_IDS: IntArray = np.empty(0, dtype=np.int64)
+
+
+class StoredRun(Run):
+    """A run whose segments of ``2 ** bits`` entries are read when they are first needed."""
+
+    __slots__ = ("_extents", "_last_array", "_segments", "bits", "blocks", "lasts")
+
+    def __init__(
+        self,
+        size: int,
+        width: int,
+        bits: int,
+        first: bytes,
+        lasts: list[bytes],
+        blocks: list[Block],
+    ) -> None:
+        self.size, self.width, self.width_class = size, width, width_class(width)
+        self.first, self.last, self.stored = first, lasts[-1], None
+        self.bits, self.lasts, self.blocks = bits, lasts, blocks
+        self._last_array = np.array(lasts, dtype=f"S{width}")
+        self._segments: list[Run | None] = [None] * len(blocks)
+        self._extents: list[Extent | None] = [None] * len(blocks)
+
+    def locate(self, source: Source) -> bool:
+        """Find the blocks, and let go of those that have moved. Returns whether all are there."""
+        located = [block.locate(source) for block in self.blocks]
+        for number, block in enumerate(self.blocks):
+            if self._extents[number] is not block.extent:
+                self._segments[number] = self._extents[number] = None
+        return all(located)
+
+    def _segment(self, number: int) -> Run:
+        segment = self._segments[number]
+        if segment is None:
+            block = self.blocks[number]
+            self._extents[number], data = block.extent, block.read()
+            count = min(self.size - (number << self.bits), 1 << self.bits)
+            if len(data) != count * (8 + self.width):
+                raise block.malformed()
+            entries = np.frombuffer(data, f"S{self.width}", offset=8 * count)
+            segment = Run(entries, np.frombuffer(data, np.int64, count))
+            if segment.last != self.lasts[number]:
+                raise block.malformed()
+            self._segments[number] = segment
+        return segment
+
+    def _marks(self, number: int, live: Liveness | None) -> Liveness | None:
+        return None if live is None else live.part(number << self.bits, (number + 1) << self.bits)
+
+    def _stretches(self, start: int, stop: int) -> list[tuple[int, int, int]]:
+        """The segments that a range of positions touches, each with the range inside it."""
+        bits = self.bits
+        return [
+            (number, max(start - (number << bits), 0), min(stop - (number << bits), 1 << bits))
+            for number in range(start >> bits, ((stop - 1) >> bits) + 1 if start < stop else 0)
+        ]
+
+    @property
+    def memory_bytes(self) -> int:
+        return self.size * (self.width + 8)
+
+    def entry(self, position: int) -> bytes:
+        return self._segment(position >> self.bits).entry(position & ((1 << self.bits) - 1))
+
+    def position(self, bound: bytes) -> int:
+        if bound <= self.first:
+            return 0
+        if bound > self.last:
+            return self.size
+        number = bisect_left(self.lasts, bound)
+        return (number << self.bits) + self._segment(number).position(bound)
+
+    def position_of(self, entry: bytes) -> int | None:
+        if not self.first <= entry <= self.last:
+            return None
+        number = bisect_left(self.lasts, entry)
+        position = self._segment(number).position_of(entry)
+        return None if position is None else (number << self.bits) + position
+
+    def ids_with(self, key: bytes, live: Liveness | None) -> list[int]:
+        lasts = self.lasts
+        number = bisect_left(lasts, key)
+        if number == len(lasts):
+            return []
+        if not lasts[number].startswith(key):
+            segment = self._segments[number] or self._segment(number)
+            return segment.ids_with(key, None if live is None else self._marks(number, live))
+        found: list[int] = []
+        for place in range(number, min(bisect_left(lasts, key + END) + 1, len(lasts))):
+            found += self._segment(place).ids_with(key, self._marks(place, live))
+        return found
+
+    def walk(
+        self, start: int, stop: int, live: Liveness | None, descending: bool
+    ) -> Iterator[tuple[bytes, int]]:
+        for number, low, high in self._stretches(start, stop)[:: -1 if descending else 1]:
+            yield from self._segment(number).walk(low, high, self._marks(number, live), descending)
+
+    def between(self, start: int, stop: int, live: Liveness | None) -> tuple[ByteArray, IntArray]:
+        parts = [
+            self._segment(number).between(low, high, self._marks(number, live))
+            for number, low, high in self._stretches(start, stop)
+        ]
+        if len(parts) < 2:
+            return parts[0] if parts else (self._last_array[:0], _NO_IDS)
+        entries, owners = zip(*parts, strict=True)
+        return np.concatenate(entries), np.concatenate(owners)
+
+    def positions_of(self, entries: ByteArray, live: Liveness | None) -> IntArray:
+        numbers = places_of(self._last_array, entries)
+        found = [_NO_IDS]
+        for number in np.flatnonzero(np.bincount(numbers)[: len(self.lasts)]).tolist():
+            asked, marks = entries[numbers == number], self._marks(number, live)
+            found.append(self._segment(number).positions_of(asked, marks) + (number << self.bits))
+        return np.concatenate(found)
+
+    def lookup(
+        self, keys: ByteArray, ends: ByteArray, live: Liveness | None
+    ) -> tuple[IntArray, IntArray]:
+        if len(self.lasts) == 1:
+            return self._segment(0).lookup(keys, ends, live)
+        lows, highs = places_of(self._last_array, keys), places_of(self._last_array, ends)
+        found_rows, found_ids = [_NO_IDS], [_NO_IDS]
+        for number in range(int(lows.min()), min(int(highs.max()) + 1, len(self.lasts))):
+            rows = np.flatnonzero((lows <= number) & (number <= highs))
+            if len(rows):
+                marks = self._marks(number, live)
+                hits, owners = self._segment(number).lookup(keys[rows], ends[rows], marks)
+                found_rows.append(rows[hits])
+                found_ids.append(owners)
+        return np.concatenate(found_rows), np.concatenate(found_ids)
+
+
+def write_entries(entries: SortedEntries, sink: Sink) -> Steps[bytes]:
+    """Write the entries of one index, and return the name of their directory."""
+    parts, listing = entries.parts, Listing()
+    listing.numbers(entries.changes, len(parts), len(entries.recent))
+    for run, live in parts:
+        stored = yield from _write_run(run, sink)
+        listing.numbers(stored.size, stored.width, stored.bits)
+        listing.leaves += [block.name for block in stored.blocks]
+        for entry in (stored.first, *stored.lasts):
+            listing.data(entry)
+        marks = b"" if live is None else np.packbits(live.between(0, run.size)).tobytes()
+        listing.data(marks and zstandard.ZstdCompressor(level=1).compress(marks))
+    for entry in entries.recent:
+        listing.data(entry)
+    return listing.put(sink)
+
+
+def _write_run(run: Run, sink: Sink) -> Steps[StoredRun]:
+    stored: StoredRun | None = run if isinstance(run, StoredRun) else run.stored
+    for block in stored.blocks if stored is not None else ():
+        if not block.keep(sink):
+            stored = None
+            break
+        yield
+    if stored is not None:
+        return stored
+    bits = max(_SEGMENT_BITS + _NARROW_BITS - run.width_class, _SEGMENT_BITS_MIN)
+    blocks, lasts = [], []
+    for start in range(0, run.size, 1 << bits):
+        entries, owners = run.between(start, start + (1 << bits), None)
+        blocks.append(Block(put(sink, owners.tobytes() + entries.tobytes())))
+        lasts.append(entries.item(-1))
+        yield
+    stored = run.stored = StoredRun(run.size, run.width, bits, run.first, lasts, blocks)
+    return stored
+
+
+def open_entries(directory: Directory) -> SortedEntries:
+    """Make the entries that a directory describes."""
+    changes, part_count, recent_count = directory.numbers(3)
+    parts = tuple([_open_part(directory) for _ in range(part_count)])
+    recent = [directory.data() for _ in range(recent_count)]
+    size = len(recent) + sum([run.size if live is None else live.count for run, live in parts])
+    return SortedEntries(parts, recent, size, changes)
+
+
+def _open_part(directory: Directory) -> Part:
+    size, width, bits = directory.numbers(3)
+    if not size or not ID_BYTES < width < 2**31 or not _SEGMENT_BITS_MIN <= bits < 32:
+        raise directory.malformed()
+    names = tuple([directory.next_name() for _ in range(0, size, 1 << bits)])
+    first, lasts = directory.data(), tuple([directory.data() for _ in names])
+    form = (size, width, bits, first, lasts, names)
+    run = directory.share(("entries", form), partial(_run, directory, *form))
+    packed = directory.data()
+    if not packed:
+        return run, None
+    try:
+        if zstandard.frame_content_size(packed) != (size + 7) // 8:
+            raise directory.malformed()
+        marks = np.frombuffer(zstandard.ZstdDecompressor().decompress(packed), np.uint8)
+    except zstandard.ZstdError as error:
+        raise directory.malformed() from error
+    return run, Liveness.of(np.unpackbits(marks, count=size).view(np.bool_))
+
+
+def _run(
+    directory: Directory,
+    size: int,
+    width: int,
+    bits: int,
+    first: bytes,
+    lasts: tuple[bytes, ...],
+    names: tuple[bytes, ...],
+) -> StoredRun:
+    return StoredRun(size, width, bits, first, list(lasts), list(map(directory.block, names)))
+
+
+def adopt_entries(entries: SortedEntries, source: Source) -> None:
+    """Exchange the runs that have been written for stored ones, for all who share ``entries``."""
+    parts = []
+    for run, live in entries.parts:
+        stored = run if isinstance(run, StoredRun) else run.stored
+        parts.append((stored if stored is not None and stored.locate(source) else run, live))
+    entries.parts = tuple(parts)

@@ -1,0 +1,330 @@
+"""The values of a heap in pages, and a bounded cache of those that have been decoded.
+
+A page is a block with at most 4,096 consecutive values::
+
+    u32 offset of each value, and of the end; u8 kind of each value; the values
+
+A string is its UTF-8 and a zero byte, a packed list its numbers, and any other value has the form
+of ``value_codec.py``. A page of strings without zeros can thus be decoded by one ``split``.
+
+Queries work on Python objects, and to make one takes ten times as long as to fetch it. So decoded
+values are kept, up to a number of bytes for the whole process (``DECODED``). When that is reached,
+further values are decoded for each read. Once those amount to twice the limit, all caches start
+afresh, which lets them follow the load at a bounded cost.
+"""
+
+from __future__ import annotations
+
+import sys
+import threading
+from array import array
+from bisect import bisect_right
+from collections.abc import Sequence
+from itertools import accumulate, pairwise
+from typing import Any
+from weakref import WeakSet
+
+import numpy as np
+import numpy.typing as npt
+
+from rayft.graph.errors import CorruptionError, GraphError
+from rayft.graph.storage.stored.blocks import Block, Extent
+from rayft.graph.storage.value_codec import decode_value, encode_value
+from rayft.graph.values.vector import IntArray
+
+__all__ = ["DECODED", "PAGE_VALUES_MAX", "Page", "StoredValues", "encode_page"]
+
+ObjectArray = npt.NDArray[Any]
+
+PAGE_VALUES_MAX = 4_096
+# A page ends with the value that makes it larger than this.
+_PAGE_BYTES = 1024 * 1024
+_STRING, _ENCODED, _FLOATS_32, _FLOATS_64 = range(4)
+_TYPECODES = {_FLOATS_32: "f", _FLOATS_64: "d"}
+# So many strings are decoded together in the time that one takes alone.
+_STRINGS_PER_SINGLE = 8
+# Up to so many values are sooner fetched one by one.
+_FEW_VALUES = 8
+# A heap gets an array for its cache when one in so many of its values has been decoded.
+_ARRAY_AFTER_PART = 64
+# What a value takes in a dictionary, and about what an object takes for each byte of its encoding.
+_ITEM_BYTES = 100
+_OBJECT_GROWTH = 8
+_NO_OBJECTS: ObjectArray = np.full(2, None, dtype=object)
+_ONLY_NULL = np.array([True, False])
+
+
+def encode_page(values: list[Any]) -> tuple[bytes, int]:
+    """Encode as many of the first ``values`` as make a page. Returns it and their number."""
+    if set(map(type, values)) == {str} and sum(map(len, values)) <= _PAGE_BYTES:
+        data = ("\0".join(values) + "\0").encode("utf-8", "surrogatepass")
+        ends = np.flatnonzero(np.frombuffer(data, np.uint8) == 0) + 1
+        if len(ends) == len(values):
+            offsets = bytes(4) + ends.astype("<u4").tobytes()
+            return offsets + bytes(len(values)) + data, len(values)
+    kinds, parts, size = bytearray(), [], 0
+    for value in values:
+        kind, data = _encoded(value)
+        kinds.append(kind)
+        parts.append(data)
+        size += len(data)
+        if size > _PAGE_BYTES:
+            break
+    offsets = np.array([0, *accumulate(map(len, parts))], dtype="<u4").tobytes()
+    return b"".join([offsets, kinds, *parts]), len(parts)
+
+
+def _encoded(value: Any) -> tuple[int, bytes]:
+    if type(value) is str:
+        return _STRING, value.encode("utf-8", "surrogatepass") + b"\0"
+    if type(value) is array:
+        return _FLOATS_32 if value.typecode == "f" else _FLOATS_64, value.tobytes()
+    try:
+        return _ENCODED, encode_value(value)
+    except GraphError:  # garbage of a transaction that failed because its write set has no bytes
+        return _ENCODED, encode_value(None)
+
+
+class Page:
+    """The ``count`` values from number ``first`` on, in a block of ``size`` bytes."""
+
+    __slots__ = ("__weakref__", "_extent", "_views", "block", "count", "first", "size")
+
+    def __init__(self, block: Block, first: int, count: int, size: int) -> None:
+        self.block, self.first, self.count, self.size = block, first, count, size
+        self._extent: Extent | None = None
+        self._views: tuple[memoryview, memoryview, memoryview] | None = None
+
+    def leave_old_place(self) -> None:
+        """Forget the views of the block if it has moved."""
+        if self._extent is not self.block.extent:
+            self._extent = self._views = None
+
+    def _read(self) -> tuple[memoryview, memoryview, memoryview]:
+        """Views of the offsets, the kinds and the values."""
+        self._extent = self.block.extent
+        block, kinds_start = self.block.read(), 4 * self.count + 4
+        data = block[kinds_start + self.count :]
+        if len(block) != self.size or len(block) < kinds_start + self.count:
+            raise self.block.malformed()
+        offsets = np.frombuffer(block, "<u4", self.count + 1)
+        if offsets[0] or offsets[-1] != len(data) or (offsets[1:] <= offsets[:-1]).any():
+            raise self.block.malformed()
+        kinds = block[kinds_start : kinds_start + self.count]
+        views = self._views = block[:kinds_start].cast("I"), kinds, data
+        return views
+
+    def values(self, numbers: list[int]) -> list[Any]:
+        """Decode the values with some numbers, which ascend."""
+        offsets, kinds, data = self._views or self._read()
+        low, high = numbers[0] - self.first, numbers[-1] - self.first + 1
+        if 1 < high - low <= _STRINGS_PER_SINGLE * len(numbers) and not any(kinds[low:high]):
+            joined = data[offsets[low] : offsets[high] - 1]
+            try:
+                texts = str(joined, "utf-8", "surrogatepass").split("\0")
+            except ValueError as error:
+                raise self.block.malformed() from error
+            if len(texts) == high - low:
+                if len(texts) == len(numbers):
+                    return texts
+                start = numbers[0]
+                return [texts[number - start] for number in numbers]
+        return list(map(self.value, numbers))
+
+    def value(self, number: int) -> Any:
+        """Decode one value. Raises ``CorruptionError``."""
+        offsets, kinds, data = self._views or self._read()
+        place = number - self.first
+        try:
+            kind = kinds[place]
+            if kind == _STRING:
+                return str(data[offsets[place] : offsets[place + 1] - 1], "utf-8", "surrogatepass")
+            encoded = data[offsets[place] : offsets[place + 1]].tobytes()
+            return decode_value(encoded) if kind == _ENCODED else array(_TYPECODES[kind], encoded)
+        except (ValueError, LookupError) as error:
+            raise self.block.malformed() from error
+
+
+def _object_bytes(value: Any) -> int:
+    """An estimate of the memory of a decoded value."""
+    if type(value) in (str, array, bytes):
+        return sys.getsizeof(value)
+    if type(value) is list:
+        return sys.getsizeof(value) + (len(value) * _object_bytes(value[-1]) if value else 0)
+    if type(value) in (int, float, bool):
+        return 32
+    return _OBJECT_GROWTH * 48 + len(getattr(value, "data", b""))
+
+
+class _Cache:
+    """The decoded values of one heap: those read singly in a dictionary, the others in an array.
+
+    ``arrays`` has the values by number, and which of them are known. Its last place never is.
+    """
+
+    __slots__ = ("__weakref__", "arrays", "decoded", "singles", "size_bytes")
+
+    def __init__(self) -> None:
+        self.clear()
+
+    def clear(self) -> None:
+        self.singles: dict[int, Any] = {}
+        self.arrays = _NO_OBJECTS, _ONLY_NULL
+        self.size_bytes = self.decoded = 0
+
+    def add(self, numbers: IntArray, values: ObjectArray, count: int) -> None:
+        """Keep some values of a heap that has ``count``, if there is room."""
+        objects, known = self.arrays
+        self.decoded += len(numbers)
+        if numbers[-1] >= len(known) - 1:
+            length = count + count // 4 + 1
+            if self.decoded * _ARRAY_AFTER_PART < count or not DECODED.admits(
+                self, 9 * (length - len(known)), len(numbers) * _ITEM_BYTES
+            ):
+                return
+            grown = np.empty(length, dtype=object), np.zeros(length, dtype=np.bool_)
+            grown[1][: len(known)] = known  # first: another thread enters values before marks
+            grown[0][: len(known)] = objects
+            objects, known = self.arrays = grown
+        sample = values[:: len(values) // 16 + 1].tolist()
+        size = sum(map(_object_bytes, sample)) * len(values) // len(sample)
+        if DECODED.admits(self, size, size):
+            objects[numbers] = values
+            known[numbers] = True
+
+
+class Decoded:
+    """The limit on the decoded values of all heaps. Whoever owns the process may set it."""
+
+    def __init__(self) -> None:
+        self.bytes_max = 128 * 1024 * 1024
+        self._caches: WeakSet[_Cache] = WeakSet()
+        self._held = 0  # at least what the caches hold: some of them may have ended
+        self._refused = 0  # bytes that were decoded and not kept since the caches were cleared
+        self._counted = 0  # ``_refused`` when ``_held`` was last made exact
+        self._lock = threading.Lock()
+
+    @property
+    def size_bytes(self) -> int:
+        """An estimate of the memory that all caches hold."""
+        with self._lock:
+            return sum([cache.size_bytes for cache in self._caches])
+
+    def admits(self, cache: _Cache, size_bytes: int, decoded_bytes: int) -> bool:
+        """Whether a cache may grow by ``size_bytes``, after ``decoded_bytes`` were decoded."""
+        with self._lock:
+            if self._held + size_bytes <= self.bytes_max:
+                if not cache.size_bytes:
+                    self._caches.add(cache)
+                self._held += size_bytes
+                cache.size_bytes += size_bytes
+                return True
+            self._refused += decoded_bytes
+            if self._refused - self._counted > self.bytes_max // 64:
+                self._counted = self._refused
+                self._held = sum([each.size_bytes for each in self._caches])
+            if self._refused <= 2 * self.bytes_max:
+                return False
+        self.clear()
+        return False
+
+    def clear(self) -> None:
+        """Free all decoded values."""
+        with self._lock:
+            caches, self._caches = list(self._caches), WeakSet()
+            self._held = self._refused = self._counted = 0
+        for cache in caches:
+            cache.clear()
+
+
+DECODED = Decoded()
+
+
+class StoredValues:
+    """The values of a heap by number: the older ones in pages, the ``newest`` as objects.
+
+    Like an array of objects, it can be indexed by one number, and has ``take`` for many.
+    """
+
+    __slots__ = ("_cache", "_count", "_firsts", "_pages", "newest")
+
+    def __init__(self, pages: Sequence[Page], newest: ObjectArray, earlier: object) -> None:
+        self._pages = pages
+        self._firsts = [page.first for page in pages]
+        self._count = pages[-1].first + pages[-1].count
+        self.newest = newest
+        # A number never gets another value, so the cache of the heap's earlier form stays true.
+        self._cache: _Cache = earlier._cache if isinstance(earlier, StoredValues) else _Cache()
+
+    def __getitem__(self, number: int) -> Any:
+        cache = self._cache
+        value = cache.singles.get(number)
+        if value is not None:
+            return value
+        if number >= self._count:
+            return self.newest[number - self._count]
+        objects, _ = cache.arrays
+        if number < len(objects) and (value := objects[number]) is not None:
+            return value
+        value = self.peek_one(number)
+        size = _ITEM_BYTES + _object_bytes(value)
+        if DECODED.admits(cache, size, size):
+            cache.singles[number] = value
+        return value
+
+    def peek_one(self, number: int) -> Any:
+        """Decode one value that is in a page, without the cache."""
+        return self._pages[bisect_right(self._firsts, number) - 1].value(number) if number else None
+
+    def take(self, numbers: IntArray) -> ObjectArray:
+        """The values with these numbers, in a new array."""
+        objects, known = self._cache.arrays
+        are_known = known.take(numbers, mode="clip")
+        values: ObjectArray = objects.take(numbers, mode="clip")
+        if are_known.all():
+            return values
+        rows = np.flatnonzero(~are_known)
+        if len(rows) <= _FEW_VALUES and len(known) == len(_ONLY_NULL) < len(self._pages):
+            for row, number in zip(rows.tolist(), numbers[rows].tolist(), strict=True):
+                values[row] = self[number]
+            return values
+        wanted, places = _distinct(numbers[rows])
+        found = self._ascending(wanted)
+        self._cache.add(wanted, found, max(self._count, wanted.item(-1) + 1))
+        values[rows] = found if places is None else found[places]
+        return values
+
+    def peek(self, numbers: IntArray) -> ObjectArray:
+        """The same as ``take``, without the cache."""
+        wanted, places = _distinct(numbers)
+        found = self._ascending(wanted)
+        return found if places is None else found[places]
+
+    def _ascending(self, numbers: IntArray) -> ObjectArray:
+        """The values with distinct, ascending numbers."""
+        start, stop = numbers.searchsorted([1, self._count]).tolist()
+        newest = self.newest
+        if len(numbers) and not 0 <= numbers[0] <= numbers[-1] < self._count + len(newest):
+            raise CorruptionError("a cell of the stored graph names a value that is not stored")
+        values: ObjectArray = np.empty(len(numbers), dtype=object)
+        values[stop:] = newest[numbers[stop:] - self._count]
+        if start < stop:
+            listed = numbers[start:stop].tolist()
+            low, high = (
+                bisect_right(self._firsts, listed[0]),
+                bisect_right(self._firsts, listed[-1]),
+            )
+            cuts = numbers[start:stop].searchsorted(self._firsts[low:high]).tolist()
+            decoded: list[Any] = []
+            for place, (begin, end) in enumerate(pairwise([0, *cuts, len(listed)]), low - 1):
+                if begin < end:
+                    decoded += self._pages[place].values(listed[begin:end])
+            values[start:stop] = np.fromiter(decoded, object, len(decoded))
+        return values
+
+
+def _distinct(numbers: IntArray) -> tuple[IntArray, IntArray | None]:
+    """The distinct numbers, ascending, and each number's place in them unless it is its own."""
+    if (numbers[1:] > numbers[:-1]).all():
+        return numbers, None
+    return np.unique(numbers, return_inverse=True)
