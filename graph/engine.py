@@ -53,6 +53,7 @@ from rayft.graph.cypher.syntax import Mode, Query, ShowCommand
 from rayft.graph.cypher.syntax.commands import Command
 from rayft.graph.cypher.temporal.values import Moment
 from rayft.graph.errors import CypherError, CypherSemanticError
+from rayft.graph.gds.procedures import gds_procedures
 from rayft.graph.in_transactions import BatchedStatement, Step, pieces_of
 from rayft.graph.result import Result
 from rayft.graph.rights import FUNCTION_SUFFIX, Right
@@ -109,6 +110,7 @@ class Engine:
             **BULK_PROCEDURES,
             **MEMGRAPH_PROCEDURES,
             **algorithms,
+            **gds_procedures(),
             "db.clearQueryCaches": Procedure(
                 "db.clearQueryCaches",
                 (),

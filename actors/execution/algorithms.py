@@ -9,6 +9,8 @@ once, the task reads them where they are, and its result comes back in the same 
     reader thread    put the job, start the task, wait; look at deadline and cancellation meanwhile
     task             run the job in a thread of lower priority than the servers have
 
+The task writes its progress into a temporary file of eight bytes, which the reader thread reads.
+
 A statement that is stopped ends the task's process: nothing else would interrupt a loop in C. Small
 jobs run where they are, as a task costs some 10 ms, and a second when Ray must start a process
 for it.
@@ -17,9 +19,12 @@ for it.
 from __future__ import annotations
 
 import os
+import struct
+import tempfile
 import threading
-from collections.abc import Mapping
-from concurrent.futures import ThreadPoolExecutor
+from collections.abc import Iterator, Mapping
+from concurrent.futures import ThreadPoolExecutor, wait
+from contextlib import contextmanager, suppress
 from typing import Any
 
 import ray
@@ -40,6 +45,7 @@ log = structlog.get_logger()
 POLL_SECONDS = 0.05
 # How much less of a contended processor a task gets than a server: nice(2).
 NICENESS = 10
+_PROGRESS = struct.Struct("d")
 
 
 class TaskRunner:
@@ -67,11 +73,12 @@ class TaskRunner:
                 " is as many as it takes. Try again when one has ended."
             )
         try:
-            return self._run_away(job, budget)
+            with _progress_file() as path:
+                return self._run_away(job, budget, path)
         finally:
             self._free.release()
 
-    def _run_away(self, job: Job, budget: Budget) -> dict[str, Any]:
+    def _run_away(self, job: Job, budget: Budget, progress_path: str) -> dict[str, Any]:
         node = ray.get_runtime_context().get_node_id()
         task: Any = ray.remote(_run)
         try:
@@ -80,10 +87,12 @@ class TaskRunner:
                 num_cpus=0,
                 max_retries=0,
                 scheduling_strategy=NodeAffinitySchedulingStrategy(node, soft=False),
-            ).remote(ray.put(job), budget.left_bytes)
+            ).remote(ray.put(job), budget.left_bytes, progress_path)
             try:
                 while not ray.wait([result], timeout=POLL_SECONDS)[0]:
                     budget.check()
+                    with suppress(OSError, struct.error), open(progress_path, "rb") as file:
+                        (budget.progress,) = _PROGRESS.unpack(file.read())
             except BaseException:
                 ray.cancel(result, force=True)
                 raise
@@ -91,7 +100,7 @@ class TaskRunner:
         except RayError as error:
             log.warning("an algorithm's task failed", algorithm=job.algorithm, error=repr(error))
             raise LimitError(
-                f"The process that ran algo.{job.algorithm} ended before it had a result, "
+                f"The process that ran {job.algorithm} ended before it had a result, "
                 "probably because memory ran out. Nothing was done."
             ) from error
         if isinstance(outcome, GraphError):
@@ -101,18 +110,40 @@ class TaskRunner:
         return dict(columns)
 
 
-def _run(job: Job, memory_bytes_max: int) -> tuple[Mapping[str, Any], int] | GraphError:
+@contextmanager
+def _progress_file() -> Iterator[str]:
+    """The path of an empty temporary file. Without a place for one, a task shows no progress."""
+    try:
+        handle, path = tempfile.mkstemp(prefix="rayft-progress-")
+    except OSError:
+        yield ""
+        return
+    os.close(handle)
+    try:
+        yield path
+    finally:
+        with suppress(OSError):
+            os.unlink(path)
+
+
+def _run(
+    job: Job, memory_bytes_max: int, progress_path: str = ""
+) -> tuple[Mapping[str, Any], int] | GraphError:
     """Run a job inside the Ray task; return its result and memory use, or the client's error.
 
     The work is done in a thread, because a process that has lowered its priority may not raise it
     again, and Ray may use the process for a server next.
     """
-    with ThreadPoolExecutor(1, initializer=_lower_priority) as pool:
-        return pool.submit(_run_in_thread, job, memory_bytes_max).result()
-
-
-def _run_in_thread(job: Job, memory_bytes_max: int) -> tuple[Mapping[str, Any], int] | GraphError:
     budget = Budget(QueryLimits(memory_bytes_max=max(memory_bytes_max, 1)))
+    with ThreadPoolExecutor(1, initializer=_lower_priority) as pool:
+        running = pool.submit(_run_in_thread, job, budget)
+        while wait([running], 4 * POLL_SECONDS).not_done:
+            with suppress(OSError), open(progress_path, "r+b") as file:
+                file.write(_PROGRESS.pack(budget.progress))
+        return running.result()
+
+
+def _run_in_thread(job: Job, budget: Budget) -> tuple[Mapping[str, Any], int] | GraphError:
     try:
         return run_here(job, budget), budget.used_bytes
     except GraphError as error:

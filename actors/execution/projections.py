@@ -29,10 +29,12 @@ _READ_MODE = (
 def caller_of(transaction: OpenTransaction, guard: Guard) -> Caller:
     """The user and the database of a transaction."""
     request = transaction.request
+    statement = getattr(transaction.running or request, "statement", None)
     return Caller(
         guard.name(request),
         guard.administers(request),
         transaction.database.name,
+        "" if statement is None else statement.query,
         partial(setattr, transaction, "job"),
     )
 

@@ -54,6 +54,7 @@ from rayft.actors.storage.neighbour_files import NeighbourFiles
 from rayft.graph.algorithms.procedures import algorithm_procedures
 from rayft.graph.engine import Engine
 from rayft.graph.errors import CorruptionError
+from rayft.graph.gds.procedures import gds_procedures
 from rayft.graph.storage.spare_memory import SPARE_MEMORY
 
 __all__ = ["ServerProcess"]
@@ -383,7 +384,7 @@ class ServerProcess:
 
 def _engine_with_tasks(runner: TaskRunner) -> NewEngine:
     """Make a factory of engines whose graph algorithms are run by ``runner``."""
-    algorithms = algorithm_procedures(runner)
+    algorithms = {**algorithm_procedures(runner), **gds_procedures(runner)}
     return lambda own, functions, load: Engine({**algorithms, **own}, functions, load)
 
 

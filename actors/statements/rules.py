@@ -147,6 +147,7 @@ PROCEDURE_RULES: Final[Mapping[str, Rule]] = {
     "dbms.listconnections": Rule(ExecutedBy.GATEWAY, Right.READ),
     "dbms.killconnection": _KILLS,
     "dbms.killconnections": _KILLS,
+    "gds.listprogress": Rule(ExecutedBy.ALL_SERVERS, Right.READ),
     "tx.getmetadata": _FOR_EVERYBODY,
     "tx.setmetadata": _FOR_EVERYBODY,
     "rayft.follow.begin": replace(_ALONE, event="BEGIN FOLLOWING"),

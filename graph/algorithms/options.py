@@ -130,6 +130,7 @@ def _graph(value: Any) -> tuple[tuple[int, ...], tuple[int, ...]] | None:
 
 
 _READERS: Mapping[str, Callable[[Any], Any]] = {
+    "any": lambda value: value,
     "boolean": _boolean,
     "float": _float,
     "floats": _floats,

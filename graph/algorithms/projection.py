@@ -25,7 +25,19 @@ from rayft.graph.errors import CypherArgumentError, CypherTypeError, LimitError
 from rayft.graph.storage.distinct import among, distinct
 from rayft.graph.values.vector import IntArray, Kind, Vector
 
-__all__ = ["BOTH", "IN", "OUT", "FloatArray", "Graph", "PositionArray", "Rows", "project"]
+__all__ = [
+    "BOTH",
+    "IN",
+    "OUT",
+    "PAGE_ROWS",
+    "POSITIONS_MAX",
+    "FloatArray",
+    "Graph",
+    "PositionArray",
+    "Rows",
+    "node_ids",
+    "project",
+]
 
 PositionArray = npt.NDArray[np.int32]
 FloatArray = npt.NDArray[np.float64]
@@ -141,7 +153,7 @@ def project(
         CypherArgumentError: a weight is infinite or not a number (NaN).
         LimitError: there is no budget for it, or the time is up.
     """
-    ids = _node_ids(root, labels, budget)
+    ids = node_ids(root, labels, budget)
     only: IntArray | None = None
     if part is not None:
         ids = ids[among(ids, distinct(np.array(part[0], dtype=np.int64)))]
@@ -160,7 +172,8 @@ def project(
     )
 
 
-def _node_ids(root: Any, labels: Sequence[str] | None, budget: Budget) -> IntArray:
+def node_ids(root: Any, labels: Sequence[str] | None, budget: Budget) -> IntArray:
+    """The ids of the nodes with one of ``labels``, or of all nodes, in ascending order."""
     found: list[IntArray] = []
     for label in (None,) if labels is None else sorted(set(labels)):
         start: int | None = 0

@@ -5,15 +5,35 @@ from __future__ import annotations
 from collections.abc import Iterable
 from difflib import get_close_matches
 
-__all__ = ["CATALOG_FUNCTIONS", "CHANGES_CATALOG", "GDS", "PROJECT", "missing_gds_name"]
+__all__ = [
+    "CATALOG_FUNCTIONS",
+    "CHANGES_CATALOG",
+    "GDS",
+    "PROGRESS_COLUMNS",
+    "PROJECT",
+    "VERSION",
+    "missing_gds_name",
+]
 
 GDS = "gds."
+# The release whose names, options and columns are followed. The clients of version 2 need 2.13.
+VERSION = "2.13.0"
 # Both a procedure and an aggregating function.
 PROJECT = "gds.graph.project"
 # How the names of the functions begin that read or change the catalog, in lower case.
 CATALOG_FUNCTIONS = ("gds.graph.", "gds.util.nodeproperty")
 # The ``detail`` of the error by which a server in read mode sends a statement to the leader.
 CHANGES_CATALOG = "ChangesCatalog"
+PROGRESS_COLUMNS = (
+    "username",
+    "jobId",
+    "taskName",
+    "progress",
+    "progressBar",
+    "status",
+    "timeStarted",
+    "elapsedTime",
+)
 
 _NAME_CHARS_MAX = 100
 # Names of older releases of the library, and what stands in their place.

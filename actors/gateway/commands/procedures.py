@@ -20,6 +20,7 @@ from rayft.actors.gateway.commands.clients import call_actor, client_addresses
 from rayft.actors.gateway.commands.context import Context
 from rayft.actors.gateway.commands.current_database import resolved
 from rayft.actors.gateway.commands.databases import change_log
+from rayft.actors.gateway.commands.progress import list_progress
 from rayft.actors.gateway.commands.tables import ENGINE_SECONDS_MAX, Table, run_engine
 from rayft.actors.gateway.commands.user_tables import own_user
 from rayft.actors.gateway.commands.users import catch_up
@@ -31,6 +32,7 @@ from rayft.bolt.limits import RESULTS
 from rayft.bolt.packstream import unpack
 from rayft.graph.cypher.syntax import Literal, Parameter
 from rayft.graph.errors import GraphError
+from rayft.graph.gds.names import PROGRESS_COLUMNS
 
 if TYPE_CHECKING:
     from rayft.graph.engine import Result
@@ -207,6 +209,9 @@ PROCEDURES: Final[Mapping[str, _Procedure]] = {
     "dbms.routing.getroutingtable": _ROUTING,
     "dbms.cluster.routing.getroutingtable": _ROUTING,
     "dbms.showcurrentuser": _Procedure(_current_user, {}, ("username", "roles", "flags")),
+    "gds.listprogress": _Procedure(
+        list_progress, {"jobId": "string", "showCompleted": "boolean"}, PROGRESS_COLUMNS, optional=2
+    ),
     "tx.getmetadata": _Procedure(_get_metadata, {}, ("metadata",)),
     "tx.setmetadata": _Procedure(_set_metadata, {"data": "map"}, ()),
     "rayft.follow.begin": _Procedure(_follow_begin, {"source": "string", "replace": "boolean"}, ()),

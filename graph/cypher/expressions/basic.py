@@ -28,6 +28,7 @@ from rayft.graph.cypher.runtime.references import NodeRef, RelationshipRef, boxe
 from rayft.graph.cypher.temporal import values
 from rayft.graph.errors import CypherArgumentError, CypherTypeError
 from rayft.graph.storage.value_codes import Coded
+from rayft.graph.values import Node, Relationship
 from rayft.graph.values.vector import BoolArray, Chunk, IntArray, Kind, Vector
 
 __all__ = [
@@ -250,6 +251,8 @@ def property_of(value: Any, key: str, context: Context) -> Any:
         if stored is None and context.check_deleted:
             check_alive(tighten([value]), np.ones(1, np.bool_), context)
         return stored
+    if isinstance(value, Node | Relationship):  # a virtual one
+        return value.properties.get(key)
     if semantics.is_temporal(value):
         found = values.component(value, key)
         if found is None:

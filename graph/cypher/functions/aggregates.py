@@ -41,6 +41,7 @@ from rayft.graph.cypher.runtime.references import boxed, tighten
 from rayft.graph.cypher.runtime.semantics import group_key, order_key
 from rayft.graph.cypher.syntax.trees import GQL_NAMES
 from rayft.graph.errors import CypherSemanticError
+from rayft.graph.gds.names import PROJECT
 from rayft.graph.storage.sorting import sorted_in_pieces
 from rayft.graph.values.vector import IntArray, Kind, Vector
 
@@ -398,6 +399,12 @@ def make_aggregate(name: str, distinct: bool = False) -> Aggregate:
         aggregate = DeviationAggregate(population=lower == "stdevp")
     elif lower in ("percentilecont", "percentiledisc"):
         aggregate = PercentileAggregate(continuous=lower == "percentilecont")
+    elif lower == PROJECT:
+        from rayft.graph.gds.cypher_projection import ProjectAggregate  # it needs the operators
+
+        if distinct:
+            raise CypherSemanticError(f"DISTINCT cannot be used with {PROJECT}: use WITH DISTINCT")
+        aggregate = ProjectAggregate()
     elif lower in AGGREGATION.aggregates:
         aggregate = CollectedAggregate(AGGREGATION.aggregates[lower])
     else:

@@ -42,6 +42,10 @@ class Aggregate:
         """Create the aggregate's state for one run."""
         raise NotImplementedError
 
+    def create_in(self, execution: Any) -> AggregateState:
+        """Create the state for a run of operators, for aggregates that need more than a budget."""
+        return self.create(execution.budget)
+
     def update(
         self, state: AggregateState, groups: IntArray, group_count: int, arguments: Sequence[Vector]
     ) -> None:

@@ -16,6 +16,7 @@ from rayft.graph.cypher.functions.definition import (
 )
 from rayft.graph.cypher.runtime.evaluation import Context
 from rayft.graph.cypher.runtime.references import NodeRef, PathRef, RelationshipRef, tighten
+from rayft.graph.values import Relationship
 from rayft.graph.values.element_ids import node_element_id, relationship_element_id
 from rayft.graph.values.vector import IntArray, Kind, Vector
 
@@ -143,6 +144,8 @@ def _types(context: Context, arguments: Sequence[Vector], length: int) -> Vector
 
 @FAMILY.add("type", 1, needs_context=True, vector=_types)
 def relationship_type(context: Context, value: Any) -> str | None:
+    if isinstance(value, Relationship):  # a virtual one
+        return value.type
     if not isinstance(value, RelationshipRef):
         raise wrong_type("type", "a Relationship", value)
     entry: tuple[str, int, int] | None = context.root.relationship_entry(value.id)
@@ -211,6 +214,8 @@ def _ends(context: Context, ids: IntArray, end: int) -> IntArray:
 
 
 def _end_of(context: Context, value: Any, end: int, name: str) -> NodeRef:
+    if isinstance(value, Relationship) and min(value.start, value.end) >= 0:  # a virtual one
+        return NodeRef((value.start, value.end)[end])
     if not isinstance(value, RelationshipRef):
         raise wrong_type(name, "a Relationship", value)
     entry = context.root.relationship_entry(value.id)
@@ -241,10 +246,10 @@ def path_nodes(value: Any) -> list[NodeRef]:
 
 
 @FAMILY.add("relationships rels", 1)
-def path_relationships(value: Any) -> list[RelationshipRef]:
+def path_relationships(value: Any) -> list[Any]:
     if not isinstance(value, PathRef):
         raise wrong_type("relationships", "a Path", value)
-    return [RelationshipRef(id) for id in value.relationships]
+    return [*value.virtual] or [RelationshipRef(id) for id in value.relationships]
 
 
 @FAMILY.add("length", 1)

@@ -26,6 +26,8 @@ from rayft.graph.cypher.functions.definition import Function
 from rayft.graph.cypher.functions.descriptions import Description, read_descriptions
 from rayft.graph.cypher.memgraph.functions import FUNCTIONS
 from rayft.graph.cypher.syntax.trees import AGGREGATES, GQL_NAMES
+from rayft.graph.gds.functions import GDS_FUNCTIONS
+from rayft.graph.gds.names import PROJECT
 
 __all__ = ["FORMS", "arities", "descriptions", "find_function", "known_names"]
 
@@ -41,6 +43,7 @@ _FAMILIES = (
     + NAMESPACES
     + (
         FUNCTIONS,
+        GDS_FUNCTIONS,
         similarity.FAMILY,
     )
 )
@@ -111,7 +114,7 @@ def arities() -> Mapping[str, tuple[int, int | None]]:
     """The least and the greatest number of arguments of each known name; ``None``: any number."""
     found: dict[str, tuple[int, int | None]] = dict.fromkeys(AGGREGATES, (0, None))
     found.update({name: one[:2] for name, one in AGGREGATION.aggregates.items()})
-    found.update({"coalesce": (1, None), "exists": (1, 1)})
+    found.update({"coalesce": (1, None), "exists": (1, 1), PROJECT: (2, 5)})
     for name, function in _functions().items():
         found[name] = (function.min_args, function.max_args)
     return found

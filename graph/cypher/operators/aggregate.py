@@ -60,7 +60,7 @@ class AggregationOperator(Operator):
         if carried and not self.keys:
             outer = execution.argument
             _, count = grouper.assign([outer.columns[name] for name in carried], outer.length)
-        states = [column.aggregate.create(execution.budget) for column in self.aggregates]
+        states = [column.aggregate.create_in(execution) for column in self.aggregates]
         budget = execution.budget
         for chunk in self.input.stream(execution.limited(0)):
             budget.check()

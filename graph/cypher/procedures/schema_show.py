@@ -48,7 +48,7 @@ from rayft.graph.storage.schema import (
 from rayft.graph.storage.store import Root
 from rayft.graph.values.vector import Chunk
 
-__all__ = ["SHOWN_COLUMNS", "SHOW_COLUMNS", "show_procedures", "type_name"]
+__all__ = ["SHOWN_COLUMNS", "SHOW_COLUMNS", "show_procedures", "signature", "type_name"]
 
 Row = tuple[Any, ...]
 

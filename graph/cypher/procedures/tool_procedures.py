@@ -60,7 +60,7 @@ def _checked_name(root: Root, arguments: Row) -> list[Row]:
     return []
 
 
-def _of_gateways(
+def of_gateways(
     name: str, inputs: Columns, outputs: Columns, text: str, defaults: Row = ()
 ) -> Procedure:
     """A procedure that gateways answer. The engine only lists it: it knows no clients."""
@@ -348,28 +348,28 @@ _ALL = (
         )
         for verb in ("collect", "stop", "clear")
     ),
-    _of_gateways(
+    of_gateways(
         "tx.setMetaData",
         (("data", "map"),),
         (),
         "What SHOW TRANSACTIONS shows as metaData of the client's transaction.",
     ),
-    _of_gateways(
+    of_gateways(
         "tx.getMetaData", (), (("metadata", "map"),), "The metadata of the client's transaction."
     ),
-    _of_gateways(
+    of_gateways(
         "dbms.listConnections",
         (),
         _text("connectionId", "connectTime", "connector", "username", "userAgent")
         + _text("serverAddress", "clientAddress"),
         "The user's connections to all servers; for administrators, those of all users.",
     ),
-    _of_gateways("dbms.killConnection", _text("id"), _KILLED, "Closes a connection."),
-    _of_gateways(
+    of_gateways("dbms.killConnection", _text("id"), _KILLED, "Closes a connection."),
+    of_gateways(
         "dbms.killConnections", (("ids", "list of string"),), _KILLED, "Closes connections."
     ),
     *(
-        _of_gateways(
+        of_gateways(
             f"dbms.{prefix}routing.getRoutingTable",
             (("context", "map"), ("database", "string")),
             (("ttl", "integer"), ("servers", "list of map")),

@@ -68,6 +68,7 @@ class Caller(NamedTuple):
     user: str = ""
     administers: bool = True
     database: str = "neo4j"
+    query: str = ""  # as the client has written it
     # Takes the job that the statement has begun (``graph/gds/jobs.py``), and None at its end.
     show_job: Callable[[Any], None] = lambda job: None
 

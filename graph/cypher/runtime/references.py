@@ -114,11 +114,18 @@ class PathRef:
 
     ``len(nodes) == len(relationships) + 1``; equal if both id sequences are (the direction in
     which a relationship was walked does not matter: openCypher 9, section on path equality).
+    A path whose relationships are not stored has them in ``virtual``.
     """
 
-    __slots__ = ("nodes", "relationships")
+    __slots__ = ("nodes", "relationships", "virtual")
 
-    def __init__(self, nodes: tuple[int, ...], relationships: tuple[int, ...]) -> None:
+    def __init__(
+        self,
+        nodes: tuple[int, ...],
+        relationships: tuple[int, ...],
+        virtual: tuple[Relationship, ...] = (),
+    ) -> None:
+        self.virtual = virtual
         self.nodes = nodes
         self.relationships = relationships
 
@@ -282,7 +289,7 @@ def _collect(value: Any, nodes: set[int], relationships: set[int], work: Work) -
         return True
     if cls is PathRef:
         nodes.update(value.nodes)
-        relationships.update(value.relationships)
+        relationships.update(() if value.virtual else value.relationships)
         return True
     if cls is list or cls is tuple or cls is dict:
         work.enter(len(value))
@@ -307,7 +314,7 @@ def _resolve(value: Any, nodes: dict[int, Node], relationships: dict[int, Relati
     if cls is PathRef:
         return Path(
             tuple(nodes[id] for id in value.nodes),
-            tuple(relationships[id] for id in value.relationships),
+            value.virtual or tuple(relationships[id] for id in value.relationships),
         )
     if cls is list or cls is tuple:
         return [_resolve(item, nodes, relationships) for item in value]

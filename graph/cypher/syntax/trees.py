@@ -61,6 +61,7 @@ _AGGREGATES = frozenset(
         "stdev",
         "stdevp",
         "sum",
+        "gds.graph.project",
         # Those of APOC (``apoc/aggregation.py``).
         "apoc.agg.first",
         "apoc.agg.graph",

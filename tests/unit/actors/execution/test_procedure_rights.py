@@ -30,6 +30,7 @@ from rayft.graph.cypher.procedures.load_csv import LOAD_CSV
 from rayft.graph.cypher.procedures.procedures import Procedure
 from rayft.graph.engine import Engine, QueryLimits, Transaction
 from rayft.graph.errors import GraphError
+from rayft.graph.gds.algorithms import GDS_ALGORITHMS
 from rayft.graph.rights import Right
 from rayft.graph.storage.store import IdAllocator, Root
 
@@ -166,7 +167,7 @@ class Server:
         if name == LOAD_CSV:
             call = "LOAD CSV FROM 'file:///a.csv' AS x"
         needed = {RESTRICTED.get(name, Right.READ)}
-        if procedure.writes or way in WRITING or "periodic" in way:
+        if (procedure.writes and not procedure.only_catalog) or way in WRITING or "periodic" in way:
             needed.add(Right.WRITE)
         for role, rights in ROLES.items():
             self.called.clear()
@@ -209,7 +210,9 @@ def test_restricted_procedures_in_every_way(server: Server, way: str) -> None:
 
 
 def test_every_procedure_directly_and_in_one_other_way(server: Server) -> None:
-    for number, name in enumerate(server.procedures):
+    # One function declares all algorithms of gds, so one of them stands for the others here.
+    others = tuple(f"gds.{each.name}." for each in GDS_ALGORITHMS[1:])
+    for number, name in enumerate(n for n in server.procedures if not n.startswith(others)):
         server.check(name, DIRECTLY)
         server.check(name, WAYS[1 + number % (len(WAYS) - 1)])
 

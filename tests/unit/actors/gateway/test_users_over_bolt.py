@@ -390,3 +390,23 @@ def test_logging_on_without_a_leader(cluster: BoltCluster) -> None:
         query = neo4j.Query("RETURN 1", metadata={"rayft.read": "local"})
         assert session.run(query).single(strict=True) == (1,)
     assert code(cluster, ("reader_3", "wrong"), server=survivor) == "Security.Unauthorized"
+
+
+def test_a_reader_has_projections_of_its_own_and_writes_no_results(cluster: BoltCluster) -> None:
+    ask(cluster, ADMIN, "CREATE (:Projected)")
+    first, second = ("analyst1", "password"), ("analyst2", "password")
+    for name, password in (first, second):
+        ask(cluster, ADMIN, f"CREATE USER {name} SET PASSWORD '{password}' CHANGE NOT REQUIRED")
+        ask(cluster, ADMIN, f"GRANT ROLE reader TO {name}")
+    ask(cluster, first, "CALL gds.graph.project('g', 'Projected', '*')")
+    assert not code(cluster, first, "CALL gds.wcc.mutate('g', {mutateProperty: 'c'})")
+    assert (
+        code(cluster, first, "CALL gds.wcc.write('g', {writeProperty: 'c'})")
+        == "Security.Forbidden"
+    )
+    assert ask(cluster, second, "CALL gds.graph.list()") == []
+    listed = "CALL gds.graph.list() YIELD configuration RETURN configuration.username"
+    assert ask(cluster, ADMIN, listed) == [["analyst1"]]
+    assert len(ask(cluster, first, "CALL gds.graph.drop('g')")) == 1
+    for statement in ("DROP USER analyst1", "DROP USER analyst2", "MATCH (n:Projected) DELETE n"):
+        ask(cluster, ADMIN, statement)

@@ -1,0 +1,146 @@
+"""The catalog as one user sees and changes it.
+
+Users see their own projections. Administrators also see those of the others, and may use one by its
+name if they have none of that name and only one user has.
+"""
+
+from __future__ import annotations
+
+import hashlib
+from collections.abc import Mapping, Sequence
+from typing import Any
+
+from rayft.graph.cypher.operators.base import Execution
+from rayft.graph.cypher.operators.statement_writer import writer_of
+from rayft.graph.cypher.runtime.budget import Budget
+from rayft.graph.cypher.runtime.evaluation import Context
+from rayft.graph.cypher.temporal.values import epoch_nanos
+from rayft.graph.errors import GraphError
+from rayft.graph.gds.configuration import refusal
+from rayft.graph.gds.projection import Projection
+from rayft.graph.storage.projections import Action, CatalogChange, StoredProjection
+from rayft.graph.storage.write_set import WriteSet
+
+__all__ = ["UserCatalog", "alter", "create", "drop", "now_ms"]
+
+_NAME_CHARS_MAX = 1_000
+
+
+class UserCatalog:
+    """The projections that the caller of a statement may use."""
+
+    def __init__(self, context: Context) -> None:
+        assert isinstance(context.budget, Budget), "no function is generated for such a statement"
+        self._context = context
+        self._budget = context.budget
+        self.caller = context.budget.caller
+
+    @property
+    def _entries(self) -> Mapping[tuple[str, str], StoredProjection]:
+        entries: Mapping[tuple[str, str], StoredProjection] = self._context.root.projections.entries
+        return entries
+
+    def visible(self) -> list[StoredProjection]:
+        """All projections that the caller may see, the oldest first."""
+        user, administers = self.caller.user, self.caller.administers
+        return [each for each in self._entries.values() if administers or each.owner == user]
+
+    def has_own(self, name: Any) -> bool:
+        return (self.caller.user, _checked_name(name)) in self._entries
+
+    def find(self, name: Any, owner: str | None = None) -> StoredProjection | None:
+        """Look up a projection, of ``owner`` if one is named. Raises ``GraphError``."""
+        name = _checked_name(name)
+        if owner and owner != self.caller.user and not self.caller.administers:
+            raise GraphError(
+                "Only administrators may use the projections of other users. Nothing was done.",
+                code="Neo.ClientError.Security.Forbidden",
+            )
+        found = self._entries.get((owner or self.caller.user, name))
+        if found is not None or owner:
+            return found
+        others = [each for each in self.visible() if each.name == name]
+        if len(others) > 1:
+            owners = ", ".join(f"'{each.owner}'" for each in others)
+            raise refusal(f"The users {owners} each have a graph `{name}`. Choose by `username`.")
+        return others[0] if others else None
+
+    def get(self, name: Any, owner: str | None = None) -> StoredProjection:
+        """Look up a projection. Raises ``GraphError`` if there is none."""
+        found = self.find(name, owner)
+        if found is None:
+            raise refusal(
+                f"Graph with name `{name}` does not exist on database `{self.caller.database}`. "
+                "gds.graph.list() shows those that do, and gds.graph.project makes one."
+            )
+        return found
+
+    def open(self, name: Any, owner: str | None = None) -> Projection:
+        """Look up a projection to read what is in it. Raises ``GraphError``."""
+        projection = Projection(self.get(name, owner), self._budget)
+        if self.visibility() not in ("", projection.header["visibility"]):
+            raise GraphError(
+                f"The graph `{name}` was projected under other privileges than the user has now. "
+                "Drop it, and project it again. Nothing was done.",
+                code="Neo.ClientError.Security.Forbidden",
+            )
+        return projection
+
+    def check_free(self, name: Any) -> None:
+        """Raise ``GraphError`` unless the caller can give a new projection this name."""
+        if self.has_own(name):
+            raise refusal(
+                f"A graph with name '{name}' already exists. Drop it with gds.graph.drop, or "
+                "choose another name."
+            )
+
+    def visibility(self) -> str:
+        """A digest of the privileges by which the caller sees less than the whole graph, if any."""
+        restrictions = getattr(self._context.root, "restrictions", None)
+        if restrictions is None or not restrictions.hides:
+            return ""
+        return hashlib.sha256(repr(sorted(map(repr, restrictions.privileges))).encode()).hexdigest()
+
+
+def _checked_name(name: Any) -> str:
+    if not isinstance(name, str) or not name.strip() or len(name) > _NAME_CHARS_MAX:
+        raise refusal(
+            f"The name of a graph must be a string of 1 to {_NAME_CHARS_MAX} characters that is "
+            f"not blank, not {name!r:.80}."
+        )
+    return name
+
+
+def now_ms(context: Context) -> int:
+    """The time of the statement, in milliseconds since 1970."""
+    return epoch_nanos(context.now) // 1_000_000
+
+
+def create(execution: Execution, name: str, parts: Mapping[str, bytes]) -> None:
+    """Add a projection of the caller to the catalog."""
+    context = execution.context
+    catalog = UserCatalog(context)
+    catalog.check_free(name)
+    identity = context.random.getrandbits(63)
+    owner = catalog.caller.user
+    _apply(execution, CatalogChange(Action.CREATE, owner, name, identity, now_ms(context), parts))
+
+
+def alter(
+    execution: Execution,
+    stored: StoredProjection,
+    added: Mapping[str, bytes],
+    removed: Sequence[str] = (),
+) -> None:
+    """Add parts to a projection, and remove others."""
+    which = stored.owner, stored.name, stored.identity, now_ms(execution.context)
+    _apply(execution, CatalogChange(Action.ALTER, *which, added, tuple(removed)))
+
+
+def drop(execution: Execution, stored: StoredProjection) -> None:
+    """Remove a projection from the catalog."""
+    _apply(execution, CatalogChange(Action.DROP, stored.owner, stored.name, stored.identity, 0))
+
+
+def _apply(execution: Execution, change: CatalogChange) -> None:
+    writer_of(execution).apply(WriteSet(projections=(change,)))

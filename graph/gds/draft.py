@@ -1,0 +1,110 @@
+"""A projection while it is being made, whether from labels and types or from a query's rows."""
+
+from __future__ import annotations
+
+from collections.abc import Mapping, Sequence
+from typing import Any
+
+import numpy as np
+
+from rayft.graph.cypher.operators.base import Execution
+from rayft.graph.cypher.runtime.budget import Budget
+from rayft.graph.cypher.runtime.semantics import type_name
+from rayft.graph.gds import catalog
+from rayft.graph.gds.configuration import refusal, shown
+from rayft.graph.gds.node_values import ValuesBuilder
+from rayft.graph.gds.parts import Array
+from rayft.graph.gds.projection import (
+    Relationships,
+    label_part,
+    nodes_part,
+    property_part,
+    type_part,
+)
+from rayft.graph.values.vector import Kind, Vector
+
+__all__ = ["AGGREGATIONS", "Draft", "aggregated", "relationship_values"]
+
+AGGREGATIONS = ("DEFAULT", "NONE", "SINGLE", "SUM", "MIN", "MAX", "COUNT")
+_REDUCTIONS = {"SUM": np.add, "COUNT": np.add, "MIN": np.fmin, "MAX": np.fmax}
+_FROM_DATABASE = "PERSISTENT"
+
+
+class Draft:
+    """Collects the parts of a new projection, whose nodes have the ascending ``ids``."""
+
+    def __init__(self, execution: Execution, ids: Array) -> None:
+        self._execution = execution
+        self._budget = execution.budget
+        self._parts: dict[str, bytes] = {}
+        self._members: dict[str, Array] = {}
+        self.ids = ids
+        self.relationship_count = 0
+
+    def add_label(self, label: str, positions: Array) -> None:
+        """Give some nodes a label. Each node must get at least one."""
+        self._budget.charge(len(self.ids))
+        members = self._members[label] = np.zeros(len(self.ids), dtype=np.bool_)
+        members[positions] = True
+        self._parts |= label_part(label, members, self._budget)
+
+    def add_property(self, name: str, labels: Sequence[str], builder: ValuesBuilder) -> None:
+        """Add a property of the nodes that have one of ``labels``."""
+        present = np.logical_or.reduce([self._members[label] for label in labels])
+        values = builder.build(len(self.ids))[present]
+        self._parts |= property_part(name, labels, values, _FROM_DATABASE, self._budget)
+
+    def add_type(self, name: str, relationships: Relationships) -> None:
+        self.relationship_count += relationships.count
+        self._parts |= type_part(name, relationships, len(self.ids), _FROM_DATABASE, self._budget)
+
+    def store(self, name: str, configuration: Mapping[str, Any], *, stored_nodes: bool) -> None:
+        """Enter the projection into the catalog. ``stored_nodes``: its ids are the database's."""
+        context = self._execution.context
+        header = {
+            "configuration": shown(configuration),
+            "created_ms": catalog.now_ms(context),
+            "stored_nodes": stored_nodes,
+            "visibility": catalog.UserCatalog(context).visibility(),
+        }
+        parts = nodes_part(self.ids, header, self._budget) | self._parts
+        catalog.create(self._execution, name, parts)
+
+
+def relationship_values(values: Vector, name: str, default: float) -> Array:
+    """Convert the values of a relationship property to floats. Raises ``GraphError``."""
+    if values.kind in (Kind.INT, Kind.FLOAT):
+        found = values.data.astype(np.float64)
+        found[values.null_mask()] = default
+        return found
+    given = values.to_list()
+    for value in given:
+        if value is not None and type(value) not in (int, float):
+            raise refusal(
+                f"The relationship property `{name}` cannot be projected: its values must be "
+                f"numbers, but one is {type_name(value)}."
+            )
+    return np.array([default if value is None else value for value in given], dtype=np.float64)
+
+
+def aggregated(given: Relationships, ways: Mapping[str, str], budget: Budget) -> Relationships:
+    """Merge parallel relationships. A property that ``ways`` does not reduce keeps its first value.
+
+    For COUNT, the values must be 1 or 0 already.
+    """
+    sources, targets = given.sources, given.targets
+    if given.undirected:
+        sources, targets = np.minimum(sources, targets), np.maximum(sources, targets)
+    with budget.reserving(40 * len(sources)):
+        pairs = sources.astype(np.int64) << 32 | targets
+        order = np.argsort(pairs, kind="stable")
+        starts = np.flatnonzero(np.diff(pairs[order], prepend=-1))
+    budget.check()
+    first, properties = order[starts], {}
+    for name, values in given.properties.items():
+        reduction = _REDUCTIONS.get(ways.get(name, ""))
+        if reduction is None or not len(starts):
+            properties[name] = values[first]
+        else:
+            properties[name] = reduction.reduceat(values[order], starts)
+    return Relationships(sources[first], targets[first], properties, given.undirected, True)

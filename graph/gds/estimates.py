@@ -1,0 +1,130 @@
+"""The mode ``estimate``: how much memory a projection or a run would take, without making it."""
+
+from __future__ import annotations
+
+from collections.abc import Mapping
+from typing import Any
+
+import numpy as np
+
+from rayft.graph.algorithms.catalogue import Job
+from rayft.graph.algorithms.projection import POSITIONS_MAX, Graph
+from rayft.graph.cypher.procedures.procedures import Call
+from rayft.graph.gds.algorithms import GdsAlgorithm, similarity_properties
+from rayft.graph.gds.catalog import UserCatalog
+from rayft.graph.gds.configuration import Configuration, option, read_configuration
+from rayft.graph.gds.native_projection import counts_of, native_configuration
+from rayft.graph.gds.projection import Selection
+from rayft.graph.gds.run import WEIGHT, job_options
+from rayft.graph.gds.tables import Rows, readable_size
+
+__all__ = ["ESTIMATE", "estimate_projection", "estimate_run"]
+
+ESTIMATE = {
+    "requiredMemory": "string",
+    "treeView": "string",
+    "mapView": "map",
+    "bytesMin": "integer",
+    "bytesMax": "integer",
+    "nodeCount": "integer",
+    "relationshipCount": "integer",
+    "heapPercentageMin": "float",
+    "heapPercentageMax": "float",
+}
+_COUNTS = (
+    option("nodeCount", "integer", low=0, high=POSITIONS_MAX),
+    option("relationshipCount", "integer", low=0, high=POSITIONS_MAX),
+)
+
+
+def estimate_projection(call: Call, nodes: Any, relationships: Any, given: Any) -> Rows:
+    """Estimate a projection: its size without compression, and what making it takes."""
+    counts, sizes = _projection(call, nodes, relationships, given)
+    stored = sum(sizes.values())
+    yield _row(call, "graph projection", counts, sizes | {"while it is made": 3 * stored}, stored)
+
+
+def _projection(
+    call: Call, nodes: Any, relationships: Any, given: Any
+) -> tuple[tuple[int, int], dict[str, int]]:
+    """The counts of a projection, which may be given for a fictitious graph, and its sizes."""
+    rest = dict(given) if isinstance(given, Mapping) else given
+    named = {each.name: rest.pop(each.name, None) for each in _COUNTS if isinstance(rest, dict)}
+    node_count, count = read_configuration("the estimate", _COUNTS, named).values()
+    configuration = native_configuration(nodes, relationships, rest)
+    if node_count is None and count is None:
+        node_count, count = counts_of(call.root, configuration)
+    node_count, count = node_count or 0, count or 0
+    node_keys, keys = (
+        len({name for entry in configuration[key].values() for name in entry["properties"]})
+        for key in ("nodeProjection", "relationshipProjection")
+    )
+    degrees = 4 * node_count * len(configuration["relationshipProjection"])
+    sizes = {
+        "nodes": (8 + 8 * node_keys) * node_count,
+        "relationships": degrees + (4 + 8 * keys) * count,
+    }
+    return (node_count, count), sizes
+
+
+def estimate_run(
+    call: Call,
+    algorithm: GdsAlgorithm,
+    graph: Any,
+    configuration: Configuration,
+    passed: Mapping[str, Any],
+) -> Rows:
+    """The row that estimates a run on a projection, or on one that a map describes."""
+    sizes: dict[str, int] = {}
+    widths: dict[str, int] = {}
+    if isinstance(graph, Mapping):
+        rest = dict(graph)
+        ends = rest.pop("nodeProjection", "*"), rest.pop("relationshipProjection", "*")
+        counts, sizes = _projection(call, *ends, rest)
+    else:
+        projection = UserCatalog(call.execution.context).open(graph, configuration["username"])
+        chosen = configuration["nodeLabels"], configuration["relationshipTypes"]
+        selection = Selection(projection, *chosen)
+        counts = selection.count, projection.relationship_count(selection.types)
+        widths = {k: (*part.shape("values"), 1)[1] for k, part in projection.properties.items()}
+    node_count, count = counts
+
+    def blank(*shape: int) -> Any:  # has a shape, and takes no memory
+        return np.broadcast_to(np.zeros(1), shape)
+
+    named = configuration.get("nodeProperties")
+    metrics = {} if named is None else similarity_properties(named)
+    features = configuration.get("featureProperties", ())
+    values = {name: blank(node_count, widths.get(name, 1)) for name in (*metrics, *features)}
+    options = job_options(algorithm.entry, passed) | {
+        "properties": [(name, metric, values[name]) for name, metric in metrics.items()],
+        "features": [(name, values[name]) for name in features],
+    }
+    weights = blank(count) if configuration.get(WEIGHT) else None
+    shape = Graph(blank(node_count), blank(count), blank(count), None, weights)
+    sizes["unpacked graph"] = 8 * node_count + (8 if weights is None else 16) * count
+    sizes["algorithm"] = int(Job(algorithm.entry, shape, options, frozenset()).memory_bytes)
+    yield _row(call, algorithm.name, counts, sizes, sum(sizes.values()))
+
+
+def _row(
+    call: Call, name: str, counts: tuple[int, int], sizes: Mapping[str, int], least: int
+) -> dict[str, Any]:
+    most = sum(sizes.values())
+    required = readable_size(most)
+    if least < most:
+        required = f"[{readable_size(least)} ... {required}]"
+    parts = [{"name": part, "memoryUsage": readable_size(size)} for part, size in sizes.items()]
+    lines = [f"{name}: {required}", *[f"|-- {p['name']}: {p['memoryUsage']}" for p in parts]]
+    allowed = call.budget.used_bytes + call.budget.left_bytes
+    return {
+        "requiredMemory": required,
+        "treeView": "\n".join(lines),
+        "mapView": {"name": name, "memoryUsage": required, "components": parts},
+        "bytesMin": least,
+        "bytesMax": most,
+        "nodeCount": counts[0],
+        "relationshipCount": counts[1],
+        "heapPercentageMin": least / allowed,
+        "heapPercentageMax": most / allowed,
+    }

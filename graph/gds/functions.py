@@ -1,0 +1,129 @@
+"""The functions of ``gds``, other than the similarity functions."""
+
+from __future__ import annotations
+
+import math
+from collections.abc import Sequence
+from dataclasses import replace
+from typing import TYPE_CHECKING, Any
+
+import numpy as np
+
+from rayft.graph.cypher.apoc.support.definition import Namespace
+from rayft.graph.cypher.functions.descriptions import Description
+from rayft.graph.cypher.runtime.evaluation import Context
+from rayft.graph.cypher.runtime.references import NodeRef, boxed
+from rayft.graph.gds.configuration import refusal
+from rayft.graph.gds.names import PROJECT, VERSION
+from rayft.graph.gds.node_values import as_vector
+from rayft.graph.values.vector import Kind, Vector
+
+if TYPE_CHECKING:
+    from rayft.graph.gds.catalog import UserCatalog
+
+__all__ = ["GDS_FUNCTIONS"]
+
+GDS_FUNCTIONS = Namespace()
+_function = GDS_FUNCTIONS.function
+
+GDS_FUNCTIONS.descriptions.append(
+    Description(
+        "Aggregating",
+        f"{PROJECT}(graphName :: STRING, sourceNode :: ANY, targetNode = null :: ANY, "
+        "dataConfig = null :: MAP, configuration = null :: MAP) :: MAP",
+        "Makes a projection with a relationship for each row.",
+    )
+)
+_function("gds.version() :: STRING", "The version of GDS that is followed here.")(lambda: VERSION)
+_function("gds.util.NaN() :: FLOAT", "Not a number.")(lambda: math.nan)
+_function("gds.util.infinity() :: FLOAT", "Positive infinity.")(lambda: math.inf)
+_function(
+    "gds.util.isFinite(value :: FLOAT) :: BOOLEAN",
+    "Whether a value is a finite number.",
+    nulls=True,
+)(lambda value: value is not None and math.isfinite(value))
+_function(
+    "gds.util.isInfinite(value :: FLOAT) :: BOOLEAN",
+    "Whether a value is infinite, not a number, or null.",
+    nulls=True,
+)(lambda value: value is None or not math.isfinite(value))
+
+
+def _catalog(context: Context) -> UserCatalog:
+    from rayft.graph.gds.catalog import UserCatalog  # it needs the operators, which need functions
+
+    return UserCatalog(context)
+
+
+def _id(node: Any) -> int:
+    if type(node) is not NodeRef and type(node) is not int:
+        raise refusal(f"Expected a node or its id, not {node!r:.80}.")
+    number: int = node.id if type(node) is NodeRef else node
+    return number
+
+
+def _nodes(context: Context, ids: Vector) -> Vector:
+    """The nodes with these ids; null for an id that no node has."""
+    valid = ~ids.null_mask() & (ids.data >= 0) & (ids.data < context.root.next_node_id)
+    valid[valid] = context.root.nodes_alive(ids.data[valid])
+    return Vector(Kind.NODE, np.where(valid, ids.data, 0), None if valid.all() else valid)
+
+
+@_function(
+    "gds.util.asNodes(nodeIds :: LIST<ANY>) :: LIST<NODE>",
+    "The nodes with some ids, as far as they exist.",
+    context=True,
+)
+def as_nodes(context: Context, ids: Sequence[Any]) -> list[Any]:
+    found = boxed(_nodes(context, Vector.of(Kind.INT, [_id(each) for each in ids])))
+    return [node for node in found if node is not None]
+
+
+@_function("gds.util.asNode(nodeId :: ANY) :: NODE", "The node with an id, or null.", context=True)
+def as_node(context: Context, node: Any) -> Any:
+    return next(iter(as_nodes(context, [node])), None)
+
+
+def _as_node_column(context: Context, arguments: Sequence[Vector], length: int) -> Vector | None:
+    (ids,) = arguments
+    return _nodes(context, ids) if ids.kind is Kind.INT and len(ids) == length else None
+
+
+GDS_FUNCTIONS.functions["gds.util.asnode"] = replace(
+    GDS_FUNCTIONS.functions["gds.util.asnode"], vector=_as_node_column
+)
+
+
+@_function(
+    "gds.graph.exists(graphName :: STRING) :: BOOLEAN",
+    "Whether the user has a projection with a name.",
+    context=True,
+    volatile=True,
+)
+def exists(context: Context, name: str) -> bool:
+    return _catalog(context).has_own(name)
+
+
+@_function(
+    "gds.util.nodeProperty(graphName :: STRING, nodeId :: ANY, propertyKey :: STRING, "
+    "nodeLabel = '*' :: STRING) :: ANY",
+    "The value that a node has for a property in a projection.",
+    context=True,
+    volatile=True,
+)
+def node_property(context: Context, name: str, node: Any, key: str, label: str) -> Any:
+    known = _catalog(context)
+    stored = known.get(name)
+    place = (id(stored), key, label)
+    if place not in context.cache:
+        projection = known.open(name)
+        values = projection.values(key)
+        having = projection.members(projection.properties[key].header["labels"])
+        having &= projection.members(projection.chosen("node label", projection.labels, (label,)))
+        context.cache[place] = stored, projection.ids, having, values  # stored keeps its id
+    _, ids, having, values = context.cache[place]
+    position = int(np.searchsorted(ids, _id(node)))
+    if position == len(ids) or ids[position] != _id(node):
+        raise refusal(f"The node with id {_id(node)} is not in the graph `{name}`.")
+    value = as_vector(values[position : position + 1]).to_list()[0]
+    return value if having[position] and value == value else None  # NaN is a missing float

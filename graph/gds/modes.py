@@ -1,0 +1,148 @@
+"""The modes stream, stats, mutate and write of every algorithm, each with its ``estimate``."""
+
+from __future__ import annotations
+
+from collections.abc import Iterator
+from typing import Any
+
+from rayft.graph.algorithms.catalogue import Runner
+from rayft.graph.cypher.procedures.procedures import Call, Procedure
+from rayft.graph.gds import catalog
+from rayft.graph.gds.algorithms import GDS_ALGORITHMS, GdsAlgorithm
+from rayft.graph.gds.configuration import (
+    COMMON,
+    CONCURRENCY,
+    WRITE_CONCURRENCY,
+    Configuration,
+    option,
+    read_configuration,
+    shown,
+)
+from rayft.graph.gds.estimates import ESTIMATE, estimate_run
+from rayft.graph.gds.jobs import running
+from rayft.graph.gds.projection import Selection
+from rayft.graph.gds.results import PathResult
+from rayft.graph.gds.run import Run
+from rayft.graph.gds.tables import CATALOG, DATABASE, Rows, procedure
+from rayft.graph.gds.writing import check_writable
+
+__all__ = ["mode_procedures"]
+
+_MODES = {
+    "stream": "gives the result as rows",
+    "stats": "gives a summary of the result",
+    "mutate": "adds the result to the projection",
+    "write": "writes the result to the database",
+}
+_CHANGES = {"mutate": CATALOG, "write": DATABASE}
+_SELECTION = (
+    option("nodeLabels", "strings", ("*",)),
+    option("relationshipTypes", "strings", ("*",)),
+)
+_TIMES = ("preProcessingMillis", "computeMillis", "postProcessingMillis")
+
+
+def mode_procedures(runner: Runner) -> Iterator[Procedure]:
+    """The procedures of all algorithms. ``runner`` runs their jobs."""
+    for algorithm in GDS_ALGORITHMS:
+        for mode in _MODES:
+            if mode != "stats" or algorithm.form is not PathResult:
+                yield from _Mode(algorithm, mode, runner).procedures()
+
+
+class _Mode:
+    """One algorithm in one mode."""
+
+    def __init__(self, algorithm: GdsAlgorithm, mode: str, runner: Runner) -> None:
+        self._algorithm = algorithm
+        self._mode = mode
+        self._runner = runner
+        self._name = f"gds.{algorithm.name}.{mode}"
+        targets = algorithm.form.options(mode) if mode in _CHANGES else ()
+        self._required = (*algorithm.required, *[o.name for o in targets if o.kind == "string"])
+        self._options = (*algorithm.options, *targets, *_SELECTION, CONCURRENCY, *COMMON)
+        self._not_honoured = dict(algorithm.not_honoured)
+        if algorithm.size_option and mode in ("stream", "write"):
+            self._options += (option(algorithm.size_option, "integer", low=1),)
+        if mode == "write":
+            self._options += (WRITE_CONCURRENCY,)
+            self._not_honoured["writeToResultStore"] = False
+
+    def procedures(self) -> Iterator[Procedure]:
+        algorithm, mode = self._algorithm, self._mode
+        outputs = dict(algorithm.streamed)
+        if mode != "stream":
+            outputs = {**algorithm.statistics, **dict.fromkeys(_TIMES, "integer")}
+            if mode in _CHANGES:
+                outputs.pop("similarityPairs", None)
+                outputs |= {f"{mode}Millis": "integer", algorithm.form.WRITTEN: "integer"}
+            outputs["configuration"] = "map"
+        inputs = {"graphName": "string", "configuration": "map"}
+        text = f"{algorithm.description}: {_MODES[mode]}."
+        yield procedure(self._name, text, self._run, inputs, outputs, ({},), _CHANGES.get(mode, ""))
+        inputs = {"graphNameOrConfiguration": "any", "algoConfiguration": "map"}
+        text = f"Estimates the memory that {self._name} takes."
+        yield procedure(f"{self._name}.estimate", text, self._estimate, inputs, ESTIMATE, ({},))
+
+    def _read(self, given: Any, required: tuple[str, ...]) -> tuple[Configuration, dict[str, Any]]:
+        """The configuration by the names of GDS, and what is passed on of it by its keys."""
+        found = read_configuration(self._name, self._options, given, required, self._not_honoured)
+        return found, {each.key: found[each.name] for each in self._options if each.key}
+
+    def _estimate(self, call: Call, graph: Any, given: Any) -> Rows:
+        sized = tuple(
+            each.name for each in self._options if each.key and each.name in self._required
+        )
+        return estimate_run(call, self._algorithm, graph, *self._read(given, sized))
+
+    def _run(self, call: Call, name: Any, given: Any) -> Rows:
+        algorithm, mode = self._algorithm, self._mode
+        configuration, passed = self._read(given, self._required)
+        with running(call.execution, algorithm.name, configuration) as job:
+            selection = _selection(call, name, configuration)
+            projection = selection.projection
+            if mode == "mutate":
+                algorithm.form.check_mutate(projection, configuration)
+            elif mode == "write":
+                check_writable(projection)
+            times = {"preProcessingMillis": job.lap_ms(), "postProcessingMillis": 0}
+            streams = mode == "stream"
+            run = Run(
+                call, self._runner, algorithm.entry, selection, configuration, passed, streams
+            )
+            used = call.budget.used_bytes - _shared_bytes(call)
+            result = algorithm.compute(run)
+            held = call.budget.used_bytes - _shared_bytes(call) - used
+            times["computeMillis"] = job.lap_ms()
+            call.budget.progress, written = 1.0, 0
+            if mode == "mutate":
+                written, parts = result.mutate(selection, configuration)
+                catalog.alter(call.execution, projection.stored, parts)
+            elif mode == "write":
+                written = result.write(call, configuration)
+        if streams:
+            yield from result.stream(call)
+        else:
+            done = {f"{mode}Millis": job.lap_ms(), result.WRITTEN: written}
+            yield result.statistics | times | done | {"configuration": shown(configuration)}
+        call.budget.release(held)
+
+
+def _shared_bytes(call: Call) -> int:
+    """The memory of the graph that the rows of a CALL share."""
+    return int(call.memo["graph"][2].size_bytes) if "graph" in call.memo else 0
+
+
+def _selection(call: Call, name: Any, configuration: Configuration) -> Selection:
+    """What a call works on. The rows of a CALL share it while they ask for the same."""
+    user_catalog = catalog.UserCatalog(call.execution.context)
+    chosen = configuration["nodeLabels"], configuration["relationshipTypes"]
+    stored = user_catalog.get(name, configuration["username"])
+    kept = call.memo.get("selection")
+    if kept is None or kept[0].projection.stored is not stored or kept[1] != chosen:
+        call.budget.release(0 if kept is None else kept[2])
+        used = call.budget.used_bytes
+        selection = Selection(user_catalog.open(name, configuration["username"]), *chosen)
+        kept = call.memo["selection"] = selection, chosen, call.budget.used_bytes - used
+    found: Selection = kept[0]
+    return found

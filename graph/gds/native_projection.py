@@ -1,0 +1,257 @@
+"""Native projections: ``CALL gds.graph.project(name, labels, types)``.
+
+The short forms of both arguments are first expanded to maps, which the result shows. The graph is
+then read a page at a time, through the statement's root, so a user projects what that user may see.
+"""
+
+from __future__ import annotations
+
+import math
+from collections.abc import Iterator, Mapping, Sequence
+from typing import Any
+
+import numpy as np
+
+from rayft.graph.algorithms.options import Option
+from rayft.graph.algorithms.projection import PAGE_ROWS, node_ids
+from rayft.graph.cypher.operators.base import Execution
+from rayft.graph.cypher.runtime.budget import Budget
+from rayft.graph.gds.catalog import UserCatalog
+from rayft.graph.gds.configuration import (
+    COMMON,
+    CONCURRENCY,
+    READ_CONCURRENCY,
+    Configuration,
+    choice,
+    option,
+    read_configuration,
+    refusal,
+    shown,
+)
+from rayft.graph.gds.draft import AGGREGATIONS, Draft, aggregated, relationship_values
+from rayft.graph.gds.jobs import running
+from rayft.graph.gds.names import PROJECT
+from rayft.graph.gds.node_values import ValuesBuilder
+from rayft.graph.gds.parts import Array
+from rayft.graph.gds.projection import ALL, Relationships
+from rayft.graph.storage.distinct import distinct
+from rayft.graph.values.vector import CHUNK_ROWS
+
+__all__ = ["counts_of", "native_configuration", "project"]
+
+Entries = dict[str, Configuration]
+
+_OPTIONS = (
+    *COMMON,
+    CONCURRENCY,
+    READ_CONCURRENCY,
+    option("nodeProperties", "any"),
+    option("relationshipProperties", "any"),
+    option("validateRelationships", "boolean", False),
+)
+_AGGREGATION = choice("aggregation", "DEFAULT", AGGREGATIONS)
+_LABEL = (option("label", "string"), option("properties", "any"))
+_TYPE = (
+    option("type", "string"),
+    choice("orientation", "NATURAL", ("NATURAL", "REVERSE", "UNDIRECTED")),
+    _AGGREGATION,
+    option("indexInverse", "boolean", False),
+    option("properties", "any"),
+)
+_NODE_PROPERTY = (option("property", "string"), option("defaultValue", "any"))
+_RELATIONSHIP_PROPERTY = (*_NODE_PROPERTY, _AGGREGATION)
+# Lists are read as Python objects, which a thousand embeddings make many enough.
+_NODE_PAGE_ROWS = CHUNK_ROWS // 8
+
+
+def native_configuration(nodes: Any, relationships: Any, given: Any) -> Configuration:
+    """Read the arguments of a native projection, and expand them. Raises ``GraphError``."""
+    configuration = read_configuration(PROJECT, _OPTIONS, given)
+    labels = _entries("node projection", nodes, _LABEL)
+    types = _entries("relationship projection", relationships, _TYPE)
+    if not labels:
+        raise refusal("The node projection is empty. Name a label, or '*' for all nodes.")
+    for entries, key, options in (
+        (labels, "nodeProperties", _NODE_PROPERTY),
+        (types, "relationshipProperties", _RELATIONSHIP_PROPERTY),
+    ):
+        common = configuration[key] = _properties(configuration[key], options)
+        for entry in entries.values():
+            entry["properties"] = common | _properties(entry["properties"], options)
+    return configuration | {"nodeProjection": labels, "relationshipProjection": types}
+
+
+def _entries(what: str, given: Any, options: Sequence[Option]) -> Entries:
+    """Expand a name, a list or a map. The first option is the name that the database has."""
+    source = options[0].name
+    if isinstance(given, str):
+        given = {ALL if given == "*" else given: given}
+    if isinstance(given, list) or type(given) is tuple:
+        return {k: v for each in given for k, v in _entries(what, each, options).items()}
+    if not isinstance(given, Mapping):
+        raise refusal(f"A {what} must be a string, a list or a map, not {given!r:.80}.")
+    found = {}
+    for name, value in given.items():
+        settings = {source: value} if isinstance(value, str) else value
+        entry = read_configuration(f"the {what} `{name}`", options, settings)
+        entry[source] = entry[source] or name
+        found[ALL if name == "*" else name] = entry
+    return found
+
+
+def _properties(given: Any, options: Sequence[Option]) -> Entries:
+    found = _entries("property projection", {} if given is None else given, options)
+    for name, entry in found.items():
+        default = entry["defaultValue"]
+        is_list = isinstance(default, list | tuple) and options is _NODE_PROPERTY
+        if default is not None and {*map(type, default if is_list else [default])} - {int, float}:
+            raise refusal(f"The `defaultValue` of `{name}` must be a number, not {default!r:.80}.")
+    return found
+
+
+def counts_of(root: Any, configuration: Configuration) -> tuple[int, int]:
+    """Upper bounds on the numbers of nodes and relationships that a projection would have."""
+    _check_names(root, configuration)
+    labels = {entry["label"] for entry in configuration["nodeProjection"].values()}
+    nodes = root.node_count if "*" in labels else sum(map(root.label_count, labels))
+    relationships = 0
+    for entry in configuration["relationshipProjection"].values():
+        count = root.relationship_count if entry["type"] == "*" else root.type_count(entry["type"])
+        relationships += count * (2 if entry["orientation"] == "UNDIRECTED" else 1)
+    return min(nodes, root.node_count), relationships
+
+
+def _check_names(root: Any, configuration: Configuration) -> None:
+    """Refuse names that the database has never had, which are probably misspelled."""
+    for what, key, source, number in (
+        ("label", "nodeProjection", "label", root.label_id),
+        ("relationship type", "relationshipProjection", "type", root.type_id),
+    ):
+        for entry in configuration[key].values():
+            if entry[source] != "*" and number(entry[source]) is None:
+                raise refusal(f"The {what} `{entry[source]}` was not found in the database.")
+            for each in entry["properties"].values():
+                name = each["property"]
+                if name != "*" and each["defaultValue"] is None and root.key_id(name) is None:
+                    raise refusal(
+                        f"The property `{name}` was not found in the database. To project it "
+                        "anyway, give it a `defaultValue`."
+                    )
+
+
+def project(
+    execution: Execution, name: Any, nodes: Any, relationships: Any, given: Any
+) -> Iterator[dict[str, Any]]:
+    """Make a native projection, and yield the row that describes it."""
+    root, budget = execution.context.root, execution.budget
+    UserCatalog(execution.context).check_free(name)
+    configuration = native_configuration(nodes, relationships, given)
+    _check_names(root, configuration)
+    with running(execution, "Loading", configuration) as job:
+        draft = _read_nodes(execution, configuration["nodeProjection"])
+        budget.charge(4 * root.next_node_id)
+        positions = np.full(root.next_node_id + 1, -1, dtype=np.int32)
+        positions[draft.ids] = np.arange(len(draft.ids), dtype=np.int32)
+        types = configuration["relationshipProjection"]
+        for done, (type_name, entry) in enumerate(types.items()):
+            budget.progress = (done + 1) / (len(types) + 1)
+            strict = configuration["validateRelationships"]
+            draft.add_type(type_name, _read_type(root, budget, positions, entry, strict))
+        draft.store(name, configuration, stored_nodes=True)
+    yield {
+        "nodeProjection": shown(configuration["nodeProjection"]),
+        "relationshipProjection": shown(types),
+        "graphName": name,
+        "nodeCount": len(draft.ids),
+        "relationshipCount": draft.relationship_count,
+        "projectMillis": job.lap_ms(),
+    }
+
+
+def _read_nodes(execution: Execution, labels: Entries) -> Draft:
+    root, budget = execution.context.root, execution.budget
+    found = {
+        name: node_ids(root, None if entry["label"] == "*" else [entry["label"]], budget)
+        for name, entry in labels.items()
+    }
+    draft = Draft(execution, distinct(np.concatenate(list(found.values()))))
+    builders: dict[str, ValuesBuilder] = {}
+    for label, ids in found.items():
+        positions = np.searchsorted(draft.ids, ids)
+        draft.add_label(label, positions)
+        for name, entry in labels[label]["properties"].items():
+            builder = builders.setdefault(name, ValuesBuilder(name, budget))
+            for start in range(0, len(ids), _NODE_PAGE_ROWS):
+                page = slice(start, start + _NODE_PAGE_ROWS)
+                values = root.node_property(ids[page], entry["property"])
+                builder.put(positions[page], values, entry["defaultValue"])
+    for name, builder in builders.items():
+        having = [label for label, entry in labels.items() if name in entry["properties"]]
+        draft.add_property(name, having, builder)
+    return draft
+
+
+def _read_type(
+    root: Any, budget: Budget, positions: Array, entry: Configuration, strict: bool
+) -> Relationships:
+    ways = _aggregations(entry)
+    sources, targets = [np.empty(0, np.int32)], [np.empty(0, np.int32)]
+    values: dict[str, list[Array]] = {name: [np.empty(0)] for name in ways}
+    start: int | None = 0
+    while start is not None:
+        budget.check()
+        type_name = None if entry["type"] == "*" else entry["type"]
+        ids, start = root.scan_relationships(type_name, start, PAGE_ROWS)
+        if not len(ids):
+            continue
+        near, far = (positions[ends] for ends in root.relationship_ends(ids))
+        kept = (near >= 0) & (far >= 0)
+        if strict and not kept.all():
+            raise refusal(
+                f"The relationship with id {ids[~kept][0]} has a node that is not projected. Add "
+                "its label to the node projection, or set `validateRelationships` to false."
+            )
+        ids = ids[kept]
+        budget.charge((8 + 8 * len(ways)) * len(ids))
+        sources.append(near[kept])
+        targets.append(far[kept])
+        for name, way in ways.items() if len(ids) else ():
+            values[name].append(_read_values(root, ids, entry["properties"][name], way))
+    if entry["orientation"] == "REVERSE":
+        sources, targets = targets, sources
+    found = Relationships(
+        np.concatenate(sources),
+        np.concatenate(targets),
+        {name: np.concatenate(pages) for name, pages in values.items()},
+        entry["orientation"] == "UNDIRECTED",
+    )
+    merges = {entry["aggregation"], *ways.values()} - {"DEFAULT", "NONE"}
+    return aggregated(found, ways, budget) if merges else found
+
+
+def _aggregations(entry: Configuration) -> dict[str, str]:
+    """How each property of a type is aggregated. Raises ``GraphError`` if they contradict."""
+    ways = {
+        name: entry["aggregation"] if each["aggregation"] == "DEFAULT" else each["aggregation"]
+        for name, each in entry["properties"].items()
+    }
+    if "NONE" in ways.values() and {entry["aggregation"], *ways.values()} - {"DEFAULT", "NONE"}:
+        raise refusal(
+            f"The aggregation NONE cannot be combined with another one in `{entry['type']}`, "
+            "because parallel relationships are either kept or merged."
+        )
+    for name, way in ways.items():
+        if entry["properties"][name]["property"] == "*" and way != "COUNT":
+            raise refusal(f"The property '*' of `{name}` needs the aggregation COUNT.")
+    return ways
+
+
+def _read_values(root: Any, ids: Array, entry: Configuration, way: str) -> Array:
+    key, default = entry["property"], entry["defaultValue"]
+    if key == "*":
+        return np.ones(len(ids))
+    values = root.relationship_property(ids, key)
+    if way == "COUNT":
+        counted: Array = (~values.null_mask()).astype(np.float64)
+        return counted
+    return relationship_values(values, key, math.nan if default is None else default)

@@ -1,0 +1,254 @@
+"""A projection: how its parts are made, and how they are read.
+
+=====================  ============================================================================
+part                   what it holds
+=====================  ============================================================================
+``graph``              the ids of the nodes, ascending; a node's place there is its *position*
+``label:NAME``         a bit for each node
+``property:NAME``      the values of the nodes that have one of the property's labels
+``type:NAME``          relationships by source: degrees, targets, and an array for each property
+=====================  ============================================================================
+
+``mutate`` adds a part, and never rewrites one. An undirected relationship is stored once.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Mapping, Sequence
+from dataclasses import dataclass, field
+from functools import cached_property
+from typing import Any
+
+import numpy as np
+
+from rayft.graph.algorithms.projection import POSITIONS_MAX, Graph
+from rayft.graph.cypher.runtime.budget import Budget
+from rayft.graph.errors import LimitError
+from rayft.graph.gds import node_values
+from rayft.graph.gds.configuration import refusal
+from rayft.graph.gds.parts import Array, Part, pack
+from rayft.graph.storage.projections import StoredProjection
+
+__all__ = [
+    "ALL",
+    "PROPERTY",
+    "TYPE",
+    "Projection",
+    "Relationships",
+    "Selection",
+    "label_part",
+    "nodes_part",
+    "property_part",
+    "type_part",
+]
+
+# The label or type of what was projected with '*', or has none.
+ALL = "__ALL__"
+_GRAPH, _LABEL, PROPERTY, TYPE = "graph", "label:", "property:", "type:"
+
+
+@dataclass(slots=True)
+class Relationships:
+    """The relationships of one type, between positions."""
+
+    sources: Array
+    targets: Array
+    properties: dict[str, Array] = field(default_factory=dict)
+    undirected: bool = False
+    aggregated: bool = False  # there are no parallel ones, so an undirected loop counts once
+
+    @property
+    def count(self) -> int:
+        """The number that GDS reports, in which an undirected relationship counts twice."""
+        if not self.undirected:
+            return len(self.sources)
+        loops = int(np.count_nonzero(self.sources == self.targets)) if self.aggregated else 0
+        return 2 * len(self.sources) - loops
+
+    def take(self, rows: Array) -> Relationships:
+        """The relationships at some indices, or where a mask is true."""
+        properties = {name: values[rows] for name, values in self.properties.items()}
+        ends = self.sources[rows], self.targets[rows]
+        return Relationships(*ends, properties, self.undirected, self.aggregated)
+
+    def directed(self) -> Relationships:
+        """The same relationships, with each undirected one in both directions."""
+        if not self.undirected:
+            return self
+        back = self.take(self.sources != self.targets) if self.aggregated else self
+        return Relationships(
+            np.concatenate((self.sources, back.targets)),
+            np.concatenate((self.targets, back.sources)),
+            {k: np.concatenate((v, back.properties[k])) for k, v in self.properties.items()},
+        )
+
+
+def nodes_part(ids: Array, header: Mapping[str, Any], budget: Budget) -> dict[str, bytes]:
+    """The part with the ids of the nodes, and with what is said of the projection as a whole."""
+    if len(ids) > POSITIONS_MAX:
+        raise LimitError(f"A projection has at most {POSITIONS_MAX:,} nodes.")
+    return {_GRAPH: pack(header, {"steps": np.diff(ids, prepend=0)}, budget)}
+
+
+def label_part(label: str, members: Array, budget: Budget) -> dict[str, bytes]:
+    """The part of a label; ``members`` is a mask of all nodes."""
+    return {_LABEL + label: pack({}, {"members": np.packbits(members)}, budget)}
+
+
+def property_part(
+    name: str, labels: Sequence[str], values: Array, state: str, budget: Budget
+) -> dict[str, bytes]:
+    """The part of a node property; ``values`` are those of the nodes with one of ``labels``."""
+    arrays = node_values.as_arrays(values)
+    header = {"labels": list(labels), "type": node_values.type_of(arrays), "state": state}
+    return {PROPERTY + name: pack(header, arrays, budget)}
+
+
+def type_part(
+    name: str, relationships: Relationships, node_count: int, state: str, budget: Budget
+) -> dict[str, bytes]:
+    """The part of a relationship type."""
+    count = len(relationships.sources)
+    if count > POSITIONS_MAX // 2:
+        raise LimitError(f"A projected type has at most {POSITIONS_MAX // 2:,} relationships.")
+    with budget.reserving(count * (24 + 8 * len(relationships.properties))):
+        # Sorting numbers that end in their index is stable, and far quicker than argsort.
+        keys = relationships.sources.astype(np.int64) << 32
+        keys |= np.arange(count)
+        keys.sort()
+        keys &= 0xFFFFFFFF
+        ordered = relationships.take(keys)
+    arrays = {
+        "degrees": np.bincount(ordered.sources, minlength=node_count).astype(np.int32),
+        "targets": ordered.targets.astype(np.int32, copy=False),
+        **{PROPERTY + key: values for key, values in ordered.properties.items()},
+    }
+    header = {
+        "count": ordered.count,
+        "undirected": ordered.undirected,
+        "aggregated": ordered.aggregated,
+        "properties": list(ordered.properties),
+        "state": state,
+    }
+    return {TYPE + name: pack(header, arrays, budget)}
+
+
+class Projection:
+    """A projection of the catalog, for one statement. What it unpacks is charged to the budget."""
+
+    def __init__(self, stored: StoredProjection, budget: Budget) -> None:
+        self.stored = stored
+        self.name = stored.name
+        self.budget = budget
+        self._graph = Part(stored.parts[_GRAPH])
+        self.header = self._graph.header
+        (self.node_count,) = self._graph.shape("steps")
+        self.labels = self._parts(_LABEL)
+        self.properties = self._parts(PROPERTY)
+        self.types = self._parts(TYPE)
+
+    def _parts(self, prefix: str) -> dict[str, Part]:
+        parts = self.stored.parts.items()
+        return {name[len(prefix) :]: Part(data) for name, data in parts if name.startswith(prefix)}
+
+    @cached_property
+    def ids(self) -> Array:
+        """The ids of all nodes, ascending."""
+        return np.cumsum(self._graph.array("steps", self.budget))
+
+    def relationship_count(self, types: Sequence[str] | None = None) -> int:
+        """The number of relationships of some types, or of all."""
+        chosen = self.types if types is None else types
+        return sum([self.types[name].header["count"] for name in chosen])
+
+    def members(self, labels: Sequence[str]) -> Array:
+        """A mask of the nodes that have one of some labels."""
+        if len(labels) == len(self.labels):  # each node has a label
+            return np.ones(self.node_count, dtype=np.bool_)
+        found = np.zeros(self.node_count, dtype=np.bool_)
+        for label in labels:
+            bits = self.labels[label].array("members", self.budget)
+            found |= np.unpackbits(bits, count=self.node_count).view(np.bool_)
+        return found
+
+    def values(self, name: str) -> Array:
+        """The values of a node property for all nodes. Raises ``GraphError`` if there is none."""
+        (name,) = self.chosen("node property", self.properties, (name,), wildcard=False)
+        part = self.properties[name]
+        present = self.members(part.header["labels"])
+        return node_values.spread(node_values.from_part(part, self.budget), present)
+
+    def relationships(self, name: str, properties: Sequence[str] = ()) -> Relationships:
+        """The relationships of a type. Raises ``GraphError`` if it lacks one of ``properties``."""
+        part, budget = self.types[name], self.budget
+        for key in properties:
+            self.chosen(f"property of `{name}`", part.header["properties"], (key,), wildcard=False)
+        targets = part.array("targets", budget)
+        budget.charge(targets.nbytes)
+        return Relationships(
+            np.repeat(np.arange(self.node_count, dtype=np.int32), part.array("degrees", budget)),
+            targets,
+            {key: part.array(PROPERTY + key, budget) for key in properties},
+            part.header["undirected"],
+            part.header["aggregated"],
+        )
+
+    def chosen(
+        self, what: str, known: Any, names: Sequence[str], *, wildcard: bool = True
+    ) -> tuple[str, ...]:
+        """Resolve '*' among names. Raises ``GraphError`` if one of them is not ``known``."""
+        if wildcard and "*" in names:
+            return tuple(known)
+        for name in names:
+            if name not in known:
+                has = ", ".join(f"`{each}`" for each in list(known)[:50]) or "none"
+                raise refusal(f"The graph `{self.name}` has no {what} `{name}`. It has {has}.")
+        return tuple(dict.fromkeys(names))
+
+
+class Selection:
+    """The nodes of a projection with some labels, and the relationships of some types among them.
+
+    Raises ``GraphError`` if the projection lacks a label or type.
+    """
+
+    def __init__(self, projection: Projection, labels: Sequence[str], types: Sequence[str]) -> None:
+        self.projection = projection
+        self.labels = projection.chosen("node label", projection.labels, labels)
+        self.types = projection.chosen("relationship type", projection.types, types)
+        headers = [projection.types[name].header for name in self.types]
+        self.undirected = bool(headers) and all(header["undirected"] for header in headers)
+        self.members = projection.members(self.labels)
+        self.count = int(np.count_nonzero(self.members))
+        self._whole = self.count == projection.node_count
+        self.ids = projection.ids if self._whole else projection.ids[self.members]
+
+    def values(self, name: str) -> Array:
+        """The values of a node property for the selected nodes."""
+        values = self.projection.values(name)
+        return values if self._whole else values[self.members]
+
+    def nodes_alone(self) -> Graph:
+        """The selected nodes without any relationship."""
+        return Graph(self.ids, np.empty(0, np.int32), np.empty(0, np.int32))
+
+    def graph(self, weight: str | None, *, both_ways: bool) -> Graph:
+        """The arrays that algorithms take.
+
+        If the selection is ``undirected``, each relationship is there once, unless ``both_ways``.
+        """
+        found = [Relationships(np.empty(0, np.int32), np.empty(0, np.int32), {})]
+        for name in self.types:
+            each = self.projection.relationships(name, () if weight is None else (weight,))
+            if not self._whole:
+                each = each.take(self.members[each.sources] & self.members[each.targets])
+            found.append(each.directed() if both_ways or not self.undirected else each)
+        sources = np.concatenate([each.sources for each in found])
+        targets = np.concatenate([each.targets for each in found])
+        if not self._whole:
+            places = np.cumsum(self.members, dtype=np.int32) - 1
+            sources, targets = places[sources], places[targets]
+        weights = None
+        if weight is not None:
+            weights = np.concatenate([np.empty(0), *[r.properties[weight] for r in found[1:]]])
+        return Graph(self.ids, sources, targets, None, weights)

@@ -1,0 +1,199 @@
+"""The three forms of an algorithm's result, and what each does in each mode.
+
+A result has a value for each node, pairs of similar nodes, or paths. Each form knows the options
+and the columns that a mode adds, so an algorithm only says which form it has.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Iterator, Mapping
+from dataclasses import dataclass, field
+from typing import Any, ClassVar
+
+import numpy as np
+
+from rayft.graph.algorithms.options import Option
+from rayft.graph.cypher.apoc.creation import virtual_relationship_of
+from rayft.graph.cypher.procedures.procedures import Call
+from rayft.graph.cypher.runtime.references import NodeRef, PathRef, objects
+from rayft.graph.gds.configuration import Configuration, option, refusal
+from rayft.graph.gds.node_values import as_vector, pieces
+from rayft.graph.gds.parts import Array
+from rayft.graph.gds.projection import (
+    Projection,
+    Relationships,
+    Selection,
+    property_part,
+    type_part,
+)
+from rayft.graph.gds.writing import write_node_property, write_relationships
+from rayft.graph.values.vector import Chunk
+
+__all__ = [
+    "MUTATED",
+    "NodeResult",
+    "PairResult",
+    "PathResult",
+    "Result",
+    "check_new_type",
+    "chunks_of",
+]
+
+MUTATED = "TRANSIENT"
+
+
+def chunks_of(call: Call, columns: Mapping[str, Array]) -> Iterator[Chunk]:
+    """Yield the wanted ones among some columns of one length, of which the first has numbers."""
+    first = next(iter(columns.values()))
+    wanted = {name: values for name, values in columns.items() if name in call.wanted}
+    for piece in pieces(first, *wanted.values()):
+        vectors = {name: as_vector(values[piece]) for name, values in wanted.items()}
+        yield Chunk(vectors, len(first[piece]))
+
+
+def check_new_type(projection: Projection, name: str) -> None:
+    """Raise ``GraphError`` unless a projection can get a relationship type of this name."""
+    if name in projection.types or name == "*":
+        raise refusal(
+            f"Relationship type `{name}` already exists in the graph `{projection.name}`. Choose "
+            "another name, or remove it with gds.graph.relationships.drop."
+        )
+
+
+@dataclass
+class Result:
+    """The result of an algorithm: the ``columns`` of the mode stream, and the ``statistics``."""
+
+    columns: dict[str, Array]
+    statistics: dict[str, Any] = field(default_factory=dict)
+
+    # The column that counts what the modes write and mutate have added.
+    WRITTEN: ClassVar[str] = "relationshipsWritten"
+
+    @staticmethod
+    def options(mode: str) -> tuple[Option, ...]:
+        """The options of the mode write or mutate. Those that are strings must be given."""
+        return (option(f"{mode}RelationshipType", "string"),)
+
+    @staticmethod
+    def check_mutate(projection: Projection, configuration: Configuration) -> None:
+        """Raise ``GraphError`` if the projection has already what ``mutate`` would add."""
+        check_new_type(projection, configuration["mutateRelationshipType"])
+
+    def stream(self, call: Call) -> Iterator[Chunk]:
+        return chunks_of(call, self.columns)
+
+    def write(self, call: Call, configuration: Configuration) -> int:
+        """Write the result to the database, and return the number for ``WRITTEN``."""
+        found = self._relationships("write", configuration)
+        return write_relationships(call, configuration["writeRelationshipType"], *found)
+
+    def mutate(
+        self, selection: Selection, configuration: Configuration
+    ) -> tuple[int, dict[str, bytes]]:
+        """Return the number for ``WRITTEN``, and the parts to add to the projection."""
+        projection = selection.projection
+        *ends, properties = self._relationships("mutate", configuration)
+        sources, targets = (np.searchsorted(projection.ids, each) for each in ends)
+        return len(sources), type_part(
+            configuration["mutateRelationshipType"],
+            Relationships(sources, targets, properties),
+            projection.node_count,
+            MUTATED,
+            projection.budget,
+        )
+
+    def _relationships(
+        self, mode: str, configuration: Configuration
+    ) -> tuple[Array, Array, dict[str, Array]]:
+        """The result as relationships: the ids of their ends, and their properties."""
+        raise NotImplementedError
+
+
+@dataclass
+class NodeResult(Result):
+    """A value for each node. ``stored`` names the column that is written."""
+
+    stored: str = ""
+
+    WRITTEN: ClassVar[str] = "nodePropertiesWritten"
+
+    @staticmethod
+    def options(mode: str) -> tuple[Option, ...]:
+        return (option(f"{mode}Property", "string"),)
+
+    @staticmethod
+    def check_mutate(projection: Projection, configuration: Configuration) -> None:
+        if (name := configuration["mutateProperty"]) in projection.properties:
+            raise refusal(
+                f"Node property `{name}` already exists in the graph `{projection.name}`. Choose "
+                "another name, or remove it with gds.graph.nodeProperties.drop."
+            )
+
+    def write(self, call: Call, configuration: Configuration) -> int:
+        key, columns = configuration["writeProperty"], self.columns
+        return write_node_property(call, columns["nodeId"], key, columns[self.stored])
+
+    def mutate(
+        self, selection: Selection, configuration: Configuration
+    ) -> tuple[int, dict[str, bytes]]:
+        name, values = configuration["mutateProperty"], self.columns[self.stored]
+        budget = selection.projection.budget
+        return len(values), property_part(name, selection.labels, values, MUTATED, budget)
+
+
+class PairResult(Result):
+    """Pairs of nodes with their similarity."""
+
+    @staticmethod
+    def options(mode: str) -> tuple[Option, ...]:
+        return (*Result.options(mode), option(f"{mode}Property", "string"))
+
+    def _relationships(
+        self, mode: str, configuration: Configuration
+    ) -> tuple[Array, Array, dict[str, Array]]:
+        columns, key = self.columns, configuration[f"{mode}Property"]
+        return columns["node1"], columns["node2"], {key: columns["similarity"]}
+
+
+class PathResult(Result):
+    """Paths. As in GDS, the column ``path`` has virtual relationships with the property cost."""
+
+    @staticmethod
+    def options(mode: str) -> tuple[Option, ...]:
+        details = (option("writeNodeIds", "boolean", False), option("writeCosts", "boolean", False))
+        return (*Result.options(mode), *(details if mode == "write" else ()))
+
+    def stream(self, call: Call) -> Iterator[Chunk]:
+        if "path" not in call.wanted:
+            yield from super().stream(call)
+            return
+        for piece in pieces(self.columns["nodeIds"]):
+            vectors = {name: as_vector(values[piece]) for name, values in self.columns.items()}
+            rows = zip(*(vectors[k].to_list() for k in ("index", "nodeIds", "costs")), strict=True)
+            vectors["path"] = objects([_path(call, *row) for row in rows])
+            yield Chunk(vectors, len(vectors["path"]))
+
+    def _relationships(
+        self, mode: str, configuration: Configuration
+    ) -> tuple[Array, Array, dict[str, Array]]:
+        columns = self.columns
+        properties = {"totalCost": columns["totalCost"]}
+        for key, asked in (("nodeIds", "writeNodeIds"), ("costs", "writeCosts")):
+            if configuration.get(asked):
+                properties[key] = columns[key]
+        return columns["sourceNode"], columns["targetNode"], properties
+
+
+def _path(call: Call, index: int, nodes: list[int], costs: list[float]) -> PathRef | None:
+    """A path through these nodes; null if the database does not have all of them."""
+    context = call.execution.context
+    if not context.root.nodes_alive(np.array(nodes)).all():
+        return None
+    steps = [
+        virtual_relationship_of(
+            context, NodeRef(near), f"PATH_{index}", {"cost": cost}, NodeRef(far)
+        )
+        for near, far, cost in zip(nodes, nodes[1:], costs[1:], strict=False)
+    ]
+    return PathRef(tuple(nodes), tuple([step.id for step in steps]), tuple(steps))

@@ -1,0 +1,129 @@
+"""One run of an algorithm of ``graph/algorithms`` on a selection of a projection."""
+
+from __future__ import annotations
+
+from collections.abc import Mapping
+from dataclasses import dataclass, replace
+from typing import Any
+
+import numpy as np
+
+from rayft.graph.algorithms.catalogue import ALGORITHMS, Columns, Job, Runner, result_bytes
+from rayft.graph.algorithms.options import read_options
+from rayft.graph.algorithms.projection import BOTH, OUT, Graph
+from rayft.graph.cypher.procedures.procedures import Call
+from rayft.graph.cypher.runtime.references import NodeRef
+from rayft.graph.gds.configuration import Configuration, refusal
+from rayft.graph.gds.node_values import is_present
+from rayft.graph.gds.parts import Array
+from rayft.graph.gds.projection import Selection
+
+__all__ = ["WEIGHT", "Run", "job_options"]
+
+WEIGHT = "relationshipWeightProperty"
+
+
+def job_options(entry: str, passed: Mapping[str, Any]) -> dict[str, Any]:
+    """The options of an entry of ``ALGORITHMS``: its defaults, and those passed and not null."""
+    defaults = read_options(entry, ALGORITHMS[entry].options, {})
+    return defaults | {key: value for key, value in passed.items() if value is not None}
+
+
+@dataclass(frozen=True, slots=True)
+class Run:
+    """What an algorithm of GDS works with. ``passed`` are the options that are handed on."""
+
+    call: Call
+    runner: Runner
+    entry: str
+    selection: Selection
+    configuration: Configuration
+    passed: Mapping[str, Any]
+    streams: bool
+
+    def graph(self, *, both_ways: bool = False, positive: bool = False) -> Graph:
+        """The selected relationships. With ``positive``, other weights count as 0.
+
+        The rows of one CALL share the result. Raises ``GraphError`` for a weight that is missing.
+        """
+        weight = self.configuration.get(WEIGHT)
+        kept = self.call.memo.get("graph")
+        if kept is not None and kept[:2] == (self.selection, weight):
+            graph: Graph = kept[2]
+            return graph
+        budget = self.call.budget
+        used = budget.used_bytes - (0 if kept is None else kept[2].size_bytes)
+        graph = self.selection.graph(weight, both_ways=both_ways)
+        if graph.weights is not None:
+            if positive:
+                graph = replace(graph, weights=np.where(graph.weights > 0, graph.weights, 0.0))
+            if graph.weights is not None and not np.isfinite(graph.weights).all():
+                raise refusal(
+                    f"The weight `{weight}` of some relationships is missing or not finite. "
+                    "Project the property with a `defaultValue`."
+                )
+        budget.release(budget.used_bytes - used)
+        budget.charge(graph.size_bytes)
+        self.call.memo["graph"] = self.selection, weight, graph
+        return graph
+
+    def compute(self, wanted: str, graph: Graph | None = None, **options: Any) -> Columns:
+        """Run the algorithm for the columns that ``wanted`` lists, and for its summary."""
+        direction = BOTH if self.selection.undirected else OUT
+        given = job_options(self.entry, {"direction": direction, **self.passed, **options})
+        job = Job(self.entry, graph or self.graph(), given, frozenset([*wanted.split(), "summary"]))
+        budget = self.call.budget
+        used = budget.used_bytes
+        columns = self.runner(job, budget)
+        budget.release(budget.used_bytes - used)
+        budget.charge(result_bytes(columns))
+        return columns
+
+    def positions(self, name: str, given: Any) -> Array:
+        """The positions of the nodes, or ids, in an option. Raises ``GraphError``."""
+        values = given if isinstance(given, list | tuple) else [given]
+        numbers = [each.id if type(each) is NodeRef else each for each in values]
+        if not all(type(each) is int for each in numbers):
+            raise refusal(f"`{name}` must be given as nodes or their ids, not as {given!r:.80}.")
+        ids, wanted = self.selection.ids, np.array(numbers, dtype=np.int64)
+        places = np.searchsorted(ids, wanted)
+        for number, place in zip(numbers, places.tolist(), strict=True):
+            if place == len(ids) or ids[place] != number:
+                raise refusal(
+                    f"The node with id {number} in `{name}` is not in the graph "
+                    f"`{self.selection.projection.name}`, or lacks the labels in `nodeLabels`."
+                )
+        return places
+
+    def numbers(self, name: str, missing: float) -> Array | None:
+        """The numbers of the node property that an option names, if it names one."""
+        key = self.configuration.get(name)
+        if key is None:
+            return None
+        values = self.selection.values(key)
+        if values.ndim != 1 or values.dtype == object:
+            raise refusal(f"`{name}` must name a property of numbers, but `{key}` has lists.")
+        return np.where(is_present(values), values, missing)
+
+    def seeds(self) -> Array | None:
+        """The communities that ``seedProperty`` gives; -1 for nodes that have none."""
+        seeds = self.numbers("seedProperty", -1)
+        if seeds is None:
+            return None
+        if seeds.dtype.kind == "f" and not (np.isfinite(seeds) & (seeds == seeds.round())).all():
+            raise refusal("`seedProperty` must name a property of integers.")
+        return seeds.astype(np.int64)
+
+    def features(self, key: str) -> Any:
+        """The values of a node property, in the form that kNN and FastRP take."""
+        values = self.selection.values(key)
+        if not (present := is_present(values)).all():
+            raise refusal(
+                f"The node with id {self.selection.ids[~present][0]} has no value for `{key}`. "
+                "Project the property with a `defaultValue`, or choose nodes by `nodeLabels`."
+            )
+        if values.dtype != object:
+            return values
+        if len({len(each) for each in values}) == 1:
+            return np.stack(list(values))
+        return [each.tolist() for each in values]

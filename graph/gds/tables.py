@@ -1,0 +1,60 @@
+"""Declares procedures whose rows are dictionaries, or chunks where there may be many."""
+
+from __future__ import annotations
+
+from collections.abc import Callable, Iterable, Iterator, Mapping
+from typing import Any
+
+from rayft.graph.cypher.procedures.procedures import Call, Procedure
+from rayft.graph.cypher.runtime.references import tighten
+from rayft.graph.values.vector import Chunk
+
+__all__ = ["CATALOG", "DATABASE", "Rows", "procedure", "readable_size"]
+
+Rows = Iterable[Mapping[str, Any] | Chunk]
+# What a procedure changes.
+CATALOG, DATABASE = "catalog", "database"
+
+
+def procedure(
+    name: str,
+    description: str,
+    function: Callable[..., Rows],
+    inputs: Mapping[str, str],
+    outputs: Mapping[str, str],
+    defaults: tuple[Any, ...] = (),
+    changes: str = "",
+) -> Procedure:
+    """Make a procedure of ``function(call, *arguments)``. The mappings give each name its kind.
+
+    A null argument stands for its default.
+    """
+    fallbacks = (None,) * (len(inputs) - len(defaults)) + defaults
+
+    def compute(call: Call, arguments: tuple[Any, ...]) -> Iterator[Chunk]:
+        values = [b if a is None else a for a, b in zip(arguments, fallbacks, strict=True)]
+        for row in function(call, *values):
+            if isinstance(row, Chunk):
+                yield row
+            else:
+                yield Chunk({column: tighten([row[column]]) for column in call.wanted}, 1)
+
+    return Procedure(
+        name,
+        tuple(inputs.items()),
+        tuple(outputs.items()),
+        compute=compute,
+        defaults=defaults,
+        description=description,
+        writes=bool(changes),
+        only_catalog=changes == CATALOG,
+    )
+
+
+def readable_size(size_bytes: int) -> str:
+    """A size as GDS writes it, such as '736 Bytes' or '12 MiB'."""
+    for unit in ("Bytes", "KiB", "MiB", "GiB"):
+        if size_bytes < 10_000:
+            return f"{size_bytes} {unit}"
+        size_bytes >>= 10
+    return f"{size_bytes} TiB"

@@ -1,0 +1,62 @@
+"""Writes results to the database, in steps that are short enough to be terminated between.
+
+Nodes that were deleted since the projection was made are left out. Properties are written *blind*
+(``SetNodeProperty.blind``), so other clients may change the same nodes meanwhile.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Mapping
+
+import numpy as np
+
+from rayft.graph.cypher.procedures.procedures import Call
+from rayft.graph.gds.configuration import refusal
+from rayft.graph.gds.node_values import as_vector, is_present, pieces
+from rayft.graph.gds.parts import Array
+from rayft.graph.gds.projection import Projection
+from rayft.graph.storage.write_set import WriteSet
+
+__all__ = ["check_writable", "write_node_property", "write_relationships"]
+
+
+def check_writable(projection: Projection) -> None:
+    """Raise ``GraphError`` if the nodes of a projection are not those of the database."""
+    if not projection.header["stored_nodes"]:
+        raise refusal(
+            f"The graph `{projection.name}` was projected from integers and not from nodes, so "
+            "nothing of it can be written to the database. Project the nodes themselves."
+        )
+
+
+def write_node_property(call: Call, ids: Array, key: str, values: Array) -> int:
+    """Set a property of nodes to the values that are not missing; return how many those are."""
+    written = 0
+    for piece in pieces(values):
+        kept = call.changes.root.nodes_alive(ids[piece]) & is_present(values[piece])
+        step = WriteSet()
+        step.set_node_property(ids[piece][kept], key, as_vector(values[piece][kept]), blind=True)
+        call.changes.apply(step)
+        written += int(np.count_nonzero(kept))
+    return written
+
+
+def write_relationships(
+    call: Call, type_name: str, sources: Array, targets: Array, properties: Mapping[str, Array]
+) -> int:
+    """Create relationships between the nodes with these ids; return how many."""
+    written = 0
+    for piece in pieces(sources, *properties.values()):
+        root = call.changes.root
+        kept = root.nodes_alive(sources[piece]) & root.nodes_alive(targets[piece])
+        count = int(np.count_nonzero(kept))
+        first, step = call.changes.allocator.relationships(count), WriteSet()
+        columns = {key: as_vector(values[piece][kept]) for key, values in properties.items()}
+        for column in columns.values():
+            if column.typed:
+                column.valid = is_present(column.data)
+        ends = sources[piece][kept], targets[piece][kept]
+        step.create_relationships(np.arange(first, first + count), type_name, *ends, columns)
+        call.changes.apply(step)
+        written += count
+    return written
