@@ -15,11 +15,14 @@ import os
 import socket
 import ssl
 import sys
+import time
 from collections import deque
 from collections.abc import Callable, Mapping
 from dataclasses import dataclass, field
 from typing import Any
 
+from rayft.actors.client.bearer_tokens import RenewedToken, token_to_send
+from rayft.bolt import status as codes
 from rayft.bolt.columns import COLUMNS_TAG
 from rayft.bolt.framing import Deframer
 from rayft.bolt.handshake import MAGIC
@@ -144,19 +147,21 @@ class BoltConnection:
         self._skipped = 0  # answers that nobody waits for
         self.before_sending: Callable[[], None] | None = None  # receives what was asked for earlier
         self.lost = False
+        self._renews = False  # it has logged on with a token for which another one can be fetched
+        token, self._replaced_at = token_to_send(endpoint.token)
         try:
             self._socket = endpoint.open(seconds)
         except OSError as error:
             self.lost = True
             raise ConnectionLost(_reason(error), sent=False) from error
         try:
-            self._greet(seconds)
+            self._greet(token, seconds)
         except BaseException:
             self.abort()
             raise
 
-    def _greet(self, seconds: float) -> None:
-        logon = encode_request(RequestTag.LOGON, _pack(dict(self.endpoint.token)))
+    def _greet(self, token: dict[str, str], seconds: float) -> None:
+        logon = encode_request(RequestTag.LOGON, _pack(token))
         self._socket.settimeout(seconds)
         try:
             self._socket.sendall(MAGIC + _OFFERED + _HELLO + logon)
@@ -173,6 +178,7 @@ class BoltConnection:
         hints = hello.get("hints", {})
         self.is_rayft = COLUMNS_PATCH in hello.get("patch_bolt", ())
         self.succeeded()
+        self._renews = isinstance(self.endpoint.token, RenewedToken)
         self._socket.settimeout(hints.get("connection.recv_timeout_seconds", ANSWER_SECONDS_MAX))
 
     # ----------------------------------------------------------------- requests
@@ -240,8 +246,8 @@ class BoltConnection:
 
     @property
     def is_stale(self) -> bool:
-        """Whether an idle connection is unusable: closed by the server, or inherited by a fork."""
-        if self.lost or self.process != os.getpid():
+        """Whether an idle connection is unusable: closed, inherited by a fork, or expiring."""
+        if self.lost or self.process != os.getpid() or time.time() >= self._replaced_at:
             return True
         timeout = self._socket.gettimeout()
         try:
@@ -285,6 +291,9 @@ class BoltConnection:
         if isinstance(message, Success):
             return message.metadata
         if isinstance(message, Failure):
+            if self._renews and message.code == codes.TOKEN_EXPIRED:  # our clock is behind
+                self.abort()
+                raise ConnectionLost("its token has expired", sent=False)
             raise Refused(message)
         raise ConnectionLost(f"an unexpected {type(message).__name__} was received", sent=True)
 

@@ -21,6 +21,7 @@ from dataclasses import dataclass, field
 from typing import Any, Protocol
 
 from rayft.actors.addresses import parse_address
+from rayft.actors.client.bearer_tokens import RenewedToken
 from rayft.actors.client.bolt_connection import (
     BoltConnection,
     ConnectionLost,
@@ -121,14 +122,18 @@ def secret_endpoint(address: str, secret: str, certificate: str = "") -> Endpoin
 
 
 def token_of(auth: Any) -> Mapping[str, str]:
-    """Convert ``auth=``, a (user, password) pair or the Neo4j driver's object, to a token."""
+    """Convert ``auth=`` to a token: a pair, the Neo4j driver's object, or a function."""
     if auth is None:
         return _NO_TOKEN
     if isinstance(auth, (tuple, list)) and len(auth) == 2:
         return {"scheme": "basic", "principal": str(auth[0]), "credentials": str(auth[1])}
     if hasattr(auth, "scheme"):
         return {key: value for key, value in vars(auth).items() if isinstance(value, str)}
-    raise TypeError("auth must be a pair of a user name and a password")
+    if callable(auth):
+        return RenewedToken(auth)
+    raise TypeError(
+        "auth must be a pair of a user name and a password, or a function that returns a token"
+    )
 
 
 # ----------------------------------------------------------------- looking

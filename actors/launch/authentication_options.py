@@ -10,13 +10,18 @@ from __future__ import annotations
 import os
 import re
 from collections.abc import Mapping
+from dataclasses import asdict, replace
 
 import click
 
-from rayft.actors.auth.authentication_settings import AuthenticationSettings
+from rayft.actors.auth.authentication_settings import (
+    AuthenticationSettings,
+    OidcSettings,
+    url_problem,
+)
 from rayft.actors.auth.passwords import PASSWORD_BYTES_MAX, hash_password, is_allowed
 from rayft.actors.auth.users import name_problem
-from rayft.actors.config import ConfigurationError, is_loopback, read_text, refuse_flag
+from rayft.actors.config import ConfigurationError, is_loopback, read_text, refuse_flag, shown
 from rayft.actors.gateway.bolt_settings import BoltSettings
 from rayft.actors.launch.flags import flags
 
@@ -30,6 +35,7 @@ __all__ = [
 ENABLED_FLAG = "--auth_enabled"
 FILE_FLAG = "--auth_administrator_file"
 NEO4J, MEMGRAPH_USER, MEMGRAPH_PASSWORD = "NEO4J_AUTH", "MEMGRAPH_USER", "MEMGRAPH_PASSWORD"
+_OIDC = "--auth_oidc_"
 _FORM = "name:password, on one line"
 
 # A decorator: the command takes these flags; give them to ``read_authentication_options``.
@@ -46,6 +52,43 @@ authentication_options = flags(
         " has no administrator. Without the file, the variables NEO4J_AUTH (name/password) or "
         "MEMGRAPH_USER and MEMGRAPH_PASSWORD are used.",
     ),
+    click.option(
+        "--auth_oidc_issuer",
+        metavar="URL",
+        help="Let clients log on with the tokens of this OpenID Connect issuer, written exactly as "
+        "in their claim iss.",
+    ),
+    click.option(
+        "--auth_oidc_audience",
+        metavar="NAME[,...]",
+        help="The audience (claim aud) that a token must be for. Required with --auth_oidc_issuer.",
+    ),
+    click.option(
+        "--auth_oidc_jwks_uri",
+        metavar="URL",
+        help="Where the issuer's keys are. By default the issuer's discovery document says that.",
+    ),
+    click.option(
+        "--auth_oidc_discovery_uri",
+        metavar="URL",
+        help="Where the discovery document is, if not at ISSUER/.well-known/openid-configuration.",
+    ),
+    click.option(
+        "--auth_oidc_username_claim",
+        metavar="CLAIM",
+        help="The claim with the user's name; sub by default.",
+    ),
+    click.option(
+        "--auth_oidc_groups_claim",
+        metavar="CLAIM",
+        help="The claim with the user's groups; groups by default. Dots lead into nested claims.",
+    ),
+    click.option(
+        "--auth_oidc_group_to_role",
+        metavar="GROUP=ROLE,...;...",
+        help="The roles of each group; other groups then have none. Without this flag, each group "
+        "means the role of the same name.",
+    ),
 )
 
 
@@ -54,8 +97,49 @@ def read_authentication_options(
     auth_enabled: bool,
     auth_administrator_file: str | None,
     environment: Mapping[str, str] = os.environ,
+    **oidc_flags: str | None,
 ) -> AuthenticationSettings:
     """Convert the authentication flags to settings. Raises ``ConfigurationError``."""
+    given = {n.removeprefix("auth_oidc_"): v for n, v in oidc_flags.items() if v is not None}
+    if given and not auth_enabled:
+        message = "tokens are only checked if clients must log on"
+        refuse_flag(_OIDC + next(iter(given)), message, f"add {ENABLED_FLAG}")
+    oidc = asdict(_oidc_settings(given)) if given else None
+    return replace(_with_passwords(auth_enabled, auth_administrator_file, environment), oidc=oidc)
+
+
+def _oidc_settings(given: dict[str, str]) -> OidcSettings:
+    for name in ("issuer", "audience", *given):
+        if not given.get(name, "").strip(" ,;"):
+            remedy = "give it a value; tokens need at least an issuer and an audience"
+            refuse_flag(_OIDC + name, "this flag is missing or empty", remedy)
+    if {"jwks_uri", "discovery_uri"} <= given.keys():
+        message = f"discovery is not needed with {_OIDC}jwks_uri"
+        refuse_flag(f"{_OIDC}discovery_uri", message, "leave one of them out")
+    fetched = next(name for name in ("jwks_uri", "discovery_uri", "issuer") if name in given)
+    if problem := url_problem(given[fetched]):
+        refuse_flag(_OIDC + fetched, problem, "write https://host/path")
+    audience = [name.strip() for name in given.pop("audience").split(",") if name.strip()]
+    mapping = _group_to_role(given.pop("group_to_role", ""))
+    return OidcSettings(audience=audience, group_to_role=mapping, **given)
+
+
+def _group_to_role(text: str) -> dict[str, list[str]]:
+    """Parse ``group=role,role;group=role``. A group may have equal signs, and be in quotes."""
+    mapping: dict[str, list[str]] = {}
+    for part in filter(str.strip, text.split(";")):
+        group, _, listed = part.rpartition("=")
+        group, roles = group.strip().strip('"'), [role.strip() for role in listed.split(",")]
+        if not group or any(map(name_problem, roles)):
+            message = f"{shown(part.strip())} is not a group with its roles"
+            refuse_flag(f"{_OIDC}group_to_role", message, "write 'group=role,role;group=role'")
+        mapping.setdefault(group, []).extend(roles)
+    return mapping
+
+
+def _with_passwords(
+    auth_enabled: bool, auth_administrator_file: str | None, environment: Mapping[str, str]
+) -> AuthenticationSettings:
     if not auth_enabled:
         if auth_administrator_file:
             message = "an administrator is only needed if clients must log on"

@@ -188,6 +188,7 @@ class BoltProtocol(asyncio.Protocol):
         outcome = "Ignored" if answered.interrupted else code.split(".")[1] if code else "Success"
         self._services.measure(type(request).__name__, outcome, answered.seconds)
         if self._trail is not None:
+            self._trail.impersonated = answered.impersonated
             self._trail.answered(request, code, answered.user, answered.database)
 
     # ----------------------------------------------------------------- housekeeping

@@ -125,8 +125,10 @@ def header_of(request: Request, name: str) -> str:
 
 
 def _token(authorization: str) -> dict[str, str]:
-    """Convert HTTP basic authentication (RFC 7617) to a Bolt token, anonymous if malformed."""
+    """Convert basic or bearer authentication to a Bolt token, anonymous if malformed."""
     scheme, _, encoded = authorization.partition(" ")
+    if scheme.lower() == "bearer":
+        return {"scheme": "bearer", "credentials": encoded.strip()}
     try:
         name, colon, password = base64.b64decode(encoded).decode().partition(":")
     except ValueError:

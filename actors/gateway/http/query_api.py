@@ -239,8 +239,8 @@ def _token(authorization: str) -> dict[str, str]:
     except ValueError:
         text = ""
     name, colon, password = text.partition(":")
-    if scheme.lower() == "bearer" and text:
-        return {"scheme": "bearer", "credentials": text}
+    if scheme.lower() == "bearer" and encoded.strip():  # Neo4j's clients send it in base64
+        return {"scheme": "bearer", "credentials": text or encoded.strip()}
     if scheme.lower() != "basic" or not colon:
         raise Refused(
             401,
@@ -259,6 +259,7 @@ _CHALLENGE = {"WWW-Authenticate": 'Basic realm="Rayft"'}
 # By the beginning of a code; the first that fits counts.
 _STATUSES = (
     (codes.UNAUTHORIZED, 401),
+    (codes.TOKEN_EXPIRED, 401),
     (codes.AUTHENTICATION_RATE_LIMIT, 429),
     ("Neo.ClientError.Security.", 403),
     (codes.DATABASE_NOT_FOUND, 404),

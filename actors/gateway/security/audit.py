@@ -19,6 +19,7 @@ from collections.abc import Callable, Mapping
 from pathlib import Path
 from typing import Any
 
+from rayft.actors.auth.users import NAME_CHARS_MAX
 from rayft.actors.logs import event_file
 from rayft.actors.statements.classification import (
     Invalid,
@@ -28,7 +29,7 @@ from rayft.actors.statements.classification import (
     rules_of,
 )
 from rayft.bolt import status as codes
-from rayft.bolt.messages import Begin, Commit, Hello, Logoff, Logon, Reset, Rollback, Run
+from rayft.bolt.messages import Begin, Commit, Hello, Logoff, Logon, Reset, Rollback, Route, Run
 from rayft.graph.cypher.masking import masked_text
 from rayft.graph.cypher.parser.commands.grammar import opening
 from rayft.graph.cypher.parser.lexer import tokenize
@@ -123,10 +124,12 @@ def open_audit_log(path: Path, server_id: int) -> AuditLog:
 class AuditTrail:
     """Turns one connection's requests into audit events.
 
-    ``address`` is the client's, and empty for programs on this host.
+    ``address`` is the client's, and empty for programs on this host. ``impersonated`` is the user
+    as whom the next request that is recorded has run.
     """
 
     def __init__(self, log: AuditLog, address: str) -> None:
+        self.impersonated = ""
         self._log = log
         self._address = address or "local"
         self._host = address.rpartition(":")[0] or "local"
@@ -140,6 +143,10 @@ class AuditTrail:
         ``user`` is who sent it, or who failed to log on if there is such a user. ``database`` is
         that of a statement, if it is known.
         """
+        if self.impersonated and _shows_impersonation(request, code):
+            event = {"event": "impersonate", "outcome": _outcome(code), "code": code, "user": user}
+            names = {"impersonated": self.impersonated[:NAME_CHARS_MAX], "address": self._host}
+            self._log.note(event | names, repeats=True)
         match request:
             case Hello(auth=None):
                 return
@@ -184,6 +191,7 @@ class AuditTrail:
             "outcome": _outcome(code),
             "code": code,
             "user": user,
+            "impersonated": self.impersonated[:NAME_CHARS_MAX],
             "database": database if not command or isinstance(command.action, _OF_A_GRAPH) else "",
         }
         if not code or (refused and statement):
@@ -202,6 +210,13 @@ class AuditTrail:
         for event in held:
             ended = {"outcome": outcome, "code": code, "address": self._address}
             self._log.note({**event, **ended})
+
+
+def _shows_impersonation(request: Any, code: str) -> bool:
+    """Whether a statement has run as another user, or that was refused before any statement."""
+    if isinstance(request, Run):
+        return not code
+    return isinstance(request, Begin | Route) and code == codes.FORBIDDEN
 
 
 def _outcome(code: str) -> str:

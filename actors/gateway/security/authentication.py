@@ -1,5 +1,7 @@
 """Authenticates Bolt clients: the gateway's side of HELLO, LOGON and LOGOFF.
 
+``tokens.py`` checks tokens; this module checks passwords.
+
 The password never leaves the gateway. Its own server says at once what it knows of the user (the
 hash among it), whether anybody leads or not, and the gateway compares. Only if that fails the
 leader is asked, because a follower may not have heard of a new user or password yet; a server that
@@ -25,11 +27,15 @@ import time
 from collections import OrderedDict
 from collections.abc import Callable, Mapping
 from dataclasses import dataclass, fields
-from typing import Any
+from typing import TYPE_CHECKING, Any
 
 import structlog
 
-from rayft.actors.auth.authentication_settings import NO_AUTHENTICATION, AuthenticationSettings
+from rayft.actors.auth.authentication_settings import (
+    NO_AUTHENTICATION,
+    AuthenticationSettings,
+    OidcSettings,
+)
 from rayft.actors.auth.password_worker import matches_aside
 from rayft.actors.auth.passwords import NO_PASSWORD, PASSWORD_BYTES_MAX
 from rayft.actors.auth.user_changes import FirstAdministrator, change_record
@@ -44,6 +50,9 @@ from rayft.actors.rpc.requests import ChangeUsers, Identify, ShowUsers, StateReq
 from rayft.bolt import status as codes
 from rayft.bolt.packer import Packer
 from rayft.graph.errors import GraphError
+
+if TYPE_CHECKING:
+    from rayft.actors.gateway.security.tokens import TokenVerifier
 
 __all__ = ["NOT_NEEDED", "NO_ADMINISTRATOR", "Authenticator", "LoginFailures", "LoginRefused"]
 
@@ -115,6 +124,11 @@ class Authenticator:
         self._proven: OrderedDict[int, bytes] = OrderedDict()  # by login
         self._turn = asyncio.Lock()  # one password at a time
         self._waiting = 0
+        self._tokens: TokenVerifier | None = None
+        if settings.oidc is not None:
+            from rayft.actors.gateway.security import tokens  # only then is PyJWT loaded
+
+            self._tokens = tokens.TokenVerifier(OidcSettings(**settings.oidc), self._view.clock)
 
     async def log_on(self, token: Mapping[str, Any], host: str) -> Login:
         """Check the token of a client at ``host``, and return its login.
@@ -124,10 +138,12 @@ class Authenticator:
             NotDone: no server can verify them at the moment.
         """
         scheme = token.get("scheme", "none")
+        if scheme == "bearer" and self._tokens is not None:
+            return await self._tokens.log_on(token.get("credentials"))
         if scheme not in ("basic", "none"):
             raise _refused(
                 f"The authentication scheme {scheme!r:.40} is not supported here: use 'basic' "
-                "with a user name and a password."
+                "with a user name and a password. Tokens ('bearer') need --auth_oidc_issuer."
             )
         if not self._settings.enabled:
             return CLUSTER
@@ -211,7 +227,9 @@ class Authenticator:
         while True:
             for server in sorted(self._view.servers, key=lambda i: (i != self._view.home, i)):
                 found = await self._ask(server, name)
-                if found is not None and (found.users or self._clock() > deadline):
+                # With tokens, a cluster may never have a user with a password.
+                settled = self._tokens is not None and self._settings.administrator is None
+                if found is not None and (found.users or settled or self._clock() > deadline):
                     return found
                 if found is not None:
                     break
@@ -257,7 +275,7 @@ class Authenticator:
         if not any("admin" in user["roles"] and not user["suspended"] for user in users):
             # The role admin is not the only way to be one. Servers of earlier releases do not say.
             anybody = await self._ask_until_answered(Identify(name=""))
-            if not anybody.get("administered"):
+            if not anybody.get("administered") and self._tokens is None:
                 return NO_ADMINISTRATOR
         if named is None:
             return ""

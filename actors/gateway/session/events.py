@@ -59,6 +59,7 @@ class Answered(Struct):
     user: str = ""  # who asked, or who failed to log on
     interrupted: bool = False
     database: str = ""  # of the newest statement, if that is known
+    impersonated: str = ""  # as whom ``user`` has asked
 
 
 class Ready(Struct):

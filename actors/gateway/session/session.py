@@ -199,7 +199,7 @@ class Session:
         began, self.last_used, self.busy = self.last_used, self._clock(), False
         name = self.client.login.name if user is None else user
         answered = Answered(self._request, self.last_used - began, code, name, interrupted)
-        answered.database = self._reached
+        answered.database, answered.impersonated = self._reached, self.client.impersonated
         self._ready.answered.append(answered)
         self._request = None
 

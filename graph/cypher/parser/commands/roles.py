@@ -65,7 +65,7 @@ _UNSUPPORTED: Final = {
         for verb in ("", "CREATE ", "DROP ", "ALTER ")
     },
     **{
-        f"{verb}AUTH RULE": "Map the groups of tokens to roles with --oidc_group_to_role"
+        f"{verb}AUTH RULE": "Map the groups of tokens to roles with --auth_oidc_group_to_role"
         for verb in ("", "CREATE ", "DROP ", "ALTER ", "RENAME ", "SHOW ")
     },
     **{f"{verb}USER METADATA": "Users have no metadata" for verb in ("", "SET ", "SHOW ")},

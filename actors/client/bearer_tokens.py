@@ -1,0 +1,39 @@
+"""Tokens for a handle that outlives them: a function gives one for each new connection."""
+
+from __future__ import annotations
+
+import base64
+import json
+import math
+from collections.abc import Callable, Mapping
+
+__all__ = ["RenewedToken", "token_to_send"]
+
+# A connection is replaced so long before its token expires.
+MARGIN_SECONDS = 5.0
+
+
+class RenewedToken(dict[str, str]):
+    """Stands for the Bolt token of the scheme ``bearer`` whose credentials ``fetch`` returns."""
+
+    def __init__(self, fetch: Callable[[], str]) -> None:
+        super().__init__(scheme="bearer")
+        self.fetch = fetch
+
+
+def token_to_send(token: Mapping[str, str]) -> tuple[dict[str, str], float]:
+    """The token for a new connection, and the time of day at which to replace that connection."""
+    if not isinstance(token, RenewedToken):
+        return dict(token), math.inf
+    text = token.fetch()
+    if not isinstance(text, str):
+        raise TypeError("the function that was given as auth must return a token, as a string")
+    return {**token, "credentials": text}, _expiry(text) - MARGIN_SECONDS
+
+
+def _expiry(text: str) -> float:
+    """The claim ``exp`` of a JSON Web Token. The server verifies the token; this only reads it."""
+    try:
+        return float(json.loads(base64.urlsafe_b64decode(text.split(".")[1] + "=="))["exp"])
+    except (ValueError, LookupError, TypeError):
+        return math.inf

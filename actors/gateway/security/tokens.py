@@ -1,0 +1,140 @@
+"""Logins with the JSON Web Tokens of an OpenID Connect issuer: Bolt's scheme ``bearer``.
+
+The gateway verifies a token, and takes the user's name and roles from its claims. Those travel with
+each request (``requests.TokenUser``); the token itself goes nowhere. Such a user is not in the
+replicated state, but the roles are, so their privileges may change while the user is logged on.
+"""
+
+from __future__ import annotations
+
+import asyncio
+import math
+import time
+from collections.abc import Callable, Iterable, Mapping
+from typing import Any, Final
+
+import jwt
+import structlog
+
+from rayft.actors.auth.authentication_settings import OidcSettings
+from rayft.actors.auth.roles import PUBLIC
+from rayft.actors.auth.users import NOBODY, name_problem
+from rayft.actors.gateway.cluster.client import Login
+from rayft.actors.gateway.security.issuer_keys import IssuerKeys, Key
+from rayft.actors.gateway.session.failures import RequestFailed
+from rayft.actors.rpc.requests import TokenUser
+from rayft.bolt import status as codes
+
+__all__ = ["TokenVerifier"]
+
+log = structlog.get_logger()
+
+# Only those with public keys: with a shared secret, whoever knows a key could sign.
+ALGORITHMS: Final = (
+    *(family + bits for family in ("RS", "PS", "ES") for bits in ("256", "384", "512")),
+    "EdDSA",
+)
+NAME_CHARS_MAX: Final = 256
+# By so much the issuer's clock may be ahead, for the claim ``nbf``.
+SKEW_SECONDS: Final = 60
+
+
+class TokenVerifier:
+    """Verifies the tokens of one issuer. It belongs to the event loop; ``clock`` is the view's."""
+
+    def __init__(self, settings: OidcSettings, clock: Callable[[], float]) -> None:
+        self._settings = settings
+        self._clock = clock
+        self._keys = IssuerKeys(settings, clock)
+
+    async def log_on(self, token: Any) -> Login:
+        """Verify a token, and return its login.
+
+        Raises:
+            RequestFailed: the token is not valid, or has expired.
+            NotDone: the issuer's keys cannot be fetched.
+        """
+        header = self._header(token)
+        claims = await asyncio.to_thread(self._verified, token, header, await self._keys.current())
+        if claims is None:  # the issuer may have a new key
+            keys = await self._keys.renewed()
+            claims = await asyncio.to_thread(self._verified, token, header, keys)
+        if claims is None:
+            raise _refused("no key of the issuer has signed it")
+        name = _claim(claims, self._settings.username_claim)
+        if not (isinstance(name, str) and 1 <= len(name) <= NAME_CHARS_MAX and name.isprintable()):
+            raise _refused(f"its claim '{self._settings.username_claim}' is not a user's name")
+        expiry = claims["exp"]
+        if type(expiry) not in (int, float) or not 0 <= expiry < math.ldexp(1, 53):
+            raise _refused("its claim 'exp' is not a time")
+        seconds_left = expiry - time.time()
+        if seconds_left <= 0:
+            raise RequestFailed(codes.TOKEN_EXPIRED, "The token has expired. Fetch a new one.")
+        user = TokenUser(name, self._roles(_claim(claims, self._settings.groups_claim)))
+        return Login(NOBODY, name, token_user=user, expires=self._clock() + seconds_left)
+
+    def _header(self, token: Any) -> Mapping[str, Any]:
+        """A token's header. This refuses what no key could make valid, before any is fetched."""
+        try:
+            header = jwt.get_unverified_header(token)
+            issuer = jwt.decode(token, options={"verify_signature": False}).get("iss")
+        except (jwt.PyJWTError, RecursionError, ValueError):
+            raise _refused("it is not a JSON Web Token") from None
+        if header.get("alg") not in ALGORITHMS:
+            raise _refused(f"its algorithm is none of {', '.join(ALGORITHMS)}")
+        if issuer != self._settings.issuer:
+            raise _refused("it is from another issuer than --auth_oidc_issuer names")
+        return header
+
+    def _verified(
+        self, token: str, header: Mapping[str, Any], keys: Iterable[Key]
+    ) -> dict[str, Any] | None:
+        """The claims of a token that one of the keys has signed; None if none has."""
+        algorithm, key_id = header["alg"], header.get("kid")
+        for key in keys:
+            if key_id not in (None, key.get("kid")) or key.get("alg", algorithm) != algorithm:
+                continue
+            try:
+                public_key = jwt.PyJWK(dict(key), algorithm).key
+            except (jwt.PyJWTError, ValueError, TypeError):  # it is of another kind, or damaged
+                continue
+            try:
+                return jwt.decode(
+                    token,
+                    public_key,
+                    algorithms=[algorithm],
+                    audience=self._settings.audience,
+                    issuer=self._settings.issuer,
+                    leeway=SKEW_SECONDS,
+                    # Only a token that is right in all else is called expired.
+                    options={"require": ["exp"], "verify_exp": False, "verify_iat": False},
+                )
+            except (jwt.InvalidSignatureError, jwt.InvalidKeyError):
+                continue
+            except jwt.InvalidAudienceError:
+                raise _refused("it is for another audience than --auth_oidc_audience") from None
+            except (jwt.PyJWTError, TypeError, OverflowError) as error:
+                raise _refused(str(error).rstrip(".")) from None
+        return None
+
+    def _roles(self, claim: Any) -> tuple[str, ...]:
+        """The roles for the groups in a claim, which is a list or one name."""
+        groups = [g for g in (claim if isinstance(claim, list) else [claim]) if isinstance(g, str)]
+        mapping = self._settings.group_to_role
+        roles = {role for g in groups for role in mapping.get(g, ())} if mapping else set(groups)
+        return tuple(sorted(role for role in roles - {PUBLIC} if not name_problem(role)))
+
+
+def _claim(claims: Mapping[str, Any], name: str) -> Any:
+    """The claim of a name, or else the nested one to which the name's dots lead."""
+    if name in claims:
+        return claims[name]
+    found: Any = claims
+    for part in name.split("."):
+        found = found.get(part) if isinstance(found, dict) else None
+    return found
+
+
+def _refused(reason: str) -> RequestFailed:
+    log.warning("a token was refused", reason=reason)
+    return RequestFailed(codes.UNAUTHORIZED, f"The token is not valid: {reason}.")
