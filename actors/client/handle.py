@@ -946,7 +946,8 @@ def connect(
             with Neo4j's drivers), or host:port of the Ray cluster that the database runs on.
         auth: (user, password), where the database asks for them. By default they are read from
             NEO4J_USERNAME and NEO4J_PASSWORD. Programs of the user who runs it need none on its
-            own host, nor do programs inside its Ray cluster.
+            own host, nor do programs inside its Ray cluster. For OIDC, give a function that
+            returns a token; it is called for each new connection.
         database: the name of the database to use, if the cluster has several. By default it is the
             user's home database, which is ``neo4j`` unless it was changed. See ``Database.use``.
         directory: start a database inside this program instead, three servers with their data

@@ -211,8 +211,14 @@ class Guard:
         return _is_cluster(request) or self._allowed(request, database).allows(action, name)
 
     def may_see(self, request: Request, database: DatabaseRecord) -> bool:
-        """Whether SHOW DATABASES lists a database for a request's user."""
-        return _is_cluster(request) or any(map(self._allowed(request, database).allows, _SEEING))
+        """Whether SHOW DATABASES or SHOW ALIASES lists a database for a request's user."""
+        if _is_cluster(request):
+            return True
+        allowed = self._allowed(request, database)
+        for_aliases = type(request) is requests.ShowDatabases and request.for_aliases
+        if for_aliases and (allowed.allows(_P.SHOW_ALIAS) or allowed.denies(_P.SHOW_ALIAS)):
+            return allowed.allows(_P.SHOW_ALIAS)
+        return any(map(allowed.allows, _SEEING))
 
     def administers(self, request: Request) -> bool:
         """Whether a request's user has ALL DBMS PRIVILEGES."""

@@ -290,6 +290,7 @@ class ShowDatabases(StateRequest, kw_only=True, tag=38):
     """
 
     names: list[str] | None = None  # an empty name stands for the home database
+    for_aliases: bool = False  # the privilege SHOW ALIAS counts, if it is granted or denied
 
 
 class ChangeDatabases(Request, kw_only=True, tag=39):

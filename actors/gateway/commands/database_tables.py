@@ -64,7 +64,9 @@ async def default_language(caller: Caller) -> int | None:
     return version
 
 
-async def shown_databases(caller: Caller, names: Sequence[str] | None = None) -> Listing:
+async def shown_databases(
+    caller: Caller, names: Sequence[str] | None = None, *, for_aliases: bool = False
+) -> Listing:
     """Fetch the databases, or those with one of ``names``; "" stands for the home database.
 
     The leader is asked first. Clients want the answer most when there is none, so then any server
@@ -78,6 +80,7 @@ async def shown_databases(caller: Caller, names: Sequence[str] | None = None) ->
         )
         attempts.append((server, local))
     for server, request in attempts:
+        request.for_aliases = for_aliases
         if view.has_format(server, formats.DATABASES) and not view.is_witness(server):
             with suppress(ServerLost, TimeoutError):
                 found = await caller.ask(server, request, limits.LISTING_SECONDS_MAX)
@@ -169,7 +172,7 @@ async def _show_aliases(context: Context, action: c.ShowAliases) -> Table:
     names = None if action.name is None else [context.string(action.name).lower()]
     rows = [
         [alias, None, record.name, "local", None, None]
-        for record in (await shown_databases(context.caller, names)).records
+        for record in (await shown_databases(context.caller, names, for_aliases=True)).records
         for alias in record.aliases
         if names is None or alias in names
     ]

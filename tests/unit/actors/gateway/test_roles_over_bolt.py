@@ -127,6 +127,29 @@ def test_a_tenant_learns_nothing_of_the_others(site: Site) -> None:
         transaction.close()
 
 
+def test_aliases_are_shown_to_the_users_of_their_database_or_by_privilege(site: Site) -> None:
+    aliases = "SHOW ALIASES FOR DATABASES YIELD name"
+    assert [site.ask(user, aliases) for user in ("sam", "bea")] == [[], [["vault"]]]
+    site.user("ali", "SHOW ALIAS ON DBMS")
+    assert site.ask("ali", aliases) == [["memgraph"], ["vault"]]
+    site.ask("ada", "GRANT ROLE reader TO ali")
+    site.ask("ada", "DENY SHOW ALIAS ON DBMS TO ali")
+    assert site.ask("ali", aliases) == []
+
+
+def test_labels_keys_and_names_are_restricted(site: Site) -> None:
+    site.ask("ada", "CREATE (:Card {pin: 1, owner: 'x'}), (:Loan {sum: 2})", "bank")
+    site.user("clerk", "ACCESS ON DATABASE bank", "MATCH {*} ON GRAPH bank NODES Card")
+    site.ask("ada", "DENY READ {pin} ON GRAPH bank TO clerk")
+    assert site.ask("clerk", "MATCH (n) RETURN properties(n)", "bank") == [[{"owner": "x"}]]
+    counts = "SHOW STORAGE INFO YIELD item, value WHERE item = 'vertex_count' RETURN max(value)"
+    assert [site.ask(user, counts, "bank") for user in ("bea", "clerk")] == [[[3]], [[0]]]
+    assert site.code("clerk", "CREATE (:Card)", "bank") == FORBIDDEN
+    site.ask("ada", "GRANT WRITE ON GRAPH bank TO clerk")
+    writes = ("CREATE (:Card {owner: 'y'})", "CREATE (:Unheard)")
+    assert [site.code("clerk", query, "bank") for query in writes] == ["", FORBIDDEN]
+
+
 def test_a_shared_state_is_read_with_the_readers_own_privileges(site: Site) -> None:
     with (
         site.cluster.driver(1, auth=("bea", "secret")) as bea,
@@ -184,6 +207,7 @@ def test_a_connector_reads_changes_without_being_an_administrator(site: Site) ->
     assert site.code("kafka", changes, "shop") == FORBIDDEN
     site.ask("ada", "GRANT READ CHANGES ON DATABASE shop TO kafka")
     site.ask("ada", "GRANT BACKUP ON DATABASE shop TO kafka")
+    assert site.code("kafka", "BACKUP DATABASE", "system") == FORBIDDEN
     assert site.ask("kafka", changes, "shop") == [[["Order"]]]
     assert site.code("kafka", "BACKUP DATABASE", "shop") == ""
     both = (changes, "BACKUP DATABASE")
@@ -272,7 +296,8 @@ def test_impersonation(site: Site) -> None:
     assert site.code("ada", "SHOW USERS", acting="sam") == FORBIDDEN
     assert site.code("ada", "DROP USER sam", acting="ada") == FORBIDDEN
     site.ask("app", "CREATE INDEX audited FOR (n:A) ON (n.x)", acting="sam")
-    logged = {(e["event"], e["outcome"], e.get("user"), e.get("impersonated")) for e in site.events}
+    events = site.cluster.do(site.events.copy)  # a gateway answers first, and then writes
+    logged = {(e["event"], e["outcome"], e.get("user"), e.get("impersonated")) for e in events}
     assert logged >= {
         ("impersonate", "done", "app", "sam"),
         ("impersonate", "refused", "app", "bea"),
