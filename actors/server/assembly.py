@@ -204,6 +204,7 @@ class Assembly:
         self._reporting = threading.Lock()  # of damage, which two threads may find at once
         self._open()
         self._build(inform)
+        self.snapshots.on_damage = self._on_damage
         write_pulse, interval_ms = surroundings.write_pulse, settings.heartbeat_interval_ms
         self._stalls = StallDetector(self.core, interval_ms, write_pulse) if write_pulse else None
 
@@ -234,7 +235,6 @@ class Assembly:
             raise DirectoryRefused(f"{self.settings.directory}: {error}. " + DAMAGED) from error
         self.wal.follow(mark, recovered)
         self.snapshots.remove_older(self.snapshots.newest() or "")
-        self.snapshots.on_damage = self._on_damage
         ends = [(entry.index, entry.term) for entry in recovered.entries[-1:]]
         self._found_in_log = max([(mark.index, mark.term), *ends])
         log.info(
@@ -253,7 +253,7 @@ class Assembly:
         if self.case is None and name is not None:
             try:
                 files = self._around.neighbours
-                saved, graphs = files.load if files else None, self.replica.loads_graphs
+                saved, graphs = files.saved if files else None, self.replica.loads_graphs
                 meta, roots = self.snapshots.read(name, saved, graphs=graphs)
                 self.replica.restore(meta, roots)
                 return SnapshotMark(meta.index, meta.term), meta.decoded_membership()
@@ -293,6 +293,7 @@ class Assembly:
             with self._reporting:
                 self.diverged(Divergence(index, index, what))
             self._around.fail(Diverged(what))
+        self.machine.damage = what
         raise CorruptionError(
             f"The data directory of server {self.server_id} is damaged: {what}. No other server "
             "has a copy. Restore a backup into a new cluster."

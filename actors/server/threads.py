@@ -17,6 +17,7 @@ import structlog
 
 from rayft.actors import formats
 from rayft.actors.errors import DirectoryRefused, NoDiskRoom, Restart
+from rayft.actors.execution.database import Databases
 from rayft.actors.raft.errors import CodecError
 from rayft.actors.raft.messages import (
     Entry,
@@ -69,6 +70,18 @@ NEIGHBOURS_RETRY_SECONDS = 600.0
 def start_thread(name: str, task: Task) -> None:
     """Run ``task`` in a thread of its own, which ends with the process."""
     threading.Thread(target=task, name=name, daemon=True).start()
+
+
+def _vector_indexes(databases: Databases, saved: set[int]) -> dict[int, list[VectorIndex]]:
+    """The vector indexes of open databases by number, and none for ``saved`` ones that are gone."""
+    found: dict[int, list[VectorIndex]] = {n: [] for n in saved if databases.get(n) is None}
+    for database in databases:
+        if database.is_open:
+            indexes = database.head.schema.indexes.values()
+            vectors = [index for index in indexes if isinstance(index, VectorIndex)]
+            if vectors or database.record.number in saved:
+                found[database.record.number] = vectors
+    return found
 
 
 class LogThread:
@@ -177,7 +190,7 @@ class LogThread:
             try:
                 data = self._snapshots.chunk(name, offset, wanted.max_bytes)
                 total = self._snapshots.size(name)
-            except FileNotFoundError:
+            except (FileNotFoundError, CorruptionError):
                 return  # it was found to be of no use; the peer asks again
             last = offset + len(data) == total
             self._post(SnapshotChunkRead(wanted.peer, index, term, offset, data, last, total))
@@ -197,7 +210,7 @@ class LogThread:
             try:
                 data = self._snapshots.chunk(name, offset, IMAGE_CHUNK_BYTES)
                 total = self._snapshots.size(name)
-            except FileNotFoundError:
+            except (FileNotFoundError, CorruptionError):
                 return  # as above
             self._post(SendNote(peer, ImageChunk(index, term, offset, total, data)))
 
@@ -396,7 +409,7 @@ class MachineThread:
     def _save(self, meta: SnapshotMeta, roots: Roots) -> None:
         """Write a snapshot. It runs in a thread of its own."""
         try:
-            started, saved = self._clock(), self._neighbours.load if self._neighbours else None
+            started, saved = self._clock(), self._neighbours.saved if self._neighbours else None
             self._paused_seconds = 0.0
             written = self._snapshots.write(meta, roots, self._new_rest(), saved)
             seconds = round(self._clock() - started, 3)
@@ -410,12 +423,15 @@ class MachineThread:
                 self.worker.submit(partial(self._adoption.begin, roots, written, saved_task))
         except NoDiskRoom:
             self.worker.submit(partial(self._given_up, meta.index))
+        except CorruptionError as error:
+            log.error("no snapshot is taken", reason=error.message)
+            self.worker.submit(partial(self._given_up, 0))
         except BaseException as error:
             self._on_failure(error)
 
-    def _given_up(self, index: int) -> None:
-        """Have a snapshot that did not fit taken as soon as the disk has room for it."""
-        self._saving, self._wanted = False, max(self._wanted, index)
+    def _given_up(self, wanted: int) -> None:
+        """End a snapshot that has failed. One of index ``wanted`` is taken once there is room."""
+        self._saving, self._wanted = False, wanted
         if self._ending:
             self._last.set()
 
@@ -467,16 +483,17 @@ class MachineThread:
         if files is None or self._clock() < self._neighbours_at:
             return
         self._neighbours_at = self._clock() + NEIGHBOURS_SECONDS
-        schema = self.machine.replica.database.head.schema
-        indexes = [index for index in schema.indexes.values() if isinstance(index, VectorIndex)]
-        if not files.due(indexes):
+        indexes = _vector_indexes(self.machine.replica.databases, files.numbers())
+        due = {n: found for n, found in indexes.items() if files.of(n).due(found)}
+        if not due or not self.machine.has_graph:
             return
         self._neighbours_at = inf
 
         def save() -> None:
             wait = NEIGHBOURS_SECONDS
             try:
-                files.save(indexes)
+                for number, found in due.items():
+                    files.of(number).save(found)
             except Exception as error:
                 log.warning("graphs of neighbours cannot be saved", reason=str(error))
                 wait = NEIGHBOURS_RETRY_SECONDS
@@ -494,7 +511,7 @@ class MachineThread:
                 if not (self._snapshots.meta(name).is_checkpoint or memory.has_room_for_graph()):
                     raise Restart("its memory limit has no room for a snapshot beside its graph")
                 memory.expect_growth()
-                saved = files.load if files else None
+                saved = files.saved if files else None
                 meta, roots = self._snapshots.read(name, saved, graphs=replica.loads_graphs)
                 membership = meta.decoded_membership()
                 replica.restore(meta, roots)

@@ -56,6 +56,7 @@ class StateMachine:
     """
 
     has_graph = True
+    damage = ""  # what is wrong with a file that no other server can replace
 
     def __init__(
         self, replica: Replica, executor: Executor, host: Host, watch: DigestWatch | None = None
@@ -80,7 +81,7 @@ class StateMachine:
     @property
     def health(self) -> str:
         """A description of this server's health problem; empty if it has none."""
-        if trouble := self.room.disk_trouble:
+        if trouble := self.room.disk_trouble or self.damage:
             return trouble
         if self.watch.undecided:
             return (

@@ -14,7 +14,7 @@ So the files can be merged, cleaned and sent without opening any graph.
 from __future__ import annotations
 
 import struct
-from collections.abc import Mapping
+from collections.abc import Callable, Mapping
 from dataclasses import dataclass
 from functools import cached_property
 from typing import TypeAlias
@@ -28,12 +28,14 @@ from rayft.graph.storage.index.upkeep import Saved
 from rayft.graph.storage.store import Root
 from rayft.graph.storage.stored.roots import open_root
 
-__all__ = ["DIRECTORY", "Checkpoint", "Manifest", "Rows", "StoredGraph"]
+__all__ = ["DIRECTORY", "Checkpoint", "Manifest", "Rows", "SavedOf", "StoredGraph"]
 
 # The directory of databases is stored like a graph of one block, under a number that none has.
 DIRECTORY = -(2**63)
 
 Rows: TypeAlias = npt.NDArray[np.uint32]
+# Gives the function that finds the saved HNSW indexes of the database with a number.
+SavedOf: TypeAlias = Callable[[int], Saved]
 
 _COUNTS = struct.Struct("<III")
 _FORMS = (np.dtype("<i8"), np.dtype("<u4"), np.dtype("<u4"), PLACE)
@@ -80,7 +82,7 @@ class Manifest:
     def encode(self) -> bytes:
         arrays = self.numbers, self.ends, self.members, self.places
         counts = _COUNTS.pack(len(self.numbers), len(self.members), len(self.places))
-        parts = (array.astype(form).tobytes() for array, form in zip(arrays, _FORMS, strict=True))
+        parts = (np.asarray(array, form).tobytes() for array, form in zip(arrays, _FORMS, strict=True))
         return b"".join((counts, *parts))
 
     def graphs(self) -> dict[int, Rows]:
@@ -132,10 +134,10 @@ class Checkpoint:
         place = self.place(row)
         return self.files[place[1]].read(place)
 
-    def graphs(self, saved: Saved | None = None) -> dict[int, StoredGraph]:
-        """The graphs, unopened, by their numbers. ``saved`` finds the saved HNSW indexes."""
+    def graphs(self, saved: SavedOf | None = None) -> dict[int, StoredGraph]:
+        """The graphs, unopened, by their numbers."""
         return {
-            number: StoredGraph(self, rows, saved)
+            number: StoredGraph(self, rows, number, saved)
             for number, rows in self.manifest.graphs().items()
             if number != DIRECTORY
         }
@@ -147,12 +149,16 @@ class StoredGraph:
     Each later checkpoint that holds the graph takes it over, so that it keeps no old files open.
     """
 
-    __slots__ = ("_saved", "home")
+    __slots__ = ("_number", "_saved", "home")
 
-    def __init__(self, checkpoint: Checkpoint, rows: Rows, saved: Saved | None = None) -> None:
+    def __init__(
+        self, checkpoint: Checkpoint, rows: Rows, number: int, saved: SavedOf | None
+    ) -> None:
         self.home = checkpoint, rows  # replaced as a whole, since other threads may open the graph
+        self._number = number
         self._saved = saved
 
     def open(self) -> Root:
         checkpoint, rows = self.home
-        return open_root(checkpoint.place(int(rows[0]))[0], checkpoint, self._saved)
+        saved = self._saved(self._number) if self._saved else None
+        return open_root(checkpoint.place(int(rows[0]))[0], checkpoint, saved)

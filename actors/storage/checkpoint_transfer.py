@@ -6,7 +6,8 @@ A checkpoint travels like a snapshot file, as one run of bytes that is fetched b
 
 Once the receiver has the manifest, it knows the offset of each block. It skips the blocks that its
 own newest checkpoint has, and verifies the others as they arrive. The newest blocks come last, so
-a server that is a little behind skips once.
+a server that is a little behind skips once. It does not skip the blocks of its own files that are
+due to be merged, because a witness writes no checkpoints that could merge them.
 """
 
 from __future__ import annotations
@@ -19,6 +20,7 @@ import numpy as np
 
 from rayft.actors.storage.block_files import BlockWriter
 from rayft.actors.storage.checkpoint import Checkpoint, Manifest
+from rayft.actors.storage.merging import rows_to_move
 from rayft.graph.errors import CorruptionError
 from rayft.graph.storage.stored.blocks import block_name
 
@@ -63,6 +65,16 @@ class _Lacking:
     end: int
 
 
+def _kept_rows(manifest: Manifest, base: Checkpoint) -> set[int]:
+    """The rows of ``base`` whose blocks ``manifest`` has, and which are to stay in their files."""
+    shared = base.rows.keys() & manifest.places["name"].tolist()
+    rows = np.array(sorted(base.rows[name] for name in shared), np.int64)
+    live = base.manifest.places[rows]
+    lacking = int(manifest.places["size"].sum()) - int(live["size"].sum())
+    sizes = {number: file.size for number, file in base.files.items()}
+    return set(np.delete(rows, rows_to_move(live, sizes, lacking)).tolist())
+
+
 class BlockReceiver:
     """Writes the blocks of ``manifest`` that ``base`` lacks. The first block is at ``offset``."""
 
@@ -74,8 +86,9 @@ class BlockReceiver:
         self._file = file
         self._lacking: deque[_Lacking] = deque()
         self._block = bytearray()  # what has come of the first of them
+        kept = _kept_rows(manifest, base)
         for row, (name, _, _, size) in enumerate(manifest.places.tolist()):
-            if (own := base.rows.get(name)) is not None:
+            if (own := base.rows.get(name, -1)) in kept:
                 self._places[row] = base.place(own)
             else:
                 self._lacking.append(_Lacking(row, offset, offset + size))

@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import json
 from collections.abc import Callable, Mapping, Sequence
+from contextlib import suppress
 from dataclasses import dataclass
 from typing import Any
 
@@ -12,10 +13,17 @@ import numpy as np
 from rayft.actors import limits
 from rayft.actors.errors import NoDiskRoom
 from rayft.actors.storage.block_files import PLACE, SYNC_BYTES, BlockWriter, Place
-from rayft.actors.storage.checkpoint import DIRECTORY, Checkpoint, Manifest, Rows, StoredGraph
+from rayft.actors.storage.checkpoint import (
+    DIRECTORY,
+    Checkpoint,
+    Manifest,
+    Rows,
+    SavedOf,
+    StoredGraph,
+)
 from rayft.actors.storage.merging import rows_to_move
 from rayft.actors.storage.roots import Roots, opened
-from rayft.graph.storage.index.upkeep import Saved
+from rayft.graph.errors import CorruptionError
 from rayft.graph.storage.store import Root
 from rayft.graph.storage.stored.blocks import block_name
 from rayft.graph.storage.stored.roots import write_root
@@ -87,7 +95,7 @@ class CheckpointWriter:
         return self._new_rows.get(name, self._base.rows.get(name))
 
     def write(
-        self, roots: Roots, databases: Sequence[Mapping[str, Any]], saved: Saved | None
+        self, roots: Roots, databases: Sequence[Mapping[str, Any]], saved: SavedOf | None
     ) -> Written:
         """Write the graphs and the directory of databases durably, but not the manifest.
 
@@ -142,7 +150,8 @@ class CheckpointWriter:
         for row in rows.tolist():
             place: Place = places.item(row)
             file = files[place[1]]
-            places[row] = self._file.add(place[0], file.read(place))
+            with suppress(CorruptionError):  # it is reported, and stays where it is
+                places[row] = self._file.add(place[0], file.read(place))
             file.is_left = True
             self._rest()
         owners = np.searchsorted(

@@ -14,6 +14,7 @@ checkpoint moves a bounded number of bytes, and the next one goes on where it ha
 from __future__ import annotations
 
 from collections.abc import Mapping
+from math import inf
 
 import numpy as np
 
@@ -29,7 +30,9 @@ SMALL_FILES_MAX = 8
 LIVE_PART_MIN = 0.5
 
 
-def rows_to_move(live: Places, sizes: Mapping[int, int], written: int, room: int) -> IntArray:
+def rows_to_move(
+    live: Places, sizes: Mapping[int, int], written: int, room: float = inf
+) -> IntArray:
     """The rows to move, of the ``live`` blocks in old files, which are in the order of files.
 
     ``sizes`` has the bytes of each old file, ``written`` those of the checkpoint's new blocks, and
@@ -44,9 +47,9 @@ def rows_to_move(live: Places, sizes: Mapping[int, int], written: int, room: int
     chosen += [n for n in by_use if used[n] < LIVE_PART_MIN * sizes[n] and n not in chosen]
     if not chosen:
         return np.empty(0, np.int64)
-    rows = np.concatenate([np.flatnonzero(live["file"] == number) for number in chosen])
+    rows: IntArray = np.concatenate([np.flatnonzero(live["file"] == number) for number in chosen])
     before = np.cumsum(padded[rows]) - padded[rows]
-    return rows[before < min(3 * small_bytes + written, room)]
+    return rows[: int(np.searchsorted(before, min(3 * small_bytes + written, room)))]
 
 
 def _small_files(small: list[int], used: Mapping[int, int]) -> list[int]:

@@ -3,9 +3,10 @@
 They save the minutes that it takes to build such a graph after a restart, and nothing depends on
 them. So they are not synced, and if anything is wrong with one, its graph is built anew.
 
-Each graph has two files in ``neighbours/``: the graph as Voyager writes it, and a ``.vectors`` file
-(``snapshot_file.py``) that says what is in it. The second is written last and has the checksum of
-the first. Voyager itself would crash on a damaged file, so it is given none that was not checked.
+Each graph has two files in ``neighbours/``, or in a folder there with its database's number: the
+graph as Voyager writes it, and a ``.vectors`` file (``snapshot_file.py``) that says what is in it.
+The second is written last and has the checksum of the first. Voyager itself would crash on a
+damaged file, so it is given none that was not checked.
 """
 
 from __future__ import annotations
@@ -30,6 +31,7 @@ from rayft.actors.storage.disk import DIRECTORY_MODE, FILE_MODE
 from rayft.actors.storage.snapshot_file import FileReader, file_pieces
 from rayft.graph.errors import CorruptionError
 from rayft.graph.storage.index.neighbours import SavedNeighbours, Space
+from rayft.graph.storage.index.upkeep import Saved
 from rayft.graph.storage.index.vectors import VectorIndex
 from rayft.graph.storage.schema import IndexInfo
 
@@ -50,12 +52,24 @@ class NeighbourFiles:
     def __init__(self, directory: Path) -> None:
         self._directory = directory
 
+    def of(self, number: int) -> NeighbourFiles:
+        """The files of the database with that number. Those of the first one are at the top."""
+        return NeighbourFiles(self._directory / str(number)) if number else self
+
+    def numbers(self) -> set[int]:
+        """The numbers of the databases that may have files."""
+        return {0, *(int(path.name) for path in self._directory.glob("*") if path.name.isdecimal())}
+
     def due(self, indexes: Iterable[VectorIndex]) -> bool:
         """Whether an HNSW graph needs saving, or a file is no longer needed."""
         spaces = {name: space for index in indexes for name, space in _spaces(index)}
         return any(space.worth_saving for space in spaces.values()) or any(
             path.stem not in spaces for path in self._directory.glob("*.vectors")
         )
+
+    def saved(self, number: int) -> Saved:
+        """The function that loads the saved graphs of a database."""
+        return lambda info: self.of(number).load(info)
 
     def load(self, info: IndexInfo) -> dict[int, SavedNeighbours]:
         """The graphs that were saved for an index, by the length of their vectors."""
@@ -92,6 +106,7 @@ class NeighbourFiles:
 
     def save(self, indexes: Iterable[VectorIndex]) -> None:
         """Save the graphs that have grown, and remove those that no index has any more."""
+        self._directory.parent.mkdir(mode=DIRECTORY_MODE, exist_ok=True)
         self._directory.mkdir(mode=DIRECTORY_MODE, exist_ok=True)
         kept: set[str] = set()
         for index in indexes:
@@ -103,8 +118,10 @@ class NeighbourFiles:
                         raise OSError(errno.ENOSPC, "the disk has no room for it")
                     self._write(self._directory / name, index.info, space)
         for path in self._directory.iterdir():
-            if path.stem not in kept:
+            if path.stem not in kept and path.is_file():
                 path.unlink()
+        if self._directory.name.isdecimal() and not any(self._directory.iterdir()):
+            self._directory.rmdir()
 
     def _write(self, path: Path, info: IndexInfo, space: Space) -> None:
         new_graph, new_vectors = path.with_suffix(".new"), path.with_suffix(".tmp")

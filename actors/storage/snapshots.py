@@ -31,7 +31,7 @@ from rayft.actors.errors import DAMAGED, DirectoryRefused, DiskFailure, NoDiskRo
 from rayft.actors.raft.membership import Membership
 from rayft.actors.storage.block_directory import BlockDirectory
 from rayft.actors.storage.block_files import SYNC_BYTES, OnDamage
-from rayft.actors.storage.checkpoint import DIRECTORY, Checkpoint, Manifest, StoredGraph
+from rayft.actors.storage.checkpoint import DIRECTORY, Checkpoint, Manifest, SavedOf, StoredGraph
 from rayft.actors.storage.checkpoint_transfer import PREFIX, Outgoing
 from rayft.actors.storage.checkpoint_writer import CheckpointWriter, Written
 from rayft.actors.storage.disk import Disk
@@ -39,7 +39,6 @@ from rayft.actors.storage.incoming import Incoming
 from rayft.actors.storage.roots import Roots, opened
 from rayft.actors.storage.snapshot_file import SNAPSHOT_MAGIC, FileReader, file_pieces, read_parts
 from rayft.graph.errors import CorruptionError
-from rayft.graph.storage.index.upkeep import Saved
 from rayft.graph.storage.snapshot import read_snapshot, write_snapshot
 
 __all__ = ["FORMATS", "FORMAT_VERSION", "SnapshotMeta", "SnapshotStore", "mark_of"]
@@ -172,12 +171,13 @@ class SnapshotStore:
         meta: SnapshotMeta,
         roots: Roots,
         rest: Callable[[], None] = lambda: None,
-        saved: Saved | None = None,
+        saved: SavedOf | None = None,
     ) -> Written | None:
         """Write a snapshot of ``meta.format`` durably, and remove the older ones.
 
         ``rest`` is called after each piece of work. Returns None for an image. Raises
-        ``NoDiskRoom``, and has changed nothing, if a checkpoint does not fit.
+        ``NoDiskRoom`` if a checkpoint does not fit, and ``CorruptionError`` if it needs a damaged
+        block; nothing has changed then.
         """
         if not meta.is_checkpoint:
             assert roots.keys() == {0}
@@ -188,8 +188,8 @@ class SnapshotStore:
             writer = CheckpointWriter(draft.base, draft.file, self._disk.free_bytes, rest)
             written = writer.write(roots, meta.databases, saved)
             name = self.save(replace(meta, databases=()), [written.checkpoint.manifest.encode()])
-        except NoDiskRoom as error:
-            self._lacking_bytes = error.size_bytes
+        except (NoDiskRoom, CorruptionError) as error:
+            self._lacking_bytes = error.size_bytes if isinstance(error, NoDiskRoom) else 0
             self.blocks.end(draft)
             self._remove_unused_blocks()
             raise
@@ -227,7 +227,7 @@ class SnapshotStore:
     # ----------------------------------------------------------------- reading
 
     def read(
-        self, name: str, saved: Saved | None = None, *, graphs: bool = True
+        self, name: str, saved: SavedOf | None = None, *, graphs: bool = True
     ) -> tuple[SnapshotMeta, Roots]:
         """The contents of a snapshot. ``saved`` finds the saved HNSW indexes.
 
@@ -243,7 +243,7 @@ class SnapshotStore:
             self.blocks.build_on(name, checkpoint)
             return meta, checkpoint.graphs(saved)
         if graphs:
-            return meta, {0: read_snapshot(stream, saved)}
+            return meta, {0: read_snapshot(stream, saved(0) if saved else None)}
         for _ in stream:
             pass
         return meta, {}

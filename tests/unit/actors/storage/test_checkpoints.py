@@ -250,3 +250,16 @@ def test_a_transfer_keeps_the_files_that_it_builds_on() -> None:
     target.receive(min(offset, size - 1), source.chunk(name, size - 1, 1))
     target.finish()
     assert digests(newest(disk)[1]) == digests(roots)
+
+
+def test_a_server_that_only_receives_merges_its_files(monkeypatch: pytest.MonkeyPatch) -> None:
+    monkeypatch.setattr(merging, "SMALL_FILES_MAX", 1)
+    source, disk = SnapshotStore(MemoryDisk()), MemoryDisk()
+    target, roots = SnapshotStore(disk), {}
+    for number in range(4):
+        roots[number] = graph(number)
+        source.write(meta(number + 1), roots)
+        send(source, target)
+        target.remove_older(target.names()[-1])
+        assert len(block_files(disk)) <= 2
+    assert digests(newest(disk)[1]) == digests(roots)
