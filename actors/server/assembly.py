@@ -408,7 +408,7 @@ class Assembly:
             preferred=PreferredLeader(
                 settings.preferred_leaders,
                 settings.election_timeout_max_ms,
-                busy=lambda: self.executor.transactions.oldest_write_version() is not None,
+                busy=lambda: bool(self.executor.transactions.oldest_write_versions()),
             ),
         )
         self.server = RaftServer(

@@ -24,11 +24,14 @@ from rayft.actors.raft.membership import Membership
 from rayft.actors.server.threads import MachineThread
 from rayft.graph.storage.compaction import compact, takes_long
 from rayft.graph.storage.store import Root
+from rayft.graph.storage.stored.values import DECODED
 
 __all__ = ["Reclaimer", "servers_on_host"]
 
 # The log since the last snapshot may take one part in so many of the limit.
 _LOG_PARTS = 16
+# So may the strings and lists that were decoded from mapped files, and are kept for the next read.
+_DECODED_PARTS = 16
 # What stays of the log when writes have calmed down: one part in so many of the data, or this.
 _CALM_LOG_PARTS = 8
 _CALM_LOG_BYTES_MIN = 16 * 2**20
@@ -90,6 +93,7 @@ class Reclaimer:
         """Measure the server's memory, and start the compaction or snapshot that is due."""
         if self._freeing and not (self._compacting or self._thread.saving):
             self._finish_freeing()
+        DECODED.bytes_max = self._pool.limit_bytes // _DECODED_PARTS
         self._pool.sweep(self._machine.replica.applied_index)
         if self._compacting or self._freeing:
             return
@@ -101,6 +105,7 @@ class Reclaimer:
         if not self._freed:  # the server loop cuts the log meanwhile
             self._freed = True
             return
+        DECODED.clear()
         self._pool.release()
         answers, self._freeing, self._freed = self._freeing, [], False
         for done in answers:

@@ -100,6 +100,8 @@ class BlockDirectory:
                 used.update(checkpoint.files)
             unused = sorted(set(self._numbers()) - used)
         for number in unused:
+            if (file := self._open.get(number)) is not None:
+                file.is_left = True
             self._disk.remove(self._path(number))
 
     def _numbers(self) -> list[int]:

@@ -26,6 +26,7 @@ from rayft.actors.storage.block_files import PLACE, Files, MappedBlock, Place, P
 from rayft.graph.errors import CorruptionError
 from rayft.graph.storage.index.upkeep import Saved
 from rayft.graph.storage.store import Root
+from rayft.graph.storage.stored.blocks import Shared
 from rayft.graph.storage.stored.roots import open_root
 
 __all__ = ["DIRECTORY", "Checkpoint", "Manifest", "Rows", "SavedOf", "StoredGraph"]
@@ -82,7 +83,9 @@ class Manifest:
     def encode(self) -> bytes:
         arrays = self.numbers, self.ends, self.members, self.places
         counts = _COUNTS.pack(len(self.numbers), len(self.members), len(self.places))
-        parts = (np.asarray(array, form).tobytes() for array, form in zip(arrays, _FORMS, strict=True))
+        parts = (
+            np.asarray(array, form).tobytes() for array, form in zip(arrays, _FORMS, strict=True)
+        )
         return b"".join((counts, *parts))
 
     def graphs(self) -> dict[int, Rows]:
@@ -99,8 +102,10 @@ class Manifest:
 class Checkpoint:
     """A manifest with its open files. It is a graph's ``Source`` of blocks, for any thread."""
 
-    def __init__(self, manifest: Manifest, files: Files) -> None:
+    def __init__(self, manifest: Manifest, files: Files, shared: Shared | None = None) -> None:
         self.manifest = manifest
+        # With this, the forks of one graph share their equal parts in memory, too.
+        self.shared = Shared() if shared is None else shared
         self.files = {number: files[number] for number in manifest.file_numbers()}
 
     @classmethod
@@ -161,4 +166,4 @@ class StoredGraph:
     def open(self) -> Root:
         checkpoint, rows = self.home
         saved = self._saved(self._number) if self._saved else None
-        return open_root(checkpoint.place(int(rows[0]))[0], checkpoint, saved)
+        return open_root(checkpoint.place(int(rows[0]))[0], checkpoint, saved, checkpoint.shared)

@@ -117,7 +117,8 @@ class CheckpointWriter:
         new_bytes = self._file.size
         places = np.concatenate([self._base.manifest.places, np.array(self._new_places, PLACE)])
         manifest = self._merge(Manifest.of(graphs, places), changed)
-        checkpoint = Checkpoint(manifest, {**self._base.files, **self._file.finish()})
+        files = {**self._base.files, **self._file.finish()}
+        checkpoint = Checkpoint(manifest, files, self._base.shared)
         changed.discard(DIRECTORY)
         moved_bytes = self._file.size - new_bytes
         stored = checkpoint.graphs(saved)

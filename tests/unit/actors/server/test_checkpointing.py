@@ -7,9 +7,11 @@ from typing import Any
 import pytest
 from little_cluster import LittleCluster, Server
 
+from rayft.actors.errors import Diverged
 from rayft.actors.execution.query_settings import QuerySettings
 from rayft.actors.process_memory import ProcessMemory
 from rayft.actors.rpc.replies import Status
+from rayft.actors.server import scrubber
 from rayft.actors.state_machine import log_commands
 from rayft.actors.storage import checkpoint_writer, compaction
 from rayft.actors.storage.snapshots import mark_of
@@ -35,6 +37,16 @@ def checkpoint(cluster: LittleCluster) -> None:
 def is_up_to_date(server: Server) -> bool:
     name = server.assembly.snapshots.newest()
     return name is not None and mark_of(name)[0] == server.machine.replica.applied_index
+
+
+def damage(server: Server) -> None:
+    """Stop a server, and change a byte of its strings on the disk."""
+    server.die()
+    for path, data in server.disk.files.items():
+        if path.endswith(".blocks") and b"needle 7" in data:
+            server.disk.overwrite(path, data.replace(b"needle 7", b"noodle 7", 1))
+            return
+    raise AssertionError("no file has the strings")
 
 
 def test_a_checkpoint_is_due_when_the_log_would_take_long_to_apply() -> None:
@@ -93,3 +105,31 @@ def test_the_image_of_an_older_version_is_replaced_after_the_upgrade() -> None:
     server.start()
     assert cluster.pass_time(5.0, lambda: any(p.endswith(".blocks") for p in server.disk.files))
     assert digest(server.start().view()) == before
+
+
+def test_damage_that_nobody_reads_is_found_and_repaired(monkeypatch: pytest.MonkeyPatch) -> None:
+    monkeypatch.setattr(scrubber, "FIRST_SECONDS", 1.0)
+    cluster = new_cluster()
+    checkpoint(cluster)
+    leader = cluster.leader()
+    victim = next(server for server in cluster.servers.values() if server is not leader)
+    damage(victim)
+    victim.start()
+    assert cluster.pass_time(2.0, lambda: not victim.alive)
+    assert isinstance(victim.ended, Diverged) and "wrong checksum" in str(victim.ended)
+    victim.start()
+    assert cluster.pass_time(5.0, lambda: not victim.alive)
+    victim.start()
+    cluster.pass_time(2.0)
+    assert victim.alive and digest(victim.view()) == digest(leader.view())
+
+
+def test_a_server_alone_fails_only_the_statements_that_need_a_damaged_block() -> None:
+    cluster = new_cluster(1)
+    checkpoint(cluster)
+    server = cluster.leader()
+    damage(server)
+    server.start()
+    reply = cluster.write("MATCH (n:N) SET n.copy = n.text + '!'")
+    assert reply.status is Status.FAILED and b"Restore a backup" in reply.body
+    assert cluster.write("MATCH (n:N) SET n.seen = true").status is Status.DONE
