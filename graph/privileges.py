@@ -16,7 +16,7 @@ from __future__ import annotations
 from collections.abc import Collection, Iterable, Sequence
 from dataclasses import dataclass
 from enum import Enum
-from functools import cached_property
+from functools import cached_property, lru_cache
 from typing import NamedTuple
 
 __all__ = [
@@ -132,10 +132,6 @@ class Restrictions:
         rules = self._rules
         return rules.get((action, of_nodes, key)) or rules[action, of_nodes, None]
 
-    def rules(self, action: Action, *, of_nodes: bool) -> list[Rule]:
-        """The rules for an action: one for each key that is named, and one for all others."""
-        return [rule for place, rule in self._rules.items() if place[:2] == (action, of_nodes)]
-
     @cached_property
     def hides(self) -> bool:
         """Whether there can be a node, a relationship or a property that the user does not see."""
@@ -182,6 +178,12 @@ def _rule(given: Sequence[Privilege]) -> Rule:
     return Rule(frozenset(name for name in granted if name is not None) - refused, refused)
 
 
+@lru_cache(maxsize=1_024)
+def _interned(restrictions: Restrictions) -> Restrictions:
+    """One object for equal restrictions, so that caches need not compare their privileges."""
+    return restrictions
+
+
 def restrictions_of(
     given: Iterable[Privilege],
     new_labels: bool = True,
@@ -189,5 +191,5 @@ def restrictions_of(
     new_keys: bool = True,
 ) -> Restrictions | None:
     """The restrictions of a user with these privileges; None if the user may do everything."""
-    restrictions = Restrictions(frozenset(given), new_labels, new_types, new_keys)
+    restrictions = _interned(Restrictions(frozenset(given), new_labels, new_types, new_keys))
     return restrictions if restrictions.hides or restrictions.limits_writes else None

@@ -1,1 +1,1 @@
-"""The graph as a user with restrictions sees and changes it (``DESIGN.md``)."""
+"""The graph as a user with restrictions sees and changes it (``graph/DESIGN.md``)."""

@@ -13,13 +13,16 @@ from typing import Any, cast
 import numpy as np
 
 from rayft.graph.restricted.view import RestrictedRoot
-from rayft.graph.storage.schema import NODE, IndexInfo
+from rayft.graph.storage.distinct import distinct
+from rayft.graph.storage.schema import NODE, RELATIONSHIP, IndexInfo
 from rayft.graph.storage.store import Root
 from rayft.graph.values.vector import IntArray
 
 __all__ = ["counts_of"]
 
 _SAMPLE_ROWS = 1_024
+# If a sample of nodes is taken from several labels, at least so many are of each.
+_SOURCE_ROWS_MIN = 64
 # A sample of relationships is taken from so many places.
 _PLACES = 8
 
@@ -47,13 +50,13 @@ class _Estimates:
 
     @property
     def relationship_count(self) -> int:
-        return sum(map(self.type_count, self._view._visible.types(tuple(self._root.types())) or ()))
+        return self._sample(RELATIONSHIP, None)[1]
 
     def label_count(self, label: str) -> int:
         return self._sample(NODE, label)[1]
 
     def type_count(self, type: str) -> int:
-        return self._sample("relationship", type)[1]
+        return self._sample(RELATIONSHIP, type)[1]
 
     def index_size(self, index: IndexInfo) -> int:
         return self._entries(index)[0]
@@ -63,13 +66,20 @@ class _Estimates:
 
     def _entries(self, index: IndexInfo) -> tuple[int, int]:
         """The number of an index's entries, and of its distinct keys."""
+        kept = self._view._counts
+        if ("entries", index.name) not in kept:
+            kept["entries", index.name] = self._sampled_entries(index)
+        found: tuple[int, int] = kept["entries", index.name]
+        return found
+
+    def _sampled_entries(self, index: IndexInfo) -> tuple[int, int]:
         ids, count = self._sample(index.entity, index.label)
         found = self._view.entry_keys(self._root.serving_index(index), ids) if len(ids) else []
         keys = [key for key in found if key is not None]
         if not keys:
             return (0, 0) if count == len(ids) else (1, 1)
         size, different = count * len(keys) // len(ids), len(set(keys))
-        # The fewer values a sample repeats, the more there are outside it (Haas and others, 1995).
+        # The fewer values a sample repeats, the more there are outside it.
         once = max(2 * different - len(keys), 0)
         return size, round(len(keys) * different / (len(keys) - once + once * len(keys) / size))
 
@@ -84,29 +94,31 @@ class _Estimates:
 
     def _nodes(self, label: str | None) -> tuple[IntArray, int]:
         view, root = self._view, self._root
-        found, count, is_exact = [np.empty(0, dtype=np.int64)], 0.0, True
+        found, is_exact = [np.empty(0, dtype=np.int64)], True
+        weights = [np.empty(0)]  # how many nodes each one of the sample stands for
         sources = view._sources(label)
         for source in sources:
             total = root.node_count if source is None else root.label_count(source)
             if total <= _SAMPLE_ROWS:
                 ids = root.scan_nodes(source, 0, _SAMPLE_ROWS)[0]
             else:
-                ids, is_exact = root.some_nodes(source, _SAMPLE_ROWS), False
-            found.append(
-                ids[view.nodes_alive(ids) if label is None else view.has_label(ids, label)]
-            )
-            count += total * len(found[-1]) / max(len(ids), 1)
-        ids = np.unique(np.concatenate(found), return_index=True)[0]
-        return ids, len(ids) if is_exact else max(round(count), len(ids) + 1)
+                ids = root.some_nodes(source, max(_SAMPLE_ROWS // len(sources), _SOURCE_ROWS_MIN))
+                is_exact = False
+            found.append(ids)
+            weights.append(np.full(len(ids), total / max(len(ids), 1)))
+        ids = np.concatenate(found)
+        shown = view.nodes_alive(ids) if label is None else view.has_label(ids, label)
+        ids, count = distinct(ids[shown]), round(float(np.concatenate(weights)[shown].sum()))
+        return ids, len(ids) if is_exact else max(count, len(ids) + 1)
 
-    def _relationships(self, type: str) -> tuple[IntArray, int]:
+    def _relationships(self, type: str | None) -> tuple[IntArray, int]:
         view, root = self._view, self._root
-        total = root.type_count(type) if view._visible.types((type,)) else 0
-        if total <= _SAMPLE_ROWS:
+        total = root.relationship_count if type is None else root.type_count(type)
+        if total <= _SAMPLE_ROWS or (type is not None and not view._visible.types((type,))):
             ids = view.scan_relationships(type, 0, _SAMPLE_ROWS)[0]
             return ids, len(ids)
         starts = range(0, root.next_relationship_id, root.next_relationship_id // _PLACES)
         found = [root.scan_relationships(type, at, _SAMPLE_ROWS // _PLACES)[0] for at in starts]
-        sample = np.unique(np.concatenate(found), return_index=True)[0]
+        sample = distinct(np.concatenate(found))
         ids = sample[view.relationships_alive(sample)]
         return ids, max(total * len(ids) // len(sample), len(ids) + 1)

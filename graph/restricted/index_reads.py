@@ -146,12 +146,10 @@ class RestrictedIndexReads(RestrictedReads):
         self, index: IndexInfo, shape: RangeShape, values: Sequence[Any]
     ) -> bool:
         """Whether a range includes members without a value, and a value may be hidden."""
-        if not shape.missing or shape.bounds(values)[0]:
+        # Plans have no composite index with values that may be hidden (``ReadRules.lists``).
+        if not shape.missing or index.properties[1:] or shape.bounds(values)[0]:
             return False
-        rules, key, of_nodes = self._visible.rules, index.properties[0], index.entity == NODE
-        if self._visible.follows_labels or index.properties[1:]:
-            return rules.may_hide(key, of_nodes, index.label)
-        return rules.key(key, of_nodes) is not None
+        return self._visible.may_hide(index.properties[0], index.entity == NODE, index.label)
 
     def _missing(self, index: IndexInfo, sizes: Iterator[int]) -> Iterator[IntArray]:
         start: int | None = 0

@@ -11,10 +11,11 @@ from typing import Any
 
 import numpy as np
 
+from rayft.graph.errors import too_large
 from rayft.graph.restricted.visibility import Visibility
 from rayft.graph.storage.index.upkeep import members_of
 from rayft.graph.storage.index.words import Field, FulltextIndex
-from rayft.graph.storage.schema import NODE
+from rayft.graph.storage.schema import EVERY, NODE
 from rayft.graph.values.vector import BoolArray, IntArray
 
 __all__ = ["visible_texts"]
@@ -22,20 +23,30 @@ __all__ = ["visible_texts"]
 # Of so many documents it is checked that their entities still have the text. Among more, a few
 # that are out of date make no difference.
 _VERIFIED_MAX = 4_096
-# The number and mean length of visible documents are exact up to so many documents in the index.
+# The number and mean length of visible documents are exact up to twice so many in the index.
 # Beyond that they come from a sample of this size, or a larger one that has enough visible ones.
 _SAMPLE_ROWS = 2_048
 _SAMPLE_VISIBLE_MIN = 128
+# An index that is built for one search has at most so many documents; each takes some 20 us.
+_OWN_DOCUMENTS_MAX = 20_000
 _DOCUMENT_SHIFT = 8  # a posting has the frequency in its last byte
 
 
 def visible_texts(index: FulltextIndex, view: Any, visible: Visibility) -> FulltextIndex:
     """An index that has only what ``view``, a ``RestrictedRoot``, shows of ``index``."""
-    if not (index.info.whole and visible.rules.hides_keys[index.info.entity == NODE]):
+    info = index.info
+    keys = (EVERY, *view.key_names.names) if info.whole else ()
+    if not any(visible.may_hide(key, info.entity == NODE, info.label) for key in keys):
         return _VisibleIndex(index, view, visible)
     # An index on all properties has one text for each entity, with the hidden ones in it.
     own = FulltextIndex(index.info)
     for ids in members_of(view, index.info):
+        if own.size + len(ids) > _OWN_DOCUMENTS_MAX:
+            raise too_large(
+                f"The index '{info.name}' is on all properties, and some of them are hidden from"
+                f" this user, who can therefore search at most {_OWN_DOCUMENTS_MAX:,} entities with"
+                " it. Create a full-text index on the properties that are to be searched."
+            )
         own.add(view.entry_keys(own, ids), ids.tolist())
     return own
 
@@ -112,7 +123,8 @@ class _VisibleField(Field):
             if step == 1 or len(sample) >= _SAMPLE_VISIBLE_MIN:
                 break
             step = max(step // 8, 1)
-        sample = sample[self._index.current(sample)]
+        if step == 1:
+            sample = sample[self._index.current(sample)]
         return len(sample) * step, int(self.lengths[sample].sum()) * step
 
     def _packed(self, term: str) -> IntArray:

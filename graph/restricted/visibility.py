@@ -106,6 +106,12 @@ class Visibility:
         """Whether a relationship of this root may be hidden."""
         return not self.rules.relationships.allows_all or self.hides_nodes()
 
+    def may_hide(self, key: str, of_nodes: bool, name: str) -> bool:
+        """Whether a visible entity with the label or type ``name`` can hide this property."""
+        if self.follows_labels:
+            return self.rules.may_hide(key, of_nodes, name)
+        return self.rules.key(key, of_nodes) is not None  # the node may have got the label just now
+
     def has_own_relationships(self) -> bool:
         """Whether the transaction has created relationships of types that it may not traverse."""
         return (False, None) in self._own

@@ -73,7 +73,7 @@ def test_a_serializable_transaction_is_restricted_when_it_is_run_again(
     ada: neo4j.Driver, bob: neo4j.Driver
 ) -> None:
     with bob.session() as session:
-        transaction = session.begin_transaction(metadata={"isolation": "serializable"})
+        transaction = session.begin_transaction(metadata={"rayft.isolation": "serializable"})
         assert transaction.run(PEOPLE).values() == SEEN
         transaction.run("CREATE (:Note {text: 'serial'})").consume()
         rows(ada, "MATCH (n:Person) SET n.salary = n.salary + 1")  # no conflict: Bob cannot see it

@@ -269,6 +269,17 @@ def test_hidden_words_do_not_change_a_score(large):
     assert other.value(search) < 0.8 * score
 
 
+def test_a_search_of_all_properties_is_limited_if_some_are_hidden(graph, monkeypatch):
+    graph.run("CREATE TEXT INDEX everything ON :Person")
+    search = "CALL db.index.fulltext.queryNodes('everything', 'bo') YIELD node RETURN node.name"
+    nameless = ALL | privileges("READ", labels=["Boss"], keys=["name"], denied=True)
+    assert run(graph, nameless, search) == []
+    monkeypatch.setattr("rayft.graph.restricted.texts._OWN_DOCUMENTS_MAX", 2)
+    assert run(graph, NO_SECRETS, search) == [("Bo",)]
+    with pytest.raises(GraphError, match="Create a full-text index on the properties"):
+        run(graph, nameless, search)
+
+
 def test_explain_shows_estimates_of_what_is_visible(large):
     prepared = large.engine.prepare("EXPLAIN MATCH (n:Item) RETURN n")
     estimates = [
