@@ -196,6 +196,11 @@ FUNCTIONS_BYTES_MAX = 16 * 2**20
 # Databases of a cluster, unless the operator says otherwise (Neo4j: 100). Each creation copies the
 # directory, and SHOW DATABASES has a row for each database and server.
 DATABASES_MAX = 20_000
+# Even a tiny graph takes some 250 KB while it is open, and a few milliseconds to open. So beyond so
+# many, those are closed that no request has named for so long, if their data is so small.
+OPEN_DATABASES_MIN = 256
+DATABASE_IDLE_SECONDS = 10.0
+CLOSED_DATABASE_BYTES_MAX = 4 * 2**20
 # A database is busy if it has one part in so many of a full batch of writes, or of the server's
 # open transactions. The others go before it, and may exceed those limits by as much again.
 BUSY_DATABASE_PARTS = 8
@@ -206,7 +211,7 @@ ADMINISTRATION_SECONDS_MAX = 60.0
 DIGEST_ENTRIES = 1_000
 DIGEST_SECONDS = 10.0
 # Written databases in one comparison; the others are in the next ones.
-DIGEST_DATABASES_MAX = 256
+DIGEST_DATABASES_MAX = 64
 # No writes are taken while less is free on the disk: room for the log until a snapshot frees some,
 # and for that snapshot's beginning.
 DISK_FREE_BYTES_MIN = 256 * 2**20

@@ -6,20 +6,23 @@ the leader the head runs ahead: each batch of writes makes a new *version*, whic
 when its log entry is committed.
 
 An idle database costs one small object. Its graph is opened at its first use, a leader prepares it
-for writes at its first use in the term, and housekeeping visits only those that were written.
+for writes at its first use in the term, and housekeeping visits only those that were written. Where
+many are open, small ones that are not in use are closed again once a checkpoint has them.
 """
 
 from __future__ import annotations
 
 import hashlib
 from bisect import bisect
-from collections.abc import Callable, Iterable, Iterator, Mapping
+from collections.abc import Callable, Collection, Iterable, Iterator, Mapping
 from dataclasses import dataclass, replace
 from functools import cached_property
 from itertools import islice
+from math import inf
 
 from msgspec import structs
 
+from rayft.actors import limits
 from rayft.actors.databases.directory import (
     FIRST,
     SYSTEM,
@@ -36,6 +39,7 @@ from rayft.graph.engine import Engine
 from rayft.graph.errors import GraphError
 from rayft.graph.storage.cdc.change_log import OFF, LogSettings
 from rayft.graph.storage.compaction import adopt_columns, compact
+from rayft.graph.storage.growth import data_bytes
 from rayft.graph.storage.store import IdAllocator, Root
 from rayft.graph.storage.write_set import WriteSet
 
@@ -44,6 +48,8 @@ __all__ = ["READ_ONLY", "Database", "Databases", "View"]
 READ_ONLY = "Neo.ClientError.General.WriteOnReadOnlyAccessDatabase"
 # Databases in each comparison of digests besides those that were written.
 _IDLE_COMPARED = 15
+# Databases that one round of housekeeping looks at to close them.
+_CLOSED_AT_ONCE_MAX = 500
 
 
 @dataclass(frozen=True, slots=True)
@@ -71,16 +77,18 @@ class Database:
     leader_view: View | None = None  # the newest view, once this leader has used the database
     ids: IdAllocator | None = None  # likewise
     dropped = False
+    used_at = -inf  # when a request last named the database
     checkpointed: tuple[Root, StoredRoot] | None = None  # the view, if a checkpoint has stored it
     # Only a leader's transactions take locks and conflict. ``lead`` replaces these empty ones.
     conflicts = ConflictLog()
     locks = WriteLocks()
     _view: Root | None = None
+    _is_changed = False  # the committed graph is no longer what ``_stored`` stands for
 
     def __init__(self, record: DatabaseRecord, databases: Databases) -> None:
         self.record = record
         self._databases = databases
-        self._stored: Root | StoredRoot | None = None  # the graph, until ``head`` is first used
+        self._stored: Root | StoredRoot | None = None  # the graph to open; None for an empty one
 
     @property
     def name(self) -> str:
@@ -99,7 +107,10 @@ class Database:
         if self._stored is None and record.capture != OFF:
             branch = int(record.uuid[:8], 16)
             root.changes = root.changes.set(LogSettings(record.capture, "", branch))
-        root.database, self._stored = record.uuid, None
+        root.database = record.uuid
+        if root is self._stored:  # of a snapshot that is no checkpoint
+            self.set_changed()
+        self._databases.open[self] = None
         return root
 
     @property
@@ -113,15 +124,43 @@ class Database:
             self._view = self.head.fork()
         return self._view
 
+    def recent_root(self) -> Root:
+        """A recent state of the graph, for its sizes and schema. Any thread may ask."""
+        stored = self._stored
+        return self.__dict__.get("head") or opened(self._stored or stored or Root.empty())
+
+    def set_changed(self) -> None:
+        """Record that no checkpoint has the committed graph."""
+        self._is_changed, self._stored, self.checkpointed = True, None, None
+
+    def close(self) -> bool:
+        """Let go of a small graph that a checkpoint has; return whether that was possible.
+
+        A transaction that has begun with it just now will conflict at its COMMIT.
+        """
+        is_saved = self.checkpointed is not None or not self._is_changed
+        if not is_saved or self.version != self.view_version:
+            return False
+        if data_bytes(self.head) > limits.CLOSED_DATABASE_BYTES_MAX:
+            return False
+        self.leader_view = self.ids = None
+        self.reset(self.record, self.checkpointed[1] if self.checkpointed else self._stored)
+        return True
+
     def committed(self) -> Root | StoredRoot | None:
         """The committed graph without opening it; None if the database was never used."""
         return self.view() if self.is_open else self._stored
 
+    def to_save(self) -> Root | StoredRoot | None:
+        """The committed graph for a snapshot: as it was stored, if it has not changed since."""
+        return self.view() if self._is_changed else self._stored
+
     def reset(self, record: DatabaseRecord, stored: Root | StoredRoot | None) -> None:
         """Take the state of a snapshot."""
         self.record, self._stored, self._view = record, stored, None
-        self.checkpointed = None
+        self.checkpointed, self._is_changed = None, False
         self.__dict__.pop("head", None)
+        self._databases.open.pop(self, None)
 
     def scoped(self, idempotency_key: bytes) -> bytes:
         """The form of a client's key in the table of outcomes, which all databases share."""
@@ -162,6 +201,17 @@ class Database:
                 f"The database '{self.name}' is read-only. ALTER DATABASE `{self.name}` SET ACCESS "
                 "READ WRITE allows writes again. Nothing was done.",
                 code=READ_ONLY,
+            )
+
+    def check_size(self, root: Root) -> None:
+        """Raise ``GraphError`` if ``root`` is larger than the database's memory limit."""
+        most = self.record.memory_bytes_max
+        if most and (size := data_bytes(root)) > most:
+            raise GraphError(
+                f"The database '{self.name}' would take about {size / 2**20:.2f} MiB, and its "
+                f"memoryLimit is {most / 2**20:.2f} MiB. Nothing was done. Delete data, or raise "
+                f"the limit with ALTER DATABASE `{self.name}` SET OPTION memoryLimit.",
+                code="Neo.ClientError.General.LimitReached",
             )
 
     # ----------------------------------------------------------------- the graph
@@ -226,6 +276,7 @@ class Databases:
         self.directory = Directory()
         self.system = Database(SYSTEM, self)  # always empty
         self._by_number = {FIRST.number: Database(FIRST, self)}
+        self.open: dict[Database, None] = {}  # an ordered set
         # Ordered sets of the databases that were written, each emptied by one periodic job.
         self.uncompacted: dict[Database, None] = {}
         self.uncompared: dict[Database, None] = {}
@@ -254,7 +305,8 @@ class Databases:
     def written(self, database: Database, root: Root) -> None:
         """Record that ``root`` is a database's committed graph after a write."""
         self.uncompacted[database] = self.uncompared[database] = self.unswept[database] = None
-        record, database.checkpointed = database.record, None
+        database.set_changed()
+        record = database.record
         # The directory repeats these two, so that SHOW DATABASES need not open any graph.
         if root.database != record.uuid or root.changes.mode != record.capture:
             record = structs.replace(record, uuid=root.database, capture=root.changes.mode)
@@ -272,13 +324,26 @@ class Databases:
             if version == database.view_version:
                 del self.unswept[database]
 
+    def close_idle(self, now: float, in_use: Collection[Database]) -> int:
+        """Close some idle databases if many are open, and return how many."""
+        closed, default = 0, self.default
+        surplus = min(len(self.open) - limits.OPEN_DATABASES_MIN, _CLOSED_AT_ONCE_MAX)
+        for database in list(islice(self.open, max(surplus, 0))):
+            is_idle = now - database.used_at >= limits.DATABASE_IDLE_SECONDS
+            is_kept = database in in_use or database is default or database is self.system
+            if is_idle and not is_kept and database.close():
+                closed += 1
+            else:
+                self.open[database] = self.open.pop(database)  # to the end
+        return closed
+
     def to_compare(self, count: int) -> list[int]:
         """The numbers of the databases for the next comparison of digests.
 
         They are up to ``count`` of those written since their last comparison, the default one, and
         a few other open ones in turn, so that damaged memory is found where nobody writes.
         """
-        others = [number for number, database in self._by_number.items() if database.is_open]
+        others = sorted(database.record.number for database in self.open)
         start = bisect(others, self._last_compared)
         others = (others[start:] + others[:start])[:_IDLE_COMPARED]
         self._last_compared = others[-1] if others else 0
@@ -307,12 +372,12 @@ class Databases:
         for number in numbers:
             if (database := self._by_number.pop(number, None)) is not None:
                 database.dropped, database.leader_view = True, None
-                for written in (self.uncompacted, self.uncompared, self.unswept):
-                    written.pop(database, None)
+                for listed in (self.open, self.uncompacted, self.uncompared, self.unswept):
+                    listed.pop(database, None)
 
     def roots(self) -> Roots:
-        """The committed graphs by number. A database that was never used has none."""
-        found = ((number, database.committed()) for number, database in self._by_number.items())
+        """The committed graphs by number. A database that was never written has none."""
+        found = ((number, database.to_save()) for number, database in self._by_number.items())
         return {number: root for number, root in found if root is not None}
 
     def restore(self, directory: Directory, roots: Roots) -> None:

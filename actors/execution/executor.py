@@ -150,6 +150,7 @@ class Executor:
             self.guard.check_access(request, database.record)
         if not database.record.online and type(request) in (Begin, FindDatabase):
             raise database.unavailable()
+        database.used_at = context.received
         moved, context.database, context.bound_in = (
             context.database is not database,
             database,

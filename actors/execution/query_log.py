@@ -152,8 +152,9 @@ class QueryLog:
         found = []
         for entry in entries:
             database, missing = databases.get(entry.database), []
-            if database is not None and database.is_open:
-                missing = [index for index in entry.indexes if not index.exists(database.head)]
+            if database is not None and entry.indexes:
+                root = database.recent_root()
+                missing = [index for index in entry.indexes if not index.exists(root)]
             fields = structs.asdict(entry) | {"advice": "; ".join(map(str, missing))}
             found.append({name: fields[name] for name in Totals.__struct_fields__})
         return found

@@ -319,21 +319,10 @@ class Dispatcher:
         database = self._machine.replica.database if is_system else context.database
         return _packed(context, database.record.language)
 
-    def _storage_info(self, context: RequestContext) -> Reply | None:
+    def _storage_info(self, context: RequestContext) -> Reply:
         self._bind_loosely(context)
-        database = context.database
-        context.request.database = database.name
-        if database.is_open:
-            return self._inform(context.request)
-
-        def answer() -> None:  # only this thread may open a graph
-            try:
-                self._executor.reply(context, self._inform(context.request))
-            except GraphError as error:
-                self._executor.fail(context, error)
-
-        self._machine.host.submit(answer)
-        return None
+        context.request.database = context.database.name
+        return self._inform(context.request)
 
     def _show_users(self, context: RequestContext) -> None:
         def answer(context: RequestContext, view: View) -> None:

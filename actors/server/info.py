@@ -13,6 +13,7 @@ from rayft.actors.state_machine.replica import Replica
 from rayft.actors.state_machine.state_machine import StateMachine
 from rayft.actors.storage.data_directory import DataDirectory
 from rayft.bolt.packer import Packer
+from rayft.graph.storage.growth import data_bytes
 
 _PACKER = Packer()
 
@@ -43,12 +44,13 @@ def storage_info(request: Request, machine: StateMachine, directory: DataDirecto
     replica, pool, scheduler = machine.replica, machine.executor.memory, machine.executor.scheduler
     items: list[tuple[str, Any]] = []
     if not isinstance(replica, LogOnlyReplica):
-        root = replica.databases.named(request.database).head
+        root = replica.databases.named(request.database).recent_root()
         nodes, relationships = root.node_count, root.relationship_count
         items = [
             ("vertex_count", nodes),
             ("edge_count", relationships),
             ("average_degree", 2 * relationships / nodes if nodes else 0.0),
+            ("database_memory", data_bytes(root)),
         ]
     items += [
         ("memory_usage", pool.resident_bytes()),

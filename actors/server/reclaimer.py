@@ -122,7 +122,7 @@ class Reclaimer:
         def goes_on() -> bool:
             return thorough or self._clock() < until
 
-        for database in [d for d in databases if d.is_open] if thorough else list(waiting):
+        for database in list(databases.open if thorough else waiting):
             if not goes_on():
                 break
             waiting.pop(database, None)
@@ -151,9 +151,10 @@ class Reclaimer:
         compact(compacted, thorough=thorough)
 
         def adopt() -> None:
-            database.adopt_columns(start, compacted)
+            if database.is_open:
+                database.adopt_columns(start, compacted)
             self._pool.freed()
-            if takes_long(database.head):
+            if database.is_open and takes_long(database.head):
                 self._fork_from = self._clock() + _FORK_AGAIN_SECONDS
             if not database.dropped:
                 self._machine.replica.databases.uncompacted[database] = None

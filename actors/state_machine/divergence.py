@@ -34,6 +34,7 @@ import structlog
 from rayft.actors import limits
 from rayft.actors.rpc.peer_messages import DigestFound
 from rayft.actors.state_machine.log_commands import DigestAgreed
+from rayft.actors.storage.roots import StoredRoot, opened
 from rayft.graph.storage.digest import DIGEST_BYTES, quick_digest
 from rayft.graph.storage.store import Root
 
@@ -93,7 +94,7 @@ class DigestWatch:
         self._lock = threading.Lock()
         # Shared with the reader thread, under the lock.
         self._found: dict[int, bytes] = {}  # own digests, by index
-        self._root: tuple[int, Sequence[Root]] | None = None  # to be looked at next
+        self._root: tuple[int, Sequence[Root | StoredRoot]] | None = None  # to be looked at next
         self._busy = False
         self._turn = 0
         # The state machine's alone.
@@ -113,7 +114,7 @@ class DigestWatch:
 
     # ----------------------------------------------------------------- what the log says
 
-    def asked(self, index: int, *roots: Root) -> None:
+    def asked(self, index: int, *roots: Root | StoredRoot) -> None:
         """Start computing the one digest of ``roots``, the graphs as of log index ``index``."""
         self._asked_at, self._asked_when = index, self._clock()
         with self._lock:
@@ -136,7 +137,7 @@ class DigestWatch:
                 (index, roots), self._root = self._root, None
                 self._turn += 1
                 turn = self._turn
-            found = _joined([quick_digest(root, turn) for root in roots])
+            found = _joined([quick_digest(opened(root), turn) for root in roots])
             del roots
             with self._lock:
                 self._found[index] = found

@@ -190,6 +190,7 @@ class Recovery:
                 head = database.head
                 head.changes = head.changes.branched(int(plan.cluster_id[:8], 16))
                 database.set_view_to_head()
+                database.set_changed()
         captured = replica.capture()
         assert captured is not None
         meta, roots = captured

@@ -220,6 +220,7 @@ class Restorer:
             if isinstance(found, Exception):
                 raise found
             _check_target(upload.database, upload.replace)
+            upload.database.check_size(found)
             if any(index.kind in SEARCHED for index in found.indexes()):
                 require(SEARCHED_INDEXES, self._replica.format, "Vector and full-text indexes")
             if found.changes != ChangeLog():

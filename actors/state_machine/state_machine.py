@@ -40,6 +40,7 @@ from rayft.actors.state_machine.replica import Replica, Speculation
 from rayft.actors.state_machine.restore import Restorer
 from rayft.actors.state_machine.writer import Writer
 from rayft.graph.errors import CorruptionError, GraphError
+from rayft.graph.storage.store import Root
 
 __all__ = ["StateMachine"]
 
@@ -149,7 +150,7 @@ class StateMachine:
         check = self.replica.check
         if isinstance(check, DigestAsked):
             databases = filter(None, map(self.replica.databases.get, check.databases))
-            self.watch.asked(entry.index, *(database.view() for database in databases))
+            self.watch.asked(entry.index, *(d.committed() or Root.empty() for d in databases))
             for number in check.databases:
                 self.replica.databases.compared(number)
         elif check is not None:
@@ -246,7 +247,12 @@ class StateMachine:
         oldest = self.executor.transactions.oldest_write_versions()
         for database in oldest:
             database.locks.sweep(now)
-        self.replica.databases.forget_conflicts(oldest)
+        databases = self.replica.databases
+        databases.forget_conflicts(oldest)
+        if len(databases.open) > limits.OPEN_DATABASES_MIN:
+            in_use = {transaction.database for transaction in self.executor.transactions.all()}
+            if databases.close_idle(now, in_use):
+                self.executor.memory.freed()
 
     # ----------------------------------------------------------------- other servers
 

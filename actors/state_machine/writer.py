@@ -54,6 +54,8 @@ from rayft.graph.errors import (
     LimitError,
     RequiredPropertyError,
 )
+from rayft.graph.storage.growth import growth_bytes
+from rayft.graph.storage.store import Root
 from rayft.graph.storage.write_set import WriteSet
 from rayft.graph.storage.write_set_codec import encode
 from rayft.graph.storage.writes.conflict_keys import ConflictKeys, conflict_keys
@@ -370,6 +372,7 @@ class Writer:
             head.apply(write_set)
         else:
             batch.database.head = root
+        self._check_limit(batch, batch.database.head, [write_set])
         self.long_writes.restart(batch.database, write_set)
         self._enter(batch, write_set, encoded, attempt.keys)
         return True
@@ -398,6 +401,7 @@ class Writer:
                     self._changes.capture(head, write_set, transaction)
                 encoded = self._admit(database, write_set)
                 head.apply(write_set)
+                self._check_limit(batch, head, [write_set])
                 self._enter(batch, write_set, encoded, keys)
         except (RequiredPropertyError, ConnectedNodeError) as error:
             # Its own doing: a relationship that another one has attached meanwhile is a conflict.
@@ -485,6 +489,7 @@ class Writer:
                 self._changes.capture(before, write_sets[0], contexts[0].transaction)
             encoded = [self._admit(database, write_set) for write_set in write_sets]
             _check_size(sum(map(len, encoded)))
+            self._check_limit(batch, outcome.root, write_sets)
         except Exception as error:
             self._rebuild_head(batch)
             if len(contexts) == 1:
@@ -508,12 +513,24 @@ class Writer:
         self.room.admit(database, write_set, len(encoded))
         return encoded
 
+    def _check_limit(self, batch: _Batch, root: Root, write_sets: Sequence[WriteSet]) -> None:
+        """If write sets have grown ``root`` beyond its limit, undo them; raise ``GraphError``."""
+        if batch.database.record.memory_bytes_max and any(
+            growth_bytes(root, w) for w in write_sets
+        ):
+            try:
+                batch.database.check_size(root)
+            except GraphError:
+                self._rebuild_head(batch)
+                raise
+
     def _change_log(self, context: RequestContext, batch: _Batch) -> None:
         database = batch.database
         try:
             write_sets = self._changes.take(context)
             for write_set, encoded in write_sets:
                 self.room.admit(database, write_set, len(encoded))
+            self._check_limit(batch, database.head, [write_set for write_set, _ in write_sets])
         except Exception as error:
             self._rebuild_head(batch)
             batch.fail(context, error)

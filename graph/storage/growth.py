@@ -14,6 +14,7 @@ from typing import Any
 import numpy as np
 
 from rayft.graph.storage.chunked import CHUNK_BITS, CHUNK_IDS, Chunked
+from rayft.graph.storage.columns import OBJECT, STRING
 from rayft.graph.storage.schema import (
     EXISTS,
     FULLTEXT,
@@ -46,12 +47,13 @@ from rayft.graph.storage.writes.entity_changes import (
 )
 from rayft.graph.values.vector import IntArray, Kind, Vector
 
-__all__ = ["copied_bytes", "growth_bytes"]
+__all__ = ["copied_bytes", "data_bytes", "growth_bytes"]
 
 # Each of these includes the bytes in the log, which is in memory, too.
 _NODE_BYTES = 16
 _RELATIONSHIP_BYTES = 96
 _CELL_BYTES = 24
+_STORED_CELL_BYTES = 9  # without the log
 # A place in a column's heap, and in the dictionary that finds equal strings.
 _HEAP_ENTRY_BYTES = 80
 # An entry of an index, with what building it takes.
@@ -65,6 +67,21 @@ def growth_bytes(root: RootState, write_set: WriteSet) -> int:
     for change in write_set.projections:
         size += 2 * change.size_bytes
     return size
+
+
+def data_bytes(root: RootState) -> int:
+    """Estimate the size of a graph's contents from its counts, whether they are mapped or not.
+
+    Unused room in chunks does not count, and neither does a heap's share of garbage.
+    """
+    size = _NODE_BYTES * root.alive.count + _RELATIONSHIP_BYTES * root.table.count
+    for column in (*root.node_columns, *root.relationship_columns):
+        heap, in_heap = column.heap, column.counts[STRING] + column.counts[OBJECT]
+        size += _STORED_CELL_BYTES * column.count
+        size += heap.size_bytes * min(in_heap, heap.count - 1) // max(heap.count - 1, 1)
+    size += sum([index.memory_bytes for index in root.schema.indexes.values()])
+    size += sum([segment.size for segment in root.changes.segments])
+    return size + root.projections.size_bytes
 
 
 def copied_bytes(root: RootState, nodes: IntArray, relationships: IntArray) -> int:

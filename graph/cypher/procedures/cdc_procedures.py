@@ -88,7 +88,7 @@ def _earliest(root: Root, arguments: Row) -> list[Row]:
     return [(identifier(root, root.changes.first - 1),)]
 
 
-def _metadata(root: Root, values: list[Any]) -> dict[str, Any]:
+def _metadata(root: Root, name: str, values: list[Any]) -> dict[str, Any]:
     found = ChangeMetadata.of(values)
     return {
         "executingUser": found.user,
@@ -99,7 +99,7 @@ def _metadata(root: Root, values: list[Any]) -> dict[str, Any]:
         "connectionServer": found.gateway_address or None,
         "serverId": str(found.server),
         "databaseId": root.database,
-        "databaseName": "neo4j",
+        "databaseName": name,
         "txStartTime": found.started.replace(tzinfo=UTC),
         "txCommitTime": found.committed.replace(tzinfo=UTC),
         "txMetadata": found.client_metadata,
@@ -114,10 +114,11 @@ def _query(call: Call, arguments: Row) -> Iterator[Chunk]:
     check_selectors(selectors)
     number, place = _position(root, start) if start else (root.changes.next - 1, _AFTER_ALL)
     rows: list[Row] = []
+    database = call.budget.caller.database
     after = number if place == _AFTER_ALL else number - 1
     for transaction, data in root.changes.transactions(after):
         logged = LoggedTransaction(data, root.database)
-        metadata = _metadata(root, logged.metadata)
+        metadata = _metadata(root, database, logged.metadata)
         whole = metadata["captureMode"] == FULL
         for seq, event in enumerate(logged.events(whole=whole)):
             if transaction == number and seq <= place:

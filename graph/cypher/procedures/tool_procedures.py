@@ -37,9 +37,17 @@ def _text(*names: str) -> tuple[tuple[str, str], ...]:
     return tuple((name, "string") for name in names)
 
 
-def _info(name: str) -> Any:
-    """Make the function for ``db.info`` or ``dbms.info``. The time of creation is null."""
-    return lambda root, arguments: [(root.database.replace("-", "").upper(), name, None)]
+def _info(name: str = "") -> Any:
+    """Make the function for ``dbms.info``, or without a name for ``db.info``.
+
+    The time of creation is null.
+    """
+
+    def compute(call: Call, arguments: Row) -> Iterable[Chunk]:
+        identity = call.root.database.replace("-", "").upper()
+        yield _chunk(_INFO, [(identity, name or call.budget.caller.database, None)])
+
+    return compute
 
 
 def _list_config(root: Root, arguments: Row) -> list[Row]:
@@ -274,8 +282,8 @@ _SETTINGS = (
 )
 
 _ALL = (
-    Procedure("db.info", (), _INFO, _info("neo4j"), description="The id of the database."),
-    Procedure("dbms.info", (), _INFO, _info("system"), description="The id of the system."),
+    Procedure("db.info", (), _INFO, compute=_info(), description="The id of the database."),
+    Procedure("dbms.info", (), _INFO, compute=_info("system"), description="The id of the system."),
     Procedure(
         "dbms.listConfig",
         _text("searchString"),

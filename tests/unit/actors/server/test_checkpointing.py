@@ -7,9 +7,12 @@ from typing import Any
 import pytest
 from little_cluster import LittleCluster, Server
 
+from rayft.actors import limits
+from rayft.actors.databases.changes import CreateDatabase, encode_change
 from rayft.actors.errors import Diverged
 from rayft.actors.execution.query_settings import QuerySettings
 from rayft.actors.process_memory import ProcessMemory
+from rayft.actors.rpc import requests
 from rayft.actors.rpc.replies import Status
 from rayft.actors.server import scrubber
 from rayft.actors.state_machine import log_commands
@@ -133,3 +136,30 @@ def test_a_server_alone_fails_only_the_statements_that_need_a_damaged_block() ->
     reply = cluster.write("MATCH (n:N) SET n.copy = n.text + '!'")
     assert reply.status is Status.FAILED and b"Restore a backup" in reply.body
     assert cluster.write("MATCH (n:N) SET n.seen = true").status is Status.DONE
+
+
+def test_idle_databases_are_closed_once_a_checkpoint_has_them(
+    monkeypatch: pytest.MonkeyPatch,
+) -> None:
+    monkeypatch.setattr(limits, "OPEN_DATABASES_MIN", 0)
+    monkeypatch.setattr(limits, "DATABASE_IDLE_SECONDS", 0.0)
+    cluster = new_cluster()
+    for name in ("idle", "held"):
+        cluster.ask(requests.ChangeDatabases, change=encode_change(CreateDatabase(name)))
+        cluster.write("CREATE ()", database=name)
+    held = cluster.ask(requests.Begin, "CREATE ()", database="held")
+
+    def open_on_leader() -> set[str]:
+        cluster.pass_time(1.0)
+        return {d.name for d in cluster.leader().machine.replica.databases.open} & {"idle", "held"}
+
+    assert open_on_leader() == {"idle", "held"}
+    checkpoint(cluster)
+    assert open_on_leader() == {"held"}
+    assert cluster.ask(requests.Commit, transaction=held.id).status is Status.DONE
+    cluster.write("CREATE ()", database="idle")
+    checkpoint(cluster)
+    assert not open_on_leader()
+    for server in cluster.servers.values():
+        databases = server.start().machine.replica.databases
+        assert [databases.named(name).head.node_count for name in ("idle", "held")] == [2, 2]

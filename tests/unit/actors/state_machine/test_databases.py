@@ -299,3 +299,31 @@ def test_an_upgrade_must_end_first_and_keeps_programs_that_fall_back(nodes: int)
     assert code(bench.change(guarded)) == ("UnsupportedAdministrationCommand" if nodes else "")
     bench.change(c.AlterDatabase("neo4j", fallback=False))
     assert code(bench.change(c.CreateDatabase("three", guarded=True))) == ""
+
+
+def test_a_full_database_takes_only_writes_that_add_nothing(bench: Bench) -> None:
+    def texts(count: int) -> str:
+        return f"UNWIND range(1, {count}) AS i CREATE ({{text: toString(rand()) + '{'x' * 1000}'}})"
+
+    bench.change(c.AlterDatabase("one", memory_bytes_max=100_000))
+    assert code(bench.query("one", texts(60))) == ""
+    assert code(bench.query("one", texts(60))) == "LimitReached"
+    assert code(bench.commit(bench.open("one", texts(60)))) == "LimitReached"
+    assert len(bench.names("one")) == 60
+    assert code(bench.query("two", texts(200))) == ""
+    bench.change(c.AlterDatabase("one", memory_bytes_max=50_000))
+    assert code(bench.add("one", "a")) == "LimitReached"
+    assert code(bench.query("one", "MATCH (n) WITH n LIMIT 40 DELETE n")) == ""
+    assert code(bench.query("one", texts(10))) == ""
+    assert len(bench.names("one")) == 30
+
+
+def test_procedures_know_the_name_of_their_database(bench: Bench) -> None:
+    bench.change(c.CreateDatabase("captured", capture="FULL"))
+    bench.add("captured", "a")
+    assert values(bench.query("one", "CALL db.info() YIELD name")) == ["one"]
+    query = (
+        "CALL db.cdc.earliest() YIELD id CALL db.cdc.query(id) YIELD metadata "
+        "RETURN metadata.databaseName"
+    )
+    assert values(bench.query("captured", query)) == ["captured"]
