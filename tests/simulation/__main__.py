@@ -11,8 +11,15 @@ import sys
 import time
 from collections import Counter
 from collections.abc import Callable, Iterator
+from random import Random
 
-from tests.simulation.simulation import Options, Result, run_seed, run_with_witness
+from tests.simulation.simulation import (
+    Options,
+    Result,
+    run_seed,
+    run_with_databases,
+    run_with_witness,
+)
 from tests.simulation.swarm import Swarm
 
 
@@ -23,16 +30,17 @@ def main(arguments: list[str] | None = None) -> int:
     parser.add_argument("--jobs", type=int, default=1, help="processes (default 1)")
     parser.add_argument("--seed", type=int, help="this one alone, with its options")
     parser.add_argument("--witness", action="store_true", help="two servers and a witness")
+    parser.add_argument("--databases", action="store_true", help="always several databases")
     parser.add_argument("--trace", action="store_true", help="show every event (with --seed)")
     given = parser.parse_args(arguments)
     if given.seed is not None:
-        return _one(given.seed, given.trace, given.witness)
-    run = run_with_witness if given.witness else run_seed
+        draw = Swarm.with_databases if given.databases else given.witness and Swarm.with_witness
+        return _one(given.seed, given.trace, draw(given.seed) if draw else None)
+    run = run_with_databases if given.databases else run_with_witness if given.witness else run_seed
     return _many(run, given.first, given.seeds, given.jobs)
 
 
-def _one(seed: int, trace: bool, witness: bool) -> int:
-    swarm = Swarm.with_witness(seed) if witness else None
+def _one(seed: int, trace: bool, swarm: Swarm | None) -> int:
     result = run_seed(seed, Options(swarm, show=print if trace else None))
     print(f"seed {seed}\n{result.swarm.show()}")
     for name, count in result.count.items():
@@ -75,13 +83,15 @@ def report(result: Result) -> str:
     """Everything that is needed to find out why a seed failed."""
     assert result.failure is not None
     last = "\n".join(f"    {line}" for line in result.last)
-    witness = " --witness" if result.swarm.witness else ""
+    kind = " --witness" if result.swarm.witness else ""
+    if not kind and result.swarm != Swarm.draw(Random(result.seed)) and result.swarm.databases:
+        kind = " --databases"
     return (
         f"seed {result.seed} failed, {result.failure.kind}: {result.failure.check}\n"
         f"    {result.failure.text}\n"
         f"  options:\n{result.swarm.show()}\n"
         f"  last events:\n{last}\n"
-        f"  again: python -m tests.simulation --seed {result.seed}{witness} --trace"
+        f"  again: python -m tests.simulation --seed {result.seed}{kind} --trace"
     )
 
 

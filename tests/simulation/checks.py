@@ -14,6 +14,7 @@ from collections.abc import Sequence
 from dataclasses import dataclass, field
 from typing import TYPE_CHECKING, Any
 
+from rayft.actors.execution.database import Database
 from rayft.actors.raft import invariants
 from rayft.actors.raft.core import RaftCore
 from rayft.actors.raft.messages import (
@@ -27,7 +28,9 @@ from rayft.actors.raft.messages import (
 from rayft.actors.raft.quorum import majority
 from rayft.actors.raft.ready import HardState, Role, SnapshotMark
 from rayft.actors.rpc.peer_messages import FreshnessTold
+from rayft.actors.storage.roots import opened
 from rayft.graph.storage.digest import digest
+from rayft.graph.storage.store import Root
 from tests.checkers.integrity import check_integrity
 from tests.simulation.world import SimulationFailure
 
@@ -97,6 +100,13 @@ def _truncates_conflicts_alone(
                 f"again; its log had {stored.last}",
             )
         stored.put(entry.index, entry.term)
+
+
+def _committed(database: Database, *, leads: bool) -> Root:
+    """A database's committed graph. The server is left as it is: a closed database stays so."""
+    if database.is_open:
+        return database.view() if leads else database.head
+    return opened(database.committed() or Root.empty())
 
 
 def fail(check: str, text: str) -> None:
@@ -223,6 +233,15 @@ class Checks:
         assembly.machine_thread.reads_ready = reads_ready_  # type: ignore[method-assign]
         assembly.machine.reading.on_leader_index = told_  # type: ignore[method-assign]
         self._watch_snapshots(process, shadow)
+        databases = assembly.replica.databases
+        close_idle = databases.close_idle
+
+        def close_idle_(*arguments: Any) -> int:
+            closed = close_idle(*arguments)
+            self.world.trace.count["databases closed"] += closed
+            return closed
+
+        databases.close_idle = close_idle_  # type: ignore[method-assign,assignment]
 
     def _watch_snapshots(self, process: Process, shadow: _Shadow) -> None:
         snapshots, count = process.assembly.snapshots, self.world.trace.count
@@ -384,8 +403,12 @@ class Checks:
         if process.assembly.is_witness or process.assembly.case is not None:
             return  # it has no graph, or none until it gets another server's
         replica = process.assembly.replica
-        root = replica.database.view() if replica.leading_term else replica.database.head
-        state = (digest(root), replica.outcomes.encode())
+        databases, leads = replica.databases, bool(replica.leading_term)
+        graphs = [digest(_committed(database, leads=leads)) for database in databases]
+        state = (
+            b"".join(graphs) + databases.directory.encode().encode(),
+            replica.outcomes.encode(),
+        )
         known = self._states.setdefault(replica.applied_index, state)
         if known != state:
             what = "graphs" if known[0] != state[0] else "outcomes"
@@ -398,9 +421,10 @@ class Checks:
         """The graph agrees with itself: adjacency and indexes, which no digest covers."""
         if process.assembly.is_witness:
             return
-        found = check_integrity(process.assembly.replica.database.view(), singles_max=SINGLES_MAX)
-        if not found.valid:
-            fail("Graph integrity", f"server {process.host.id}: {found.findings}")
+        for database in process.assembly.replica.databases:
+            found = check_integrity(_committed(database, leads=True), singles_max=SINGLES_MAX)
+            if not found.valid:
+                fail("Graph integrity", f"server {process.host.id}: {found.findings}")
 
     # ----------------------------------------------------------------- reads
 

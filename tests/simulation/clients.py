@@ -21,6 +21,7 @@ from tests.checkers.history import Operation, Outcome
 from tests.simulation import oracle, verdicts
 from tests.simulation.gateway import GatewayLost, SimulatedGateway, rows_of
 from tests.simulation.operator import operate
+from tests.simulation.tenants import Tenants
 from tests.simulation.world import US, SimulationFailure
 
 if TYPE_CHECKING:
@@ -31,6 +32,7 @@ __all__ = ["Clients", "Failed", "Unknown"]
 REGISTERS = 3
 LISTS = 3
 USERS = 4
+TENANTS = 3  # clients of other databases
 BLOB_NODES = 6
 PAUSE_US = 5_000  # before something that must succeed is asked again
 ATTEMPTS = 6  # at a write with a name
@@ -99,6 +101,7 @@ class Clients:
         self._values: dict[int, list[int]] = {}
         self.last_index = 0  # bookmark of the last answer
         self._bookmarks: dict[int, int] = {}  # of each client's last answer about lists
+        self.tenants = Tenants(world)
 
     # ----------------------------------------------------------------- life
 
@@ -106,6 +109,8 @@ class Clients:
         self._spawn("setup", self._setup())
         for number in range(self.world.swarm.clients):
             self._spawn(f"client {number}", self._client(number))
+        for number in range(TENANTS if self.world.swarm.databases else 0):
+            self._spawn(f"tenant {number}", self.tenants.work(changes=number == 0))
 
     def finish(self) -> None:
         """No more new operations."""
@@ -155,7 +160,7 @@ class Clients:
 
     # ----------------------------------------------------------------- asking
 
-    def _gateway(self) -> SimulatedGateway | None:
+    def gateway(self) -> SimulatedGateway | None:
         gateways = [self.world.gateways[home] for home in sorted(self.world.gateways)]
         return self.world.random.choice(gateways) if gateways else None
 
@@ -173,7 +178,7 @@ class Clients:
 
         Some reads are managed transactions, whose COMMIT the gateway answers.
         """
-        gateway = gateway or self._gateway()
+        gateway = gateway or self.gateway()
         if gateway is None:
             raise Failed("no gateway")
         metadata = {"rayft.read": read} if isinstance(read, str) else {}
@@ -331,7 +336,7 @@ class Clients:
         await self.record(client, "transaction", steps, work)
 
     async def _in_transaction(self, steps: tuple[Any, ...]) -> Any:
-        gateway = self._gateway()
+        gateway = self.gateway()
         if gateway is None:
             raise Failed("no gateway")
         done, committing = [], False
@@ -406,7 +411,7 @@ class Clients:
         await self.record(client, "add", identity, work)
 
     async def _outcome(self, name: str) -> str:
-        gateway = self._gateway()
+        gateway = self.gateway()
         if gateway is None:
             return "unknown"
         try:
@@ -469,6 +474,8 @@ class Clients:
         oracle.judge(self.history, found)
         now_us, serializable = self.world.scheduler.now_us, self.world.swarm.serializable
         verdicts.judge(self.history, found, asked_us, now_us, serializable=serializable)
+        if self.world.swarm.databases:
+            await self.tenants.scan()
 
 
 _READS: tuple[Callable[[Clients, int], Awaitable[None]], ...] = (

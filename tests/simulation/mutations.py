@@ -30,7 +30,9 @@ import pytest
 from rayft.actors.errors import DiskFailure
 from rayft.actors.execution import recording
 from rayft.actors.execution.conflicts import ConflictLog
+from rayft.actors.execution.context import UNBOUND
 from rayft.actors.execution.database import Database
+from rayft.actors.execution.executor import Executor
 from rayft.actors.gateway.cluster import vouching
 from rayft.actors.raft import follower, leader, quorum, stalls
 from rayft.actors.raft.core import _LOCAL_HANDLERS, _PEER_HANDLERS
@@ -57,7 +59,13 @@ from rayft.graph.storage.writes import apply
 from rayft.graph.storage.writes.branch import Branch
 from rayft.graph.storage.writes.entity_changes import RelationshipDeleted
 from tests.simulation.process import Process
-from tests.simulation.simulation import Result, run_seed, run_with_stalls, run_with_witness
+from tests.simulation.simulation import (
+    Result,
+    run_seed,
+    run_with_databases,
+    run_with_stalls,
+    run_with_witness,
+)
 from tests.simulation.world import SimulationFailure
 
 __all__ = ["MUTATIONS", "Caught", "Mutation", "hunt", "main"]
@@ -340,6 +348,60 @@ def not_leader_after_append(patch: Patch) -> None:
         self._refuse(contexts, Status.NOT_LEADER)
 
     patch.setattr(Writer, "stop_leading", stop_leading_)
+
+
+# ----------------------------------------------------------------- databases
+
+
+def commit_finds_database_by_name(patch: Patch) -> None:
+    by_database = Writer._by_database
+
+    def by_database_(self: Writer, contexts: list[Any], batch: Any) -> Any:
+        for context in contexts:
+            namesake = self._replica.databases.directory.named(context.database.name)
+            if context.database.dropped and namesake and context.transaction:
+                context.database = self._replica.databases.named(namesake.name)
+                context.transaction.database = context.database
+        return by_database(self, contexts, batch)
+
+    def set_directory_(self: Executor, directory: Any) -> None:
+        self.names_version += 1
+
+    patch.setattr(Writer, "_by_database", by_database_)
+    patch.setattr(Executor, "set_directory", set_directory_)
+
+
+def name_resolved_before_waiting(patch: Patch) -> None:
+    rebind = Executor.rebind
+
+    def rebind_(self: Executor, context: Any) -> Any:
+        return rebind(self, context) if context.bound_in == UNBOUND else None
+
+    patch.setattr(Executor, "rebind", rebind_)
+
+
+def one_view_for_all_databases(patch: Patch) -> None:
+    committed_view = Replica.committed_view
+    newest: dict[Replica, Any] = {}
+
+    def committed_view_(self: Replica, database: Database) -> Any:
+        view = committed_view(self, database)
+        if database.record.number > 0 and not self.leading_term:
+            if self not in newest or newest[self].index != view.index:
+                newest[self] = view
+            return newest[self]
+        return view
+
+    patch.setattr(Replica, "committed_view", committed_view_)
+
+
+def followers_write_to_newest_database(patch: Patch) -> None:
+    numbered = Replica._numbered
+
+    def numbered_(self: Replica, number: int) -> Database:
+        return list(self.databases)[-1] if number else numbered(self, number)
+
+    patch.setattr(Replica, "_numbered", numbered_)
 
 
 # ----------------------------------------------------------------- graph
@@ -638,6 +700,30 @@ _ALL = (
         "a leader adds the time that it lost to its read lease",
         "dissertation, 6.4.1: a lease rests on real time",
         run=run_with_stalls,
+    ),
+    Mutation(
+        commit_finds_database_by_name,
+        "a late COMMIT lands in a new database of the same name",
+        "any name that is used again",
+        run=run_with_databases,
+    ),
+    Mutation(
+        name_resolved_before_waiting,
+        "a request that has waited for the log stays with the database that it found before",
+        "any cache of names on a follower",
+        run=run_with_databases,
+    ),
+    Mutation(
+        one_view_for_all_databases,
+        "a follower hands one database's view to the readers of another",
+        "state that was written for one graph",
+        run=run_with_databases,
+    ),
+    Mutation(
+        followers_write_to_newest_database,
+        "followers do not heed the database that an entry names",
+        "state that was written for one graph",
+        run=run_with_databases,
     ),
 )
 

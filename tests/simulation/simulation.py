@@ -40,7 +40,15 @@ from tests.simulation.stalls import check_stalls
 from tests.simulation.swarm import Swarm
 from tests.simulation.world import US, Scheduler, SimulationFailure, Trace
 
-__all__ = ["Options", "Result", "World", "run_seed", "run_with_stalls", "run_with_witness"]
+__all__ = [
+    "Options",
+    "Result",
+    "World",
+    "run_seed",
+    "run_with_databases",
+    "run_with_stalls",
+    "run_with_witness",
+]
 
 NOTICE_US = 15_000  # from the death of a process to its notice (measured)
 INTRODUCTION_US = 5_000
@@ -307,6 +315,8 @@ def _tuned(swarm: Swarm) -> Any:
     """Constants of the product that are small in a simulation, so that their limits are met."""
     tuned = [
         (log_commands, "FRAGMENT_BYTES", swarm.fragment_bytes),
+        (limits, "OPEN_DATABASES_MIN", 0),
+        (limits, "DATABASE_IDLE_SECONDS", 0.02),
         (limits, "SNAPSHOT_LEASE_SECONDS", 0.3),
         (merging, "SMALL_FILES_MAX", 2),
         (scrubber, "FIRST_SECONDS", 0.6),
@@ -363,6 +373,11 @@ def run_seed(seed: int, options: Options | None = None) -> Result:
 def run_with_witness(seed: int) -> Result:
     """Run a seed on two servers and a witness."""
     return run_seed(seed, Options(swarm=Swarm.with_witness(seed)))
+
+
+def run_with_databases(seed: int) -> Result:
+    """Run a seed with databases that are created, replaced and dropped."""
+    return run_seed(seed, Options(swarm=Swarm.with_databases(seed)))
 
 
 def run_with_stalls(seed: int) -> Result:

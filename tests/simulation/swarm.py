@@ -97,6 +97,8 @@ class Swarm:
     stalls: bool = False
     # How likely a write runs beside the others, as a long one does.
     long_writes: float = 0.0
+    # Further clients create, use, replace and drop other databases (``tenants.py``).
+    databases: bool = False
 
     @classmethod
     def draw(cls, random: Random) -> Swarm:
@@ -155,6 +157,7 @@ class Swarm:
             serializable=not swarm.upgrades and swarm.duration_us % 2 == 0,
             stalls=not swarm.upgrades and swarm.duration_us % 3 == 0,
             long_writes=0.4 if swarm.duration_us % 5 < 2 else 0.0,
+            databases=swarm.duration_us % 7 < 2,
         )
 
     @classmethod
@@ -168,6 +171,11 @@ class Swarm:
         swarm = cls.draw(Random(seed))
         faults = tuple(dict.fromkeys((*swarm.faults, "pause")))
         return replace(swarm, faults=faults, upgrades=False, stalls=True)
+
+    @classmethod
+    def with_databases(cls, seed: int) -> Swarm:
+        """As that seed draws it, with several databases from the beginning."""
+        return replace(cls.draw(Random(seed)), upgrades=False, databases=True)
 
     @property
     def stall_us_max(self) -> int:
