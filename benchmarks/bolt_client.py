@@ -204,8 +204,11 @@ class Statement:
         read: bool = False,
         bookmarks: Sequence[str] = (),
         managed: bool = False,
+        database: str = "",
     ) -> None:
         extra: dict[str, Any] = {"mode": "r"} if read else {}
+        if database:
+            extra["db"] = database
         if bookmarks:
             extra["bookmarks"] = list(bookmarks)
         self._prefix = b"\xb3\x10" + pack(query) + _header(len(names), 0xA0, b"\xd8\xd9\xda")
