@@ -59,8 +59,9 @@ both-ways:
 # The engine's tests and the TCK on roots that are opened from blocks before each transaction. Left
 # out are two tests of what a root keeps between statements.
 stored:
-	$(PYTHON) -m pytest -q -p tests.stored_roots tests/unit/graph/engine tests/tck \
+	$(PYTHON) -m pytest -q -p tests.stored_roots tests/unit/graph/engine \
 	    -k 'not reads_have_merged and not only_written_chunks_are_counted_again'
+	$(PYTHON) -m tests.stored_roots
 
 # The same statements on Rayft and on Neo4j. NEO4J: the address of one whose graph may be replaced.
 NEO4J ?=

@@ -1,11 +1,12 @@
 """A pytest plugin that lets every transaction begin on a root that was opened from blocks.
 
-``make stored`` runs the engine's tests and the TCK with it. Their graphs are tiny, so the limits
-below which cells and entries stay out of blocks are set to nothing.
+``make stored`` runs the engine's tests with it. As a program, it runs the TCK in the same way.
+Their graphs are tiny, so the limits below which cells and entries stay out of blocks are lowered.
 """
 
 from __future__ import annotations
 
+import sys
 from typing import Any
 
 from rayft.graph.storage import adjacency
@@ -14,6 +15,7 @@ from rayft.graph.storage.stored import chunks, groups, heaps
 from rayft.graph.storage.stored.roots import open_root
 from rayft.graph.transaction import Transaction
 from tests.block_store import BlockStore
+from tests.tck.__main__ import main
 
 _STORE_BYTES_MAX = 256 * 1024 * 1024
 
@@ -48,3 +50,8 @@ def pytest_configure() -> None:
         begin(self, engine, root, *rest, **more)
 
     Transaction.__init__ = begin_reopened  # type: ignore[method-assign]
+
+
+if __name__ == "__main__":
+    pytest_configure()
+    sys.exit(main(sys.argv[1:]))

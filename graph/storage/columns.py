@@ -188,7 +188,11 @@ class Heap:
                 return
             self.count = max(self.count, first)
             objects = self._objects[first - self._first : self.count - self._first].copy()
-            values = StoredValues(blocks.pages, objects, self.values)
+            values = self.values
+            if isinstance(values, StoredValues):
+                values.set_pages(blocks.pages, objects)
+            else:
+                values = StoredValues(blocks.pages, objects)
             if not self.retired:
                 codes = StoredCodes(blocks.runs, values, range(blocks.hashed, first))
                 for number, value in enumerate(objects.tolist(), first):
@@ -280,7 +284,7 @@ class Heap:
             grown[start:stop] = self._objects[start:stop]
         self._objects = grown
         if isinstance(self.values, StoredValues):
-            self.values.newest = grown
+            self.values.set_newest(grown)
         else:
             self.values = grown
 

@@ -143,7 +143,7 @@ class StoredCodes:
         hashed = _hash(text)
         for run in self._runs:
             for number in run.numbers(hashed):
-                if self._values.peek_one(number) == text:
+                if self._values[number] == text:
                     return number
         return None
 

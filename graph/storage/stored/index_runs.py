@@ -11,6 +11,7 @@ from __future__ import annotations
 from bisect import bisect_left
 from collections.abc import Iterator
 from functools import partial
+from itertools import chain
 
 import numpy as np
 import zstandard
@@ -91,15 +92,19 @@ class StoredRun(Run):
         return segment
 
     def _marks(self, number: int, live: Liveness | None) -> Liveness | None:
-        return None if live is None else live.part(number << self.bits, (number + 1) << self.bits)
+        """The marks for the positions in a segment."""
+        if live is None or not number:
+            return live
+        return live.part(number << self.bits, (number + 1) << self.bits)
 
-    def _stretches(self, start: int, stop: int) -> list[tuple[int, int, int]]:
-        """The segments that a range of positions touches, each with the range inside it."""
-        bits = self.bits
-        return [
-            (number, max(start - (number << bits), 0), min(stop - (number << bits), 1 << bits))
-            for number in range(start >> bits, ((stop - 1) >> bits) + 1 if start < stop else 0)
-        ]
+    def _touched(self, start: int, stop: int) -> range:
+        """The segments that a range of positions touches."""
+        return range(start >> self.bits, ((stop - 1) >> self.bits) + 1 if start < stop else 0)
+
+    def _inside(self, number: int, start: int, stop: int) -> tuple[int, int]:
+        """The part of a range of positions that is in a segment, as positions in that."""
+        first = number << self.bits
+        return max(start - first, 0), min(stop - first, 1 << self.bits)
 
     @property
     def memory_bytes(self) -> int:
@@ -125,6 +130,8 @@ class StoredRun(Run):
 
     def ids_with(self, key: bytes, live: Liveness | None) -> list[int]:
         lasts = self.lasts
+        if len(lasts) == 1:
+            return (self._segments[0] or self._segment(0)).ids_with(key, live)
         number = bisect_left(lasts, key)
         if number == len(lasts):
             return []
@@ -139,13 +146,19 @@ class StoredRun(Run):
     def walk(
         self, start: int, stop: int, live: Liveness | None, descending: bool
     ) -> Iterator[tuple[bytes, int]]:
-        for number, low, high in self._stretches(start, stop)[:: -1 if descending else 1]:
-            yield from self._segment(number).walk(low, high, self._marks(number, live), descending)
+        def in_segment(number: int) -> Iterator[tuple[bytes, int]]:
+            low, high = self._inside(number, start, stop)
+            return self._segment(number).walk(low, high, self._marks(number, live), descending)
+
+        numbers = self._touched(start, stop)
+        return chain.from_iterable(map(in_segment, reversed(numbers) if descending else numbers))
 
     def between(self, start: int, stop: int, live: Liveness | None) -> tuple[ByteArray, IntArray]:
         parts = [
-            self._segment(number).between(low, high, self._marks(number, live))
-            for number, low, high in self._stretches(start, stop)
+            self._segment(number).between(
+                *self._inside(number, start, stop), self._marks(number, live)
+            )
+            for number in self._touched(start, stop)
         ]
         if len(parts) < 2:
             return parts[0] if parts else (self._last_array[:0], _NO_IDS)

@@ -18,9 +18,9 @@ from __future__ import annotations
 import sys
 import threading
 from array import array
-from bisect import bisect_right
+from bisect import bisect_left, bisect_right
 from collections.abc import Sequence
-from itertools import accumulate, pairwise
+from itertools import accumulate
 from typing import Any
 from weakref import WeakSet
 
@@ -44,12 +44,15 @@ _TYPECODES = {_FLOATS_32: "f", _FLOATS_64: "d"}
 # So many strings are decoded together in the time that one takes alone.
 _STRINGS_PER_SINGLE = 8
 # Up to so many values are sooner fetched one by one.
-_FEW_VALUES = 8
+_FEW_VALUES = 64
 # A heap gets an array for its cache when one in so many of its values has been decoded.
 _ARRAY_AFTER_PART = 64
-# What a value takes in a dictionary, and about what an object takes for each byte of its encoding.
-_ITEM_BYTES = 100
-_OBJECT_GROWTH = 8
+# What a value takes in a dictionary, a string besides its characters, and a date or the like.
+_ITEM_BYTES = 90
+_STRING_BYTES = 60
+_STRUCTURE_BYTES = 400
+# Single values ask for room in portions of this size.
+_PORTION_BYTES = 4_096
 _NO_OBJECTS: ObjectArray = np.full(2, None, dtype=object)
 _ONLY_NULL = np.array([True, False])
 
@@ -153,44 +156,7 @@ def _object_bytes(value: Any) -> int:
         return sys.getsizeof(value) + (len(value) * _object_bytes(value[-1]) if value else 0)
     if type(value) in (int, float, bool):
         return 32
-    return _OBJECT_GROWTH * 48 + len(getattr(value, "data", b""))
-
-
-class _Cache:
-    """The decoded values of one heap: those read singly in a dictionary, the others in an array.
-
-    ``arrays`` has the values by number, and which of them are known. Its last place never is.
-    """
-
-    __slots__ = ("__weakref__", "arrays", "decoded", "singles", "size_bytes")
-
-    def __init__(self) -> None:
-        self.clear()
-
-    def clear(self) -> None:
-        self.singles: dict[int, Any] = {}
-        self.arrays = _NO_OBJECTS, _ONLY_NULL
-        self.size_bytes = self.decoded = 0
-
-    def add(self, numbers: IntArray, values: ObjectArray, count: int) -> None:
-        """Keep some values of a heap that has ``count``, if there is room."""
-        objects, known = self.arrays
-        self.decoded += len(numbers)
-        if numbers[-1] >= len(known) - 1:
-            length = count + count // 4 + 1
-            if self.decoded * _ARRAY_AFTER_PART < count or not DECODED.admits(
-                self, 9 * (length - len(known)), len(numbers) * _ITEM_BYTES
-            ):
-                return
-            grown = np.empty(length, dtype=object), np.zeros(length, dtype=np.bool_)
-            grown[1][: len(known)] = known  # first: another thread enters values before marks
-            grown[0][: len(known)] = objects
-            objects, known = self.arrays = grown
-        sample = values[:: len(values) // 16 + 1].tolist()
-        size = sum(map(_object_bytes, sample)) * len(values) // len(sample)
-        if DECODED.admits(self, size, size):
-            objects[numbers] = values
-            known[numbers] = True
+    return _STRUCTURE_BYTES + len(getattr(value, "data", b""))
 
 
 class Decoded:
@@ -198,7 +164,7 @@ class Decoded:
 
     def __init__(self) -> None:
         self.bytes_max = 128 * 1024 * 1024
-        self._caches: WeakSet[_Cache] = WeakSet()
+        self._caches: WeakSet[StoredValues] = WeakSet()
         self._held = 0  # at least what the caches hold: some of them may have ended
         self._refused = 0  # bytes that were decoded and not kept since the caches were cleared
         self._counted = 0  # ``_refused`` when ``_held`` was last made exact
@@ -208,21 +174,21 @@ class Decoded:
     def size_bytes(self) -> int:
         """An estimate of the memory that all caches hold."""
         with self._lock:
-            return sum([cache.size_bytes for cache in self._caches])
+            return sum([cache.cached_bytes for cache in self._caches])
 
-    def admits(self, cache: _Cache, size_bytes: int, decoded_bytes: int) -> bool:
+    def admits(self, cache: StoredValues, size_bytes: int, decoded_bytes: int) -> bool:
         """Whether a cache may grow by ``size_bytes``, after ``decoded_bytes`` were decoded."""
         with self._lock:
             if self._held + size_bytes <= self.bytes_max:
-                if not cache.size_bytes:
+                if not cache.cached_bytes:
                     self._caches.add(cache)
                 self._held += size_bytes
-                cache.size_bytes += size_bytes
+                cache.cached_bytes += size_bytes
                 return True
             self._refused += decoded_bytes
             if self._refused - self._counted > self.bytes_max // 64:
                 self._counted = self._refused
-                self._held = sum([each.size_bytes for each in self._caches])
+                self._held = sum([each.cached_bytes for each in self._caches])
             if self._refused <= 2 * self.bytes_max:
                 return False
         self.clear()
@@ -234,93 +200,127 @@ class Decoded:
             caches, self._caches = list(self._caches), WeakSet()
             self._held = self._refused = self._counted = 0
         for cache in caches:
-            cache.clear()
+            cache.forget()
 
 
 DECODED = Decoded()
 
 
-class StoredValues:
-    """The values of a heap by number: the older ones in pages, the ``newest`` as objects.
+class StoredValues(dict[int, Any]):
+    """The values of a heap by number: the older ones in pages, the newest as objects.
 
-    Like an array of objects, it can be indexed by one number, and has ``take`` for many.
+    Like an array of objects, it can be indexed by one number, and has ``take`` for many. It is
+    itself the dictionary of the values that were read singly, so such a read needs no call.
+    ``_arrays`` has those that were taken, and which they are; its last place is never one of them.
+    A number never gets another value, so nothing that is kept becomes wrong.
     """
 
-    __slots__ = ("_cache", "_count", "_firsts", "_pages", "newest")
+    __slots__ = ("__weakref__", "_arrays", "_decoded", "_keeps", "_parts", "_room", "cached_bytes")
+    __hash__, __eq__ = object.__hash__, object.__eq__  # type: ignore[assignment]
 
-    def __init__(self, pages: Sequence[Page], newest: ObjectArray, earlier: object) -> None:
-        self._pages = pages
-        self._firsts = [page.first for page in pages]
-        self._count = pages[-1].first + pages[-1].count
-        self.newest = newest
-        # A number never gets another value, so the cache of the heap's earlier form stays true.
-        self._cache: _Cache = earlier._cache if isinstance(earlier, StoredValues) else _Cache()
+    def __init__(self, pages: Sequence[Page], newest: ObjectArray) -> None:
+        self.set_pages(pages, newest)
+        self.forget()
 
-    def __getitem__(self, number: int) -> Any:
-        cache = self._cache
-        value = cache.singles.get(number)
-        if value is not None:
-            return value
-        if number >= self._count:
-            return self.newest[number - self._count]
-        objects, _ = cache.arrays
-        if number < len(objects) and (value := objects[number]) is not None:
-            return value
-        value = self.peek_one(number)
-        size = _ITEM_BYTES + _object_bytes(value)
-        if DECODED.admits(cache, size, size):
-            cache.singles[number] = value
+    def set_pages(self, pages: Sequence[Page], newest: ObjectArray) -> None:
+        """Say which values are in pages, and give the objects of all later ones."""
+        firsts = [page.first for page in pages]
+        self._parts = pages, firsts, pages[-1].first + pages[-1].count, newest
+
+    def set_newest(self, newest: ObjectArray) -> None:
+        """Replace the array of the newest values by a longer one."""
+        self._parts = (*self._parts[:3], newest)
+
+    def forget(self) -> None:
+        """Free the decoded values."""
+        self._arrays, self._keeps = (_NO_OBJECTS, _ONLY_NULL), False
+        self.cached_bytes = self._decoded = self._room = 0
+        self.clear()
+
+    def __missing__(self, number: int) -> Any:
+        pages, firsts, count, newest = self._parts
+        if number >= count:
+            return newest[number - count]
+        if number <= 0:
+            return None
+        value = pages[bisect_right(firsts, number) - 1].value(number)
+        size = _STRING_BYTES + len(value) if type(value) is str else _object_bytes(value)
+        self._room = room = self._room - size - _ITEM_BYTES
+        if room < 0:
+            portion, self._room = _PORTION_BYTES - room, _PORTION_BYTES
+            self._keeps = DECODED.admits(self, portion, portion)
+        if self._keeps:
+            self[number] = value
         return value
-
-    def peek_one(self, number: int) -> Any:
-        """Decode one value that is in a page, without the cache."""
-        return self._pages[bisect_right(self._firsts, number) - 1].value(number) if number else None
 
     def take(self, numbers: IntArray) -> ObjectArray:
         """The values with these numbers, in a new array."""
-        objects, known = self._cache.arrays
+        objects, known = self._arrays
         are_known = known.take(numbers, mode="clip")
         values: ObjectArray = objects.take(numbers, mode="clip")
-        if are_known.all():
+        if np.count_nonzero(are_known) == len(numbers):
             return values
         rows = np.flatnonzero(~are_known)
-        if len(rows) <= _FEW_VALUES and len(known) == len(_ONLY_NULL) < len(self._pages):
-            for row, number in zip(rows.tolist(), numbers[rows].tolist(), strict=True):
-                values[row] = self[number]
-            return values
+        if len(rows) <= _FEW_VALUES and objects is _NO_OBJECTS:
+            self._decoded += len(rows)
+            if not self._deserves_array():
+                singles = map(self.__getitem__, numbers[rows].tolist())
+                values[rows] = np.fromiter(singles, object, len(rows))
+                return values
         wanted, places = _distinct(numbers[rows])
         found = self._ascending(wanted)
-        self._cache.add(wanted, found, max(self._count, wanted.item(-1) + 1))
+        self._keep(wanted, found)
         values[rows] = found if places is None else found[places]
         return values
 
+    def _deserves_array(self) -> bool:
+        return self._decoded * _ARRAY_AFTER_PART >= self._parts[2]
+
+    def _keep(self, numbers: IntArray, values: ObjectArray) -> None:
+        """Enter values with ascending numbers in the arrays, if there is room."""
+        objects, known = self._arrays
+        self._decoded += len(numbers)
+        sample = values[:: len(values) // 4 + 1].tolist()
+        size = sum(map(_object_bytes, sample)) * len(values) // len(sample)
+        if numbers.item(-1) >= len(known) - 1:
+            length = max(self._parts[2], numbers.item(-1) + 1) * 9 // 8 + 16
+            if not (
+                self._deserves_array() and DECODED.admits(self, 9 * (length - len(known)), size)
+            ):
+                return
+            grown = np.empty(length, dtype=object), np.zeros(length, dtype=np.bool_)
+            grown[1][: len(known)] = known  # first: another thread enters values before marks
+            grown[0][: len(known)] = objects
+            objects, known = self._arrays = grown
+        if DECODED.admits(self, size, size):
+            objects[numbers] = values
+            known[numbers] = True
+
     def peek(self, numbers: IntArray) -> ObjectArray:
-        """The same as ``take``, without the cache."""
+        """The same as ``take``, but nothing is kept."""
         wanted, places = _distinct(numbers)
         found = self._ascending(wanted)
         return found if places is None else found[places]
 
     def _ascending(self, numbers: IntArray) -> ObjectArray:
         """The values with distinct, ascending numbers."""
-        start, stop = numbers.searchsorted([1, self._count]).tolist()
-        newest = self.newest
-        if len(numbers) and not 0 <= numbers[0] <= numbers[-1] < self._count + len(newest):
+        pages, firsts, count, newest = self._parts
+        listed = numbers.tolist()
+        if listed and not 0 <= listed[0] <= listed[-1] < count + len(newest):
             raise CorruptionError("a cell of the stored graph names a value that is not stored")
-        values: ObjectArray = np.empty(len(numbers), dtype=object)
-        values[stop:] = newest[numbers[stop:] - self._count]
-        if start < stop:
-            listed = numbers[start:stop].tolist()
-            low, high = (
-                bisect_right(self._firsts, listed[0]),
-                bisect_right(self._firsts, listed[-1]),
-            )
-            cuts = numbers[start:stop].searchsorted(self._firsts[low:high]).tolist()
-            decoded: list[Any] = []
-            for place, (begin, end) in enumerate(pairwise([0, *cuts, len(listed)]), low - 1):
-                if begin < end:
-                    decoded += self._pages[place].values(listed[begin:end])
-            values[start:stop] = np.fromiter(decoded, object, len(decoded))
-        return values
+        start, stop = bisect_left(listed, 1), bisect_left(listed, count)
+        decoded: list[Any] = [None] * start
+        while start < stop:
+            page = pages[bisect_right(firsts, listed[start]) - 1]
+            end = bisect_left(listed, page.first + page.count, start)
+            if end == start + 1:
+                decoded.append(page.value(listed[start]))
+            else:
+                decoded += page.values(listed[start:end])
+            start = end
+        if stop < len(listed):
+            decoded += newest[numbers[stop:] - count].tolist()
+        return np.fromiter(decoded, object, len(decoded))
 
 
 def _distinct(numbers: IntArray) -> tuple[IntArray, IntArray | None]:
