@@ -7,7 +7,8 @@ loads a million nodes with three strings and two indexes, and 5 million relation
 database after the other. Then it stops all servers, starts them again, and asks for a node by an
 indexed string until that is answered. A peer is given as for ``bolt_peers.py``; its command must
 find its data again. Memory is what the system cannot reclaim (``RssAnon``): of Rayft's largest
-server, and of all processes of a peer. The files stay in the page cache. Linux only.
+server, and of all processes of a peer. The files stay in the page cache. A restart includes that of
+Ray, so Rayft's servers are also killed once while Ray goes on. Linux only.
 
 With ``--memory-limit MIB`` the servers of this checkout have that limit, and the graph is also
 scanned and backed up under it.
@@ -32,7 +33,14 @@ from bolt_client import BoltError, BoltFailure, Connection, Statement
 from bolt_peers import running
 from idle import family
 from load import machine_facts
-from local_cluster import SERVERS, ClusterError, LocalCluster, server_pid
+from local_cluster import (
+    SERVERS,
+    ClusterError,
+    LocalCluster,
+    kill_server,
+    server_pid,
+    wait_until_healthy,
+)
 
 NODES, DEGREE, BATCH = 1_000_000, 5, 20_000
 LOOKUPS = 2_000
@@ -166,8 +174,14 @@ def measure_rayft(program: str, nodes: int, limit_mib: int) -> Figures:
 
     try:
         figures = measure(start, memory, cluster.directory / "server_1", nodes)
-        if limit_mib:
-            with start() as address:
+        with start() as address:
+            asyncio.run(wait_until_healthy(cluster.addresses, PATIENCE_SECONDS))
+            began = time.monotonic()
+            for server in range(1, SERVERS + 1):
+                kill_server(cluster.directory, server)
+            asyncio.run(first_answer(address, nodes // 3))
+            figures["all servers killed, to that answer"] = f"{time.monotonic() - began:.1f} s"
+            if limit_mib:
                 figures |= scan_and_back_up(address, cluster.root / "graph.backup", nodes)
                 figures["memory after the scan and the backup"] = megabytes(memory())
         return figures
@@ -176,7 +190,6 @@ def measure_rayft(program: str, nodes: int, limit_mib: int) -> Figures:
 
 
 def scan_and_back_up(address: str, path: Path, nodes: int) -> Figures:
-    asyncio.run(first_answer(address, 0))
     began = time.monotonic()
     ((count,),) = asyncio.run(retried(address, SCAN))
     if count != DEGREE * len(range(7, nodes, 10)):

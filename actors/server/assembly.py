@@ -515,7 +515,7 @@ class Assembly:
         )
         self.machine.reading.shed()
         self.reclaimer.sweep()
-        self._scrubber.sweep()
+        self.machine_thread.worker.submit(self._scrubber.sweep)
         self.machine_thread.worker.submit(partial(self.machine.sweep, self._around.clock()))
         self.machine_thread.worker.submit(self.machine_thread.save_neighbours)
         self._unheard_due = True
