@@ -5,7 +5,11 @@ PYTHON ?= python
 # How long what runs for a while does so.
 SECONDS ?= 60
 
+<<<<<<< ours
 .PHONY: verify fix reference test slow libraries conformance differential both-ways stored referee fuzz fuzz-bolt simulate mutations nemesis soak bad-neighbours hosts screenshots bench
+=======
+.PHONY: verify fix reference test slow libraries conformance differential restricted both-ways referee fuzz fuzz-bolt simulate mutations nemesis soak bad-neighbours hosts screenshots bench
+>>>>>>> theirs
 
 verify:
 	$(PYTHON) -m ruff format --check .
@@ -47,6 +51,10 @@ libraries:
 # Random queries, each planned and run in nine ways that must agree.
 differential:
 	$(PYTHON) -m tests.differential --seeds 1000
+
+# Random transactions with random privileges, beside an administrator's without the hidden data.
+restricted:
+	$(PYTHON) -m tests.differential.restricted --seeds 500
 
 # The TCK and the referee's statements by the operators and by generated functions, and the engine's
 # tests by the latter.
