@@ -26,8 +26,8 @@ from typing import NoReturn
 
 from .faults import Impossible
 from .nemeses import NEMESES
-from .runner import HEADER, Plan, Report, run_pair
-from .workloads import WORKLOADS, new_rng
+from .runner import HEADER, WORKLOADS, Plan, Report, run_pair
+from .workloads import new_rng
 
 FAILED_STATUS = 1
 IMPOSSIBLE_STATUS = 3

@@ -140,6 +140,7 @@ class Client:
     def __init__(self, index: int, doors: Doors, recorder: Recorder, rng: random.Random) -> None:
         self.index = index  # stays; ``number`` does not
         self.rng = rng
+        self.database: str | None = None  # of its sessions; it then stands before each action
         self.number = recorder.new_client()
         self.bookmarks: neo4j.Bookmarks = neo4j.Bookmarks()  # of this client number
         self._doors = doors
@@ -177,6 +178,7 @@ class Client:
             self.bookmarks = neo4j.Bookmarks()
             if not effect:
                 outcome = Outcome.FAILED
+        action = f"{self.database}:{action}" if self.database else action
         operation = Operation(number, action, value, result, invoked, completed, outcome)
         self._recorder.add(operation)
         return operation
@@ -188,7 +190,7 @@ class Client:
 
     def run(self, query: str, **parameters: Any) -> list[Row]:
         """An autocommit query with write access: linearizable, whatever it is."""
-        with self.door().session() as session:
+        with self.door().session(database=self.database) as session:
             return _rows(session.run(cast(LiteralString, query), parameters))
 
     def run_locally(
@@ -199,19 +201,19 @@ class Client:
             "default_access_mode": neo4j.READ_ACCESS,
             "bookmarks": bookmarks,
         }
-        with self.door().session(**options) as session:
+        with self.door().session(database=self.database, **options) as session:
             rows = _rows(session.run(cast(LiteralString, query), parameters))
             return rows, session.last_bookmarks()
 
     def run_marked(self, query: str, **parameters: Any) -> tuple[list[Row], neo4j.Bookmarks]:
         """``run``, and the bookmarks received."""
-        with self.door().session() as session:
+        with self.door().session(database=self.database) as session:
             rows = _rows(session.run(cast(LiteralString, query), parameters))
             return rows, session.last_bookmarks()
 
     def explicitly(self, work: Work[T], metadata: dict[str, Any] | None = None) -> T:
         """``work`` in an explicit transaction. ``NotDone`` for an error before COMMIT."""
-        with self.door().session() as session:
+        with self.door().session(database=self.database) as session:
             with _before_commit():
                 transaction = session.begin_transaction(metadata=metadata)
                 try:
@@ -224,7 +226,7 @@ class Client:
 
     def managed(self, work: Work[T], metadata: dict[str, Any] | None = None) -> T:
         """``work`` in a transaction that the driver retries. ``NotDone`` if it never got there."""
-        with self.door().session() as session:
+        with self.door().session(database=self.database) as session:
             try:
                 return session.execute_write(neo4j.unit_of_work(metadata)(work))
             except IncompleteCommit:

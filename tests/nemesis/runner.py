@@ -27,9 +27,10 @@ from tests.checkers.integrity_queries import check_integrity_by_queries
 from tests.cluster.running import eventually
 
 from .clients import Client, Doors, Recorder
+from .databases import Databases, within
 from .deployment import Deployment
 from .faults import HAPPENED_MIN, Nemesis
-from .workloads import Workload, clients_of, new_rng
+from .workloads import Append, Bank, Register, Set, Upsert, Workload, clients_of, new_rng
 
 CLIENTS = 6
 PAUSE_SECONDS = 0.04  # mean, between two operations of a client
@@ -39,6 +40,10 @@ STOP_SECONDS = 60.0  # the longest that one operation may take
 CONVERGE_SECONDS = 60.0
 PATIENCE_SECONDS = 180.0  # beyond the time given, until enough faults have happened
 FINDINGS_MAX = 20  # of the logs
+#: By name, in the order in which they run.
+WORKLOADS: dict[str, type[Workload]] = {
+    workload.name: workload for workload in (Append, Register, Bank, Set, Upsert, Databases)
+}
 
 
 @dataclass
@@ -185,6 +190,7 @@ def _wait_for_progress(clients: Sequence[Client], recorder: Recorder) -> None:
 
 # What that server has, and not what the leader might answer in its place.
 _ITS_OWN = {"rayft.read": "bookmark"}
+_DATABASES = "SHOW DATABASES YIELD name WHERE name <> 'system' RETURN DISTINCT name ORDER BY name"
 
 
 def _read_finally(
@@ -209,12 +215,17 @@ def _read_finally(
                 return [record.values() for record in _session.run(text, named)]
 
             workload.final(client, ask)
-            graphs[server] = _fingerprint(ask)
-            with session.begin_transaction(_ITS_OWN) as tx:
+            names = [name for (name,) in ask(_DATABASES)]
+            graphs[server] = " ".join(_fingerprint(within(name, ask)) for name in names)
+        for name in names:
+            with (
+                doors.of(server).session(database=name, **options) as session,
+                session.begin_transaction(_ITS_OWN) as tx,
+            ):
                 audit = check_integrity_by_queries(
                     lambda text, named, _tx=tx: _tx.run(text, named).values()
                 )
-            report.findings += [f"server {server}: {finding}" for finding in audit.findings]
+            report.findings += [f"server {server}, {name}: {found}" for found in audit.findings]
     if len(set(graphs.values())) > 1:
         report.findings.append(f"the servers have different graphs: {graphs}")
 
@@ -237,6 +248,9 @@ def _term(deployment: Deployment) -> int:
 
 def _empty(doors: Doors, leader: int) -> None:
     driver = doors.of(leader)
+    for (name,) in _run_at(driver, _DATABASES):
+        if name != "neo4j":
+            _run_at(driver, "DROP DATABASE $name IF EXISTS", name=name)
     while _run_at(driver, "MATCH (n) WITH n LIMIT 2000 DETACH DELETE n RETURN count(n)")[0][0]:
         pass
     for kind, kinds in (("CONSTRAINT", "CONSTRAINTS"), ("INDEX", "INDEXES")):

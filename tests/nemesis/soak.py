@@ -31,8 +31,8 @@ from tests.cluster.running import server_pid
 from .__main__ import interrupted
 from .deployment import Deployment, OneCommand
 from .faults import RAFT, Pause
-from .runner import Plan, Report, run_pair
-from .workloads import WORKLOADS, new_rng
+from .runner import WORKLOADS, Plan, Report, run_pair
+from .workloads import new_rng
 
 GROWTH_MAX = 1.10
 SAMPLES_MIN = 8  # with fewer there are no quarters to compare

@@ -11,6 +11,7 @@ from pathlib import Path
 
 import pytest
 
+from tests.nemesis.databases import Databases
 from tests.nemesis.deployment import Deployment
 from tests.nemesis.faults import Impossible, IsolateLeader, KillLeader, Nemesis, Pause
 from tests.nemesis.runner import Plan, run_pair
@@ -52,6 +53,10 @@ def check(
 
 def test_lists_while_leaders_are_killed(cluster: Deployment, tmp_path: Path) -> None:
     check(cluster, KillLeader, Append(), tmp_path)
+
+
+def test_databases_while_leaders_are_killed(cluster: Deployment, tmp_path: Path) -> None:
+    check(cluster, KillLeader, Databases(), tmp_path)
 
 
 def test_registers_while_servers_are_paused(cluster: Deployment, tmp_path: Path) -> None:

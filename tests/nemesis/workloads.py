@@ -19,6 +19,8 @@ set        unique elements added; reads of all, and  set, and long fork over loc
            of the newest at any server
 upsert     MERGE under a uniqueness constraint       upsert
 =========  ========================================  ==============================================
+
+``databases.py`` runs some of these side by side, each in a database of its own.
 """
 
 from __future__ import annotations
@@ -474,12 +476,6 @@ def _users(rows: list[list[Any]]) -> tuple[Any, ...]:
         (node, key, tuple(sorted((n, v) for n, v in found.items() if n not in ("node", "key"))))
         for node, key, found in rows
     )
-
-
-#: By name, in the order in which they run.
-WORKLOADS: dict[str, type[Workload]] = {
-    workload.name: workload for workload in (Append, Register, Bank, Set, Upsert)
-}
 
 
 def clients_of(
