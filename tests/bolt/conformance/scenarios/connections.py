@@ -126,8 +126,13 @@ CONNECTIONS = (
         needs=frozenset({"managed transactions"}),
     ),
     Scenario(
-        "impersonation is refused",
-        (session("r", impersonate="reader"), run("RETURN 1", on="r", error=FORBIDDEN)),
+        "impersonation",
+        (
+            *MAKE_READER,
+            session("r", impersonate="reader"),
+            run(WHO, on="r", rows=[["reader"]]),
+            run("CREATE (:N)", on="r", error=FORBIDDEN),
+        ),
         since=(4, 4),
     ),
     Scenario(
