@@ -8,12 +8,18 @@ from typing import Any, Final
 from rayft.actors.databases.directory import SYSTEM_DATABASE, DatabaseRecord, Directory
 from rayft.graph.storage.cdc.change_log import MODES, OFF
 
-__all__ = ["SET_ALIAS", "SET_FALLBACK", "Run", "listed", "read_directory", "setting_statements"]
+__all__ = [
+    "SET_FALLBACK",
+    "Run",
+    "alias_statement",
+    "listed",
+    "read_directory",
+    "setting_statements",
+]
 
 # Runs a statement with parameters in a database, and returns its rows.
 Run = Callable[[str, str, dict[str, Any]], Sequence[Any]]
 
-SET_ALIAS: Final = "CREATE OR REPLACE ALIAS $alias FOR DATABASE $name"
 SET_FALLBACK: Final = "ALTER DATABASE neo4j SET OPTION fallback true"
 NAMES_SHOWN_MAX: Final = 10
 
@@ -57,6 +63,11 @@ def setting_statements(present: DatabaseRecord, wanted: DatabaseRecord) -> Itera
         yield f"ALTER DATABASE $name SET ACCESS READ {'ONLY' if wanted.read_only else 'WRITE'}"
     if wanted.online != present.online:
         yield f"{'START' if wanted.online else 'STOP'} DATABASE $name"
+
+
+def alias_statement(present: Directory, alias: str) -> str:
+    """The statement that makes ``$alias`` stand for ``$name``. To replace an alias takes longer."""
+    return f"CREATE {'OR REPLACE ' if present.named(alias) else ''}ALIAS $alias FOR DATABASE $name"
 
 
 def listed(names: Sequence[str]) -> str:

@@ -26,9 +26,9 @@ from rayft.actors.backup.files import (
     send_graph,
 )
 from rayft.actors.backup.remote_directory import (
-    SET_ALIAS,
     SET_FALLBACK,
     Run,
+    alias_statement,
     listed,
     read_directory,
     setting_statements,
@@ -157,7 +157,7 @@ class _Restore:
             for text in setting_statements(present, wanted) if self._gets_settings(name) else ():
                 self._command(text, name=name)
             for alias in self._aliases(record, name):
-                self._command(SET_ALIAS, alias=alias, name=name)
+                self._command(alias_statement(self._present, alias), alias=alias, name=name)
         self._keep_fallback()
 
     def _keep_fallback(self) -> None:

@@ -24,8 +24,8 @@ from msgspec import structs
 from neo4j.exceptions import Neo4jError
 
 from rayft.actors.backup.remote_directory import (
-    SET_ALIAS,
     SET_FALLBACK,
+    alias_statement,
     listed,
     read_directory,
     setting_statements,
@@ -255,7 +255,7 @@ class StandbyCluster:
         for alias in set(record.aliases) - set(present.aliases):
             holder = ours.named(alias)
             if holder is None or holder.name != alias:
-                self._command(SET_ALIAS, alias=alias, name=record.name)
+                self._command(alias_statement(ours, alias), alias=alias, name=record.name)
 
     def _command(self, statement: str, **parameters: Any) -> None:
         _run(self._target, SYSTEM_DATABASE, statement, parameters)

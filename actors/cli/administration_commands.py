@@ -11,14 +11,19 @@ import json
 import time
 from collections.abc import Callable, Iterator, Sequence
 from contextlib import contextmanager, suppress
-from dataclasses import asdict
+from dataclasses import asdict, replace
 from functools import partial
 from typing import Any
 
 import click
 from neo4j.exceptions import DriverError, Neo4jError
 
-from rayft.actors.cli.cluster_status import ClusterStatus, rows_without_leader, status_of
+from rayft.actors.cli.cluster_status import (
+    ClusterStatus,
+    databases_of,
+    rows_without_leader,
+    status_of,
+)
 from rayft.actors.cli.command_client import (
     Failed,
     HostPort,
@@ -133,11 +138,17 @@ def _status_by(ask: Ask) -> ClusterStatus:
     rows, storage = _rows_and_storage(ask)
     term: int | None = None
     clients: list[list[Any]] = []
+    databases: list[list[Any]] = []
     with suppress(Failed, Unknown):  # the server whose gateway answers is away
         ((_, term),) = ask("SHOW RAFT INFO")
     with suppress(Failed, Unknown):  # the gateway is of an older version
         clients = ask("CALL rayft.handle.clients()")
-    return status_of(rows, storage, term, dict(clients))
+    with suppress(Failed, Unknown):
+        databases = ask(
+            "SHOW DATABASES YIELD name, type, access, requestedStatus WHERE type <> 'system' "
+            "RETURN DISTINCT name, access, requestedStatus"
+        )
+    return replace(status_of(rows, storage, term, dict(clients)), databases=databases_of(databases))
 
 
 def _rows_and_storage(ask: Ask) -> tuple[list[dict[str, Any]], list[list[Any]]]:
@@ -147,7 +158,7 @@ def _rows_and_storage(ask: Ask) -> tuple[list[dict[str, Any]], list[list[Any]]]:
             time.sleep(POLL_SECONDS)
         storage = ask("SHOW STORAGE INFO")
         try:
-            databases = ask("SHOW DATABASES YIELD name, serverID, address, writer")
+            databases = ask("SHOW DATABASE system YIELD name, serverID, address, writer")
         except Failed:  # an older version
             break
         answering = {server for server, _, _ in storage}
@@ -169,6 +180,8 @@ def _print_status(status: ClusterStatus, as_json: bool) -> None:
         row["may_be_stopped"] = "yes" if row["may_be_stopped"] else "no"
         row["behind"] = "unknown" if row["behind"] is None else row["behind"]
     _print_table(list(rows[0]), rows)
+    if status.databases is not None and (summary := status.databases.summary):
+        click.echo(f"\n{summary}")
     if status.problems:
         click.echo("\nNeeds attention:")
         for problem in status.problems:

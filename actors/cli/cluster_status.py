@@ -10,9 +10,10 @@ from dataclasses import asdict, dataclass
 from types import MappingProxyType
 from typing import Any
 
+from rayft.actors.backup.remote_directory import listed
 from rayft.actors.statements.administration import OPEN_NOTE
 
-__all__ = ["ClusterStatus", "ServerStatus", "rows_without_leader", "status_of"]
+__all__ = ["ClusterStatus", "ServerStatus", "databases_of", "rows_without_leader", "status_of"]
 
 # Entries. A server under load is some hundreds behind; one that lacks more could not take part in
 # a majority at once.
@@ -49,6 +50,29 @@ class ServerStatus:
 
 
 @dataclass(frozen=True, slots=True)
+class DatabasesStatus:
+    """How many databases the user may see, and those of them that take no writes."""
+
+    count: int
+    stopped: tuple[str, ...]
+    read_only: tuple[str, ...]
+
+    @property
+    def summary(self) -> str:
+        """In words; empty for a single database that takes writes."""
+        states = ("Stopped", self.stopped), ("Read-only", self.read_only)
+        told = [f"{state}: {listed(names)}." for state, names in states if names]
+        return " ".join([f"There are {self.count:,} databases."] * (self.count > 1) + told)
+
+
+def databases_of(rows: Sequence[Sequence[Any]]) -> DatabasesStatus | None:
+    """Sum up rows of (name, access, requestedStatus) from SHOW DATABASES; None without any."""
+    stopped = tuple(name for name, _, status in rows if status != "online")
+    read_only = tuple(name for name, access, _ in rows if access == "read-only")
+    return DatabasesStatus(len(rows), stopped, read_only) if rows else None
+
+
+@dataclass(frozen=True, slots=True)
 class ClusterStatus:
     """The status of all servers, and what it means for the cluster's fault tolerance."""
 
@@ -58,6 +82,7 @@ class ClusterStatus:
     problems: tuple[str, ...]
     term: int | None = None  # as the server that was asked knows it; None: it does not answer
     refused_writes: str = ""  # "all", "adding", "large"; empty if the leader takes all
+    databases: DatabasesStatus | None = None  # None: unknown
 
     @property
     def summary(self) -> str:

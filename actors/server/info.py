@@ -2,8 +2,10 @@
 
 from __future__ import annotations
 
+from contextlib import suppress
 from typing import Any
 
+from rayft.actors.databases.directory import SYSTEM_DATABASE
 from rayft.actors.raft.core import RaftCore
 from rayft.actors.raft.ready import Role
 from rayft.actors.rpc.replies import Reply, Status
@@ -13,11 +15,15 @@ from rayft.actors.state_machine.replica import Replica
 from rayft.actors.state_machine.state_machine import StateMachine
 from rayft.actors.storage.data_directory import DataDirectory
 from rayft.bolt.packer import Packer
+from rayft.graph.errors import GraphError
 from rayft.graph.storage.growth import data_bytes
 
 _PACKER = Packer()
 
 __all__ = ["raft_info", "restarting", "storage_info"]
+
+# Each one becomes two series of metrics.
+LARGEST_DATABASES = 20
 
 
 def raft_info(request: Request, core: RaftCore, replica: Replica) -> Reply:
@@ -35,11 +41,34 @@ def restarting(request: Request, server_id: int) -> Reply:
     return Reply(request.id, Status.DONE, body=_PACKER.pack([["result"], [[text]]]))
 
 
+def _about_all_databases(request: Request, machine: StateMachine) -> list[tuple[str, Any]]:
+    """How many databases there are, and the sizes of the largest that the user may count in.
+
+    No graph is opened for this, so one that was not used since the server started is not listed.
+    """
+    databases, guard = machine.replica.databases, machine.executor.guard
+    roots = ((one.recent_root(), one.record) for one in databases if one.is_open)
+    sizes = [(root.node_count, root.relationship_count, record) for root, record in roots]
+    largest: list[list[Any]] = []
+    for nodes, relationships, record in sorted(sizes, key=lambda size: -size[0] - size[1]):
+        if len(largest) == LARGEST_DATABASES:
+            break
+        with suppress(GraphError):
+            guard.check_access(request, record)
+            largest.append([record.name, nodes, relationships])
+    directory = databases.directory
+    return [
+        ("database_count", len(directory)),
+        ("stopped_database_count", sum(not record.online for record in directory)),
+        ("largest_databases", largest),
+    ]
+
+
 def storage_info(request: Request, machine: StateMachine, directory: DataDirectory) -> Reply:
     """The reply to SHOW STORAGE INFO: rows of (server id, item, value) as PackStream.
 
     ``health`` and ``refused_writes`` have rows if they are not empty. A server without a graph has
-    no counts to show.
+    no counts to show. The counts are those of the request's database; ``system`` tells about all.
     """
     replica, pool, scheduler = machine.replica, machine.executor.memory, machine.executor.scheduler
     items: list[tuple[str, Any]] = []
@@ -52,6 +81,8 @@ def storage_info(request: Request, machine: StateMachine, directory: DataDirecto
             ("average_degree", 2 * relationships / nodes if nodes else 0.0),
             ("database_memory", data_bytes(root)),
         ]
+        if request.database == SYSTEM_DATABASE:
+            items += _about_all_databases(request, machine)
     items += [
         ("memory_usage", pool.resident_bytes()),
         ("disk_usage", directory.bytes_on_disk()),

@@ -132,6 +132,19 @@ def test_commands(page: Any) -> None:
     assert page.locator(".frame").count() == 0
 
 
+def test_another_database_is_chosen(page: Any) -> None:
+    run_query(page, "CREATE DATABASE sales; USE sales CREATE (:Invoice)")
+    choice, sidebar = page.get_by_label("Database", exact=True), page.locator(".sidebar")
+    choice.select_option("sales")
+    sidebar.get_by_text("Invoice").wait_for()
+    assert page.url.endswith("/?db=sales#query")
+    run_query(page, "MATCH (n) RETURN labels(n)[0]")
+    assert newest(page).locator("tbody td:last-child").all_inner_texts() == ['"Invoice"']
+    run_query(page, "USE DATABASE memgraph; DROP DATABASE sales")
+    choice.wait_for(state="hidden")
+    sidebar.get_by_text("Invoice").wait_for(state="detached")
+
+
 def test_a_picture_has_what_was_returned_and_says_what_it_leaves_out(page: Any) -> None:
     run_query(
         page,

@@ -197,6 +197,17 @@ def test_explicit_transactions(gateway: GatewayProcess) -> None:
         inside(each, method="DELETE")
 
 
+def test_the_path_names_the_database(gateway: GatewayProcess) -> None:
+    sales, count = "/db/Sales-EU/query/v2", {"statement": "MATCH (n:Sale) RETURN count(n)"}
+    assert failure(send(gateway, count, sales)) == (404, "Database.DatabaseNotFound")
+    run(gateway, "CREATE DATABASE `sales-eu`")
+    opened = send(gateway, {"statement": "CREATE (:Sale)"}, f"{sales}/tx")[1]["transaction"]["id"]
+    assert failure(send(gateway, None, f"{QUERY}/tx/{opened}/commit")) == (404, "Request.Invalid")
+    assert send(gateway, None, f"{sales}/tx/{opened}/commit")[0] == 202
+    counts = [send(gateway, count, path)[1]["data"]["values"] for path in (sales, QUERY)]
+    assert counts == [[[1]], [[0]]]
+
+
 def test_an_implicit_transaction_may_begin_with_batches(gateway: GatewayProcess) -> None:
     batches = "UNWIND [1, 2] AS x CALL (x) { CREATE (:Batch) } IN TRANSACTIONS OF 1 ROW RETURN x"
     assert send(gateway, {"statement": batches}, f"{QUERY}/tx")[0] == 500

@@ -2,7 +2,9 @@
 
 Gateways have no directory of databases: a request names its database, and the server resolves the
 name. But ROUTE and BEGIN are answered at the gateway, and must tell a driver its home database.
-What is remembered here never decides where a statement runs.
+Drivers then name that database for the rest of their session. So an answer is used for a moment
+only, and a command that may change a home database waits for that moment before it returns
+(``commands/context.py``). Afterwards no gateway tells a driver the old one.
 """
 
 from __future__ import annotations
@@ -10,10 +12,10 @@ from __future__ import annotations
 from collections.abc import Hashable
 from typing import Final
 
-__all__ = ["DatabaseNames"]
+__all__ = ["FRESH_SECONDS", "DatabaseNames"]
 
-# A name that was changed through another gateway is noticed after so many seconds.
-FRESH_SECONDS: Final = 0.2
+# An answer is used for so long after it was asked for.
+FRESH_SECONDS: Final = 0.1
 NAMES_MAX: Final = 4_096
 
 

@@ -2,16 +2,19 @@
 
 from __future__ import annotations
 
+import asyncio
 from dataclasses import dataclass
-from functools import cached_property
+from functools import cached_property, partial
 from typing import Any
 
 from rayft.actors.gateway.cluster.caller import Caller
+from rayft.actors.gateway.cluster.database_names import FRESH_SECONDS
 from rayft.actors.gateway.session.events import Execute, HeldChange
 from rayft.actors.rpc.dialects import DIALECTS
 from rayft.bolt import status as codes
 from rayft.bolt.records import decode_parameters
 from rayft.graph.cypher.syntax import Parameter
+from rayft.graph.cypher.syntax import commands as c
 from rayft.graph.cypher.syntax.commands import Text
 from rayft.graph.errors import GraphError
 
@@ -60,7 +63,26 @@ class Context:
 
     async def apply(self, change: HeldChange) -> None:
         """Change users or settings now or, in an explicit transaction, when that commits."""
+        if _may_move_a_home(self.step.command.action):
+            change = partial(_then_outlast_names, change)
         if self.step.held is None:
             await change()
         else:
             self.step.held.append(change)
+
+
+def _may_move_a_home(action: c.Action) -> bool:
+    """Whether a command can make a user's home, or another name, stand for another database."""
+    match action:
+        case c.AlterUser(settings=settings):
+            return settings.home is not None
+        case c.CreateAlias(replaces=replaces):
+            return replaces
+    return isinstance(action, c.AlterAlias | c.DropAlias | c.RenameDatabase)
+
+
+async def _then_outlast_names(change: HeldChange) -> int:
+    """Make a change, and return once no gateway uses what it knew of names before that."""
+    index = await change()
+    await asyncio.sleep(FRESH_SECONDS)
+    return index

@@ -11,7 +11,7 @@ from rayft.actors.gateway.session.failures import RequestFailed
 from rayft.bolt import status as codes
 from rayft.graph.cypher.syntax import commands as c
 
-__all__ = ["FUNCTIONS", "resolved"]
+__all__ = ["FUNCTIONS", "resolved", "with_current"]
 
 
 async def resolved(context: Context, name: str) -> str:
@@ -49,6 +49,16 @@ def _obstacle(context: Context) -> str:
 
 async def _show(context: Context, action: c.ShowCurrentDatabase) -> Table:
     return ["Current"], [[await resolved(context, context.step.database)]]
+
+
+def with_current(table: Table, current: str) -> Table:
+    """Make the rows of a bare SHOW DATABASE serve the clients of both Neo4j and Memgraph.
+
+    The former expect all databases. The latter read the first value, or the column ``Current``.
+    """
+    fields, rows = table
+    ordered = sorted(rows, key=lambda row: row[0] != current)
+    return [*fields, "Current"], [[*row, current or None] for row in ordered]
 
 
 FUNCTIONS: Final[dict[type, Any]] = {c.UseDatabase: _use, c.ShowCurrentDatabase: _show}

@@ -105,6 +105,8 @@ async def _execute(context: Context) -> Reply | requests.Statement:
         return reply(([], []), more=_SYSTEM_UPDATE)
     shown = SHOWN_COLUMNS["databases"] if isinstance(action, c.ShowDatabases) else ()
     table = await select(command.selection, table, context.parameters, shown)
+    if command.name == "SHOW DATABASE" and action == c.ShowDatabases() and not command.selection:
+        table = current_database.with_current(table, context.step.shown_database)
     if command.mode is Mode.RUN:
         return reply(table)
     rows = table[1] if command.mode is Mode.PROFILE else []

@@ -2,6 +2,9 @@
 
 Requests are counted as they are answered. A server is asked for its numbers when somebody wants to
 see them; one that does not answer within a second is down, and has none.
+
+A cluster may have many thousand databases, so only the largest have series of their own. Their
+names are shown only to a client that may use them.
 """
 
 from __future__ import annotations
@@ -17,8 +20,10 @@ from prometheus_client import CollectorRegistry, Gauge, generate_latest
 from prometheus_client.core import HistogramMetricFamily
 from prometheus_client.registry import Collector
 
+from rayft.actors.databases.directory import SYSTEM_DATABASE
 from rayft.actors.errors import RayftError
 from rayft.actors.gateway.cluster.caller import Caller
+from rayft.actors.gateway.cluster.client import Client, Login
 from rayft.actors.gateway.cluster.router import Router
 from rayft.actors.gateway.cluster.steps import ServerLost
 from rayft.actors.gateway.commands.servers import administer
@@ -35,8 +40,10 @@ _VOTERS = ("leader", "follower", "witness")  # roles in SHOW SERVERS
 
 # By the items of SHOW STORAGE INFO.
 _STORAGE = {
-    "vertex_count": ("rayft_nodes", "Nodes in the graph"),
-    "edge_count": ("rayft_relationships", "Relationships in the graph"),
+    "vertex_count": ("rayft_nodes", "Nodes in the database neo4j"),
+    "edge_count": ("rayft_relationships", "Relationships in the database neo4j"),
+    "database_count": ("rayft_databases", "Databases of the cluster"),
+    "stopped_database_count": ("rayft_databases_stopped", "Databases that are stopped"),
     "memory_usage": ("rayft_memory_bytes", "Resident memory of the server"),
     "disk_usage": ("rayft_disk_bytes", "Size of the server's data directory"),
     "memory_limit": ("rayft_memory_limit_bytes", "The limit on the server's resident memory"),
@@ -105,13 +112,22 @@ class Metrics:
         self._lag = self._gauge("rayft_member_lag", "Log entries that the member lacks")
         self._server_gauges = [self._ails, self._leads, self._term, self._member_up, self._lag]
         self._server_gauges += [self._voter, self._refuses, *self._storage.values()]
+        self._sizes = [
+            self._gauge(f"rayft_database_{what}", f"The {what} of a large database", "database")
+            for what in ("nodes", "relationships")
+        ]
+        self._server_gauges += self._sizes
 
-    def _gauge(self, name: str, text: str) -> Gauge:
-        return Gauge(name, text, ("server",), registry=self._registry)
+    def _gauge(self, name: str, text: str, *labels: str) -> Gauge:
+        return Gauge(name, text, ("server", *labels), registry=self._registry)
 
-    async def text(self) -> str:
-        """Collect all metrics, and return them in Prometheus' text format."""
+    async def text(self, login: Login | None = None) -> str:
+        """Collect all metrics, and return them in Prometheus' text format.
+
+        ``login`` is that of the client; without one, no database is named.
+        """
         storage, raft, members = await self._ask()
+        largest = await self._largest_databases(login) if raft is not None and login else []
         # From here on nothing waits, so two who ask at once cannot mix what they are told.
         for gauge in self._server_gauges:
             gauge.clear()
@@ -126,12 +142,24 @@ class Metrics:
         for _, item, value in storage:
             if item in self._storage:
                 self._storage[item].labels(home).set(value)
+        for name, *counts in largest:
+            for gauge, count in zip(self._sizes, counts, strict=True):
+                gauge.labels(home, name).set(count)
         for member in members:
             self._member_up.labels(member["id"]).set(member["health"] == "up")
             self._voter.labels(member["id"]).set(member["role"] in _VOTERS)
             if member["lag"] is not None:
                 self._lag.labels(member["id"]).set(member["lag"])
         return generate_latest(self._registry).decode()
+
+    async def _largest_databases(self, login: Login) -> list[Any]:
+        """The name and the counts of each of the largest databases that a user may count in."""
+        caller = Caller(self._router, Client(login=login), SYSTEM_DATABASE)
+        try:
+            rows = await caller.ask(self._router.view.home, requests.StorageInfo())
+        except (GraphError, RayftError, ServerLost, TimeoutError):
+            return []
+        return next((value for _, item, value in rows if item == "largest_databases"), [])
 
     async def _ask(self) -> tuple[list[Any], Any, Iterable[dict[str, Any]]]:
         """Ask the home server for its storage, its Raft role and, if it leads, the members."""
@@ -140,6 +168,10 @@ class Metrics:
         try:
             async with asyncio.timeout(INFORMATION_SECONDS_MAX):
                 storage = await self._caller.ask(home, requests.StorageInfo())
+                of_all = await self._caller.ask(
+                    home, requests.StorageInfo(database=SYSTEM_DATABASE)
+                )
+                storage += [row for row in of_all if row[1].endswith("database_count")]
                 raft = await self._caller.ask(home, requests.RaftInfo())
                 if raft[0]:
                     columns, rows = await administer(self._caller, ShowServers())

@@ -107,16 +107,17 @@ class Pages:
 
     async def _metrics_page(self, authorization: str, client: str) -> Page:
         """Answer /metrics, after checking the login unless the metrics are open."""
+        login = None
         try:
             if not self._open_metrics:
-                await self._authenticator.log_on(_token(authorization), client)
+                login = await self._authenticator.log_on(_token(authorization), client)
         except RequestFailed as refusal:
             if self.audit is not None:
                 self.audit.logged_on(client, getattr(refusal, "user", ""), refusal.code)
             return Page(401, f"{refusal.message}\n", {"WWW-Authenticate": 'Basic realm="rayft"'})
         except NotDone as error:
             return Page(503, f"{error}\n")
-        return Page(200, await self._metrics.text(), {"Content-Type": CONTENT_TYPE_LATEST})
+        return Page(200, await self._metrics.text(login), {"Content-Type": CONTENT_TYPE_LATEST})
 
 
 def header_of(request: Request, name: str) -> str:

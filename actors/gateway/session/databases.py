@@ -70,6 +70,7 @@ def real_name(delivery: Delivery, client: Client, name: str) -> Steps[str]:
     if found := known_name(delivery, client, name):
         return found
     names, key = delivery.database_names, (client.login, client.impersonated, name)
+    asked_at = delivery.view.clock()
     try:
         found = yield from _ask(delivery, client, name)
     except RequestFailed:
@@ -79,7 +80,8 @@ def real_name(delivery: Delivery, client: Client, name: str) -> Steps[str]:
         found = names.last(key) or _PERMANENT.get(name, name)
         if not found:
             raise NotDone(error_texts.NO_HOME) from None
-    names.remember(key, found, delivery.view.clock())
+        asked_at = delivery.view.clock()
+    names.remember(key, found, asked_at)
     return found
 
 

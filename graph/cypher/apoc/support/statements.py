@@ -8,10 +8,12 @@ from __future__ import annotations
 
 from collections.abc import Iterator, Mapping
 from dataclasses import replace
+from itertools import pairwise
 from typing import Any
 
 from rayft.graph.cypher.literals import quoted_name
 from rayft.graph.cypher.operators.base import ONE_ROW, Execution
+from rayft.graph.cypher.parser.lexer import tokenize
 from rayft.graph.cypher.runtime.evaluation import Context
 from rayft.graph.cypher.runtime.references import boxed
 from rayft.graph.cypher.syntax import Mode
@@ -50,6 +52,10 @@ def prepare_statement(context: Context, text: str, *, writes: bool) -> Any:
         raise LimitError(f"Statements run within each other more than {_NESTING_MAX} levels deep.")
     if context.prepare is None:
         raise CypherArgumentError("A statement cannot run within this one.")
+    if _names_default_database(text) and context.budget.caller.database != "neo4j":
+        raise CypherArgumentError(
+            "A statement within another one runs in the same database, so it cannot USE neo4j."
+        )
     prepared = context.prepare(text)
     plain = prepared.mode is Mode.RUN and not prepared.in_transactions
     if prepared.kind == "schema" or not plain:
@@ -64,6 +70,14 @@ def prepare_statement(context: Context, text: str, *, writes: bool) -> Any:
             code=FORBIDDEN,
         )
     return prepared
+
+
+def _names_default_database(text: str) -> bool:
+    """Whether a statement has the only USE clause that the parser lets pass."""
+    if "use" not in text.lower():
+        return False
+    words = pairwise(value.lower() for value in tokenize(text).values)
+    return any(word == "use" and name in ("neo4j", "memgraph") for word, name in words)
 
 
 def rows_of(
