@@ -178,7 +178,8 @@ class CheckedWrites:
         if of_nodes or not len(ids):
             return map(self._visible.judged.labels_of, ids[:1].tolist())
         numbers = self._root.relationship_types(ids)
-        found = [(self._root.type_name(number),) for number in numbers[numbers >= 0][:1].tolist()]
+        first = numbers[numbers >= 0][:1].tolist()
+        found: list[tuple[str, ...]] = [(self._root.type_name(number),) for number in first]
         for change in changes:
             if change.action is Action.CREATE and not change.of_nodes:
                 found += [change.names] * bool(np.isin(change.ids, ids).any())

@@ -1,0 +1,200 @@
+"""The difference between two roots that have a common ancestor.
+
+Both must have got their ids from one allocator. An id then means the same entity in both, and a
+relationship has the same type and ends. Labels and keys are matched by name, because each root may
+have numbered new ones in its own order.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Iterator, Sequence
+from dataclasses import dataclass
+from typing import NamedTuple
+
+import numpy as np
+
+from rayft.graph.branches.cells import Check, changed_cells, same_values
+from rayft.graph.privileges import Restrictions
+from rayft.graph.restricted.view import restricted
+from rayft.graph.storage.catalog import Names
+from rayft.graph.storage.chunked import Chunked
+from rayft.graph.storage.distinct import distinct
+from rayft.graph.storage.schema import ConstraintInfo, IndexInfo
+from rayft.graph.storage.store import Root
+from rayft.graph.storage.value_codec import encode_value
+from rayft.graph.values import Node, Relationship
+from rayft.graph.values.vector import CHUNK_ROWS, BoolArray, IntArray, Vector
+
+__all__ = [
+    "Diff",
+    "EntityDiff",
+    "Rule",
+    "alive",
+    "diff",
+    "entities",
+    "pages",
+    "rules_of",
+    "same_property",
+    "values",
+]
+
+Rule = IndexInfo | ConstraintInfo
+Entity = Node | Relationship
+
+
+@dataclass(frozen=True, slots=True)
+class EntityDiff:
+    """How the nodes, or the relationships, of two roots differ. All ids ascend.
+
+    ``properties`` and ``labels`` are about entities of the new root, also created ones. By name,
+    they have those whose value differs, and those that have gained or lost the label.
+    """
+
+    created: IntArray
+    deleted: IntArray
+    properties: dict[str, IntArray]
+    labels: dict[str, IntArray]
+
+    def ids(self) -> IntArray:
+        """All entities that differ in any way."""
+        parts = [self.created, self.deleted, *self.properties.values(), *self.labels.values()]
+        return distinct(np.concatenate(parts))
+
+
+class Change(NamedTuple):
+    """One row of a diff: an entity, index or constraint in each root; None where it is not."""
+
+    before: Entity | Rule | None
+    after: Entity | Rule | None
+
+
+@dataclass(frozen=True, slots=True)
+class Diff:
+    """What it takes to get from ``old`` to ``new``. Nobody may change either root any more."""
+
+    old: Root
+    new: Root
+    nodes: EntityDiff
+    relationships: EntityDiff
+
+    def changes(self, restrictions: Restrictions | None = None) -> Iterator[Change]:
+        """Yield the rows of the diff: the schema by name, then nodes and relationships by id.
+
+        With ``restrictions``, each side is what that user sees, and equal sides give no row.
+        """
+        old, new = (restricted(root, restrictions, writes=False) for root in (self.old, self.new))
+        before, after = rules_of(old), rules_of(new)
+        for name in sorted(before.keys() | after.keys()):
+            if before.get(name) != after.get(name):
+                yield Change(before.get(name), after.get(name))
+        for of_nodes, ids in ((True, self.nodes.ids()), (False, self._relationships(old, new))):
+            for page in pages(ids):
+                sides = entities(old, page, of_nodes), entities(new, page, of_nodes)
+                for change in map(Change, *sides):
+                    if old is self.old or _contents(change.before) != _contents(change.after):
+                        yield change
+
+    def _relationships(self, old: Root, new: Root) -> IntArray:
+        """The changed ones, and those of nodes that only one of the two views shows."""
+        found = [self.relationships.ids()]
+        for ids in self.nodes.labels.values() if old is not self.old else ():
+            flipped = ids[old.nodes_alive(ids) != new.nodes_alive(ids)]
+            found += [view.expand(flipped, "both")[1] for view in (old, new)]
+        return distinct(np.concatenate(found))
+
+
+def _contents(entity: object) -> object:
+    if not isinstance(entity, (Node, Relationship)):
+        return None
+    stored = {key: encode_value(value) for key, value in entity.properties.items()}
+    return set(entity.labels if isinstance(entity, Node) else ()), stored
+
+
+def diff(old: Root, new: Root, check: Check = lambda: None) -> Diff:
+    """Compare two roots with a common ancestor, which may be ``old`` itself.
+
+    Only chunks that the two do not share are looked at. ``check`` is called for each of them.
+    """
+    labels = {}
+    for label, arrays in _pairs(
+        old.label_names, old.labels_members, new.label_names, new.labels_members
+    ):
+        ids = changed_cells(*arrays, check)
+        ids = ids[new.nodes_alive(ids) & (old.has_label(ids, label) != new.has_label(ids, label))]
+        if len(ids):
+            labels[label] = ids
+    nodes = _entity_diff(old, new, True, labels, check)
+    return Diff(old, new, nodes, _entity_diff(old, new, False, {}, check))
+
+
+def _entity_diff(
+    old: Root, new: Root, of_nodes: bool, labels: dict[str, IntArray], check: Check
+) -> EntityDiff:
+    before, after = (r.node_columns if of_nodes else r.relationship_columns for r in (old, new))
+    properties = {}
+    for key, arrays in _pairs(old.key_names, before, new.key_names, after):
+        ids = changed_cells(*arrays, check)
+        ids = ids[alive(new, ids, of_nodes)]
+        ids = ids[~same_property(old, new, ids, key, of_nodes, check)]
+        if len(ids):
+            properties[key] = ids
+    existence = (old.alive, new.alive) if of_nodes else (old.table, new.table)
+    ids = changed_cells(*existence, check)
+    were, are = alive(old, ids, of_nodes), alive(new, ids, of_nodes)
+    return EntityDiff(ids[are & ~were], ids[were & ~are], properties, labels)
+
+
+def _pairs(
+    old_names: Names, old: Sequence[Chunked], new_names: Names, new: Sequence[Chunked]
+) -> Iterator[tuple[str, tuple[Chunked | None, Chunked | None]]]:
+    """Yield each name whose arrays are not the same object, with both."""
+    before = dict(zip(old_names.names, old, strict=True))
+    after = dict(zip(new_names.names, new, strict=True))
+    for name in after | before:
+        if before.get(name) is not after.get(name):
+            yield name, (before.get(name), after.get(name))
+
+
+# Reads of a root for nodes and relationships alike.
+
+
+def pages(ids: IntArray) -> Iterator[IntArray]:
+    """Yield ``ids`` in pieces that are read or written at a time."""
+    return (ids[start : start + CHUNK_ROWS] for start in range(0, len(ids), CHUNK_ROWS))
+
+
+def alive(root: Root, ids: IntArray, of_nodes: bool) -> BoolArray:
+    """Which of the entities exist."""
+    return root.nodes_alive(ids) if of_nodes else root.relationships_alive(ids)
+
+
+def values(root: Root, ids: IntArray, key: str, of_nodes: bool) -> Vector:
+    """The entities' values of one property."""
+    return (root.node_property if of_nodes else root.relationship_property)(ids, key)
+
+
+def same_property(
+    one: Root, other: Root, ids: IntArray, key: str, of_nodes: bool, check: Check
+) -> BoolArray:
+    """Which of the entities have the same value of a property in two roots."""
+    found = [np.empty(0, dtype=np.bool_)]
+    for page in pages(ids):
+        check()
+        found.append(same_values(*(values(root, page, key, of_nodes) for root in (one, other))))
+    return np.concatenate(found)
+
+
+def entities(root: Root, ids: IntArray, of_nodes: bool) -> list[Entity | None]:
+    """Whole entities, with None for those that do not exist."""
+    mask = alive(root, ids, of_nodes)
+    existing: Sequence[Entity] = (
+        root.nodes(ids[mask]) if of_nodes else root.relationships(ids[mask])
+    )
+    found = iter(existing)
+    return [next(found) if exists else None for exists in mask.tolist()]
+
+
+def rules_of(root: Root) -> dict[str, Rule]:
+    """A root's constraints by name, and its indexes but for those that constraints own."""
+    indexes: dict[str, Rule] = {index.name: index for index in root.indexes()}
+    return indexes | {rule.name: rule for rule in root.constraints()}
