@@ -156,9 +156,10 @@ def measure(
     return figures
 
 
-def measure_rayft(program: str, nodes: int, limit_mib: int) -> Figures:
+def measure_rayft(program: str, nodes: int, servers: int, limit_mib: int) -> Figures:
     flags = [f"--memory_limit={limit_mib}"] if limit_mib else []
-    cluster = LocalCluster(keep=True, program=program, flags=flags)
+    cluster = LocalCluster(keep=True, servers=servers, program=program, flags=flags)
+    ids = range(1, servers + 1)
 
     @contextmanager
     def start() -> Iterator[str]:
@@ -169,15 +170,14 @@ def measure_rayft(program: str, nodes: int, limit_mib: int) -> Figures:
             cluster.stop()
 
     def memory() -> int:
-        servers = range(1, SERVERS + 1)
-        return max(anonymous_bytes(server_pid(cluster.directory, server)) for server in servers)
+        return max(anonymous_bytes(server_pid(cluster.directory, server)) for server in ids)
 
     try:
         figures = measure(start, memory, cluster.directory / "server_1", nodes)
         with start() as address:
             asyncio.run(wait_until_healthy(cluster.addresses, PATIENCE_SECONDS))
             began = time.monotonic()
-            for server in range(1, SERVERS + 1):
+            for server in ids:
                 kill_server(cluster.directory, server)
             asyncio.run(first_answer(address, nodes // 3))
             figures["all servers killed, to that answer"] = f"{time.monotonic() - began:.1f} s"
@@ -217,15 +217,16 @@ def main() -> int:
     parser.add_argument("--release", metavar="NAME=PATH", help="memgraph_ha of another version")
     parser.add_argument("--peer", metavar="NAME=COMMAND", help="another database")
     parser.add_argument("--peer-directory", type=Path, help="where the peer keeps its data")
+    parser.add_argument("--servers", type=int, default=SERVERS, help="of Rayft (default 3)")
     parser.add_argument("--memory-limit", type=int, default=0, metavar="MIB")
     options = parser.parse_args()
     nodes = int(NODES * options.scale)
     print(*machine_facts(), f"{nodes:,} nodes, {DEGREE * nodes:,} relationships", sep="\n")
     try:
-        results = {"Rayft": measure_rayft("", nodes, options.memory_limit)}
+        results = {"Rayft": measure_rayft("", nodes, options.servers, options.memory_limit)}
         if options.release:
             name, _, program = options.release.partition("=")
-            results[name] = measure_rayft(program, nodes, 0)
+            results[name] = measure_rayft(program, nodes, options.servers, 0)
         if options.peer:
             name, _, command = options.peer.partition("=")
             results[name] = measure_peer(command, options.peer_directory, nodes)

@@ -105,7 +105,8 @@ def test_a_server_that_fell_far_behind_is_filled_by_a_snapshot(cluster: Cluster)
         return "snapshot installed" in server_log(cluster, asleep)
 
     eventually(installed, "the snapshot has arrived and is installed")
-    assert snapshots(cluster, asleep)[-1].stat().st_size > 3 * CHUNK_BYTES
+    blocks = snapshots(cluster, asleep)[-1].parent.glob("*.blocks")
+    assert sum(path.stat().st_size for path in blocks) > 3 * CHUNK_BYTES
     assert digest(cluster, asleep, bookmarks) == digest(cluster, other, bookmarks)
     assert cluster.pid(asleep) == process
 

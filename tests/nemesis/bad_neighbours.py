@@ -2,8 +2,8 @@
 
     python -m tests.nemesis.bad_neighbours --nodes 1000000 --cap-mib 2000 --churn-seconds 3600
 
-Three servers run with ``--memory_limit`` at the cap, and this program kills one whose resident
-memory has been above it, as a container's limit would. Small readers and writers work all the time,
+Three servers run with ``--memory_limit`` at the cap, and this program kills one whose anonymous
+memory is above it, as a container's limit would. Small readers and writers work all the time,
 and beside them each bad neighbour has its turn. A turn fails if a server dies, if there is an
 election, or if a small client has no success for longer than ``--pause-seconds``. At the end the
 servers are restarted, and each must have had at most 1.5 times the memory that it has then.
@@ -42,6 +42,7 @@ CALM_SECONDS = 12.0  # a server begins to reclaim its log after five
 CAP_POLL_SECONDS = 0.02
 SMALL_REST_SECONDS = 0.02
 
+PAD_BYTES = 1_000  # of each node of the load beyond the cap
 READ = "MATCH (c:Counter {id: $id}) RETURN c.n"
 WRITE = "MATCH (c:Counter {id: $id}) SET c.n = c.n + 1"
 REGISTER = """
@@ -67,10 +68,10 @@ class Sizes:
     pause_seconds: float = 1.0
 
 
-def memory_mib(pid: int | None, field: str = "VmRSS") -> float:
-    """A figure of proc(5) about a process; 0 if it is gone."""
+def memory_mib(pid: int | None) -> float:
+    """The memory of a process that the system cannot reclaim; 0 if the process is gone."""
     with suppress(OSError):
-        if found := re.search(rf"{field}:\s*(\d+) kB", Path(f"/proc/{pid}/status").read_text()):
+        if found := re.search(r"RssAnon:\s*(\d+) kB", Path(f"/proc/{pid}/status").read_text()):
             return int(found[1]) / 1024
     return 0.0
 
@@ -99,9 +100,9 @@ class Cap(threading.Thread):
             self._pids[server] = pid
             self.deaths += server not in self.restarting
             self.restarting.discard(server)
-        self.peak_mib = max(self.peak_mib, memory_mib(pid))
-        if (highest := memory_mib(pid, "VmHWM")) > self._cap_mib:
-            self.peak_mib = max(self.peak_mib, highest)
+        used_mib = memory_mib(pid)
+        self.peak_mib = max(self.peak_mib, used_mib)
+        if used_mib > self._cap_mib:
             self._cluster.kill(server)
 
 
@@ -197,29 +198,22 @@ class Neighbours:
     def load_beyond_the_cap(self) -> str:
         load = "UNWIND range($first, $first + $rows - 1) AS i CREATE (:Load {i: i, text: $pad + i})"
 
-        def until_refused(client: int) -> None:
-            first, refusals = client << 40, 0
-            while refusals < 10:  # it goes on as a driver's retries do
-                assert first - (client << 40) < 10_000 * self._sizes.cap_mib, "nothing was refused"
+        batches = self._sizes.cap_mib * MIB // (PAD_BYTES * BATCH_ROWS) + 1
+
+        def load_batch(batch: int) -> int:
+            """Load one batch as a driver does, with retries; return how often it was refused."""
+            parameters = {"first": batch * BATCH_ROWS, "rows": BATCH_ROWS, "pad": "x" * PAD_BYTES}
+            for refusals in range(200):
                 assert not self._cap.deaths, "a server has died"
-                done = self._outcome(load, first=first, rows=BATCH_ROWS, pad="x" * 200) == "done"
-                first, refusals = first + BATCH_ROWS, 0 if done else refusals + 1
-                time.sleep(0 if done else 0.3)
+                if self._outcome(load, None, **parameters) == "done":
+                    return refusals
+                time.sleep(0.3)
+            raise AssertionError(f"batch {batch} of {batches} is refused for good")
 
         with ThreadPoolExecutor(2) as threads:
-            list(threads.map(until_refused, range(2)))
-        told = {
-            value for _, item, value in self.run("SHOW STORAGE INFO") if item == "refused_writes"
-        }
-        assert told == {"large"}, f"SHOW STORAGE INFO says of refused writes: {told}"
-        with ThreadPoolExecutor(1) as threads:
-            asking = threads.submit(self._command, "status")
-            while not asking.done():  # it may take longer to start than a refusal is shown
-                self._outcome(load, first=-BATCH_ROWS, rows=BATCH_ROWS, pad="x" * 2_000)
-                time.sleep(1.0)
-        status, said = asking.result()
-        assert status == 1 and "are refused" in said.splitlines()[0], said
-        return f"{self._count('(:Load)'):,} nodes fit"
+            refused = sum(threads.map(load_batch, range(batches)))
+        assert self._count("(:Load)") == batches * BATCH_ROWS
+        return f"{batches * BATCH_ROWS:,} nodes, {refused} refusals"
 
     def backup_and_restart_at_the_limit(self) -> str:
         status, said = self._command("backup", str(self._cluster.place.path / "full.backup"))
@@ -243,12 +237,13 @@ class Neighbours:
             time.sleep(0.5)
         return how
 
-    def restore_the_full_backup(self) -> str:
+    def restore_beyond_the_cap(self) -> str:
         backup = str(self._cluster.place.path / "full.backup")
         time.sleep(CALM_SECONDS)
         status, said = self._command("restore", backup, "--replace")
-        assert status == 0, said
-        return f"{self._count('(:Load)'):,} nodes; deleted {self.delete_at_the_limit()}"
+        assert status != 0 and "memory" in said, said
+        assert self._count("(:Load)") == 0
+        return "refused"
 
     def bulk_create(self) -> str:
         self.run("CREATE CONSTRAINT FOR (p:Person) REQUIRE p.id IS UNIQUE")
@@ -363,8 +358,8 @@ TURNS = (
     "bulk_delete",
     "churn",
 )
-# Only if asked for, after the first three: a follower answers no reads while it loads a backup.
-EXTRA_TURNS = ("restore_the_full_backup",)
+# Only if asked for, after the first three: a restore needs memory for the whole graph.
+EXTRA_TURNS = ("restore_beyond_the_cap",)
 _ROW = "{:<32} {:>7} {:>7} {:>7} {:>9} {:>6} {:>8} {:>9}  {}"
 _HEAD = (
     "neighbour",

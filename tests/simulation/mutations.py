@@ -24,6 +24,7 @@ from collections.abc import Callable, Iterable, Iterator, Sequence
 from dataclasses import dataclass, replace
 from functools import cache
 from typing import Any
+from weakref import WeakKeyDictionary
 
 import pytest
 
@@ -42,6 +43,7 @@ from rayft.actors.raft.ready import SnapshotMark
 from rayft.actors.raft.state import Leadership, Receiving, State
 from rayft.actors.rpc.message_order import Receiver
 from rayft.actors.rpc.replies import Status
+from rayft.actors.server.adoption import Adoption
 from rayft.actors.server.assembly import Assembly
 from rayft.actors.server.event_loop import RaftServer
 from rayft.actors.state_machine.freshness import Freshness
@@ -49,6 +51,9 @@ from rayft.actors.state_machine.outcomes import OutcomeTable
 from rayft.actors.state_machine.replica import Replica
 from rayft.actors.state_machine.witness import WitnessMachine
 from rayft.actors.state_machine.writer import Writer
+from rayft.actors.storage.block_files import BlockFile, BlockWriter
+from rayft.actors.storage.checkpoint_transfer import BlockReceiver
+from rayft.actors.storage.checkpoint_writer import CheckpointWriter
 from rayft.actors.storage.snapshots import SnapshotMeta
 from rayft.actors.storage.wal import WriteAheadLog
 from rayft.graph.read_set import ReadSet
@@ -62,6 +67,8 @@ from tests.simulation.process import Process
 from tests.simulation.simulation import (
     Result,
     run_seed,
+    run_with_checkpoints,
+    run_with_damage,
     run_with_databases,
     run_with_stalls,
     run_with_witness,
@@ -240,6 +247,57 @@ def older_snapshot_accepted(patch: Patch) -> None:
         follower._reply_snapshot(state, mark, receiving.offset)
 
     patch.setitem(_PEER_HANDLERS, SnapshotChunk, handle)
+
+
+def blocks_not_synced(patch: Patch) -> None:
+    finish = BlockWriter.finish
+
+    def finish_(self: BlockWriter) -> Any:
+        if self._file is not None:
+            self._file.sync = lambda: None  # type: ignore[method-assign]
+        return finish(self)
+
+    patch.setattr(BlockWriter, "finish", finish_)
+
+
+def merged_files_removed_early(patch: Patch) -> None:
+    write = CheckpointWriter.write
+
+    def write_(self: CheckpointWriter, *arguments: Any) -> Any:
+        written = write(self, *arguments)
+        for number in self._base.files.keys() - written.checkpoint.files.keys():
+            self._file._disk.remove(self._base.files[number]._path)
+        return written
+
+    patch.setattr(CheckpointWriter, "write", write_)
+
+
+def blocks_not_verified(patch: Patch) -> None:
+    patch.setattr(BlockFile, "read", lambda self, place: self._file.read(*place[2:]))
+
+
+def changed_graph_not_written(patch: Patch) -> None:
+    begin, stored = Adoption.begin, WeakKeyDictionary[Adoption, Any]()
+
+    def begin_(self: Adoption, roots: Any, written: Any, done: Any) -> None:
+        stored[self] = written.graphs
+        begin(self, roots, written, done)
+
+    def to_write(self: Adoption, roots: Any) -> Any:
+        return {number: stored.get(self, {}).get(number, root) for number, root in roots.items()}
+
+    patch.setattr(Adoption, "begin", begin_)
+    patch.setattr(Adoption, "to_write", to_write)
+
+
+def skipped_blocks_keep_foreign_places(patch: Patch) -> None:
+    begin = BlockReceiver.__init__
+
+    def begin_(self: BlockReceiver, manifest: Any, *arguments: Any) -> None:
+        begin(self, manifest, *arguments)
+        self._places = manifest.places.copy()
+
+    patch.setattr(BlockReceiver, "__init__", begin_)
 
 
 def outcomes_not_in_snapshot(patch: Patch) -> None:
@@ -556,6 +614,36 @@ _ALL = (
         "a snapshot lacks the memory of transactions done",
         "redisraft #13, #52; dissertation, 6.3",
         quick=True,
+    ),
+    Mutation(
+        blocks_not_synced,
+        "a manifest is made durable before its blocks are",
+        "any file that is renamed into place without a sync",
+        quick=True,
+    ),
+    Mutation(
+        merged_files_removed_early,
+        "the files that a merge has emptied are removed before the new manifest exists",
+        "the order of steps in a checkpoint",
+        run=run_with_checkpoints,
+    ),
+    Mutation(
+        blocks_not_verified,
+        "a block is used without a look at its checksum",
+        "any mapped file",
+        run=run_with_damage,
+    ),
+    Mutation(
+        changed_graph_not_written,
+        "a graph that was stored once counts as unchanged ever after",
+        "any incremental backup",
+        quick=True,
+    ),
+    Mutation(
+        skipped_blocks_keep_foreign_places,
+        "a receiver looks for the blocks that it has skipped where the sender has them",
+        "any transfer of differences",
+        run=run_with_checkpoints,
     ),
     Mutation(
         read_without_round,

@@ -231,6 +231,15 @@ class Process:
         self._deadline_ms = self.assembly.core.deadline_ms
         self._arm()
         self.after(SWEEP_US, self._sweep)
+        if self.world.swarm.checkpoint_us and not self.assembly.is_witness:
+            self._checkpoint_later()
+
+    def _checkpoint_later(self) -> None:
+        def checkpoint() -> None:
+            self.assembly.machine_thread.save_now(self.assembly.replica.applied_index)
+            self._checkpoint_later()
+
+        self.after(self.random.randint(1, 2 * self.world.swarm.checkpoint_us), checkpoint)
 
     def _draw_long_writes(self) -> None:
         """No time passes within a statement, so chance says which writes are long."""

@@ -45,6 +45,8 @@ __all__ = [
     "Result",
     "World",
     "run_seed",
+    "run_with_checkpoints",
+    "run_with_damage",
     "run_with_databases",
     "run_with_stalls",
     "run_with_witness",
@@ -318,7 +320,8 @@ def _tuned(swarm: Swarm) -> Any:
         (limits, "OPEN_DATABASES_MIN", 0),
         (limits, "DATABASE_IDLE_SECONDS", 0.02),
         (limits, "SNAPSHOT_LEASE_SECONDS", 0.3),
-        (merging, "SMALL_FILES_MAX", 2),
+        (merging, "SMALL_FILES_MAX", 3),
+        (merging, "LIVE_PART_MIN", 0.1),  # or the few cold blocks would move each time
         (scrubber, "FIRST_SECONDS", 0.6),
         (limits, "STALL_SECONDS_MAX", swarm.stall_us_max / US),
     ]
@@ -378,6 +381,16 @@ def run_with_witness(seed: int) -> Result:
 def run_with_databases(seed: int) -> Result:
     """Run a seed with databases that are created, replaced and dropped."""
     return run_seed(seed, Options(swarm=Swarm.with_databases(seed)))
+
+
+def run_with_checkpoints(seed: int) -> Result:
+    """Run a seed with servers that take many checkpoints."""
+    return run_seed(seed, Options(swarm=Swarm.with_checkpoints(seed)))
+
+
+def run_with_damage(seed: int) -> Result:
+    """Run a seed in which bits of a server's files are flipped."""
+    return run_seed(seed, Options(swarm=Swarm.with_damage(seed)))
 
 
 def run_with_stalls(seed: int) -> Result:

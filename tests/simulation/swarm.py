@@ -97,6 +97,8 @@ class Swarm:
     stalls: bool = False
     # How likely a write runs beside the others, as a long one does.
     long_writes: float = 0.0
+    # Servers also take a checkpoint about so often, as when memory is short; 0: they do not.
+    checkpoint_us: int = 0
     # Further clients create, use, replace and drop other databases (``tenants.py``).
     databases: bool = False
 
@@ -176,6 +178,23 @@ class Swarm:
     def with_databases(cls, seed: int) -> Swarm:
         """As that seed draws it, with several databases from the beginning."""
         return replace(cls.draw(Random(seed)), upgrades=False, databases=True)
+
+    @classmethod
+    def with_checkpoints(cls, seed: int) -> Swarm:
+        """As that seed draws it, with many checkpoints, and power cuts in the disk's operations.
+
+        Every third seed has a witness.
+        """
+        swarm = cls.draw(Random(seed)) if seed % 3 else cls.with_witness(seed)
+        faults = tuple(dict.fromkeys((*swarm.faults, "power at operation")))
+        every_us = swarm.election_timeout_max_ms * 1_000
+        swarm = replace(swarm, snapshot_threshold=20, checkpoint_us=every_us)
+        return replace(swarm, faults=faults, upgrades=False)
+
+    @classmethod
+    def with_damage(cls, seed: int) -> Swarm:
+        """As ``with_checkpoints``, with flipped bits as the only fault."""
+        return replace(cls.with_checkpoints(seed), faults=("bit flip",))
 
     @property
     def stall_us_max(self) -> int:

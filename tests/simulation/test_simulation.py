@@ -17,7 +17,13 @@ import pytest
 from tests.simulation.__main__ import main, report
 from tests.simulation.nemesis import Nemesis
 from tests.simulation.regressions import FOUND
-from tests.simulation.simulation import Options, World, run_seed, run_with_witness
+from tests.simulation.simulation import (
+    Options,
+    World,
+    run_seed,
+    run_with_checkpoints,
+    run_with_witness,
+)
 from tests.simulation.swarm import FAULTS, Swarm
 from tests.simulation.world import SimulationFailure
 
@@ -49,6 +55,13 @@ def processes() -> Iterator[Any]:
 def test_seeds(processes: Any, first: int) -> None:
     for result in processes.imap(run_seed, range(first, first + BATCH)):
         assert result.failure is None, report(result)
+
+
+def test_seeds_with_many_checkpoints(processes: Any) -> None:
+    results = list(processes.imap(run_with_checkpoints, range(4)))
+    for result in results:
+        assert result.failure is None, report(result)
+    assert any(result.count.get("checkpoints that merge") for result in results)
 
 
 def test_seeds_with_a_witness(processes: Any) -> None:
