@@ -167,9 +167,9 @@ def _from_sources(job: Job) -> float:
 
 
 def _leiden_passes(job: Job) -> float:
-    """Leiden's work in passes over the graph: some tens for each iteration, and for the levels."""
+    """Leiden's work in passes over the graph: a hundred for each iteration, and the levels."""
     trials, iterations = leiden.effort(len(job.graph.sources))
-    return 30.0 * trials * iterations + 200
+    return 100.0 * trials * iterations + 200
 
 
 def _fast_rp_passes(job: Job) -> float:

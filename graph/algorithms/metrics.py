@@ -104,34 +104,41 @@ class _Angles:
         self._vectors, self._centred = vectors, centred
         self.width = vectors.shape[1] + 1
         self._points = np.empty((len(vectors), self.width), dtype=np.float32)
+        self._factors = np.empty(len(vectors))
         step = max(1, _BLOCK_CELLS // self.width)
         for start in range(0, len(vectors), step):
             budget.check()
-            units = self._units(vectors[start : start + step])
+            units, self._factors[start : start + step] = self._units(vectors[start : start + step])
             # With a further number, 1 for each vector that has a direction, the product of two
             # points is their similarity.
             points = np.column_stack((units, units.any(axis=1)))
             self._points[start : start + step] = points / np.sqrt(2)
 
-    def _units(self, vectors: Array) -> Array:
+    def _units(self, vectors: Array) -> tuple[Array, Array]:
+        """The vectors scaled to length 1, and the factors that did it: 0 without a direction."""
         units = vectors.astype(np.float64)
         if self._centred:
             units -= units[..., :1].copy()  # so that a constant vector becomes exactly 0
             units -= units.mean(axis=-1, keepdims=True)
         lengths = np.sqrt(np.einsum("...i,...i->...", units, units))
-        units *= (1 / np.where(lengths > 0, lengths, 1))[..., None]
-        return units
+        factors = np.divide(1, lengths, out=np.zeros(len(lengths)), where=lengths > 0)
+        return units * factors[:, None], factors
 
     def compare(self, left: Array, right: Array) -> Array:
-        rows, columns = self._points.take(left, axis=0), self._points.take(right, axis=0)
+        columns = self._points.take(right, axis=0)
+        # In a search ``right`` begins with ``left``, whose points need not be gathered twice.
+        shared = np.array_equal(left, right[:, : left.shape[1]])
+        rows = columns[:, : left.shape[1]] if shared else self._points.take(left, axis=0)
         found: Array = rows @ columns.transpose(0, 2, 1)
         return found
 
     def exact(self, nodes: Array, others: Array) -> Array:
-        own, theirs = self._units(self._vectors[nodes]), self._units(self._vectors[others])
-        cosines = np.clip(np.einsum("ik,ijk->ij", own, theirs), -1, 1)
-        directed = (self._points[nodes, -1:] > 0) & (self._points[others, -1] > 0)
-        return np.where(directed, (1 + cosines) / 2, 0)
+        own, factors = self._units(self._vectors[nodes])
+        # The others need no centring, because the numbers of a centred vector add up to 0.
+        products = self._vectors.take(others, axis=0).astype(np.float64) @ own[:, :, None]
+        theirs = self._factors.take(others)
+        cosines = np.clip(products[:, :, 0] * theirs, -1, 1)
+        return np.where((factors[:, None] > 0) & (theirs > 0), (1 + cosines) / 2, 0)
 
     def arrange(self, nodes: Array, depth: int, rng: np.random.Generator, budget: Budget) -> Array:
         return _projection_tree(self._points, nodes, depth, rng, budget)
@@ -215,13 +222,12 @@ class _Sets:
             for side, part in ((rows, items[: rows.nnz]), (columns, items[rows.nnz :]))
         )
         product = (rows @ columns.T).tocoo()
-        common = np.zeros((left.size, breadth))
-        common[product.row, product.col % breadth] = product.data
-        common = common.reshape(groups, height, breadth)
-        own, theirs = self._sizes[left][:, :, None], self._sizes[right][:, None, :]
-        whole = np.minimum(own, theirs) if self._overlap else own + theirs - common
-        found: Array = common / np.maximum(whole, 1)
-        return found
+        first, place = product.row, product.col
+        own, theirs = self._sizes[left.ravel()][first], self._sizes[right.ravel()][place]
+        whole = np.minimum(own, theirs) if self._overlap else own + theirs - product.data
+        found = np.zeros((left.size, breadth))
+        found[first, place % breadth] = product.data / whole
+        return found.reshape(groups, height, breadth)
 
     def exact(self, nodes: Array, others: Array) -> Array:
         return self.compare(nodes[:, None], others)[:, 0]

@@ -15,6 +15,7 @@ The search may miss a neighbour, but the similarities that it returns are exact.
 from __future__ import annotations
 
 from collections.abc import Collection, Iterator, Mapping
+from functools import reduce
 from math import ceil, log2
 from typing import Any
 
@@ -38,17 +39,26 @@ _EXACT_NODES = 400
 # Neighbours that are kept beyond those asked for, and the least that are kept: the search moves
 # along them, and gets stuck with too few.
 _SPARE, _KEPT_MIN = 5, 15
-# Orders with which the search begins, and the most nodes in a stretch for each kept neighbour.
-_ORDERS, _STRETCH = 6, 8
+# Orders with which the search begins, and the most nodes in a stretch. Long stretches are cheap,
+# because each is one product of dense matrices.
+_ORDERS, _STRETCH_NODES = 4, 1_024
 # The most nodes of each kind, new and old, that are compared around one node in an iteration.
 _CANDIDATES_MAX = 60
 # Similarities and gathered numbers of one block, and the bytes that each may need on its way.
-_BLOCK_CELLS = 1 << 20
-_CELL_BYTES = 48
+_BLOCK_CELLS = 1 << 18
+_CELL_BYTES = 64
+# Offers that may wait to be merged.
+_OFFERS_MAX = 1 << 18
+# The lower half of an entry of ``_Lists``, and the upper half of an empty one.
+_LOW, _EMPTY = (1 << 32) - 1, 1 << 32
 
 
 def _kept(count: int, options: Options) -> int:
     return int(min(max(options["top"] + _SPARE, _KEPT_MIN), max(count - 1, 0)))
+
+
+def _stretch(kept: int) -> int:
+    return max(_STRETCH_NODES, 4 * kept)
 
 
 def _width(options: Options) -> int:
@@ -67,8 +77,9 @@ def working_bytes(graph: Graph, options: Options) -> int:
 
 
 def _search_bytes(count: int, options: Options) -> int:
-    cells = min(_BLOCK_CELLS, count * count * (1 + _width(options)))
-    return 64 * count * _kept(count, options) + _CELL_BYTES * cells
+    kept = _kept(count, options)
+    cells = min(_stretch(kept) ** 2, count * count * (1 + _width(options)))
+    return 64 * count * kept + _CELL_BYTES * cells + 24 * kept * min(count, _OFFERS_MAX)
 
 
 def knn(graph: Graph, options: Options, budget: Budget, wanted: Collection[str]) -> Columns:
@@ -105,18 +116,83 @@ def knn(graph: Graph, options: Options, budget: Budget, wanted: Collection[str])
     }
 
 
+class _Lists:
+    """The best neighbours of each node so far.
+
+    An entry is one integer, so that sorting a row puts the best first: from the top, its bits are
+    the negated score, the neighbour, and whether that is new (not yet compared with the others). A
+    place that is still empty holds the node itself. Offers wait until there are enough of them to
+    be merged into many rows at once.
+    """
+
+    def __init__(self, count: int, kept: int) -> None:
+        self._count, self._kept = count, kept
+        nodes = np.arange(count, dtype=np.int32)[:, None]
+        self.entries = np.repeat(_EMPTY | nodes.astype(np.int64) << 1, kept, axis=1)
+        # The neighbours again, in rows of a multiple of 8 places, whose rest is the node itself.
+        self._known = np.repeat(nodes, kept // 8 * 8 + 8, axis=1)
+        self.neighbours = self._known[:, :kept]
+        self.floors = np.full(count, -1, dtype=np.float32)  # the score that an offer must exceed
+        self._offers: list[tuple[Array, Array, Array]] = []
+        self._waiting = 0
+
+    def offer(self, nodes: Array, others: Array, scores: Array) -> None:
+        """Let ``others`` replace worse neighbours of ``nodes``, by the next ``merge``."""
+        # Eight comparisons are read as one word, as NumPy is slow to reduce short rows.
+        words = (self._known.take(nodes, axis=0) == others[:, None]).view(np.uint64)
+        fresh = np.flatnonzero(reduce(np.bitwise_or, words.T) == 0)
+        self._offers.append((nodes.take(fresh), others.take(fresh), scores.take(fresh)))
+        self._waiting += len(fresh)
+        if self._waiting > _OFFERS_MAX:
+            self.merge()
+
+    def merge(self) -> None:
+        """Enter the offers that wait."""
+        offers, waiting, self._offers, self._waiting = self._offers, self._waiting, [], 0
+        if not waiting:
+            return
+        nodes, others, scores = (np.concatenate(parts) for parts in zip(*offers, strict=True))
+        pairs = nodes.astype(np.int64) << 32 | others
+        order = np.argsort(pairs)
+        pairs = pairs.take(order)
+        first = np.flatnonzero(np.diff(pairs, prepend=-1))
+        pairs, scores = pairs.take(first), np.abs(scores.take(order.take(first)))
+        # The bits of floats that are not negative sort as the floats do.
+        entries = -scores.view(np.int32).astype(np.int64) << 32 | (pairs & _LOW) << 1 | 1
+        nodes = pairs >> 32
+        while len(nodes):
+            nodes, entries = self._enter(nodes, entries)
+
+    def _enter(self, nodes: Array, entries: Array) -> tuple[Array, Array]:
+        """Enter the first ``kept`` offers to each node; return the rest, if it is still better."""
+        kept = self._kept
+        begins = np.flatnonzero(np.diff(nodes, prepend=-1))
+        touched = nodes.take(begins)
+        row = np.repeat(np.arange(len(begins)), np.diff(begins, append=len(nodes)))
+        place = np.arange(len(nodes)) - begins.take(row)
+        fits = place < kept
+        rows = np.full((len(touched), 2 * kept), np.iinfo(np.int64).max)
+        rows[:, :kept] = self.entries.take(touched, axis=0)
+        rows.ravel()[(row * (2 * kept) + kept + place)[fits]] = entries[fits]
+        rows.sort()
+        best = self.entries[touched] = rows[:, :kept]
+        self.neighbours[touched] = (best & _LOW) >> 1
+        worst = best[:, -1]
+        scores = (-(worst >> 32)).astype(np.int32).view(np.float32)
+        self.floors[touched] = np.where(worst >= _EMPTY, -1, scores)
+        rest = np.flatnonzero(~fits & (entries < worst.take(row)))
+        return nodes.take(rest), entries.take(rest)
+
+
 class _Search:
-    """The best ``kept`` neighbours of each node so far, the best first."""
+    """A search for ``kept`` neighbours of each node."""
 
     def __init__(self, metrics: list[Metric], count: int, kept: int, budget: Budget) -> None:
         self._metrics, self._count, self._budget = metrics, count, budget
         self._width = sum([metric.width for metric in metrics])
         self.kept = kept
         self.pairs = 0  # that were compared
-        # A place that is still empty holds the node itself, with a negative score.
-        self._neighbours = np.repeat(np.arange(count, dtype=np.int32)[:, None], kept, axis=1)
-        self._scores = np.full((count, kept), -1, dtype=np.float32)
-        self._new = np.zeros((count, kept), dtype=np.bool_)  # not yet compared with the others
+        self._lists = _Lists(count, kept)
 
     def _blocks(self, length: int, cells_each: int) -> Iterator[slice]:
         step = max(1, _BLOCK_CELLS // max(cells_each, 1))
@@ -135,18 +211,19 @@ class _Search:
         """Compare each node with all others."""
         nodes = np.arange(self._count, dtype=np.int32)
         self._budget.charge(16 * self._count * self._width)
-        for block in self._blocks(self._count, self._count):
+        # A block has some tens of rows, because all nodes are gathered for each.
+        for block in self._blocks(self._count, self._count // 2):
             rows = nodes[block]
             scores = self._compare(rows[None], nodes[None])[0]
             scores[np.arange(len(rows)), rows] = -1
             best = np.argpartition(-scores, self.kept - 1)[:, : self.kept]
-            self._neighbours[block] = best
+            self._lists.neighbours[block] = best
         self.pairs = self._count * (self._count - 1)
 
     def descend(self, options: Options) -> tuple[int, bool]:
         """Search by NN-descent; return the number of iterations, and whether it converged."""
         rng = np.random.default_rng(options["seed"] % 2**64)
-        depth = ceil(log2(self._count / (_STRETCH * self.kept)))
+        depth = ceil(log2(self._count / _stretch(self.kept)))
         size = -(-self._count >> depth)
         orders = max(_ORDERS, len(self._metrics))
         for number in range(orders):
@@ -166,36 +243,44 @@ class _Search:
         return options["iterations"], False
 
     def _compare_stretches(self, stretches: Array) -> None:
-        size = stretches.shape[1]
-        for block in self._blocks(len(stretches), size * (size + 2 * self._width)):
+        size, lists = stretches.shape[1], self._lists
+        for block in self._blocks(len(stretches), size * (size + self._width)):
             nodes = stretches[block]
             scores = self._compare(nodes, nodes)
-            # Only the best of a stretch can be kept. The node itself is one of them.
-            floor = np.partition(scores, size - self.kept - 1)[:, :, size - self.kept - 1]
-            floor = np.maximum(np.nextafter(floor, np.float32(-1)), self._scores[nodes, -1])
-            cells = np.flatnonzero(scores > floor[:, :, None])
-            rows = cells // size
-            others = nodes.ravel()[rows // size * size + cells % size]
-            self._offer(nodes.ravel()[rows], others, scores.ravel()[cells])
+            floors = lists.floors.take(nodes)
+            if floors.min() < 0:
+                # Only the best of a stretch can be kept. The node itself is one of them.
+                least = np.partition(scores, size - self.kept - 1)[:, :, size - self.kept - 1]
+                floors = np.maximum(np.nextafter(least, np.float32(-1)), floors)
+            self._offer(nodes, nodes, scores, scores > floors[:, :, None], False)
+        lists.merge()
 
     def _iterate(self, order: Array, candidates: int, rng: np.random.Generator) -> int:
-        """Compare the nodes around each node; return how many neighbours were replaced."""
-        old, _ = self._around(~self._new, candidates, rng)
-        new, counts = self._around(self._new, candidates, rng)
-        for block in self._blocks(self._count, self.kept * candidates):
-            taken = self._neighbours[block][:, :, None] == new[block][:, None, :]
-            self._new[block] &= ~taken.any(axis=2)
-        changes, low = 0, 0
+        """Compare the nodes around each node; return how many neighbours are new after that."""
+        lists = self._lists
+        marked = (lists.entries & 1).astype(np.bool_)
+        old, _ = self._around(~marked, candidates, rng)
+        has_old = not marked.all()
+        new, counts = self._around(marked, candidates, rng)
+        # A neighbour that the sample left out stays new.
+        lists.entries[counts < candidates] &= ~1
+        crowded = np.flatnonzero(counts == candidates)
+        for block in self._blocks(len(crowded), self.kept * candidates):
+            rows = crowded[block]
+            neighbours = lists.neighbours[rows]
+            taken = reduce(np.logical_or, (neighbours == one[:, None] for one in new[rows].T))
+            lists.entries[rows] &= ~taken.astype(np.int64)
+        low, counts = 0, counts[order]
         # Nodes with about as many new candidates go together, so that few places are empty.
         while low < candidates:
             high = min(max(low + 1, low * 3 // 2), candidates)
-            centres = order[(counts[order] > low) & (counts[order] <= high)]
-            breadth = high + candidates
-            for block in self._blocks(len(centres), breadth * (high + self._width)):
+            centres = order[(counts > low) & (counts <= high)]
+            for block in self._blocks(len(centres), (high + candidates) * (high + self._width)):
                 left = new[centres[block], :high]
-                changes += self._join(left, np.hstack((left, old[centres[block]])))
+                self._join(left, np.hstack((left, old[centres[block]])) if has_old else left)
             low = high
-        return changes
+        lists.merge()
+        return int(np.count_nonzero(lists.entries & 1))
 
     def _around(self, marked: Array, limit: int, rng: np.random.Generator) -> tuple[Array, Array]:
         """For each node, a sample of the nodes that marked links connect it to, and their number.
@@ -206,7 +291,7 @@ class _Search:
 
         count = self._count
         starts = np.concatenate(([0], np.cumsum(marked.sum(axis=1))))
-        links = (np.ones(starts[-1], dtype=np.bool_), self._neighbours[marked], starts)
+        links = (np.ones(starts[-1], dtype=np.bool_), self._lists.neighbours[marked], starts)
         matrix = sparse.csr_array(links, shape=(count, count))
         matrix = matrix + matrix.T.tocsr()
         degrees = np.diff(matrix.indptr)
@@ -221,58 +306,23 @@ class _Search:
             np.copyto(found[block], taken, where=places < lengths, casting="unsafe")
         return found, np.minimum(degrees, limit)
 
-    def _join(self, left: Array, right: Array) -> int:
+    def _join(self, left: Array, right: Array) -> None:
         """Compare the nodes of each group, and offer each pair to both of its nodes."""
-        scores = self._compare(left, right)
-        height, breadth = left.shape[1], right.shape[1]
-        floors = self._scores[right, -1]
-        to_left = np.flatnonzero(scores > floors[:, :height, None])
-        floors[:, :height] = np.inf  # ``right`` begins with ``left``, whose pairs occur both ways
-        to_right = np.flatnonzero(scores > floors[:, None, :])
-        cells = np.concatenate((to_left, to_right))
-        rows = cells // breadth
-        first = left.ravel()[rows]
-        second = right.ravel()[rows // height * breadth + cells - rows * breadth]
-        cut = len(to_left)
-        nodes = np.concatenate((first[:cut], second[cut:]))
-        others = np.concatenate((second[:cut], first[cut:]))
-        return self._offer(nodes, others, scores.ravel()[cells])
+        scores, height = self._compare(left, right), left.shape[1]
+        floors = self._lists.floors.take(right)
+        self._offer(left, right, scores, scores > floors[:, :height, None], False)
+        if right.shape[1] > height:
+            floors[:, :height] = np.inf  # ``right`` begins with ``left``, which had its offers
+            self._offer(left, right, scores, scores > floors[:, None, :], True)
 
-    def _offer(self, nodes: Array, others: Array, scores: Array) -> int:
-        """Let ``others`` replace worse neighbours of ``nodes``; return how many did."""
-        kept = self.kept
-        known = (self._neighbours.take(nodes, axis=0) == others[:, None]).any(axis=1)
-        fresh = np.flatnonzero(~known & (nodes != others))
-        if not len(fresh):
-            return 0
-        pairs = nodes[fresh].astype(np.int64) * self._count + others[fresh]
-        order = np.argsort(pairs)
-        order = fresh[order[np.diff(pairs[order], prepend=-1) != 0]]
-        nodes, others, scores = nodes[order], others[order], np.maximum(scores[order], 0)
-        # The bits of floats that are not negative sort as the floats do.
-        order = np.argsort((nodes.astype(np.int64) << 32) - scores.view(np.int32))
-        nodes, others, scores = nodes[order], others[order], scores[order]
-        begins = np.diff(nodes, prepend=-1) != 0
-        touched, row = nodes[begins], np.cumsum(begins) - 1
-        # Merge two sorted lists: an offer comes after the better offers and the neighbours that
-        # are at least as good, and the neighbours fill the remaining places in their order.
-        rank = np.arange(len(nodes)) - np.flatnonzero(begins)[row]
-        rank += np.count_nonzero(self._scores.take(nodes, axis=0) >= scores[:, None], axis=1)
-        taken = rank < kept
-        cells = row[taken] * kept + rank[taken]
-        stays = np.ones((len(touched), kept), dtype=np.bool_)
-        stays.ravel()[cells] = False
-        survivors = np.arange(kept) < np.count_nonzero(stays, axis=1)[:, None]
-        for table, offered in (
-            (self._neighbours, others[taken]),
-            (self._scores, scores[taken]),
-            (self._new, True),
-        ):
-            rows = table.take(touched, axis=0)
-            rows[stays] = rows[survivors]
-            rows.ravel()[cells] = offered
-            table[touched] = rows
-        return len(cells)
+    def _offer(self, left: Array, right: Array, scores: Array, good: Array, back: bool) -> None:
+        """Offer each ``good`` pair to its node in ``left``, or with ``back`` in ``right``."""
+        height, breadth = left.shape[1], right.shape[1]
+        cells = np.flatnonzero(good)
+        rows = cells // breadth
+        first, second = left.take(rows), right.take((rows // height - rows) * breadth + cells)
+        nodes, others = (second, first) if back else (first, second)
+        self._lists.offer(nodes, others, scores.take(cells))
 
     def best(self, top: int) -> tuple[Array, Array]:
         """The ``top`` best neighbours of each node and their exact similarities, or -1 for none."""
@@ -280,8 +330,8 @@ class _Search:
         neighbours = np.empty((self._count, top), dtype=np.int32)
         scores = np.empty((self._count, top))
         nodes = np.arange(self._count if top else 0)
-        for block in self._blocks(len(nodes), 4 * self.kept * self._width):
-            own, others = nodes[block], np.sort(self._neighbours[block])
+        for block in self._blocks(len(nodes), self.kept * self._width):
+            own, others = nodes[block], np.sort(self._lists.neighbours[block])
             exact = np.mean([metric.exact(own, others) for metric in self._metrics], axis=0)
             exact[others == own[:, None]] = -1
             order = np.argsort(-exact, kind="stable")[:, :top]

@@ -71,6 +71,9 @@ def as_matrix(name: str, values: Any, budget: Budget, *, gaps: bool = False) -> 
         for start in range(0, len(values), _PAGE_ROWS):
             budget.check()
             page = values[start : start + _PAGE_ROWS]
+            if all(type(v) is NumberVector and len(v) == matrix.shape[1] for v in page):
+                matrix[start : start + len(page)] = [value.numbers() for value in page]
+                continue
             rows = [_list(name, value) for value in page] if lists else [[value] for value in page]
             _check_rows(name, rows, matrix.shape[1], {int, float} if lists else _SINGLE)
             matrix[start : start + len(rows)] = np.array(rows, dtype=np.float64)

@@ -382,6 +382,7 @@ def sample(metric: str, count: int) -> tuple[Any, Any]:
 )
 def test_knn_finds_the_nearest(metrics: str, count: int, monkeypatch: pytest.MonkeyPatch) -> None:
     monkeypatch.setattr(nearest, "_EXACT_NODES", 20)  # so that the 700 are searched
+    monkeypatch.setattr(nearest, "_STRETCH_NODES", 60)
     samples = {metric: sample(metric, count) for metric in metrics.split()}
     expected = np.mean([pairs for _, pairs in samples.values()], axis=0)
     np.fill_diagonal(expected, -1)
@@ -404,7 +405,7 @@ def test_knn_of_many_nodes_compares_few_pairs_and_repeats_for_a_seed() -> None:
     first, again = (
         run("knn", graph_of(6_500), properties=[("p", "COSINE", vectors)], seed=3) for _ in "12"
     )
-    assert first["summary"]["pairs"] < 6_500 * 2_000
+    assert first["summary"]["pairs"] < 6_500 * 5_000
     assert first["node2"].tolist() == again["node2"].tolist() and len(first["node2"]) == 65_000
 
 
