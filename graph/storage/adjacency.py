@@ -397,9 +397,21 @@ class Group:
             found.append(_join_tail(self.tail, local))
         rows, relationships, neighbours = _concatenated(found)
         if self.dead and rows.size:
-            mask = alive(relationships)
+            if self.nodes_with_dead == _ALL_NODES:
+                mask = alive(relationships)
+            else:  # the table is not read for the others
+                mask = ~self._marked_nodes()[local][rows]
+                suspects = np.flatnonzero(~mask)
+                if not suspects.size:
+                    return rows, relationships, neighbours
+                mask[suspects] = alive(relationships[suspects])
             rows, relationships, neighbours = rows[mask], relationships[mask], neighbours[mask]
         return rows, relationships, neighbours
+
+    def _marked_nodes(self) -> BoolArray:
+        """For each node, whether ``nodes_with_dead`` has its bit."""
+        bits = np.frombuffer(self.nodes_with_dead.to_bytes(CHUNK_IDS // 8, "little"), np.uint8)
+        return np.unpackbits(bits, bitorder="little").view(np.bool_)
 
     def list_page(self, alive: Alive) -> ListPage | None:
         """Where the list of each node lies; None if there is no room for those to be copied."""
@@ -429,9 +441,8 @@ class Group:
 
     def _nodes_with_dead(self, run: Run, alive: Alive) -> IntArray:
         """At least those nodes that have a dead entry in ``run``."""
-        if self.nodes_with_dead >= 0:
-            bits = np.frombuffer(self.nodes_with_dead.to_bytes(CHUNK_IDS // 8, "little"), np.uint8)
-            return np.flatnonzero(np.unpackbits(bits, bitorder="little"))
+        if self.nodes_with_dead != _ALL_NODES:
+            return np.flatnonzero(self._marked_nodes())
         local, relationships, _ = run.entries()
         return local[~alive(relationships)]
 

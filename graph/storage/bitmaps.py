@@ -116,7 +116,7 @@ def scan_chunks(
     found: list[IntArray | range] = []
     total = 0
     for number in order[_first_at_least(order, start >> CHUNK_BITS) :]:
-        cells = table.chunks[number].arrays[0]
+        cells = table.chunks[number].first_array
         low = start & CHUNK_MASK if number == start >> CHUNK_BITS else 0
         if low:
             cells = cells[low:]

@@ -251,6 +251,16 @@ class CellChunk:
             self.edits = _NO_EDITS
         return self._arrays
 
+    @property
+    def first_array(self) -> npt.NDArray[Any]:
+        """The same as ``arrays[0]``, but the other arrays of a stored chunk are not copied."""
+        edits, arrays = self.layers()
+        if not edits or self.extent is None or len(arrays) == 1:
+            return self.arrays[0]
+        first = np.frombuffer(bytearray(arrays[0].data), arrays[0].dtype)
+        _enter(edits, (first.data,))
+        return first
+
     def layers(self) -> tuple[dict[int, Cells], Arrays]:
         """The chunk's edits, and the arrays that they apply to."""
         return self.edits, self._arrays
@@ -450,13 +460,14 @@ class Chunked:
 
     def _joined(self, ids: IntArray) -> Arrays | None:
         """The cells at consecutive ``ids``, from their chunks; None if a chunk is absent."""
-        parts = []
+        parts, is_mapped = [], False
         for number, _, offsets, _ in _range_pieces(ids.item(0), len(ids)):
             chunk = self.chunks.get(number)
             if chunk is None:
                 return None
             parts.append([array[offsets] for array in chunk.arrays])
-        if len(parts) == 1:
+            is_mapped = chunk.extent is not None
+        if len(parts) == 1 and is_mapped:  # a chunk in the heap may be written in place later
             return tuple(parts[0])
         return tuple([np.concatenate(field) for field in zip(*parts, strict=True)])
 

@@ -67,7 +67,7 @@ class IndexReads(Reads):
         owner = self.serving_index(index)
         if isinstance(owner, RangeIndex):
             return owner.distinct_keys(self.ranges[owner.info.name])
-        return len(owner.entries)
+        return max(len(owner.entries), owner.expected)
 
     def index_size(self, index: IndexInfo) -> int:
         """The number of indexed nodes or relationships; an upper bound but for a range index."""
@@ -119,7 +119,7 @@ class IndexReads(Reads):
             return []
         if index.ordered:
             return self.ranges[index.info.name].ids_with(key, index.unique)
-        found: list[int] = self._holding(index, [key]).tolist()
+        found: list[int] = self._holding(_filled(index), [key]).tolist()
         return found
 
     # ranges
@@ -187,7 +187,7 @@ class IndexReads(Reads):
             sizes: of how many different strings each array is.
         """
         owner = self.serving_index(index)
-        order = owner.order()
+        order = _filled(owner).order()
         assert isinstance(order, Texts), "only a text index knows how strings go on"
         holds, found = _COMPARISONS[comparison], order.search(comparison, text)
         while keys := list(islice(found, next(sizes))):
@@ -205,7 +205,7 @@ class IndexReads(Reads):
         ``system`` is any point of the coordinate system that is meant.
         """
         owner = self.serving_index(index)
-        order = owner.order()
+        order = _filled(owner).order()
         assert isinstance(order, Points), "only a point index knows where points lie"
         return self._still_members(index, owner.candidates(order.within(system, box)))
 
@@ -320,6 +320,12 @@ class IndexReads(Reads):
                 code="Neo.ClientError.Schema.IndexNotFound",
             )
         return index
+
+
+def _filled(index: Index) -> Index:
+    """Wait for a text or point index that a thread fills since its root was opened."""
+    index.wait(lambda: None)
+    return index
 
 
 def _names_of(rule: IndexInfo | ConstraintInfo) -> tuple[str, ...]:

@@ -51,13 +51,16 @@ _SCAN_ROWS = 16_384
 FILL_ROWS_MAX = 8_192
 
 
-def build_index(root: IndexReads, info: IndexInfo, saved: Saved | None = None) -> Index:
+def build_index(
+    root: IndexReads, info: IndexInfo, saved: Saved | None = None, *, hurried: bool = False
+) -> Index:
     """Build an index over ``root``. If filling it takes long, a thread goes on with that.
 
     A range index has no entries of its own: ``range_entries`` makes them.
 
     Args:
         saved: finds saved HNSW graphs, by the length of their vectors.
+        hurried: a thread also fills a large text or point index, which is otherwise filled here.
     """
     if info.kind in (RANGE, UNIQUE):
         return RangeIndex(info)
@@ -65,7 +68,9 @@ def build_index(root: IndexReads, info: IndexInfo, saved: Saved | None = None) -
     if isinstance(index, VectorIndex) and saved is not None:
         for length, neighbours in saved(info).items():
             index.resume(length, neighbours)
-    if info.kind in _KINDS and root.live_max(index) > FILL_ROWS_MAX:
+    if (info.kind in _KINDS or (hurried and info.properties)) and root.live_max(
+        index
+    ) > FILL_ROWS_MAX:
         index.expected = root.live_max(index)
         index.filled.clear()
         arguments = (weakref.ref(index), root.fork(), info)

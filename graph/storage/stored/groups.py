@@ -25,9 +25,10 @@ from rayft.graph.values.vector import IntArray
 __all__ = ["adopt_groups", "open_groups", "write_groups"]
 
 # A run is written again with the later ones if it is at most so many times as large as they are.
-_MERGE_RATIO = 32
+_MERGE_RATIO = 16
 # Entries of a tail that stands in the directory.
 _SHORT_TAIL_MAX = 16
+_NODE_BITS_END = 1 << CHUNK_IDS
 _OFFSETS_BYTES = 8 * (CHUNK_IDS + 1)
 
 
@@ -174,7 +175,7 @@ def _group(
     group.runs = tuple([directory.share(run, partial(_run, directory, *run)) for run in runs])
     group.size = tail_count + sum([size for _, size in runs])
     group.dead, group.nodes_with_dead = dead, nodes_with_dead
-    if dead > group.size or nodes_with_dead.bit_length() > CHUNK_IDS:
+    if dead > group.size or not -1 <= nodes_with_dead < _NODE_BITS_END:
         raise directory.malformed()
     if tail_count > _SHORT_TAIL_MAX:
         return _UnreadGroup(group, directory.block(tail), tail_count)

@@ -220,7 +220,7 @@ def _write_run(run: Run, sink: Sink) -> Steps[StoredRun]:
     blocks, lasts = [], []
     for start in range(0, run.size, 1 << bits):
         entries, owners = run.between(start, start + (1 << bits), None)
-        blocks.append(Block(put(sink, owners.tobytes() + entries.tobytes())))
+        blocks.append(Block(put(sink, owners.astype(np.int64).tobytes() + entries.tobytes())))
         lasts.append(entries.item(-1))
         yield
     stored = run.stored = StoredRun(run.size, run.width, bits, run.first, lasts, blocks)

@@ -134,7 +134,7 @@ def open_root(
 ) -> Root:
     """Open the root whose top block is named ``top``. Other blocks are read when they are needed.
 
-    Text and point indexes are built here; threads fill large vector and full-text indexes.
+    Only range indexes are stored. The other kinds are built again, by threads if they are large.
 
     Args:
         saved: finds saved HNSW graphs for vector indexes.
@@ -170,7 +170,7 @@ def _open(top: Directory, saved: Saved | None) -> Root:
         _open_array(root, place, arrays[place], top)
     for _ in range(side_count):
         open_groups(sides[top.number()], top)
-    built = {info.name: build_index(root, info, saved) for info in indexes}
+    built = {info.name: build_index(root, info, saved, hurried=True) for info in indexes}
     root.schema = Schema(built, {rule.name: rule for rule in constraints})
     for index in root.schema.ordered:
         assert isinstance(index, RangeIndex)

@@ -8,6 +8,7 @@ import tracemalloc
 import weakref
 from collections.abc import Iterator
 from contextlib import suppress
+from itertools import chain
 from random import Random
 from typing import Any
 
@@ -22,6 +23,7 @@ from rayft.graph.storage.cdc.change_log import FULL, LogSettings
 from rayft.graph.storage.columns import Heap
 from rayft.graph.storage.compaction import compact
 from rayft.graph.storage.digest import digest, quick_digest
+from rayft.graph.storage.index import upkeep
 from rayft.graph.storage.index.sort_keys import END, equality_key
 from rayft.graph.storage.projections import Action, CatalogChange
 from rayft.graph.storage.schema import ConstraintSpec, IndexSpec
@@ -113,7 +115,12 @@ def answers(root: Root, seed: int) -> list[Any]:
             found += [part.tolist() for part in side.neighbourhood(node, root.table.mask)]
     names = root.node_columns[root.key_names.ids["name"]]
     texts = [text for text in names.vector(nodes).to_list() if text] + ["nobody"]
-    found += [np.concatenate([[], *names.holders(text)]).tolist() for text in texts[-3:]]  # type: ignore[misc]
+    for text in texts[-3:]:
+        holders, scanned = names.holders(text), names.vector(np.arange(root.next_node_id)).data
+        if holders is not None:  # None: a fork has compacted the heap that they share
+            assert [*chain(*holders)] == np.flatnonzero(
+                scanned == np.array([text], object)
+            ).tolist()
     for name, values in (("names", texts), ("ages", [0, 1, 2, "x", *range(5, 40)])):
         entries, keys = root.ranges[name], [equality_key((value,)) or b"" for value in values]
         found += [part.tolist() for part in entries.lookup(keys, name == "names")]
@@ -227,6 +234,33 @@ def test_small_writes_add_little_to_the_stored_graph_also_in_forks() -> None:
             fork.apply(random_write(fork, rng, 1))
         store.write(fork)
         assert store.written < whole // 20
+
+
+def test_a_search_waits_for_the_text_index_that_is_filled_after_opening(
+    monkeypatch: pytest.MonkeyPatch,
+) -> None:
+    root, write_set, may_fill, fill = people(), WriteSet(), threading.Event(), upkeep._fill
+    write_set.create_index(IndexSpec("P", ("name",), "text", name="texts"))
+    root.apply(write_set)
+    monkeypatch.setattr(upkeep, "_fill", lambda *given: may_fill.wait(60) and fill(*given))
+    root, write_set = BlockStore().reopened(root), WriteSet()
+    index = root.schema.indexes["texts"]
+    write_set.set_node_property([1, 12_345], "name", Vector.from_values(["x12345", "y"]))
+    root.apply(write_set)
+    assert index.state == "POPULATING"
+    threading.Timer(0.01, may_fill.set).start()
+    found = root.index_search(index.info, "ENDS WITH", "2345", iter(lambda: 100, 0))
+    assert sorted(np.concatenate(list(found)).tolist()) == [1, 2_345]
+
+
+def test_values_that_were_read_do_not_change_with_a_later_write() -> None:
+    root, ids, read = BlockStore().reopened(people(500)), np.arange(100, 400), []
+    for age in (7, 8, 9):
+        write_set = WriteSet()
+        write_set.set_node_property(ids, "age", Vector.from_values([age] * len(ids)))
+        root.apply(write_set)
+        read.append(root.node_property(ids, "age"))
+    assert [set(ages.to_list()) for ages in read] == [{7}, {8}, {9}]
 
 
 def test_a_tiny_graph_takes_few_bytes() -> None:
