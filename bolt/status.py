@@ -34,8 +34,11 @@ __all__ = [
     "COMMIT_OUTCOME_UNKNOWN",
     "CONSTRAINT_VALIDATION_FAILED",
     "CREDENTIALS_EXPIRED",
+    "DATABASE_LIMIT_REACHED",
     "DATABASE_NOT_FOUND",
     "DATABASE_UNAVAILABLE",
+    "EXISTING_ALIAS",
+    "EXISTING_DATABASE",
     "FORBIDDEN",
     "FORBIDDEN_IN_TRANSACTION",
     "FORBIDDEN_ON_READ_ONLY_DATABASE",
@@ -86,6 +89,9 @@ FORBIDDEN_ON_READ_ONLY_DATABASE = "Neo.ClientError.General.ForbiddenOnReadOnlyDa
 LEADER_SWITCH = "Neo.TransientError.Transaction.LeaderSwitch"
 DATABASE_UNAVAILABLE = "Neo.TransientError.General.DatabaseUnavailable"
 DATABASE_NOT_FOUND = "Neo.ClientError.Database.DatabaseNotFound"
+DATABASE_LIMIT_REACHED = "Neo.DatabaseError.Database.DatabaseLimitReached"
+EXISTING_ALIAS = "Neo.ClientError.Database.ExistingAliasFound"
+EXISTING_DATABASE = "Neo.ClientError.Database.ExistingDatabaseFound"
 
 # Transactions and bookmarks
 INVALID_BOOKMARK = "Neo.ClientError.Transaction.InvalidBookmark"
@@ -160,6 +166,9 @@ GQL_STATUSES: dict[str, tuple[str, str]] = {
     LEADER_SWITCH: ("51N34", "write transaction failed due to leader change"),
     DATABASE_UNAVAILABLE: ("08N09", "database unavailable"),
     DATABASE_NOT_FOUND: ("22N51", "graph reference not found"),
+    EXISTING_ALIAS: ("42N87", "database or alias with similar name exists"),
+    EXISTING_DATABASE: ("42N87", "database or alias with similar name exists"),
+    DATABASE_LIMIT_REACHED: ("51N55", "cannot create additional database"),
     INVALID_BOOKMARK: ("08N12", "failed to parse bookmark"),
     INVALID_BOOKMARK_MIXTURE: ("08N12", "failed to parse bookmark"),
     _TRANSIENT + "Transaction.BookmarkTimeout": (

@@ -41,10 +41,6 @@ __all__ = [
     "encode_change",
 ]
 
-EXISTING_DATABASE: Final = "Neo.ClientError.Database.ExistingDatabaseFound"
-EXISTING_ALIAS: Final = "Neo.ClientError.Database.ExistingAliasFound"
-LIMIT_REACHED: Final = "Neo.DatabaseError.Database.DatabaseLimitReached"
-
 # Neo4j's rule, and the underscores that Memgraph allows.
 _NAME: Final = re.compile(r"[a-z0-9][a-z0-9._-]{1,61}[a-z0-9_]")
 _ALIAS_CHARS_MAX: Final = 255
@@ -196,7 +192,7 @@ def _create(
             raise _refused(
                 f"This cluster has {len(directory)} databases, which is its limit. Drop one, or "
                 "start the servers with a higher --max_databases",
-                LIMIT_REACHED,
+                codes.DATABASE_LIMIT_REACHED,
             )
     elif change.if_taken is IfTaken.SKIP:
         return None
@@ -304,14 +300,14 @@ def _check_new_alias(name: str, directory: Directory, given: Circumstances) -> N
         raise _refused(
             f"This cluster has {directory.name_count} names and aliases of databases, which is its "
             "limit. Drop an alias, or start the servers with a higher --max_databases",
-            LIMIT_REACHED,
+            codes.DATABASE_LIMIT_REACHED,
         )
 
 
 def _exists(name: str, found: DatabaseRecord) -> GraphError:
     if name == found.name:
-        return _refused(f"The database '{name}' already exists", EXISTING_DATABASE)
-    return _refused(f"The alias '{name}' already exists, for '{found.name}'", EXISTING_ALIAS)
+        return _refused(f"The database '{name}' already exists", codes.EXISTING_DATABASE)
+    return _refused(f"The alias '{name}' already exists, for '{found.name}'", codes.EXISTING_ALIAS)
 
 
 def _refused(what: str, code: str = codes.STATEMENT_ARGUMENT_ERROR) -> GraphError:

@@ -119,6 +119,11 @@ class Directory:
         return self._by_name[DEFAULT_DATABASE]
 
     @property
+    def dropped_count(self) -> int:
+        """How many databases were ever dropped or replaced."""
+        return self.next_number - len(self)
+
+    @property
     def name_count(self) -> int:
         """The number of names and aliases."""
         return len(self._by_name)

@@ -250,11 +250,12 @@ class Database:
 
     def lead(self, index: int, term: int) -> None:
         """Begin to execute writes as the leader. Transactions of earlier terms will conflict."""
+        ids = IdAllocator(self.head.next_node_id, self.head.next_relationship_id)
         if self.locks is Database.locks:
             self.conflicts, self.locks = ConflictLog(), WriteLocks()
         self.version += 1
         self.conflicts.forget(self.version)
-        self.ids = IdAllocator(self.head.next_node_id, self.head.next_relationship_id)
+        self.ids = ids
         self.set_view(self.view(), self.version, index, term)
 
     def follow(self) -> None:

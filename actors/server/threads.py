@@ -267,6 +267,7 @@ class MachineThread:
         self._long_seconds = 0.0  # of long writes, which are counted as work already
         self.is_short = False  # of memory: checkpoints come sooner, and do not pause
         self.saved_count = 0
+        self._dropped_count = machine.replica.databases.directory.dropped_count  # in the snapshot
         self._paused_seconds = 0.0  # in the snapshot that is being written
         self.worker = new_worker("machine", on_failure, self._turn)
         databases = machine.replica.databases
@@ -343,7 +344,10 @@ class MachineThread:
         self._long_seconds = long_seconds
         if compaction.incremental and not self._saving:
             is_time = self.is_short or self._clock() - self._applied_at >= IDLE_SECONDS
-            if frees_memory or self._has_image or (is_time and compaction.leaves_much):
+            # The files of a dropped database are freed by the next checkpoint.
+            dropped = self.machine.replica.databases.directory.dropped_count
+            is_due = compaction.leaves_much or dropped > self._dropped_count
+            if frees_memory or self._has_image or (is_time and is_due):
                 self._wanted = max(self._wanted, self.machine.replica.applied_index)
         self._maybe_save()
 
@@ -401,6 +405,7 @@ class MachineThread:
             return
         self._saving = True
         self._compaction.begin()
+        self._dropped_count = replica.databases.directory.dropped_count
         meta, roots = captured
         if meta.is_checkpoint:
             roots = self._adoption.to_write(roots)

@@ -36,7 +36,7 @@ from rayft.actors.state_machine.events import ReadRequest
 from rayft.actors.state_machine.freshness import Freshness
 from rayft.actors.state_machine.host import Host
 from rayft.actors.state_machine.replica import Replica
-from rayft.graph.errors import GraphError
+from rayft.graph.errors import CorruptionError, GraphError
 
 __all__ = ["Reading"]
 
@@ -264,8 +264,12 @@ class Reading:
                 executor.reply(context, refusal)
                 continue
             database = context.database
-            if database not in views:
-                views[database] = replica.committed_view(database)
+            try:
+                if database not in views:
+                    views[database] = replica.committed_view(database)
+            except CorruptionError as error:  # a graph that cannot be opened stops no other one
+                executor.fail(context, error)
+                continue
             _hand_out(context, views[database])
 
     def sweep(self, now: float) -> None:

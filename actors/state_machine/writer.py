@@ -50,6 +50,7 @@ from rayft.graph.errors import (
     ConflictError,
     ConnectedNodeError,
     ConstraintError,
+    CorruptionError,
     GraphError,
     LimitError,
     RequiredPropertyError,
@@ -268,7 +269,11 @@ class Writer:
         batch = _Batch(self._replica.databases.system)
         everything = contexts if finished is None else [finished.context, *contexts]
         for database, group in self._by_database(everything, batch).items():
-            self._replica.take_lead(database)
+            try:
+                self._replica.take_lead(database)
+            except CorruptionError as error:  # a graph that cannot be opened stops no other one
+                batch.at_once += [(context, failure(context.request, error)) for context in group]
+                continue
             batch.database, batch.written[database] = database, []
             for context in group:
                 is_finished = finished is not None and context is finished.context
@@ -625,7 +630,7 @@ class Writer:
     def propose_directory(self, payload: bytes, answers: Sequence[Answer]) -> None:
         """Propose a change of the directory, and hold all writes until it is committed."""
         self.propose(payload, answers)
-        self._directory_version = self._replica.version
+        self._directory_version, self._busy = self._replica.version, ()
 
     def propose(
         self,

@@ -40,9 +40,9 @@ from rayft.graph.values.vector import Chunk
 
 __all__ = ["Executable", "Prepared", "Shape"]
 
-# Plans kept for one shape: a server sees few different schemas at one time (its committed and
-# its speculative root, and those of open transactions).
-_EXECUTABLES_MAX = 4
+# Plans kept for one shape: for the schemas and magnitudes of all databases that are in use (their
+# committed and speculative roots, and those of open transactions).
+_EXECUTABLES_MAX = 32
 # Different restrictions for which plans of one shape are kept.
 _RESTRICTIONS_MAX = 64
 

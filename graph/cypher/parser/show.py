@@ -214,8 +214,7 @@ def _names(parser: Parser, what: str) -> tuple[Expression, ...]:
         return ()
     if what == "databases" and kind in ANY_NAMES:
         parser.at += 1
-        name = parser.values[at].lower()
-        return (Literal("neo4j" if name == "memgraph" else name),)
+        return (Literal(parser.values[at].lower()),)
     names = [parser.expression()]
     while parser.accept(","):
         names.append(parser.expression())
@@ -238,7 +237,7 @@ def _what(parser: Parser) -> tuple[str, tuple[str, ...]]:
         del words[-2:]  # all are shown to everybody; ``mode`` says which right a procedure needs
     text = " ".join(words)
     if text in ("DEFAULT DATABASE", "HOME DATABASE"):
-        return "databases", ("neo4j",)
+        return "databases", ("neo4j" if words[0] == "DEFAULT" else "",)
     if text in _SHOWN:
         return _SHOWN[text], ()
     if words and words[-1] in ("INDEX", "INDEXES"):

@@ -15,6 +15,7 @@ __all__ = ["graph_magnitude", "schema_key", "statistics_of"]
 # A plan is made anew when the number of nodes or of relationships has grown or shrunk by a factor
 # of about 2 ** _BITS: estimates only choose between ways that are all correct.
 _BITS = 3
+_SHARED_PLANS_ENTITIES_MAX = 10_000
 
 
 def statistics_of(root: Root) -> Statistics:
@@ -51,10 +52,20 @@ def statistics_of(root: Root) -> Statistics:
     )
 
 
-def graph_magnitude(root: Root) -> tuple[int, int, bool]:
-    """A coarse size of a root's graph, which changes when its plans should be made anew."""
-    nodes = root.alive.count.bit_length() // _BITS
-    return nodes, root.table.count.bit_length() // _BITS, bool(root.dangling)
+def graph_magnitude(root: Root) -> tuple[int, int, bool, str]:
+    """A coarse size of a root's graph, which changes when its plans should be made anew.
+
+    Small graphs of one size share their plans. A large one has its own, since the same number of
+    nodes may be divided among labels quite differently, and a bad plan would cost much.
+    """
+    nodes, relationships = root.alive.count, root.table.count
+    owner = root.database if nodes + relationships > _SHARED_PLANS_ENTITIES_MAX else ""
+    return (
+        nodes.bit_length() // _BITS,
+        relationships.bit_length() // _BITS,
+        bool(root.dangling),
+        owner,
+    )
 
 
 def schema_key(root: Root) -> tuple[Any, ...]:

@@ -99,7 +99,6 @@ SHOW_COLUMNS: dict[str, tuple[str, ...]] = {
         "options",
         "createStatement",
     ),
-    "aliases": ("name", "composite", "database", "location", "url", "user"),
     "procedures": (
         "name",
         "description",
@@ -182,7 +181,6 @@ def show_procedures(procedures: Procedures) -> dict[str, Procedure]:
         "indexes": lambda root: map(_index_row, _numbered(_listed(root))),
         "constraints": lambda root: map(_constraint_row, _numbered(root.constraints())),
         CONSTRAINTS_25: lambda root: map(_constraint_row_25, _numbered(root.constraints())),
-        "aliases": lambda root: [("memgraph", None, "neo4j", "local", None, None)],
         "procedures": lambda root: [_procedure_row(listed[name]) for name in sorted(listed)],
         "functions": all_functions,
         "built in functions": built_in_functions,
@@ -238,10 +236,15 @@ def _given(what: str) -> Procedure:
     columns = server_tables.SHOWN_COLUMNS[what] + server_tables.MORE_COLUMNS[what]
     key = server_tables.CHOSEN_BY[what]
 
+    def names(row: dict[str, Any]) -> list[Any]:
+        """The names that choose a row. The empty one stands for the home database."""
+        return [row[key], *row.get("aliases", ()), *([""] if row.get("home") else [])]
+
     def run(root: Root, arguments: Row) -> list[Row]:
         rows, chosen = arguments
         wanted = _flat(chosen)
-        return [tuple(map(row.get, columns)) for row in rows if not chosen or row[key] in wanted]
+        found = (row for row in rows if not chosen or any(name in wanted for name in names(row)))
+        return [tuple(map(row.get, columns)) for row in found]
 
     inputs = (("rows", "any"), ("chosen", "any"))
     outputs = tuple((column, "any") for column in columns)

@@ -95,6 +95,19 @@ def test_coming_from_memgraph(cluster: Cluster, session: Any) -> None:
     assert list(session.run(query).single()) == [["User"], 1815, {"name": "Charles"}]
 
 
+def test_the_page_on_databases(cluster: Cluster) -> None:
+    steps = [step for step in examples("guides/databases.md", {}) if step.language == "cypher"]
+    printed = "".join(
+        step.run(cluster.place, cluster.address(1)) for step in steps if not step.kind
+    )
+    for row in (
+        r'"sales" +\| "online"',
+        r'"read-only" +\| 20971520',
+        r'"catalogue" +\| "catalogue-2"',
+    ):
+        assert re.search(row, printed), printed
+
+
 def test_the_page_on_changes(cluster: Cluster, session: Any) -> None:
     (program,) = (each for each in examples("guides/changes.md", {}) if each.language == "python")
     try:

@@ -149,6 +149,9 @@ def test_what_follows_the_command_is_applied(client):
     assert client.rows(text) == [["neo4j", 1]]
     text = "SHOW DATABASES a, $name YIELD name RETURN DISTINCT name"
     assert client.rows(text, name="Memgraph") == [["neo4j"]]
+    for chosen in ("HOME DATABASE", "DATABASE memgraph"):
+        text = f"SHOW {chosen} YIELD name UNWIND [1] AS one RETURN DISTINCT name"
+        assert client.rows(text, "shop") == [["neo4j"]]
     assert len(client.rows("SHOW HOME DATABASE", "shop")[0]) == 13
     assert "Variable `nme` not defined" in client.error("SHOW DATABASES YIELD nme").message
 

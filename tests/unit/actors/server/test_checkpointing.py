@@ -8,7 +8,7 @@ import pytest
 from little_cluster import LittleCluster, Server
 
 from rayft.actors import limits
-from rayft.actors.databases.changes import CreateDatabase, encode_change
+from rayft.actors.databases.changes import CreateDatabase, DropDatabase, encode_change
 from rayft.actors.execution.query_settings import QuerySettings
 from rayft.actors.process_memory import ProcessMemory
 from rayft.actors.rpc import requests
@@ -162,3 +162,17 @@ def test_idle_databases_are_closed_once_a_checkpoint_has_them(
     for server in cluster.servers.values():
         databases = server.start().machine.replica.databases
         assert [databases.named(name).head.node_count for name in ("idle", "held")] == [2, 2]
+
+
+def test_the_files_of_a_dropped_database_are_freed_without_further_writes() -> None:
+    def block_bytes() -> int:
+        files = cluster.leader().disk.files
+        return sum(len(files[path]) for path in files if path.endswith(".blocks"))
+
+    cluster = new_cluster(1)
+    cluster.ask(requests.ChangeDatabases, change=encode_change(CreateDatabase("big")))
+    cluster.write("UNWIND range(1, 50000) AS i CREATE ({x: rand(), y: rand()})", database="big")
+    checkpoint(cluster)
+    before = block_bytes()
+    cluster.ask(requests.ChangeDatabases, change=encode_change(DropDatabase("big")))
+    assert cluster.pass_time(compaction.IDLE_SECONDS + 2, lambda: block_bytes() < before - 500_000)
