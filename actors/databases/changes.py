@@ -262,7 +262,7 @@ def _change_alias(
         stored.append(structs.replace(holder, aliases=others))
     if not isinstance(change, DropAlias):
         target = _target(change.target.lower(), directory)
-        if target is holder:
+        if target == holder:
             return None
         stored.append(structs.replace(target, aliases=tuple(sorted((*target.aliases, name)))))
     return DirectoryChange(tuple(stored))

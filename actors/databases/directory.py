@@ -10,7 +10,8 @@ There is always a database called ``neo4j``, the default. It has the number 0 un
 from __future__ import annotations
 
 from collections.abc import Iterable, Iterator, Mapping, Sequence
-from typing import Any, Final
+from itertools import chain
+from typing import Any, Final, TypeVar
 
 from msgspec import MsgspecError, Struct, convert, json, structs
 
@@ -34,6 +35,10 @@ __all__ = [
 DEFAULT_DATABASE: Final = "neo4j"
 DEFAULT_ALIAS: Final = "memgraph"
 SYSTEM_DATABASE: Final = "system"
+# The parts of the table of names, and the numbers in one part of the other table.
+_PARTS: Final = 128
+
+_Key = TypeVar("_Key", int, str)
 
 
 class DatabaseRecord(Struct, frozen=True, array_like=True, gc=False):
@@ -102,21 +107,26 @@ class Directory:
         next_number: int = 1,
         inherited: bool = False,
     ) -> None:
-        self._by_number = {record.number: record for record in records}
-        self._by_name = {name: record for record in self for name in record.names}
+        # Both tables are divided into parts, so that a change copies only a few small ones.
+        self._by_number: dict[int, dict[int, DatabaseRecord]] = {}  # by ascending part
+        self._by_name: dict[int, dict[str, DatabaseRecord]] = {}
+        for record in records:
+            self._by_number.setdefault(record.number // _PARTS, {})[record.number] = record
+            for name in record.names:
+                self._by_name.setdefault(hash(name) % _PARTS, {})[name] = record
         self.next_number = next_number
         self.inherited = inherited
 
     def __len__(self) -> int:
-        return len(self._by_number)
+        return sum(map(len, self._by_number.values()))
 
     def __iter__(self) -> Iterator[DatabaseRecord]:
         """Yield the records by ascending number."""
-        return iter(self._by_number.values())
+        return chain.from_iterable(part.values() for part in self._by_number.values())
 
     @property
     def default(self) -> DatabaseRecord:
-        return self._by_name[DEFAULT_DATABASE]
+        return self._by_name[hash(DEFAULT_DATABASE) % _PARTS][DEFAULT_DATABASE]
 
     @property
     def dropped_count(self) -> int:
@@ -126,14 +136,17 @@ class Directory:
     @property
     def name_count(self) -> int:
         """The number of names and aliases."""
-        return len(self._by_name)
+        return sum(map(len, self._by_name.values()))
 
     def named(self, name: str) -> DatabaseRecord | None:
         """The database with a name or alias, in any case."""
-        return self._by_name.get(name) or self._by_name.get(name.lower())
+        name = name.lower()
+        part = self._by_name.get(hash(name) % _PARTS)
+        return part.get(name) if part else None
 
     def numbered(self, number: int) -> DatabaseRecord | None:
-        return self._by_number.get(number)
+        part = self._by_number.get(number // _PARTS)
+        return part.get(number) if part else None
 
     def changed(self, change: DirectoryChange) -> Directory:
         """The directory after a change."""
@@ -141,14 +154,15 @@ class Directory:
         new = Directory((), self.next_number, inherited)
         new._by_number, new._by_name = self._by_number.copy(), self._by_name.copy()
         for number in (*change.dropped, *(record.number for record in change.stored)):
-            if (before := self._by_number.get(number)) is not None:
+            if (before := self.numbered(number)) is not None:
                 for name in before.names:
-                    del new._by_name[name]
+                    _put(new._by_name, hash(name) % _PARTS, name, None)
         for number in change.dropped:
-            new._by_number.pop(number, None)
+            _put(new._by_number, number // _PARTS, number, None)
         for record in change.stored:
-            new._by_number[record.number] = record
-            new._by_name.update(dict.fromkeys(record.names, record))
+            _put(new._by_number, record.number // _PARTS, record.number, record)
+            for name in record.names:
+                _put(new._by_name, hash(name) % _PARTS, name, record)
             new.next_number = max(new.next_number, record.number + 1)
         return new
 
@@ -174,6 +188,20 @@ class Directory:
     def decode(text: str) -> Directory:
         """The directory that ``encode`` wrote. Raises ``ValueError`` if the text is damaged."""
         return Directory.of(json.decode(text))
+
+
+def _put(
+    table: dict[int, dict[_Key, DatabaseRecord]],
+    part: int,
+    key: _Key,
+    record: DatabaseRecord | None,
+) -> None:
+    """Store a record in a copy of one part of a table; None removes the key."""
+    copied = table[part] = table.get(part, {}).copy()
+    if record is not None:
+        copied[key] = record
+    elif copied.pop(key, None) and not copied:
+        del table[part]
 
 
 def not_found(name: str) -> GraphError:

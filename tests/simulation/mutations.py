@@ -433,7 +433,8 @@ def name_resolved_before_waiting(patch: Patch) -> None:
     rebind = Executor.rebind
 
     def rebind_(self: Executor, context: Any) -> Any:
-        return rebind(self, context) if context.bound_in == UNBOUND else None
+        stays = context.bound_in != UNBOUND and getattr(context.request, "read_only", False)
+        return None if stays else rebind(self, context)
 
     patch.setattr(Executor, "rebind", rebind_)
 
@@ -797,7 +798,7 @@ _ALL = (
     ),
     Mutation(
         name_resolved_before_waiting,
-        "a request that has waited for the log stays with the database that it found before",
+        "a read that has waited for the log stays with the database that it found before",
         "any cache of names on a follower",
         run=run_with_databases,
     ),
