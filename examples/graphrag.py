@@ -65,6 +65,8 @@ DOCUMENTS = {
 REPORT_SENTENCES, POINTS = 12, 6
 BATCH_ROWS = 1_000
 QUESTION_WORDS = {"did", "do", "does", "how", "what", "when", "where", "which", "who", "why"}
+# First words of a sentence that are no part of the name after them.
+OPENING = r"^(The|An?|In|On|At|For|And|But|If|When|After|Then|Today|Yesterday)\s+"
 PROJECTION = "graphrag-example"
 
 PREPARE = (
@@ -140,7 +142,7 @@ RETURN c.title AS title, points ORDER BY score DESC, title
 
 def entities_in(sentence: str) -> list[str]:
     """The names in a sentence: runs of capitalised words, but not its first word alone."""
-    sentence = re.sub(r"^(The|An?|In|On|At)\s+", "the ", re.sub(r"^\W+", "", sentence))
+    sentence = re.sub(OPENING, "the ", re.sub(r"^\W+", "", sentence))
     words = re.findall(r"\w+|[^\w\s]", sentence)
     names, run = [], []
     for place, word in enumerate([*words, "."]):

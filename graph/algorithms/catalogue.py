@@ -322,9 +322,7 @@ _STRUCTURE = (
         ),
         _leiden_passes,
         "Connected communities of high modularity, at several levels",
-        memory=lambda graph, options: (
-            leiden.working_bytes(graph, options) + _USUAL_MEMORY(graph, options)
-        ),
+        memory=lambda graph, options: leiden.working_bytes(graph) + _USUAL_MEMORY(graph, options),
     ),
     Algorithm(
         "triangleCount",

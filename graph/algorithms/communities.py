@@ -29,10 +29,10 @@ from rayft.graph.values.vector import IntArray
 
 __all__ = [
     "Labels",
+    "condensed",
     "connected",
     "diagonal",
     "hierarchy",
-    "initial_labels",
     "inside",
     "label_propagation",
     "louvain",
@@ -50,6 +50,8 @@ _GROUPS = 8
 # Times that all nodes may move before communities become nodes; each sweep gains less than before.
 _SWEEPS_MAX = 20
 _LEVELS_MAX = 20
+# The sum of all weights must be a finite float.
+_WEIGHT_MAX = 1e298
 # Knuth's multiplicative hash: spreads neighbouring positions over the groups.
 _SPREAD = 2_654_435_761
 
@@ -107,6 +109,10 @@ def _weights(graph: Graph, direction: str, budget: Budget) -> Any:
     """The matrix of positive weights, in which parallel relationships are added up."""
     if graph.weights is not None and bool((graph.weights < 0).any()):
         raise CypherArgumentError("Communities cannot be found with negative weights.")
+    if graph.weights is not None and graph.weights.max(initial=0) > _WEIGHT_MAX:
+        raise CypherArgumentError(
+            f"Communities cannot be found with weights above {_WEIGHT_MAX:g}. Scale them down."
+        )
     budget.charge(48 * len(graph.sources) + 64 * graph.count)
     matrix = graph.matrix(direction)
     matrix.sum_duplicates()
@@ -122,7 +128,7 @@ def diagonal(values: FloatArray) -> Any:
     return sparse.csr_array((values, places[:-1], places), shape=(len(values), len(values)))
 
 
-def initial_labels(seeds: IntArray) -> Labels:
+def _initial_labels(seeds: IntArray) -> Labels:
     """Labels in the order of the seeds, followed by a label for each node without a seed."""
     seeded = seeds >= 0
     labels = np.empty(len(seeds), dtype=np.int32)
@@ -177,7 +183,7 @@ def label_propagation(
         CypherArgumentError: a weight is negative.
     """
     seeds, direction = options.get("seeds"), options.get("direction", BOTH)
-    initial = np.arange(graph.count, dtype=np.int32) if seeds is None else initial_labels(seeds)
+    initial = np.arange(graph.count, dtype=np.int32) if seeds is None else _initial_labels(seeds)
     labels = initial.copy()
     matrix = undirected(graph, budget) if direction == BOTH else _weights(graph, direction, budget)
     if (votes := options.get("node_weights")) is not None:
@@ -239,14 +245,14 @@ def louvain_levels(matrix: Any, options: Options, budget: Budget) -> tuple[list[
     """The communities of all nodes at each level, and whether a further level would merge none."""
     levels: list[Labels] = []
     seeds = options.get("seeds")
-    initial = None if seeds is None else initial_labels(seeds)
+    initial = None if seeds is None else _initial_labels(seeds)
     for _ in range(min(options["levels"], _LEVELS_MAX)):
         found = _level(matrix, None if levels else initial, options, budget)
         if found is None:
             return levels, True
         budget.charge(4 * len(levels[0] if levels else found))
         levels.append(found[levels[-1]] if levels else found)
-        matrix = _condensed(matrix, found)
+        matrix = condensed(matrix, found)
         budget.progress += (1 - budget.progress) / 2  # each level takes less time than the last
     return levels, False
 
@@ -375,7 +381,7 @@ def connected(matrix: Any, labels: Labels) -> Labels:
     return numbered(found).astype(np.int32)
 
 
-def _condensed(matrix: Any, labels: Labels) -> Any:
+def condensed(matrix: Any, labels: Labels) -> Any:
     """Contract each community to a node, with its inner weights as a self-loop."""
     from scipy import sparse
 

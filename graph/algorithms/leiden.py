@@ -33,8 +33,6 @@ _EFFORT_OF_LARGE_GRAPHS = (1, 3)
 _SWEEPS = 2
 # The library takes only positive values for the resolution and for theta.
 _POSITIVE = 1e-12
-# The library takes initial communities only with a Python tuple for each relationship.
-_TUPLE_BYTES = 320
 
 
 def effort(relationships: int) -> tuple[int, int]:
@@ -45,10 +43,9 @@ def effort(relationships: int) -> tuple[int, int]:
     return _EFFORT_OF_LARGE_GRAPHS
 
 
-def working_bytes(graph: Graph, options: Options) -> int:
+def working_bytes(graph: Graph) -> int:
     """The memory that the library and the levels need, besides the matrix of the graph."""
-    each = 96 if options.get("seeds") is None else 96 + _TUPLE_BYTES
-    return each * len(graph.sources) + 256 * graph.count
+    return 96 * len(graph.sources) + 256 * graph.count
 
 
 def leiden(graph: Graph, options: Options, budget: Budget, wanted: Collection[str]) -> Columns:
@@ -58,15 +55,16 @@ def leiden(graph: Graph, options: Options, budget: Budget, wanted: Collection[st
         CypherArgumentError: a weight is negative.
     """
     matrix = communities.undirected(graph, budget)
-    seeds = options.get("seeds")
     if not matrix.nnz:
         alone = np.arange(graph.count, dtype=np.int32)
         return communities.hierarchy(graph, matrix, [alone], options, budget, wanted, True)
-    budget.charge(working_bytes(graph, options))
+    budget.charge(working_bytes(graph))
     # Theta is compared with weights, and must mean the same whatever their unit is.
     matrix.data /= matrix.data.max()
     matrix.data /= matrix.data.mean()
-    final = communities.connected(matrix, _partition(matrix, seeds, options, budget))
+    matrix.eliminate_zeros()
+    find = _partition if options.get("seeds") is None else _from_seeds
+    final = communities.connected(matrix, find(matrix, options, budget))
     budget.progress = 0.7
     levels = [final]
     limit = options["levels"]
@@ -79,54 +77,48 @@ def leiden(graph: Graph, options: Options, budget: Budget, wanted: Collection[st
     return communities.hierarchy(graph, matrix, levels, options, budget, wanted, converged)
 
 
-def _partition(matrix: Any, seeds: Any, options: Options, budget: Budget) -> Labels:
+def _partition(matrix: Any, options: Options, budget: Budget) -> Labels:
     """Run the library, which releases the interpreter but cannot be interrupted."""
     import graspologic_native
 
     count = matrix.shape[0]
-    matrix, anchors = _without_loops(matrix)
+    matrix = _without_loops(matrix)
     trials, iterations = effort(matrix.nnz // 2)
-    settings = {
-        "resolution": max(options["resolution"], _POSITIVE),
-        "randomness": max(options["theta"], _POSITIVE),
-        "iterations": iterations,
-        "trials": trials,
-        "seed": options["seed"] % 2**64,
-        "max_local_moving_iterations": _SWEEPS,
-    }
     budget.check()
-    if seeds is None:
-        starts, neighbours = matrix.indptr.astype(np.int64), matrix.indices.astype(np.int32)
-        _, found = graspologic_native.leiden_csr(
-            starts, neighbours, matrix.data, matrix.shape[0], **settings
-        )
-    else:
-        initial = communities.initial_labels(seeds)
-        found = _from_seeds(matrix, np.concatenate((initial, initial[anchors])), settings)
+    _, found = graspologic_native.leiden_csr(
+        matrix.indptr.astype(np.int64),
+        matrix.indices.astype(np.int32),
+        matrix.data,
+        matrix.shape[0],
+        resolution=max(options["resolution"], _POSITIVE),
+        randomness=max(options["theta"], _POSITIVE),
+        iterations=iterations,
+        trials=trials,
+        seed=options["seed"] % 2**64,
+        max_local_moving_iterations=_SWEEPS,
+    )
     budget.check()
-    # A node that the library leaves out has no neighbours, so ``connected`` separates it.
     labels = np.zeros(matrix.shape[0], dtype=np.int32)
     labels[np.fromiter(found, np.int64, len(found))] = np.fromiter(found.values(), np.int32)
     return labels[:count]
 
 
-def _from_seeds(matrix: Any, initial: Labels, settings: Mapping[str, Any]) -> dict[int, int]:
-    """Run the library from initial communities, through its interface for named nodes."""
-    import graspologic_native
-    from scipy import sparse
+def _from_seeds(matrix: Any, options: Options, budget: Budget) -> Labels:
+    """Move single nodes between the seeded communities, and let Leiden merge the results.
 
-    upper = sparse.triu(matrix, format="coo")
-    names = np.array([str(node) for node in range(len(initial))], dtype=object)
-    edges = list(zip(names[upper.row], names[upper.col], upper.data.tolist(), strict=True))
-    linked = np.flatnonzero(np.diff(matrix.indptr))
-    labels = np.unique(initial[linked], return_inverse=True)[1]
-    start = dict(zip(names[linked], labels.tolist(), strict=True))
-    _, found = graspologic_native.leiden(edges, start, **settings)
-    return {int(name): label for name, label in found.items()}
+    The library can begin with given communities, but then its result changes from run to run.
+    """
+    levels, _ = communities.louvain_levels(matrix, {**options, "levels": 1}, budget)
+    if not levels:
+        return _partition(matrix, options, budget)
+    (moved,) = levels
+    merged = _partition(communities.condensed(matrix, moved), options, budget)[moved]
+    resolution = options["resolution"]
+    return max(moved, merged, key=lambda each: communities.modularity(matrix, each, resolution))
 
 
-def _without_loops(matrix: Any) -> tuple[Any, Any]:
-    """Replace each self-loop by a new leaf; return the matrix and the nodes that have a leaf.
+def _without_loops(matrix: Any) -> Any:
+    """Replace each self-loop by a relationship to a new leaf, which comes after all nodes.
 
     The library miscounts self-loops. A leaf ends in the community of its only neighbour, where its
     relationship adds to the modularity exactly what the loop did.
@@ -136,12 +128,12 @@ def _without_loops(matrix: Any) -> tuple[Any, Any]:
     loops = matrix.diagonal()
     anchors = np.flatnonzero(loops)
     if not len(anchors):
-        return matrix, anchors
+        return matrix
     shape = (len(loops), len(anchors))
     leaves = sparse.csr_array((loops[anchors] / 2, (anchors, np.arange(len(anchors)))), shape=shape)
     rest = (matrix - communities.diagonal(loops)).tocsr()
     none = sparse.csr_array((len(anchors), len(anchors)))
-    return sparse.bmat([[rest, leaves], [leaves.T.tocsr(), none]], format="csr"), anchors
+    return sparse.bmat([[rest, leaves], [leaves.T.tocsr(), none]], format="csr")
 
 
 def _finer_levels(matrix: Any, final: Labels, options: Options, budget: Budget) -> list[Labels]:

@@ -37,4 +37,4 @@ def test_the_example_reads_a_folder_and_runs_leiden_as_a_task(
     (tmp_path / "b.md").write_text("# Notes\n\nToday Zoë0 lent Émile0 a ladder.", "cp1252")
     printed = _graphrag(cluster, f"--documents={tmp_path}", "--level=0", "A ladder (AND: who)?")
     assert "Today Zoë0 lent Émile0 a ladder. [b.md]" in printed
-    assert printed.count("level 1:") == 30
+    assert sum(line.startswith("level") for line in printed.splitlines()) == 30

@@ -134,6 +134,18 @@ def test_leiden_depends_on_the_seed_and_not_on_the_unit_of_the_weights() -> None
     assert first == again != other
 
 
+@pytest.mark.parametrize("resolution", [1.0, 50.0])
+def test_leiden_from_seeds_repeats_its_result(resolution: float) -> None:
+    graph, seeds = random_graph(1, 100, 400), np.arange(100) % 9 - 1
+    first, again = (run("leiden", graph, seeds=seeds, resolution=resolution) for _ in "12")
+    assert first["community"].tolist() == again["community"].tolist()
+
+
+def test_communities_refuse_weights_whose_sum_is_infinite() -> None:
+    with pytest.raises(GraphError, match="Scale them down"):
+        run("leiden", graph_of(2, [(0, 1), (0, 1)], [1e308, 1e308]))
+
+
 @pytest.mark.parametrize("name", ["leiden", "louvain", "labelPropagation"])
 def test_communities_keep_the_ids_of_their_seeds(name: str) -> None:
     ring = cliques(3, 6)
