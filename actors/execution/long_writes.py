@@ -34,6 +34,7 @@ from rayft.actors.execution.failures import timed_out
 from rayft.actors.execution.runtime import Task
 from rayft.graph.engine import Result, run_batch
 from rayft.graph.errors import GraphError
+from rayft.graph.gds.writing import is_blind, without_deleted_nodes
 from rayft.graph.read_set import ReadSet, read_set_of
 from rayft.graph.storage.compaction import compact
 from rayft.graph.storage.store import Root
@@ -78,6 +79,12 @@ class Attempt:
             self.branch = None
         elif self.branch is not None:
             self.branch.catch_up([missed.popleft() for _ in range(len(missed))])
+
+    def leave_out_deleted(self, head: Root) -> None:
+        """Take the nodes that were deleted meanwhile out of an algorithm's result."""
+        remaining = without_deleted_nodes(self.write_set, head)
+        if remaining is not self.write_set:
+            self.write_set, self.encoded, self.branch = remaining, b"", None
 
     def in_place_of(self, head: Root) -> Root | None:
         """Return a root that is ``head`` with this write, or None if the caller must apply it."""
@@ -136,7 +143,9 @@ class LongWrites:
             return False
         if work.write_set.has_schema:
             return _is_large(transaction.database)
-        return bool(work.write_set.projections) or work.write_set.rows > limits.LONG_WRITE_ROWS_MIN
+        if work.write_set.projections or is_blind(work.write_set):
+            return True
+        return work.write_set.rows > limits.LONG_WRITE_ROWS_MIN
 
     def of(self, database: Database) -> list[LongWrite]:
         """The long writes of one database. Those of different databases never meet."""
@@ -237,8 +246,9 @@ class LongWrites:
         if context.prepared is None:
             transaction.check_not_aborted()
             assert work is not None, "a transaction is aborted before it is closed"
-            attempt.write_set, attempt.keys = work.write_set, conflict_keys(work.write_set)
-            root.apply(work.write_set)
+            attempt.write_set = without_deleted_nodes(work.write_set, root)
+            attempt.keys = conflict_keys(attempt.write_set)
+            root.apply(attempt.write_set)
             return root
         query_limits = executor.limits_of(
             transaction, lambda: transaction.should_stop() or write.attempt is not attempt
@@ -277,6 +287,8 @@ class LongWrites:
             others = self.of(write.context.database)
             older = others[: others.index(write)]
             if attempt.error is not None or not any(self._waits(attempt, older)):
+                if is_blind(attempt.write_set) and write.context.database.is_available:
+                    attempt.leave_out_deleted(write.context.database.head)
                 return write
         return None
 

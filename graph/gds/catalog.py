@@ -42,8 +42,8 @@ class UserCatalog:
 
     def visible(self) -> list[StoredProjection]:
         """All projections that the caller may see, the oldest first."""
-        user, administers = self.caller.user, self.caller.administers
-        return [each for each in self._entries.values() if administers or each.owner == user]
+        user, sees_all = self.caller.user, self.caller.administers and not self.visibility()
+        return [each for each in self._entries.values() if sees_all or each.owner == user]
 
     def has_own(self, name: Any) -> bool:
         return (self.caller.user, _checked_name(name)) in self._entries
@@ -51,9 +51,14 @@ class UserCatalog:
     def find(self, name: Any, owner: str | None = None) -> StoredProjection | None:
         """Look up a projection, of ``owner`` if one is named. Raises ``GraphError``."""
         name = _checked_name(name)
-        if owner and owner != self.caller.user and not self.caller.administers:
+        if (
+            owner
+            and owner != self.caller.user
+            and (self.visibility() or not self.caller.administers)
+        ):
             raise GraphError(
-                "Only administrators may use the projections of other users. Nothing was done.",
+                "Only administrators who see the whole graph may use the projections of other "
+                "users. Nothing was done.",
                 code="Neo.ClientError.Security.Forbidden",
             )
         found = self._entries.get((owner or self.caller.user, name))
@@ -96,7 +101,7 @@ class UserCatalog:
 
     def visibility(self) -> str:
         """A digest of the privileges by which the caller sees less than the whole graph, if any."""
-        restrictions = getattr(self._context.root, "restrictions", None)
+        restrictions = self._context.root.restrictions
         if restrictions is None or not restrictions.hides:
             return ""
         return hashlib.sha256(repr(sorted(map(repr, restrictions.privileges))).encode()).hexdigest()

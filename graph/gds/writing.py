@@ -7,6 +7,7 @@ Nodes that were deleted since the projection was made are left out. Properties a
 from __future__ import annotations
 
 from collections.abc import Mapping
+from dataclasses import replace
 
 import numpy as np
 
@@ -15,9 +16,17 @@ from rayft.graph.gds.configuration import refusal
 from rayft.graph.gds.node_values import as_vector, is_present, pieces
 from rayft.graph.gds.parts import Array
 from rayft.graph.gds.projection import Projection
-from rayft.graph.storage.write_set import WriteSet
+from rayft.graph.storage.store import Root
+from rayft.graph.storage.write_set import CreateNodes, SetNodeProperty, WriteSet
+from rayft.graph.storage.writes.entity_changes import NewNode
 
-__all__ = ["check_writable", "write_node_property", "write_relationships"]
+__all__ = [
+    "check_writable",
+    "is_blind",
+    "without_deleted_nodes",
+    "write_node_property",
+    "write_relationships",
+]
 
 
 def check_writable(projection: Projection) -> None:
@@ -60,3 +69,29 @@ def write_relationships(
         call.changes.apply(step)
         written += count
     return written
+
+
+def is_blind(write_set: WriteSet) -> bool:
+    """Whether a write set has the result of an algorithm as a property of nodes."""
+    return any(type(step) is SetNodeProperty and step.blind for step in write_set.steps)
+
+
+def without_deleted_nodes(write_set: WriteSet, root: Root) -> WriteSet:
+    """Leave the nodes that others have deleted during a run out of its blind writes.
+
+    Returns the same object if ``root`` has all of them, or if the write set creates nodes.
+    """
+    if not is_blind(write_set) or any(
+        isinstance(s, CreateNodes | NewNode) for s in write_set.steps
+    ):
+        return write_set
+    steps, changed = [], False
+    for step in write_set.steps:
+        if type(step) is SetNodeProperty and step.blind:
+            alive = root.nodes_alive(step.ids)
+            changed |= not alive.all()
+            if not alive.any():
+                continue
+            step = replace(step, ids=step.ids[alive], values=step.values.take(alive))
+        steps.append(step)
+    return replace(write_set, steps=steps) if changed else write_set

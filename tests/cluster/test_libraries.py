@@ -62,3 +62,16 @@ def test_library(cluster: Cluster, program: str, package: str) -> None:
     command += [str(PROGRAMS / program), f"bolt://{cluster.address(1)}", LIBRARIES]
     ended = subprocess.run(command, capture_output=True, text=True, timeout=300)
     assert ended.returncode == 0, ended.stdout + ended.stderr
+
+
+@pytest.mark.parametrize("major", [1, 2])
+def test_graph_data_science(cluster: Cluster, major: int) -> None:
+    """Each version of the client has an environment of its own, within that of the others."""
+    python = Path(LIBRARIES, f"graphdatascience-{major}", "bin", "python")
+    if not python.exists():
+        pytest.skip(f"graphdatascience {major} is not installed: see make slow")
+    with cluster.driver() as driver:
+        driver.execute_query("MATCH (n) DETACH DELETE n")
+    command = [python, PROGRAMS / "with_data_science.py", f"neo4j://{cluster.address(1)}"]
+    ended = subprocess.run(command, capture_output=True, text=True, timeout=300)
+    assert ended.returncode == 0, ended.stdout + ended.stderr

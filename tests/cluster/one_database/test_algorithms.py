@@ -61,6 +61,32 @@ def test_heavy_algorithms_are_processes_that_can_be_ended(cluster: Cluster) -> N
             assert _error(killed) == "Neo.TransientError.General.MemoryPoolOutOfMemoryError"
 
 
+@pytest.mark.extended
+def test_a_run_of_gds_shows_its_progress_holds_no_write_back_and_can_be_ended(
+    cluster: Cluster,
+) -> None:
+    text = "CALL gds.betweenness.write('chain', {writeProperty: 'b', jobId: 'mine'})"
+    progress = "CALL gds.listProgress() YIELD jobId, progress WHERE progress <> '0%' RETURN jobId"
+    with cluster.driver(1) as first, cluster.driver(2) as second, second.session() as session:
+        if not values(session, "MATCH (n:Link) RETURN 1 LIMIT 1"):
+            for statement in CHAIN:
+                session.run(statement).consume()
+        session.run("CALL gds.graph.project('chain', 'Link', 'NEXT')").consume()
+        with first.session() as running, ThreadPoolExecutor(1) as pool:
+            forever = pool.submit(lambda: running.run(neo4j.Query(text, timeout=150)).consume())
+            assert eventually(lambda: values(session, progress), "it has advanced") == [["mine"]]
+            assert _tasks(cluster)
+            assert values(session, "MATCH (n:Link {i: 7}) SET n.b = 0 RETURN n.i") == [[7]]
+            shown = "SHOW TRANSACTIONS YIELD transactionId, currentQuery WHERE currentQuery = $text"
+            values(
+                session, "TERMINATE TRANSACTIONS $id", id=values(session, shown, text=text)[0][0]
+            )
+            assert _error(forever) == "Neo.ClientError.Transaction.Terminated"
+            eventually(lambda: not _tasks(cluster), "the process has ended")
+        assert values(session, "CALL gds.listProgress()") == []
+        session.run("CALL gds.graph.drop('chain')").consume()
+
+
 @pytest.mark.parametrize("leaves", [10, 3000], ids=["in the server", "as a task"])
 def test_what_an_algorithm_found_can_be_written(cluster: Cluster, leaves: int) -> None:
     """All shortest paths of a star lead through its middle."""

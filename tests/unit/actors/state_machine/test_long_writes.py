@@ -320,3 +320,43 @@ def test_a_follower_that_applies_a_large_entry_sends_reads_elsewhere(monkeypatch
     for task in tasks:
         task()
     assert [reply.status for reply in follower.replies] == [Status.NOT_LEADER] * 2 + [Status.DONE]
+
+
+PROJECT = "CALL gds.graph.project('g', '*', '*')"
+GDS_WRITES = {
+    "MATCH (a)-->(b) RETURN gds.graph.project('h', a, b)": 0,
+    "CALL gds.degree.mutate('g', {mutateProperty: 'x'})": 0,
+    "CALL gds.degree.write('g', {writeProperty: 'x'})": 6,
+}
+
+
+@pytest.mark.parametrize("explicit", [False, True])
+@pytest.mark.parametrize("small", ["set x", "count", "delete P", "link K"])
+@pytest.mark.parametrize("long", GDS_WRITES)
+def test_a_run_of_gds_holds_no_write_back_and_conflicts_with_none(
+    long: str, small: str, explicit: bool
+) -> None:
+    bench = Bench(PROJECT)
+    if explicit:
+        bench.leader.for_readers = None
+        transaction = bench.machines.begin()
+        assert bench.machines.run(transaction, long).status is Status.DONE
+        bench.leader.for_readers = []
+        assert bench.status(bench.write(SMALL[small])) is Status.DONE
+        bench.machines.submit(first := bench.machines.request(Commit, transaction=transaction.id))
+    else:
+        first = bench.write(long)
+        assert (bench.status(bench.write(SMALL[small])), bench.status(first)) == (Status.DONE, None)
+    bench.finish()
+    assert bench.status(first) is Status.DONE
+    root = bench.leader.database.view()
+    values = root.node_property(root.scan_nodes(None, 0, 1000)[0], "x").to_list()
+    written = GDS_WRITES[long] and GDS_WRITES[long] - (small == "delete P")
+    assert [type(value) for value in values].count(float) == written
+
+
+def test_of_two_projections_with_one_name_one_is_made() -> None:
+    bench = Bench()
+    both = [bench.write(PROJECT), bench.write(PROJECT)]
+    bench.finish()
+    assert [bench.status(each) for each in both] == [Status.DONE, Status.FAILED]

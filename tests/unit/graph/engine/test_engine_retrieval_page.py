@@ -1,4 +1,4 @@
-"""The queries of docs/guides/retrieval.md, run in order, give the tables below them."""
+"""The queries of some guides, run in order, give the tables below them."""
 
 from __future__ import annotations
 
@@ -6,16 +6,18 @@ import ast
 import re
 from pathlib import Path
 
+import pytest
 from engine_support import Graph
 
-PAGE = Path(__file__).resolve().parents[4] / "docs" / "guides" / "retrieval.md"
+GUIDES = Path(__file__).resolve().parents[4] / "docs" / "guides"
 _QUERY = re.compile(r"```cypher\n(.*?)```(?:\n\n((?:\|[^\n]*\n)+))?", re.DOTALL)
 
 
-def test_the_page_tells_what_happens() -> None:
+@pytest.mark.parametrize("page", ["retrieval.md", "graph-data-science.md"])
+def test_the_page_tells_what_happens(page: str) -> None:
     graph = Graph()
     tables = 0
-    for query, table in _QUERY.findall(PAGE.read_text()):
+    for query, table in _QUERY.findall((GUIDES / page).read_text()):
         result = graph.result(query)
         rows = result.rows()
         if table:

@@ -9,6 +9,7 @@ from neo4j.time import DateTime
 
 from rayft.graph.cypher.runtime.budget import Caller
 from rayft.graph.engine import Engine, QueryLimits, Transaction
+from rayft.graph.restricted.view import stored_root
 from rayft.graph.storage.digest import digest
 from rayft.graph.storage.store import IdAllocator, Root
 from rayft.graph.storage.write_set_codec import decode, encode
@@ -39,7 +40,7 @@ class Database:
         result = transaction.run(ENGINE.prepare(text), parameters)
         rows = [dict(zip(result.fields, row, strict=True)) for row in result.rows()]
         if not transaction.write_set.empty:
-            self.root = transaction.root
+            self.root = stored_root(transaction.root)
             self._follower.apply(decode(encode(transaction.write_set)))
             assert digest(self._follower) == digest(self.root)
         return rows

@@ -11,6 +11,7 @@ from rayft.graph.cypher.runtime.budget import Caller
 from rayft.graph.errors import GraphError, LimitError
 from rayft.graph.gds.algorithms import GDS_ALGORITHMS
 from rayft.graph.gds.results import PathResult
+from rayft.graph.privileges import privileges, restrictions_of
 from rayft.graph.read_set import read_set_of
 
 LIBRARY = """
@@ -243,6 +244,24 @@ def test_projections_belong_to_their_users(database):
     assert list(database.values("degree", username="ann")) == [A, B, C]
     database.run("CALL gds.graph.drop('g', true, '', 'ann')")
     assert list(database.values("degree")) == [X, Y]
+
+
+def test_a_projection_has_what_its_user_sees_and_is_refused_after_a_denial(database):
+    database.run("CALL gds.graph.project('before', '*', '*')")
+    denied = privileges("TRAVERSE", labels=["Book"], types=(), denied=True)
+    denied |= privileges("READ", keys=["age"], denied=True)
+    database.limits = {"restrictions": restrictions_of(privileges("MATCH") | denied)}
+    database.run(
+        "CALL gds.graph.project('g', '*', '*', {nodeProperties: {age: {defaultValue: 0}}})"
+    )
+    assert database.values("degree") == {A: 2, B: 1, C: 0}
+    assert database.tuples(VALUES, key="age") == [(A, 0), (B, 0), (C, 0)]
+    assert database.tuples("RETURN gds.util.asNode($id)", id=X) == [(None,)]
+    with pytest.raises(GraphError, match="other privileges"):
+        database.values("degree", "before")
+    with pytest.raises(GraphError, match="not allowed"):
+        database.call("degree.write", writeProperty="d")
+    assert len(database.run("CALL gds.graph.drop('before')")) == 1
 
 
 @pytest.fixture(scope="module")
