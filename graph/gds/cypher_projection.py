@@ -184,15 +184,24 @@ class RowCollector:
 def _between(ids: Array, links: _Links, strict: bool) -> Relationships:
     """The relationships whose ends are among ``ids``, between their positions there."""
     ends = [np.frombuffer(each, dtype=np.int64) for each in (links.sources, links.targets)]
-    kept = among(ends[0], ids) & among(ends[1], ids)
+    sources, targets = (_positions(ids, each) for each in ends)
+    kept = (sources >= 0) & (targets >= 0)
     if strict and not kept.all():
         raise refusal(
             f"The relationship from {ends[0][~kept][0]} to {ends[1][~kept][0]} has a node that the "
             "node query does not return. Add it there, or set `validateRelationships` to false."
         )
-    sources, targets = (np.searchsorted(ids, each).astype(np.int32) for each in ends)
     values = {key: np.frombuffer(column) for key, column in links.values.items()}
     return Relationships(sources, targets, values).take(kept)
+
+
+def _positions(ids: Array, wanted: Array) -> Array:
+    """The places of some ids among the ascending ``ids``; -1 for those that are not there."""
+    if len(ids) and ids[-1] < 4 * len(wanted):  # a table is many times as fast as searching
+        table = np.full(ids[-1] + 2, -1, dtype=np.int32)
+        table[ids] = np.arange(len(ids))
+        return table.take(wanted, mode="clip")
+    return np.where(among(wanted, ids), np.searchsorted(ids, wanted), -1).astype(np.int32)
 
 
 def _node_ids(values: Vector, what: str) -> tuple[Array, Array, bool]:
