@@ -1,7 +1,7 @@
 """What projections cost, and how long a small writer waits beside the procedures of ``gds``.
 
-    python -m benchmarks.projections --relationships 10000000
-    python -m benchmarks.projections --relationships 1000000 --url neo4j://127.0.0.1:7687
+    python benchmarks/projections.py --relationships 10000000
+    python benchmarks/projections.py --relationships 1000000 --url neo4j://127.0.0.1:7687
 
 Without a URL, the engine runs in this process: the table has the processor time of the leader and
 of a follower, and the bytes in the log. With the URL of an empty database, it has the time of each
