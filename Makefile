@@ -43,7 +43,9 @@ libraries:
 	$(PYTHON) -m venv $(LIBRARIES)
 	$(LIBRARIES)/bin/pip install -q uv  # pip tries versions for many minutes
 	$(LIBRARIES)/bin/uv pip install -q --python $(LIBRARIES)/bin/python langchain-neo4j \
-		langchain-memgraph neo4j-graphrag llama-index-graph-stores-neo4j graphiti-core
+		langchain-memgraph neo4j-graphrag llama-index-graph-stores-neo4j graphiti-core lightrag-hku
+	$(LIBRARIES)/bin/uv venv -q --python $(LIBRARIES)/bin/python $(LIBRARIES)/cognee
+	$(LIBRARIES)/bin/uv pip install -q --python $(LIBRARIES)/cognee/bin/python 'cognee[neo4j]'
 	npm install --silent --prefix $(LIBRARIES) @neo4j/graphql@7 graphql@16 neo4j-driver@5
 	! command -v mvn || mvn -q -B -f tests/cluster/libraries/pom.xml \
 		dependency:copy-dependencies -DoutputDirectory=$(LIBRARIES)/java

@@ -19,6 +19,7 @@ import neo4j
 from neo4j.exceptions import AuthError, DriverError, Neo4jError
 
 from rayft.actors.addresses import join_host_port, parse_address
+from rayft.actors.backup.remote_directory import listed
 from rayft.actors.cli.subcommand import NOT_DONE_STATUS
 from rayft.actors.client.cluster_address import (
     ADDRESS_VARIABLES,
@@ -41,6 +42,7 @@ __all__ = [
     "connected",
     "driver_with",
     "new_driver",
+    "note_other_databases",
     "read_password",
 ]
 
@@ -210,6 +212,19 @@ def new_driver(address: str) -> neo4j.Driver:
 def driver_with(address: str, login: tuple[str, str] | None) -> neo4j.Driver:
     """A driver with the limits of all commands. It connects when it is first used."""
     return neo4j.GraphDatabase.driver(_url(address), **_LIMITS, auth=login)
+
+
+def note_other_databases(driver: neo4j.Driver, done: str, flag: str) -> None:
+    """Say so if a command that was given no database leaves out others than the home database."""
+    shown = "SHOW DATABASES YIELD name, home WHERE name <> 'system' RETURN DISTINCT name, home"
+    try:
+        with driver.session(database="system", default_access_mode=neo4j.READ_ACCESS) as session:
+            rows = session.run(shown).values()
+    except (DriverError, Neo4jError):  # another product, or an older version
+        return
+    if others := sorted({name for name, is_home in rows if not is_home}):
+        text = f"note: only the home database is {done}, and not {listed(others)}: see {flag}"
+        click.echo(text, err=True)
 
 
 def _wants_login(address: str) -> bool:

@@ -15,7 +15,7 @@ from typing import IO, Any, Final
 import click
 from neo4j.exceptions import DriverError, Neo4jError
 
-from rayft.actors.cli.command_client import Failed, cluster_option, connected
+from rayft.actors.cli.command_client import Failed, cluster_option, connected, note_other_databases
 from rayft.actors.cli.rows_bar import rows_bar
 from rayft.actors.cli.subcommand import run_subcommand
 from rayft.actors.transfer.cypher_writer import CypherWriter
@@ -91,6 +91,8 @@ def _export(
     if str(target) == "-" and not query and form in ("csv", "parquet"):
         raise click.UsageError(f"a graph as {form} is a folder; for -, use --format jsonl")
     with connected(address) as driver:
+        if not database and not query:
+            note_other_databases(driver, "exported", "--database")
         try:
             with one_state(driver, database) as transaction, _new(target, force) as new:
                 if query:

@@ -16,7 +16,7 @@ import click
 import neo4j
 from neo4j.exceptions import AuthError, DriverError, Neo4jError
 
-from rayft.actors.cli.command_client import Failed, driver_with, read_password
+from rayft.actors.cli.command_client import Failed, driver_with, note_other_databases, read_password
 from rayft.actors.cli.rows_bar import rows_bar
 from rayft.actors.client.cluster_address import ClusterAddress
 from rayft.actors.launch.flags import flags
@@ -79,6 +79,8 @@ def read_source(
     elif given["source_password_file"]:
         raise click.UsageError("--source-password-file needs --source-username")
     with _failures(address), driver_with(str(address.direct()), login) as driver:
+        if not database:
+            note_other_databases(driver, "copied", "--source-database")
         graph = stack.enter_context(SourceGraph(driver, database))
         # Memgraph shows its schema only outside of explicit transactions.
         with driver.session(database=database, default_access_mode=neo4j.READ_ACCESS) as session:

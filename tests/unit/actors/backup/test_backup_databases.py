@@ -18,6 +18,8 @@ from rayft.actors.backup.log_archive import AnswerOfLog, LogArchiver
 from rayft.actors.backup.restoring import Choice, PartlyRestored, restore_backup
 from rayft.actors.backup.schedule import Schedule
 from rayft.actors.cli.backup_commands import backup, restore
+from rayft.actors.cli.export_command import export
+from rayft.actors.cli.import_command import import_files
 from rayft.actors.storage.backup_file import BackupHead
 
 Capture = pytest.CaptureFixture[str]
@@ -160,6 +162,18 @@ def test_a_backup_of_a_release(file: Path, db: rayft.Database) -> None:
     assert len(values(db, "neo4j")) == nodes
     with pytest.raises(rayft.QueryError, match="LightRAG"):
         db.query("CREATE DATABASE `chunk-entity-relation` IF NOT EXISTS")
+
+
+def test_export_and_import_have_one_database(
+    source: str, db: rayft.Database, address: str, tmp_path: Path, capsys: Capture
+) -> None:
+    assert export([str(tmp_path / "home.jsonl"), "-a", source]) == 0
+    assert "exported, and not archive, sales, unused" in capsys.readouterr().err
+    assert export([str(tmp_path / "sales.jsonl"), "-d", "sales", "-a", source]) == 0
+    db.query("CREATE DATABASE copy")
+    assert import_files([str(tmp_path / "sales.jsonl"), "-d", "copy", "-a", address]) == 0
+    assert import_files([f"bolt://{source}", "--source-database", "archive", "-a", address]) == 0
+    assert values(db, "copy", "neo4j") == ["sales", "archive"]
 
 
 def test_a_moment_of_all_databases(db: rayft.Database, address: str, tmp_path: Path) -> None:
