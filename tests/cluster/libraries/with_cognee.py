@@ -41,8 +41,8 @@ os.environ.update(
 )
 
 import cognee
-from cognee.infrastructure.databases.vector.embeddings.LiteLLMEmbeddingEngine import (
-    LiteLLMEmbeddingEngine,
+from cognee.infrastructure.databases.vector.embeddings.EmbeddingGateway import (
+    EmbeddingGateway,
 )
 from cognee.infrastructure.llm.LLMGateway import LLMGateway
 
@@ -64,7 +64,7 @@ async def vectors(self: Any, text: list[str]) -> list[list[float]]:
 
 
 LLMGateway.acreate_structured_output = staticmethod(model)
-LiteLLMEmbeddingEngine.embed_text = vectors
+EmbeddingGateway.embed_text = vectors
 
 
 def entities(driver: neo4j.Driver) -> list[list[str]]:
