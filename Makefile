@@ -5,11 +5,7 @@ PYTHON ?= python
 # How long what runs for a while does so.
 SECONDS ?= 60
 
-<<<<<<< ours
-.PHONY: verify fix reference test slow libraries conformance differential both-ways stored referee fuzz fuzz-bolt simulate mutations nemesis soak bad-neighbours hosts screenshots bench
-=======
-.PHONY: verify fix reference test slow libraries conformance differential restricted both-ways referee fuzz fuzz-bolt simulate mutations nemesis soak bad-neighbours hosts screenshots bench
->>>>>>> theirs
+.PHONY: verify fix reference test slow libraries conformance differential restricted both-ways referee fuzz fuzz-bolt simulate mutations nemesis soak bad-neighbours hosts screenshots bench stored
 
 verify:
 	$(PYTHON) -m ruff format --check .

@@ -41,6 +41,7 @@ class Scrubber:
         self._due_at = clock() + FIRST_SECONDS
         self._running = False
         self._done = 0, 0  # the file and the offset of the last block that this pass has verified
+        self._last_file = 0  # of this pass, which later files would prolong for ever
 
     def sweep(self) -> None:
         if not self._running and self._clock() >= self._due_at:
@@ -62,11 +63,12 @@ class Scrubber:
         is_later = (places["file"] > file) | (
             (places["file"] == file) & (places["offset"] > offset)
         )
-        rows, read = np.flatnonzero(is_later).tolist(), 0
+        self._last_file = self._last_file or max(checkpoint.files, default=0)
+        rows, read = np.flatnonzero(is_later & (places["file"] <= self._last_file)).tolist(), 0
         for row in rows[:STEP_BLOCKS]:
             if read >= STEP_BYTES:
                 return
             self._done = checkpoint.place(row)[1:3]
             read += len(checkpoint.read(row))
         if len(rows) <= STEP_BLOCKS:
-            self._done, self._due_at = (0, 0), self._clock() + PASS_SECONDS
+            self._done, self._last_file, self._due_at = (0, 0), 0, self._clock() + PASS_SECONDS

@@ -42,7 +42,7 @@ KEPT_PART = 10
 PHASES = 4
 PHASE_PARTS = 8
 # A checkpoint is due after so many seconds of writes, or so many times the last one's cost.
-REPLAY_SECONDS, REPLAY_SECONDS_MAX = 2.0, 10.0
+REPLAY_SECONDS, REPLAY_SECONDS_MAX = 2.0, 30.0
 COST_TIMES = 10
 # When no entry has come for ``IDLE_SECONDS``, a checkpoint is due for this much time or log.
 IDLE_SECONDS = 2.0

@@ -194,7 +194,8 @@ class SnapshotStore:
             self._remove_unused_blocks()
             raise
         self._lacking_bytes = 0
-        self._checkpoints[name] = written.checkpoint
+        with self._lock:
+            self._checkpoints[name] = written.checkpoint
         self.blocks.build_on(name, written.checkpoint)
         for number, root in roots.items():
             if isinstance(root, StoredGraph):
@@ -411,7 +412,10 @@ class SnapshotStore:
     def _remove_unused_blocks(self) -> None:
         def stored() -> list[Checkpoint]:
             with self._lock:
-                return [found for name in self.names() if (found := self._checkpoint(name))]
+                names = self.names()
+                for name in self._checkpoints.keys() - names:
+                    self._forget(name)  # it was superseded while it was being written
+                return [found for name in names if (found := self._checkpoint(name))]
 
         with suppress(DirectoryRefused):  # nobody knows which files a damaged manifest needs
             self.blocks.remove_unused(stored)
