@@ -4,23 +4,27 @@
 
 The graph has three strings for each node, two indexes, and five relationships for each node. It is
 built once and kept in FOLDER, as an image and as a file of blocks. Each form is then measured in a
-process of its own. Times are processor times; memory is what the system cannot reclaim (Linux).
+process of its own. Times are processor times, and for a query the least of five. Memory is what the
+system cannot reclaim (Linux).
 """
 
 from __future__ import annotations
 
 import argparse
+import ctypes
 import gc
 import mmap
 import struct
 import subprocess
 import sys
-import time
+import timeit
 from collections.abc import Iterator
 from contextlib import contextmanager
 from dataclasses import dataclass
+from functools import partial
 from pathlib import Path
 from random import Random
+from time import process_time
 
 import numpy as np
 
@@ -103,15 +107,16 @@ class BlockFiles:
 
 def anonymous_mb() -> float:
     gc.collect()
+    ctypes.CDLL(None).malloc_trim(0)  # as a server does
     status = Path("/proc/self/status").read_text()
     return int(status.partition("RssAnon:")[2].split()[0]) * 1024 / 1e6
 
 
 @contextmanager
 def timed(what: str) -> Iterator[None]:
-    began = time.process_time()
+    began = process_time()
     yield
-    print(f"  {what:34}{(time.process_time() - began) * 1e3:9.1f} ms{anonymous_mb():8.0f} MB")
+    print(f"  {what:34}{(process_time() - began) * 1e3:9.1f} ms{anonymous_mb():8.0f} MB")
 
 
 def build(folder: Path, nodes: int) -> None:
@@ -161,10 +166,8 @@ def small_writes(database: Database, nodes: int, seed: int) -> None:
 
 def queries(database: Database) -> None:
     for name, text in QUERIES.items():
-        for _ in range(3):
-            database.run(text, {})
-        with timed(name):
-            database.run(text, {})
+        least = min(timeit.repeat(partial(database.run, text, {}), timer=process_time, number=1))
+        print(f"  {name:34}{least * 1e3:9.1f} ms{anonymous_mb():8.0f} MB")
 
 
 def measure(folder: Path, nodes: int, form: str) -> None:

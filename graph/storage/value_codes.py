@@ -94,7 +94,8 @@ def member_counts(chunk: Any, members: Any, values: ValueCodes) -> Counts | None
         return None
     if members.codes is None:
         members.codes = object()  # stands for its contents, as long as nobody writes
-    kept: dict[Any, Counts] = chunk.codes[2]
+    known = chunk.codes  # a root with other numbers may share the chunk, and have replaced them
+    kept: dict[Any, Counts] = known[2] if type(known) is tuple and known[0] is values else {}
     found = kept.get(members.codes)
     if found is None:
         of_members = codes[members.arrays[0]]

@@ -86,7 +86,7 @@ class HashRun:
 
     def numbers(self, hashed: int) -> list[int]:
         """The numbers of the strings with this hash."""
-        found = []
+        found: list[int] = []
         for place in range(bisect_left(self.lasts, hashed), len(self.lasts)):
             entries = self.view(place)
             for position in range(bisect_left(entries, hashed << 32), len(entries)):

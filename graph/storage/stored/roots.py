@@ -80,8 +80,11 @@ def write_root(root: Root, sink: Sink) -> Steps[bytes]:
     root = root.fork()  # ends the epoch in which its pieces could be changed in place
     arrays = [(place, piece) for place, piece in enumerate(_arrays(root)) if piece.chunks]
     sides = [(place, side) for place, side in enumerate(_adjacencies(root)) if side.groups]
-    for _, piece in (*arrays, *sides):
-        piece.is_stored = True  # or a reader's flat copy would replace what is being written
+    # From now on no reader makes a flat copy, which would replace what is being written.
+    for _, array in arrays:
+        array.is_stored = True
+    for _, side in sides:
+        side.is_stored = True
     top = Listing()
     top.numbers(_VERSION)
     top.data(describe(root))

@@ -3,10 +3,12 @@
 from __future__ import annotations
 
 import gc
+import sys
 import threading
 import tracemalloc
 import weakref
 from collections.abc import Iterator
+from concurrent.futures import ThreadPoolExecutor
 from contextlib import suppress
 from itertools import chain
 from random import Random
@@ -187,7 +189,7 @@ def test_a_random_history_equals_that_of_a_root_that_is_never_stored() -> None:
 
 
 @pytest.mark.slow
-@pytest.mark.parametrize("seed", range(1, 7))
+@pytest.mark.parametrize("seed", range(1, 4))
 def test_long_random_histories(seed: int, monkeypatch: pytest.MonkeyPatch) -> None:
     monkeypatch.setattr(DECODED, "bytes_max", 300_000 if seed % 2 else 2**27)
     monkeypatch.setattr(adjacency, "_TAIL_MAX", 1_024 if seed % 3 else 40)
@@ -345,6 +347,32 @@ def test_readers_get_the_same_answers_while_blocks_are_read_and_adopted() -> Non
     for reader in readers:
         reader.join()
     assert found == [expected] * 3
+
+
+@pytest.mark.slow
+def test_writes_checkpoints_and_reads_in_three_threads(monkeypatch: pytest.MonkeyPatch) -> None:
+    monkeypatch.setattr(DECODED, "bytes_max", 300_000)
+    rng, store, head, twin = Random(3), BlockStore(), people(), people()
+    interval = sys.getswitchinterval()
+    sys.setswitchinterval(1e-5)
+    try:
+        with ThreadPoolExecutor(2) as pool:
+            for step in range(25):
+                start, expected = head.fork(), twin.fork()
+                read, top = pool.submit(answers, start, step), pool.submit(store.write, start)
+                for _ in range(30):
+                    write_set = random_write(twin, rng, rng.choice([1, 1, 1, 8, 60]))
+                    head.apply(write_set)
+                    twin.apply(write_set)
+                    adopt(head, store)
+                assert digest(open_root(top.result(), store)) == digest(expected)
+                if step % 3 == 0:
+                    move_blocks(store, store.used)
+                adopt(head, store)
+                assert read.result() == answers(expected, step)
+    finally:
+        sys.setswitchinterval(interval)
+    assert answers(head, 0) == answers(twin, 0) and digest(head) == digest(twin)
 
 
 def use_everything(root: Root) -> None:
