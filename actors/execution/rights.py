@@ -56,6 +56,32 @@ _SEEING = (
     _P.SET_DATABASE_ACCESS,
     _P.SET_DATABASE_LANGUAGE,
 )
+# The requests of queries, which any user with some privilege may send.
+_OF_QUERIES = frozenset({requests.Begin, requests.Run, requests.Pull, requests.Commit})
+_ADMITTED_MAX = 50_000
+
+
+class _Admitted:
+    """The logins that have passed the guard with one state of the users; a cache.
+
+    Tokens and impersonations are checked anew with each request.
+    """
+
+    def __init__(self, users: Users) -> None:
+        self.users = users
+        self.logins: set[int] = set()  # may send ``_OF_QUERIES``
+        # By login and number of a database. An altered database has another record.
+        self.allowed: dict[tuple[int, int], tuple[DatabaseRecord, Allowed]] = {}
+
+    def in_database(self, request: Request, database: DatabaseRecord) -> Allowed | None:
+        found = self.allowed.get((request.login, database.number))
+        return found[1] if found and found[0] is database and not request.impersonated else None
+
+    def add(self, request: Request, database: DatabaseRecord, allowed: Allowed) -> None:
+        if len(self.allowed) >= _ADMITTED_MAX:
+            self.allowed.clear()
+        if _is_plain(request):
+            self.allowed[request.login, database.number] = database, allowed
 
 
 class Guard:
@@ -69,21 +95,26 @@ class Guard:
     def __init__(self) -> None:
         self.users = Users()
         self._index = 0
+        self._admitted = _Admitted(self.users)
 
     def set_users(self, users: Users, index: int) -> None:
         """Replace the users and roles by those as of the log index ``index``."""
+        if users is not self.users:
+            self._admitted = _Admitted(users)
         self.users, self._index = users, index
 
     # ----------------------------------------------------------------- checks
 
     def check(self, request: Request) -> None:
         """Check that a request's user may send a request of this kind."""
-        if request.login == CLUSTER and not request.impersonated:
+        admitted, login = self._admitted, request.login
+        passes = login == CLUSTER or (login in admitted.logins and type(request) in _OF_QUERIES)
+        if passes and not request.impersonated:
             return
+        users = admitted.users
         for need in needs_of(request):
             if need is OpenTo.GATEWAY:
                 return
-            users = self.users
             user = self._user(request, users)
             if need is OpenTo.CLUSTER:
                 raise GraphError("Clients cannot ask for this.", code=codes.FORBIDDEN)
@@ -92,6 +123,8 @@ class Guard:
             _check_password(request, user)
             if users.permissions(user).is_empty:
                 raise _forbidden("This needs a role with privileges", user, users)
+            if _is_plain(request):
+                admitted.logins.add(login)
             if isinstance(need, PrivilegeAction) and DEFINITIONS[need].scope is Scope.DBMS:
                 self.require(request, need)
             elif need is Right.ADMINISTER:
@@ -103,6 +136,9 @@ class Guard:
 
     def check_access(self, request: Request, database: DatabaseRecord) -> None:
         """Check that a request's user may send that request to a database."""
+        if type(request) is requests.Begin and request.statement is not None:
+            self.authorize(request, database, Right.READ)
+            return
         if _is_cluster(request) or type(request) is requests.Outcome:
             return
         need = database_need(request)
@@ -113,7 +149,7 @@ class Guard:
                 self.require(request, _P.ACCESS, database)
         elif isinstance(need, Right):
             self.authorize(request, database, need)
-        elif need is not None:
+        elif isinstance(need, PrivilegeAction):
             self.require(request, need, database)
         if type(request) is requests.StorageInfo and not self._sees_all(request, database):
             raise GraphError("The sizes of the graph are hidden.", code=codes.FORBIDDEN)
@@ -128,12 +164,18 @@ class Guard:
         """Check what a statement needs in a database, or what a call of ``name`` in it needs."""
         if request.login == CLUSTER and not request.impersonated:
             return
-        users = self.users
+        admitted = self._admitted
+        known = admitted.in_database(request, database)
+        if known is not None and (need, name) in known.passed:
+            return
+        users = admitted.users
         user = self._user(request, users)
         _check_password(request, user)
         allowed = _allowed(users.permissions(user), user, database)
-        if database is not SYSTEM and (need, name) in allowed.passed:
-            return
+        if database is not SYSTEM:
+            admitted.add(request, database, allowed)
+            if (need, name) in allowed.passed:
+                return
         for action, about in actions_for(need, name):
             # The database "system" has no graph, and is open to all.
             if database is not SYSTEM or DEFINITIONS[action].scope is not Scope.DATABASE:
@@ -198,7 +240,8 @@ class Guard:
         """What a request's user may see and change in a graph; None for everything."""
         if database is SYSTEM or _is_cluster(request):
             return None
-        return self._allowed(request, database).restrictions
+        known = self._admitted.in_database(request, database)
+        return (known or self._allowed(request, database)).restrictions
 
     def may(
         self,
@@ -314,6 +357,11 @@ _NOTHING = Allowed(())
 
 def _is_cluster(request: Request) -> bool:
     return request.login == CLUSTER and not request.impersonated
+
+
+def _is_plain(request: Request) -> bool:
+    """Whether a request's login alone says who its user is."""
+    return request.token_user is None and not request.impersonated
 
 
 def _logged_in(request: Request, users: Users) -> User | None:

@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import json
 import subprocess
 import sys
 import urllib.error
@@ -15,6 +16,8 @@ import pytest
 from neo4j.exceptions import AuthError, Forbidden
 from running import SERVERS, Cluster, Place, eventually, values, write_configuration
 
+from tests.unit.actors.gateway.token_issuer import AUDIENCE, Issuer
+
 pytestmark = [pytest.mark.cluster, pytest.mark.extended]
 
 # Long enough to be found, if it stands anywhere.
@@ -24,19 +27,28 @@ ON = "--auth_enabled"
 
 
 @pytest.fixture(scope="module")
-def cluster() -> Iterator[Cluster]:
+def issuer() -> Iterator[Issuer]:
+    with Issuer() as running:
+        yield running
+
+
+@pytest.fixture(scope="module")
+def cluster(issuer: Issuer) -> Iterator[Cluster]:
     """Three servers whose logs are compacted early; their first administrator is in a file."""
     with Place() as place:
         file = place.path / "administrator"
         file.write_text(f"ada:{FIRST}\n")
         files = write_configuration(place, log_size_snapshot_threshold=50)
-        running = Cluster(place, *files, ON, f"--auth_administrator_file={file}")
+        oidc = [f"--auth_oidc_issuer={issuer.url}", f"--auth_oidc_audience={AUDIENCE}"]
+        running = Cluster(place, *files, ON, f"--auth_administrator_file={file}", *oidc)
         running.auth = ("ada", FIRST)
         running.start()
         with running.driver() as driver:
             create = "CREATE USER bob SET PASSWORD $p CHANGE NOT REQUIRED"
             driver.execute_query(create, p=READER[1])
-            driver.execute_query("GRANT ROLE reader TO bob")
+            driver.execute_query("CREATE ROLE guest AS COPY OF reader")
+            driver.execute_query("GRANT IMPERSONATE (bob) ON DBMS TO guest")
+            driver.execute_query("GRANT ROLE guest TO bob")
         yield running
         running.stop()
         place.wait_until_empty()
@@ -106,6 +118,27 @@ def test_metrics_are_for_users(cluster: Cluster) -> None:
     assert f'rayft_leader{{server="{leader}"}} 1.0' in told
     assert [f'rayft_member_up{{server="{server}"}} 1.0' in told for server in SERVERS] == [True] * 3
     assert sum(line.startswith("rayft_member_lag{") for line in told) == 3
+
+
+def test_tokens_and_impersonation_over_http(cluster: Cluster, issuer: Issuer) -> None:
+    def post(token: str, statement: str, **more: str) -> Any:
+        request = urllib.request.Request(
+            f"http://{cluster.address(2)}/db/neo4j/query/v2",
+            json.dumps({"statement": statement, **more}).encode(),
+            {"Authorization": f"Bearer {token}", "Content-Type": "application/json"},
+        )
+        try:
+            with urllib.request.urlopen(request, timeout=60) as answer:
+                return json.load(answer)["data"]["values"]
+        except urllib.error.HTTPError as error:
+            return error.code, json.load(error)["errors"][0]["code"].rpartition(".")[2]
+
+    guest, who = issuer.token(groups=["guest"]), "SHOW CURRENT USER YIELD user, roles"
+    assert post(guest, who) == [["kay", ["guest"]]]
+    assert post(guest, who, impersonatedUser="bob") == [["bob", ["guest"]]]
+    assert post(guest, who, impersonatedUser="ada") == (403, "Forbidden")
+    assert post(guest, "CREATE ()") == (403, "Forbidden")
+    assert post(issuer.token(exp=1), who) == (401, "TokenExpired")
 
 
 def test_a_lost_password_and_a_restart(cluster: Cluster) -> None:

@@ -74,7 +74,7 @@ async def _roles(context: Context, action: c.ShowRoles) -> Table:
     if action.with_users:
         fields = ["role", "member"]
         rows: list[list[Any]] = [
-            [r, name] for r, names in members.items() for name in names or [None]
+            [role, name] for role, names in members.items() for name in (*names,) or (None,)
         ]
     else:
         fields, rows = ["role"], [[role] for role in members]

@@ -202,8 +202,18 @@ def _shown(row: dict[str, Any], server: int, client: BoltClient | None, version:
 async def _terminate(context: Context, ids: Sequence[str | None]) -> list[list[Any]]:
     """Terminate transactions on whichever server they run, and return a row for each."""
     names = [name for name in ids if name is not None]
-    places = await _stop_retries(context, names)
+    user = await _restricted_to(context)
+    places = await _stop_retries(context, names, user)
     answers = await ask_all(context.caller, requests.Terminate, names=names)
+    # Only a server knows whether a privilege allows ending another user's transaction.
+    ended = {name for answer in answers.values() for name in answer or () if answer[name] == ENDED}
+    if user is not None and (others := sorted(ended - places.keys())):
+        late = await _stop_retries(context, others, None)
+        again = await ask_all(context.caller, requests.Terminate, names=others) if late else {}
+        places |= late
+        for server, answer in again.items():  # it may have been sent to another server meanwhile
+            found = {name: said for name, said in (answer or {}).items() if said != NOT_FOUND}
+            answers[server] = (answers.get(server) or {}) | found if found else answers.get(server)
     rows = []
     for name in ids:
         message = NOT_FOUND if name is None else _outcome_of(name, places, answers)
@@ -211,18 +221,24 @@ async def _terminate(context: Context, ids: Sequence[str | None]) -> list[list[A
     return rows
 
 
-async def _stop_retries(context: Context, names: list[str]) -> dict[str, int | None]:
-    """Have gateways stop retrying transactions, and return the server that runs each.
+async def _restricted_to(context: Context) -> str | None:
+    """The user whose transactions the client may surely end; None for those of all users."""
+    client = context.caller.client
+    try:
+        async with asyncio.timeout(limits.INFORMATION_SECONDS_MAX):
+            return await own_name_unless_administrator(context)
+    except (NotDone, TimeoutError):  # no server says whether the user may do more
+        return client.impersonated or client.login.name
+
+
+async def _stop_retries(
+    context: Context, names: list[str], user: str | None
+) -> dict[str, int | None]:
+    """Have gateways stop retrying a user's transactions, and return the server that runs each.
 
     None stands for a gateway that is silent. A transaction that waits for nothing is left out.
     """
     view = context.caller.view
-    user: str | None = context.caller.client.impersonated or context.caller.client.login.name
-    try:
-        async with asyncio.timeout(limits.INFORMATION_SECONDS_MAX):
-            user = await own_name_unless_administrator(context)
-    except (NotDone, TimeoutError):
-        pass  # no server says whether the user may do more
     places: dict[str, int | None] = {**stop_retries(context.caller.router, names, user)}
 
     async def tell(gateway: Introduction) -> None:

@@ -137,9 +137,10 @@ def _document(url: str, deadline: float) -> dict[str, Any]:
         opener.add_handler(urllib.request.ProxyHandler())
     opener.add_handler(urllib.request.HTTPSHandler())
     opener.add_handler(urllib.request.HTTPHandler())
-    opener.addheaders = [("User-Agent", "Rayft"), ("Accept", "application/json")]
+    headers = {"User-Agent": "Rayft", "Accept": "application/json"}
+    request = urllib.request.Request(url, headers=headers)  # noqa: S310
     body = bytearray()
-    with opener.open(url, timeout=FETCH_SECONDS_MAX) as response:
+    with opener.open(request, timeout=FETCH_SECONDS_MAX) as response:
         if response.status != 200:
             raise ValueError(f"{url} answers with the status {response.status}")
         while piece := response.read1(2**16):

@@ -8,6 +8,7 @@ from typing import Any
 import pytest
 from little_cluster import LittleCluster
 
+from rayft.actors.auth.role_changes import CreateRole
 from rayft.actors.auth.user_changes import (
     AlterUser,
     Change,
@@ -98,7 +99,7 @@ def test_the_operators_administrator_is_made_where_there_is_none(
         (CreateUser("", TWO), "1 to 64 characters"),
         (AlterUser("nobody", TWO), "There is no user 'nobody'"),
         (RenameUser("bob", "ada"), "There is a user 'ada' already"),
-        (GrantRoles(("king",), ("bob",)), "There is no role 'king'; there are admin,"),
+        (GrantRoles(("king",), ("bob",)), "There is no role 'king'; SHOW ROLES"),
         (DropUser("ada"), "no administrator left"),
         (AlterUser("ada", suspended=True), "no administrator left"),
         (RevokeRoles(("admin",), ("ada",)), "no administrator left"),
@@ -155,11 +156,12 @@ def test_users_are_the_same_on_all_servers_and_after_a_restart() -> None:
             CreateUser("bob", ONE, False),
             GrantRoles(("reader",), ("bob",)),
             GrantRoles(("editor",), ("bob",)),
+            CreateRole("auditor", original="reader"),
             DropUser("nobody"),
         )
     ]
     statuses = [cluster.answer(identity).status for identity in asked]
-    assert statuses == [Status.DONE] * 5 + [Status.FAILED]
+    assert statuses == [Status.DONE] * 6 + [Status.FAILED]
     expected = [("ada", ("admin",)), ("bob", ("editor", "reader"))]
     cluster.pass_time(1.0)
     assert names(cluster) == {1: expected, 2: expected, 3: expected}
@@ -170,7 +172,9 @@ def test_users_are_the_same_on_all_servers_and_after_a_restart() -> None:
     for server in cluster.servers.values():
         server.die()
     for server in cluster.servers.values():
-        assert server.start().machine.replica.users.named("ada") is not None, "from its snapshot"
+        users = server.start().machine.replica.users  # from its snapshot
+        assert users.named("ada") is not None
+        assert users.roles["auditor"].privileges == users.roles["reader"].privileges
     assert cluster.write("CREATE ()").status is Status.DONE
     cluster.pass_time(1.0)
     assert names(cluster) == {1: expected, 2: expected, 3: expected}
