@@ -375,23 +375,6 @@ def test_a_lost_password_is_replaced_where_nobody_is_asked(cluster: BoltCluster)
     assert [code(cluster, ("ivy", "new"), server=i) for i in (1, 2, 3)] == ["", "", ""]
 
 
-def test_logging_on_without_a_leader(cluster: BoltCluster) -> None:
-    """Last, because two servers stay dead: what the third one knows is enough."""
-    reader = new_user(cluster, "reader_3", "reader")
-    leader = cluster.leader()
-    survivor = next(i for i in (1, 2, 3) if i != leader)
-    for server in {1, 2, 3} - {survivor}:
-        cluster.kill(server)
-    with (
-        cluster.driver(survivor, auth=reader) as driver,
-        driver.session(default_access_mode=neo4j.READ_ACCESS) as session,
-    ):
-        assert session.run("SHOW CURRENT USER YIELD user").single(strict=True) == ("reader_3",)
-        query = neo4j.Query("RETURN 1", metadata={"rayft.read": "local"})
-        assert session.run(query).single(strict=True) == (1,)
-    assert code(cluster, ("reader_3", "wrong"), server=survivor) == "Security.Unauthorized"
-
-
 def test_a_reader_has_projections_of_its_own_and_writes_no_results(cluster: BoltCluster) -> None:
     ask(cluster, ADMIN, "CREATE (:Projected)")
     first, second = ("analyst1", "password"), ("analyst2", "password")
@@ -410,3 +393,20 @@ def test_a_reader_has_projections_of_its_own_and_writes_no_results(cluster: Bolt
     assert len(ask(cluster, first, "CALL gds.graph.drop('g')")) == 1
     for statement in ("DROP USER analyst1", "DROP USER analyst2", "MATCH (n:Projected) DELETE n"):
         ask(cluster, ADMIN, statement)
+
+
+def test_logging_on_without_a_leader(cluster: BoltCluster) -> None:
+    """Last, because two servers stay dead: what the third one knows is enough."""
+    reader = new_user(cluster, "reader_3", "reader")
+    leader = cluster.leader()
+    survivor = next(i for i in (1, 2, 3) if i != leader)
+    for server in {1, 2, 3} - {survivor}:
+        cluster.kill(server)
+    with (
+        cluster.driver(survivor, auth=reader) as driver,
+        driver.session(default_access_mode=neo4j.READ_ACCESS) as session,
+    ):
+        assert session.run("SHOW CURRENT USER YIELD user").single(strict=True) == ("reader_3",)
+        query = neo4j.Query("RETURN 1", metadata={"rayft.read": "local"})
+        assert session.run(query).single(strict=True) == (1,)
+    assert code(cluster, ("reader_3", "wrong"), server=survivor) == "Security.Unauthorized"
