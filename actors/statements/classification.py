@@ -13,7 +13,7 @@ from itertools import pairwise
 from typing import Final
 
 from rayft.actors.statements.rules import PROCEDURE_RULES, RULES, Rule
-from rayft.actors.statements.use_clauses import without_use
+from rayft.actors.statements.use_clauses import UseClauses, find_use_clauses, without_use
 from rayft.graph.cypher.parser.commands.grammar import opening
 from rayft.graph.cypher.parser.lexer import tokenize
 from rayft.graph.cypher.parser.parser import parse
@@ -39,15 +39,16 @@ __all__ = [
     "rules_of",
     "runs_on_system",
     "transaction_use",
+    "use_clauses",
 ]
 
 # A gateway parses commands in its event loop, which this keeps short.
 COMMAND_CHARS_MAX: Final = 256 * 1024
-# The queries that are remembered take 8 MiB at most.
+# The queries that are remembered take 16 MiB at most.
 QUERIES_MAX: Final = 4_096
 QUERY_CHARS_MAX: Final = 2_048
 
-_queries: set[str] = set()
+_queries: dict[str, UseClauses | None] = {}
 # A text in lower case that lacks this has no SHOW TRANSACTIONS or SHOW DATABASES.
 _MAY_SHOW: Final = re.compile(r"show(?:\s++\w++)?\s*+(?:transaction|database|/[/*])")
 # A query in lower case that lacks this neither changes the schema nor commits by itself.
@@ -92,12 +93,21 @@ def classify(text: str) -> Command | None:
     """Parse ``text`` if it is a command; return None for a query that a server runs as it is."""
     if text in _queries:
         return None
-    command = _classify(without_use(text))
+    use = find_use_clauses(text)
+    command = _classify(text if use is None else use.text)
     if command is None and len(text) <= QUERY_CHARS_MAX:
         if len(_queries) >= QUERIES_MAX:
             _queries.clear()
-        _queries.add(text)
+        _queries[text] = use
     return command
+
+
+def use_clauses(text: str) -> UseClauses | None:
+    """Return a statement's USE clauses, in one lookup if ``classify`` has remembered the query."""
+    try:
+        return _queries[text]
+    except KeyError:
+        return find_use_clauses(text)
 
 
 def rules_of(command: Command) -> tuple[Rule, ...]:

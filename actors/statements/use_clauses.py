@@ -4,7 +4,7 @@ A transaction has one database, so the gateway must know it before the statement
 sends the statement with blanks in place of these clauses, which keeps all positions in error
 messages right. The engine knows no names of databases, and refuses a clause that is left.
 
-Only tokens are read. A statement without the word USE that was seen before costs one lookup.
+Only tokens are read. ``classification.use_clauses`` remembers what was found.
 """
 
 from __future__ import annotations
@@ -14,15 +14,10 @@ from collections.abc import Iterator
 from dataclasses import dataclass
 from typing import Final
 
-from rayft.graph.cypher.parser.commands.grammar import opening
 from rayft.graph.cypher.parser.lexer import ANY_NAMES, NAMES, Tokens, tokenize
 from rayft.graph.errors import CypherError
 
-__all__ = ["UseClauses", "use_clauses", "without_use"]
-
-# The statements that are remembered take 16 MiB at most.
-STATEMENTS_MAX: Final = 4_096
-STATEMENT_CHARS_MAX: Final = 2_048
+__all__ = ["UseClauses", "find_use_clauses", "without_use"]
 
 # A text in lower case that lacks this has no USE clause.
 _MAY_USE: Final = re.compile(r"use(?<!\wuse)[\s`/\ufeff]|\\u")
@@ -44,26 +39,14 @@ class UseClauses:
     partial: bool  # a part of the statement has no such clause, and uses the session's database
 
 
-_known: dict[str, UseClauses | None] = {}
-
-
-def use_clauses(text: str) -> UseClauses | None:
+def find_use_clauses(text: str) -> UseClauses | None:
     """Return the USE clauses of a statement; None if it has none, or cannot be read."""
-    try:
-        return _known[text]
-    except KeyError:
-        pass
-    found = _find(text) if _MAY_USE.search(text.lower()) else None
-    if len(text) <= STATEMENT_CHARS_MAX and not opening(text).command:  # it may hold a password
-        if len(_known) >= STATEMENTS_MAX:
-            _known.clear()
-        _known[text] = found
-    return found
+    return _find(text) if _MAY_USE.search(text.lower()) else None
 
 
 def without_use(text: str) -> str:
     """Return a statement with blanks in place of its USE clauses."""
-    found = use_clauses(text)
+    found = find_use_clauses(text)
     return text if found is None else found.text
 
 

@@ -46,14 +46,14 @@ from rayft.actors.gateway.session.events import (
     Ready,
 )
 from rayft.actors.gateway.session.failures import RequestFailed, failure_of, interrupted
-from rayft.actors.gateway.session.table_reply import table_reply
+from rayft.actors.gateway.session.table_reply import table_reply, without_database
 from rayft.actors.gateway.session.transaction import Result, Transaction
 from rayft.actors.rpc.dialects import DIALECTS, dialect_number
 from rayft.actors.rpc.replies import Reply, Status
 from rayft.actors.rpc.requests import Cancel, Request, Statement
-from rayft.actors.statements.classification import classify, runs_on_system
+from rayft.actors.statements.classification import classify, runs_on_system, use_clauses
 from rayft.actors.statements.transaction_rows import connection_name
-from rayft.actors.statements.use_clauses import UseClauses, use_clauses
+from rayft.actors.statements.use_clauses import UseClauses
 from rayft.bolt import messages as bolt
 from rayft.bolt import status as codes
 from rayft.bolt.connection import ServerConnection
@@ -61,7 +61,12 @@ from rayft.bolt.errors import RemoteProtocolError
 from rayft.bolt.notifications import chosen
 from rayft.bolt.records import encode_message
 from rayft.bolt.states import INTERRUPTIBLE
-from rayft.graph.cypher.syntax.commands import BackupDatabase, Command, TransactionControl
+from rayft.graph.cypher.syntax.commands import (
+    BackupDatabase,
+    Command,
+    TransactionControl,
+    UseDatabase,
+)
 
 __all__ = ["NEO4J_VERSION", "Session"]
 
@@ -372,6 +377,10 @@ class Session:
                 request.query, request.parameters, self._dialect, rows, qid, self._notifications
             )
             result = yield from self._run_statement(transaction, statement, command, request.extra)
+            # A driver takes the database in this answer for its session's, and keeps it.
+            is_switch = command is not None and isinstance(command.action, UseDatabase)
+            if qid < 0 and (is_switch or statement.query is not request.query):
+                result.reply.head = without_database(result.reply.head, connection.dialect)
         self._write(connection.send_encoded(result.reply.head))
         self._results[qid] = result
         if rows:

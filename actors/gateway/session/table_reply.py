@@ -1,4 +1,4 @@
-"""Encodes the reply to a statement whose rows the gateway has produced itself."""
+"""Encodes the reply to a statement whose rows the gateway has produced itself, or amends one."""
 
 from __future__ import annotations
 
@@ -8,10 +8,10 @@ from typing import Any
 from rayft.actors.rpc.replies import Reply, Status
 from rayft.bolt.messages import Success
 from rayft.bolt.notifications import NO_ROWS, OMITTED, ROWS, ending
-from rayft.bolt.records import encode_message, encode_records
+from rayft.bolt.records import decode_messages, encode_message, encode_records
 from rayft.bolt.versions import Dialect
 
-__all__ = ["table_reply"]
+__all__ = ["table_reply", "without_database"]
 
 
 def table_reply(
@@ -44,3 +44,11 @@ def table_reply(
         body=encode_records(columns, len(rows), dialect) if rows else b"",
         tail=encode_message(Success(summary), dialect),
     )
+
+
+def without_database(head: bytes, dialect: Dialect) -> bytes:
+    """The encoded answer to a RUN, without the name of its database."""
+    (answer,) = decode_messages(head, dialect)
+    assert isinstance(answer, Success), "a failure has no result"
+    rest = {key: value for key, value in answer.metadata.items() if key != "db"}
+    return encode_message(Success(rest), dialect)

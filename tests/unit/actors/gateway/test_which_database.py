@@ -107,6 +107,20 @@ def test_what_is_refused(driver: neo4j.Driver, database: str, query: str, messag
         session.run(query).consume()
 
 
+@pytest.mark.parametrize(
+    ("query", "home"),
+    [(WHERE, "neo4j"), (f"USE sales {WHERE}", None), ("USE system SHOW DATABASES", None)],
+)
+def test_use_does_not_tell_a_driver_a_wrong_home(
+    cluster: BoltCluster, query: str, home: str | None
+) -> None:
+    with rayft.connect(cluster.address(), auth=ADMIN) as db:
+        connection = db._pool.take(10)
+        connection.run(query, b"\xa0", {}, -1)
+        assert connection.succeeded().get("db") == home
+        connection.abort()
+
+
 @pytest.mark.parametrize("second", ["CREATE (:Second)", "USE `staff-eu` CREATE (:Second)"])
 def test_a_transaction_has_one_database(driver: neo4j.Driver, second: str) -> None:
     with driver.session() as session:

@@ -6,7 +6,7 @@ import re
 
 import pytest
 
-from rayft.actors.statements.use_clauses import use_clauses
+from rayft.actors.statements.use_clauses import find_use_clauses
 from rayft.graph.cypher.parser.parser import parse
 
 
@@ -40,7 +40,7 @@ from rayft.graph.cypher.parser.parser import parse
     ],
 )
 def test_clauses_are_found_and_blanked(marked: str, names: str, partial: bool) -> None:
-    found = use_clauses(re.sub("[«»]", "", marked))
+    found = find_use_clauses(re.sub("[«»]", "", marked))
     assert found is not None
     assert (found.names, found.partial) == (tuple(names.split()), partial)
     assert found.text == re.sub("«([^»]*)»", lambda clause: re.sub(".", " ", clause[1]), marked)
@@ -48,7 +48,7 @@ def test_clauses_are_found_and_blanked(marked: str, names: str, partial: bool) -
 
 
 def test_an_escaped_letter_hides_no_clause() -> None:
-    found = use_clauses(r"\u0055SE sales RETURN 1")
+    found = find_use_clauses(r"\u0055SE sales RETURN 1")
     assert found is not None and found.names == ("sales",)
 
 
@@ -67,4 +67,4 @@ def test_an_escaped_letter_hides_no_clause() -> None:
     ],
 )
 def test_what_is_no_such_clause(text: str) -> None:
-    assert use_clauses(text) is None
+    assert find_use_clauses(text) is None
