@@ -133,6 +133,10 @@ class Guard:
             self.require_everywhere(request, _P.BACKUP)
         elif type(request) is requests.QueryStatistics:  # the totals are of all databases together
             self.require_everywhere(request, _P.SHOW_TRANSACTION)
+        elif type(request) is requests.ShowMyself:
+            general = users.permissions(user).general
+            for name in request.calls:
+                self._require(users, user, general, _P.EXECUTE_PROCEDURE, name, None, name)
 
     def check_access(self, request: Request, database: DatabaseRecord) -> None:
         """Check that a request's user may send that request to a database."""
@@ -182,6 +186,16 @@ class Guard:
                 self._require(users, user, allowed, action, about, database, name)
         if database is not SYSTEM:
             allowed.passed.add((need, name))
+
+    @staticmethod
+    def check_same_user(request: Request, first: Request) -> None:
+        """Check that a request has the user of ``first``, which has begun its transaction."""
+        who = request.login, request.token_user, request.impersonated
+        if who != (first.login, first.token_user, first.impersonated):
+            raise GraphError(
+                "Another user has begun this transaction, so it was rolled back.",
+                code=codes.FORBIDDEN,
+            )
 
     def check_rights(
         self, request: Request, database: DatabaseRecord, needed: Iterable[Demand]

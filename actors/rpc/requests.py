@@ -373,6 +373,8 @@ class ShowMyself(StateRequest, kw_only=True, tag=42):
     """Describe the user who asks."""
 
     with_privileges: bool = False
+    # The request fails unless the user may call these procedures, which the gateway answers.
+    calls: list[str] = []
 
 
 class ChangeUsers(Request, kw_only=True, tag=43):

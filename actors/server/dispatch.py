@@ -184,6 +184,7 @@ class Dispatcher:
         if transaction is None or transaction.view is None:
             raise self._transactions.why_gone(context.gateway, identity)
         transaction.check_not_aborted()
+        self._executor.guard.check_same_user(context.request, transaction.request)
         transaction.running, context.database = context.request, transaction.database
         return transaction
 

@@ -14,6 +14,7 @@ from dataclasses import dataclass
 from functools import partial
 from typing import TYPE_CHECKING, Any, Final, TypeAlias
 
+from rayft.actors.auth.users import CLUSTER
 from rayft.actors.gateway.cluster.routing_table import routing_table
 from rayft.actors.gateway.commands import connections
 from rayft.actors.gateway.commands.clients import call_actor, client_addresses
@@ -41,6 +42,7 @@ __all__ = ["PROCEDURES", "call_procedures"]
 
 Rows: TypeAlias = list[list[Any]]
 
+_OF_DRIVERS: Final = ("dbms.routing.", "dbms.cluster.routing.", "rayft.handle.")
 _TYPES: Final[Mapping[str, Any]] = {
     "boolean": bool,
     "byte array": bytes | bytearray,
@@ -79,6 +81,7 @@ class _Procedure:
 
 
 async def call_procedures(context: Context, action: ProcedureCalls) -> Table:
+    await _check_execute(context, action)
     (part, *other_parts), first = action.query.parts, action.calls[0]
     plain = [each for each in first.arguments or () if isinstance(each, Literal | Parameter)]
     alone = not other_parts and len(part.clauses) == 1 and first.yields is None
@@ -88,6 +91,18 @@ async def call_procedures(context: Context, action: ProcedureCalls) -> Table:
     given = context.parameters
     values = [each.value if isinstance(each, Literal) else given.get(each.name) for each in plain]
     return list(procedure.outputs), await procedure.call(context, first.name, values)
+
+
+async def _check_execute(context: Context, action: ProcedureCalls) -> None:
+    """Have a server check the privilege EXECUTE PROCEDURE, except for what drivers call."""
+    client = context.caller.client
+    calls = [call.name for call in action.calls if not call.name.lower().startswith(_OF_DRIVERS)]
+    if calls and (client.login.number != CLUSTER or client.impersonated):
+        await context.caller.read(
+            requests.ShowMyself(
+                read_only=True, staleness_ms_max=requests.ANY_STALENESS, calls=calls
+            )
+        )
 
 
 def _run(

@@ -257,6 +257,8 @@ def test_a_privilege_allows_that_and_no_more(
 def test_execute_counts_inside_strings_too(site: Site) -> None:
     site.user("eve", "ACCESS ON DATABASE neo4j", "MATCH {*} ON GRAPH neo4j")
     site.ask("ada", "DENY EXECUTE PROCEDURE db.labels ON DBMS TO eve")
+    site.ask("ada", "DENY EXECUTE PROCEDURE dbms.list* ON DBMS TO eve")
+    assert site.code("eve", "CALL dbms.listConnections()") == FORBIDDEN  # a gateway answers it
     site.ask("ada", "DENY EXECUTE FUNCTION apoc.text.* ON DBMS TO eve")
     for query in ("CALL db.labels()", "RETURN apoc.text.join([], null)", "SHOW INDEXES"):
         assert site.code("eve", query) == FORBIDDEN
@@ -310,3 +312,34 @@ def test_impersonation(site: Site) -> None:
         with pytest.raises(Neo4jError):
             transaction.commit()
     assert site.ask("sam", "MATCH (n:Lost) RETURN n") == []
+
+
+@pytest.mark.parametrize(
+    "query",
+    [
+        "UNWIND [1] AS x CALL (x) { MATCH (n) SET n.seen = true } IN TRANSACTIONS",
+        "CALL apoc.periodic.iterate('MATCH (n) RETURN n', 'SET n.seen = true', {})",
+    ],
+    ids=["subquery", "periodic"],
+)
+def test_batches_run_as_the_impersonated_user(site: Site, query: str) -> None:
+    if not site.ask("ada", "SHOW USERS WHERE user = 'bat'"):
+        site.user("bat", "ALL ON DATABASE bank", "ALL ON GRAPH bank")
+        site.ask("ada", "DENY TRAVERSE ON GRAPH bank NODES Secret TO bat")
+    site.ask("ada", "CREATE (:Open)", "bank")
+    site.ask("ada", query, "bank", acting="bat")
+    seen = "MATCH (n:Open|Secret) RETURN DISTINCT labels(n)[0] AS label, n.seen ORDER BY label"
+    assert site.ask("ada", seen, "bank") == [["Open", True], ["Secret", None]]
+
+
+def test_a_transaction_stays_with_the_user_who_has_begun_it(site: Site) -> None:
+    """The statement BEGIN leaves the connection free, so a driver may log on again over it."""
+    with site.cluster.driver(auth=("ada", "secret"), max_connection_pool_size=1) as driver:
+        with driver.session(database="shop") as session:
+            session.run("BEGIN").consume()
+            session.run(SECRETS).consume()
+        with (
+            driver.session(auth=("sam", "secret")) as session,
+            pytest.raises(Forbidden, match="Another user"),
+        ):
+            session.run(SECRETS).consume()

@@ -57,7 +57,7 @@ def test_a_server_of_format_3_is_asked_the_same(kind):
     if kind is requests.ShowUsers:
         of_all |= {"wanted": "users", "users": [], "roles": []}
     if kind is requests.ShowMyself:
-        of_all |= {"with_privileges": False}
+        of_all |= {"with_privileges": False, "calls": []}
     request = filled(kind, **of_all, **(since_format_4 if kind is requests.Begin else {}))
     data = encode_requests([request], 3)
     assert not data.startswith(PREFIX)
