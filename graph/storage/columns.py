@@ -45,6 +45,7 @@ from rayft.graph.storage.chunked import (
     pieces,
 )
 from rayft.graph.storage.layers import SLICE_KEYS, Layers
+from rayft.graph.storage.spare_memory import SPARE_MEMORY
 from rayft.graph.storage.stored.hashes import HashRun, StoredCodes
 from rayft.graph.storage.stored.values import Page, StoredValues
 from rayft.graph.storage.value_codes import Coded, ValueCodes, chunk_codes, member_counts
@@ -98,6 +99,8 @@ _GARBAGE_SPARE = 4_096
 _ENTRY_BYTES = 150
 # A heap is not searched for less garbage than this.
 _GARBAGE_BYTES_MIN = 256 * 1024
+# A stored heap with fewer live bytes is rebuilt even if memory is short.
+_SMALL_HEAP_BYTES = 1024 * 1024
 # Shorter lists of floats take no less as arrays.
 _PACKED_MIN = 8
 # The interpreter lock is given up between slices of this many objects when a heap grows.
@@ -614,8 +617,14 @@ class Column(Chunked):
     def _sweep(self) -> None:
         """Rebuild the heap if most of it is garbage, even though nobody compacts this root."""
         live = self.counts[STRING] + self.counts[OBJECT]
-        if self.heap.count > 2 * live + _GARBAGE_SPARE:
+        if self.heap.count > 2 * live + _GARBAGE_SPARE and self._has_room_to_rebuild():
             self._rebuild_heap(self._used(), retire=False)
+
+    def _has_room_to_rebuild(self) -> bool:
+        """Garbage in blocks takes no memory, while a new heap does until it is stored."""
+        heap, live = self.heap, min(self.counts[STRING] + self.counts[OBJECT], self.heap.count)
+        size = heap.size_bytes * live // heap.count
+        return not heap.adopted.pages or size < _SMALL_HEAP_BYTES or SPARE_MEMORY.has_room(size)
 
     def may_have_garbage(self, part: float) -> bool:
         """Whether more than the fraction ``part`` of the heap may be garbage by now."""
@@ -625,7 +634,8 @@ class Column(Chunked):
         suspect = heap.size_bytes - self._searched_bytes + lost_bytes
         if not part and self._lost:
             suspect = heap.size_bytes
-        return heap.retired or suspect > max(part * heap.size_bytes, _GARBAGE_BYTES_MIN)
+        is_suspect = heap.retired or suspect > max(part * heap.size_bytes, _GARBAGE_BYTES_MIN)
+        return is_suspect and self._has_room_to_rebuild()
 
     def compact(self, part: float) -> None:
         """Move the values to a new heap if more than the fraction ``part`` of it is garbage."""

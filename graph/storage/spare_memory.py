@@ -1,8 +1,9 @@
-"""Whether the process can spare memory for a copy that only makes reads faster.
+"""Whether the process can spare memory for a copy that the contents of a graph do not need.
 
-A flat form takes as much as the chunks that it is made of, and any reader may build one. Memory
-belongs to the process, not to a root or a statement. So the program that has a limit sets one
-function for all graphs; without one there is always room.
+A flat form takes as much as the chunks that it is made of, and any reader may build one. To merge
+or compact what is stored in blocks brings it into the heap. Memory belongs to the process, not to a
+root or a statement. So the program that has a limit sets one function for all graphs; without one
+there is always room.
 """
 
 from __future__ import annotations

@@ -249,6 +249,10 @@ class Run:
     def memory_bytes(self) -> int:
         return self.size * (self.width + 8) + len(self._fences) * (self.width + 48)
 
+    def may_be_merged(self) -> bool:
+        """Whether there is memory for a merge, which builds the new run in the heap."""
+        return True
+
     # single entries
 
     def entry(self, position: int) -> bytes:

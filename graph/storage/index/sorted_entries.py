@@ -346,7 +346,7 @@ def _with_runs(parts: Iterable[Part], runs: Iterable[Run]) -> tuple[Part, ...]:
         run = new
         for part in kept[::-1]:
             if part[0].width_class == run.width_class and (
-                _live_count(part) < _SIZE_RATIO * run.size
+                _live_count(part) < _SIZE_RATIO * run.size and part[0].may_be_merged()
             ):
                 kept.remove(part)
                 run = part[0].merged(part[1], run)

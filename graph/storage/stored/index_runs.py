@@ -26,6 +26,7 @@ from rayft.graph.storage.index.runs import (
 )
 from rayft.graph.storage.index.sort_keys import END
 from rayft.graph.storage.index.sorted_entries import Part, SortedEntries
+from rayft.graph.storage.spare_memory import SPARE_MEMORY
 from rayft.graph.storage.stored.blocks import (
     Block,
     Directory,
@@ -44,6 +45,8 @@ __all__ = ["adopt_entries", "open_entries", "write_entries"]
 _SEGMENT_BITS = 16
 _SEGMENT_BITS_MIN = 12
 _NARROW_BITS = 6
+# A merge holds a copy of the run, the other run, and both together.
+_MERGE_COPIES = 3
 _NO_IDS: IntArray = np.empty(0, dtype=np.int64)
 
 
@@ -109,6 +112,9 @@ class StoredRun(Run):
     @property
     def memory_bytes(self) -> int:
         return self.size * (self.width + 8)
+
+    def may_be_merged(self) -> bool:
+        return len(self.blocks) == 1 or SPARE_MEMORY.has_room(_MERGE_COPIES * self.memory_bytes)
 
     def entry(self, position: int) -> bytes:
         return self._segment(position >> self.bits).entry(position & ((1 << self.bits) - 1))

@@ -29,6 +29,7 @@ from rayft.graph.storage.index import upkeep
 from rayft.graph.storage.index.sort_keys import END, equality_key
 from rayft.graph.storage.projections import Action, CatalogChange
 from rayft.graph.storage.schema import ConstraintSpec, IndexSpec
+from rayft.graph.storage.spare_memory import SPARE_MEMORY
 from rayft.graph.storage.store import Root
 from rayft.graph.storage.stored import hashes, heaps, index_runs
 from rayft.graph.storage.stored.blocks import Directory, block_name
@@ -263,6 +264,23 @@ def test_values_that_were_read_do_not_change_with_a_later_write() -> None:
         root.apply(write_set)
         read.append(root.node_property(ids, "age"))
     assert [set(ages.to_list()) for ages in read] == [{7}, {8}, {9}]
+
+
+@pytest.mark.parametrize("has_room", [True, False])
+def test_stored_strings_and_runs_are_rewritten_only_if_there_is_room(
+    has_room: bool, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    twin, write_set, ids = people(), WriteSet(), np.arange(6_000)
+    root = BlockStore().reopened(twin.fork())
+    stored = root.ranges["names"].parts[0][0]
+    monkeypatch.setattr(SPARE_MEMORY, "has_room", lambda size_bytes: has_room)
+    write_set.set_node_property(ids, "name", Vector.from_values([f"other {i}" for i in ids]))
+    for each in (root, twin):
+        each.apply(write_set)
+    compact(root, thorough=True)
+    assert any(run is stored for run, _ in root.ranges["names"].parts) != has_room
+    assert bool(root.node_columns[root.key_names.ids["name"]].heap.adopted.pages) != has_room
+    assert answers(root, 1) == answers(twin, 1)
 
 
 def test_a_tiny_graph_takes_few_bytes() -> None:
