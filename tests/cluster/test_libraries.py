@@ -11,16 +11,27 @@ import os
 import shutil
 import subprocess
 import sys
+from collections.abc import Iterator
 from pathlib import Path
 
 import pytest
-from running import Cluster
+from running import Cluster, new_place
 
 pytestmark = [pytest.mark.cluster, pytest.mark.slow]
 
 PROGRAMS = Path(__file__).parent / "libraries"
 LIBRARIES = os.environ.get("LIBRARIES", "")
 PYTHON = str(Path(LIBRARIES, "bin", "python")) if LIBRARIES else sys.executable
+
+
+@pytest.fixture(scope="module", params=["community", "enterprise"])
+def cluster(request: pytest.FixtureRequest) -> Iterator[Cluster]:
+    """Three servers that name an edition, by which some libraries choose their statements."""
+    with new_place() as place:
+        running = Cluster(place, f"--edition={request.param}")
+        running.start()
+        yield running
+        running.stop()
 
 
 def runner(program: str, package: str) -> list[str] | None:
