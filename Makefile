@@ -42,6 +42,10 @@ libraries:
 		langchain-memgraph neo4j-graphrag llama-index-graph-stores-neo4j graphiti-core lightrag-hku
 	$(LIBRARIES)/bin/uv venv -q --python $(LIBRARIES)/bin/python $(LIBRARIES)/cognee
 	$(LIBRARIES)/bin/uv pip install -q --python $(LIBRARIES)/cognee/bin/python 'cognee[neo4j]'
+	for major in 1 2; do \
+		$(PYTHON) -m venv $(LIBRARIES)/graphdatascience-$$major && $(LIBRARIES)/bin/uv pip install -q \
+			--python $(LIBRARIES)/graphdatascience-$$major/bin/python "graphdatascience==$$major.*" || exit 1; \
+	done
 	npm install --silent --prefix $(LIBRARIES) @neo4j/graphql@7 graphql@16 neo4j-driver@5
 	! command -v mvn || mvn -q -B -f tests/cluster/libraries/pom.xml \
 		dependency:copy-dependencies -DoutputDirectory=$(LIBRARIES)/java

@@ -83,9 +83,8 @@ class PieceShape(Shape):
         planned = plan_pieces(self._pieces, statistics_of(root), self.procedures)[self._number]
         plan = planned.plan
         operator = compile_plan(plan, self.procedures, self.functions, planned.columns)
-        return PieceExecutable(
-            plan, operator, planned.fields, False, one_step(plan), nulls=planned.nulls
-        )
+        single = one_step(plan) and not self.analysed.uses_gds  # it may write in an aggregation
+        return PieceExecutable(plan, operator, planned.fields, False, single, nulls=planned.nulls)
 
 
 def pieces_of(shape: Shape) -> tuple[PieceShape, ...]:

@@ -325,6 +325,7 @@ class Executor:
             transaction.may_write
             and prepared.query_type != "r"
             and prepared.mode is not Mode.EXPLAIN
+            and not prepared.only_catalog
         ):
             transaction.database.check_writable()
         if (recording := transaction.recording) is not None and context.statement is not None:

@@ -139,8 +139,10 @@ class LongWrites:
     def is_long_commit(self, transaction: OpenTransaction) -> bool:
         """Whether applying an explicit transaction's writes would hold up other writes."""
         work = transaction.work
-        if work is None or transaction.recording is not None:
+        if work is None:
             return False
+        if transaction.recording is not None:
+            return transaction.recording.only_gds_writes
         if work.write_set.has_schema:
             return _is_large(transaction.database)
         if work.write_set.projections or is_blind(work.write_set):
@@ -198,6 +200,18 @@ class LongWrites:
         """Restart the long writes whose outcome ``disturbing`` may change, or all if it is None."""
         for write in self.of(database):
             if disturbing is None or write.is_disturbed_by(disturbing):
+                write.attempt = None
+
+    def note_unseen(self, database: Database) -> None:
+        """Restart the long writes, since the head has taken writes that were not noted.
+
+        Those that only change projections go on without a branch. A standby would never end them.
+        """
+        for write in self.of(database):
+            prepared = write.context.prepared
+            if write.attempt is not None and prepared is not None and prepared.only_catalog:
+                write.attempt.missed = None
+            else:
                 write.attempt = None
 
     # ----------------------------------------------------------------- running

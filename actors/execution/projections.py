@@ -19,7 +19,7 @@ from rayft.graph.errors import CypherError, GraphError
 from rayft.graph.gds.names import CHANGES_CATALOG
 from rayft.graph.transaction import ACCESS_MODE
 
-__all__ = ["caller_of", "check_catalog_access"]
+__all__ = ["caller_of", "changes_only_catalog", "check_catalog_access"]
 
 _READ_MODE = (
     "Writing in read access mode is not allowed. Use a session or transaction with write access."
@@ -37,6 +37,17 @@ def caller_of(transaction: OpenTransaction, guard: Guard) -> Caller:
         "" if statement is None else statement.query,
         partial(setattr, transaction, "job"),
     )
+
+
+def changes_only_catalog(context: RequestContext) -> bool:
+    """Whether an autocommit statement or a COMMIT changes projections, and leaves the graph alone.
+
+    A read-only database and a standby take such a write.
+    """
+    if context.prepared is not None:
+        return context.prepared.only_catalog
+    work = None if context.transaction is None else context.transaction.work
+    return work is not None and bool(work.write_set.projections) and not work.write_set.steps
 
 
 def check_catalog_access(prepared: Prepared, context: RequestContext) -> None:

@@ -152,6 +152,13 @@ class Recording:
         self._statements: list[_Statement] = []
         self._bytes = 0
 
+    @property
+    def only_gds_writes(self) -> bool:
+        """Whether all statements work on projections alone, so that none is to be run again."""
+        return bool(self._statements) and all(
+            each.prepared.shape.analysed.only_gds_writes for each in self._statements
+        )
+
     def begin(self, root: Root) -> Transaction:
         """Begin a transaction of the engine on ``root``, for statements that go through ``run``."""
         return Transaction(

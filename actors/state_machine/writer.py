@@ -34,6 +34,7 @@ from rayft.actors.execution.database import Database
 from rayft.actors.execution.executor import Executor
 from rayft.actors.execution.failures import failure, no_room, transaction_gone
 from rayft.actors.execution.long_writes import Attempt, LongWrite, LongWrites
+from rayft.actors.execution.projections import changes_only_catalog
 from rayft.actors.execution.results import reply_without_rows
 from rayft.actors.execution.scheduler import Replies
 from rayft.actors.raft.ready import RefusalReason, Role
@@ -328,8 +329,9 @@ class Writer:
         transaction.check_not_aborted()
         if key and self._is_repeated(context, key, batch):
             return
-        database.check_writable()
-        self._changes.check_writable(database)
+        if not (database.is_available and changes_only_catalog(context)):
+            database.check_writable()
+            self._changes.check_writable(database)
         long_writes = self.long_writes
         if not transaction.autocommit:
             if finished is None and long_writes.is_long_commit(transaction):
@@ -541,7 +543,7 @@ class Writer:
             batch.fail(context, error)
             return
         batch.write_sets.extend(write_sets)
-        self.long_writes.restart(database)
+        self.long_writes.note_unseen(database)
         for write_set, _ in write_sets:
             database.conflicts.record(database.version + 1, conflict_keys(write_set))
         batch.succeed(done(context))

@@ -11,7 +11,6 @@ from collections.abc import Mapping, Sequence
 from typing import Any
 
 from rayft.graph.cypher.operators.base import Execution
-from rayft.graph.cypher.operators.statement_writer import writer_of
 from rayft.graph.cypher.runtime.budget import Budget
 from rayft.graph.cypher.runtime.evaluation import Context
 from rayft.graph.cypher.temporal.values import epoch_nanos
@@ -30,7 +29,8 @@ class UserCatalog:
     """The projections that the caller of a statement may use."""
 
     def __init__(self, context: Context) -> None:
-        assert isinstance(context.budget, Budget), "no function is generated for such a statement"
+        if not isinstance(context.budget, Budget):
+            raise refusal("The catalog of graphs cannot be read where a constant is expected.")
         self._context = context
         self._budget = context.budget
         self.caller = context.budget.caller
@@ -148,4 +148,6 @@ def drop(execution: Execution, stored: StoredProjection) -> None:
 
 
 def _apply(execution: Execution, change: CatalogChange) -> None:
-    writer_of(execution).apply(WriteSet(projections=(change,)))
+    if execution.writer is None:
+        raise refusal("A graph cannot be projected in SHOW, or beside CALL IN TRANSACTIONS.")
+    execution.writer.apply(WriteSet(projections=(change,)))

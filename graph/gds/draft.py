@@ -9,6 +9,7 @@ import numpy as np
 
 from rayft.graph.cypher.operators.base import Execution
 from rayft.graph.cypher.runtime.budget import Budget
+from rayft.graph.cypher.runtime.references import boxed
 from rayft.graph.cypher.runtime.semantics import type_name
 from rayft.graph.gds import catalog
 from rayft.graph.gds.configuration import refusal, shown
@@ -77,7 +78,7 @@ def relationship_values(values: Vector, name: str, default: float) -> Array:
         found = values.data.astype(np.float64)
         found[values.null_mask()] = default
         return found
-    given = values.to_list()
+    given = boxed(values)
     for value in given:
         if value is not None and type(value) not in (int, float):
             raise refusal(

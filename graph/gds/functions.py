@@ -56,10 +56,11 @@ def _catalog(context: Context) -> UserCatalog:
 
 
 def _id(node: Any) -> int:
-    if type(node) is not NodeRef and type(node) is not int:
+    if type(node) is NodeRef:
+        return node.id
+    if type(node) is not int:
         raise refusal(f"Expected a node or its id, not {node!r:.80}.")
-    number: int = node.id if type(node) is NodeRef else node
-    return number
+    return node
 
 
 def _nodes(context: Context, ids: Vector) -> Vector:

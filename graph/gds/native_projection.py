@@ -103,7 +103,7 @@ def _properties(given: Any, options: Sequence[Option]) -> Entries:
     found = _entries("property projection", {} if given is None else given, options)
     for name, entry in found.items():
         default = entry["defaultValue"]
-        is_list = isinstance(default, list | tuple) and options is _NODE_PROPERTY
+        is_list = type(default) in (list, tuple) and options is _NODE_PROPERTY
         if default is not None and {*map(type, default if is_list else [default])} - {int, float}:
             raise refusal(f"The `defaultValue` of `{name}` must be a number, not {default!r:.80}.")
     return found

@@ -13,7 +13,7 @@ from typing import Any
 import numpy as np
 
 from rayft.graph.cypher.runtime.budget import Budget
-from rayft.graph.cypher.runtime.references import objects
+from rayft.graph.cypher.runtime.references import boxed, objects
 from rayft.graph.cypher.runtime.semantics import type_name
 from rayft.graph.gds.configuration import refusal
 from rayft.graph.gds.parts import Array, Part
@@ -57,7 +57,7 @@ class ValuesBuilder:
         if values.kind in (Kind.INT, Kind.FLOAT):
             self._numbers += [(positions, values.data)] if len(positions) else []
             return
-        given = values.data.tolist()
+        given = boxed(values)
         if given and {int, float} >= set(map(type, given)):
             self._numbers.append((positions, np.array(given)))
             return

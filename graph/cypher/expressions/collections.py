@@ -20,6 +20,7 @@ from rayft.graph.cypher.runtime.evaluation import (
 )
 from rayft.graph.cypher.runtime.references import NodeRef, RelationshipRef, boxed, objects, tighten
 from rayft.graph.errors import CypherArgumentError, CypherTypeError
+from rayft.graph.values import Node, Relationship
 from rayft.graph.values.vector import Chunk, Kind, Vector
 
 __all__ = [
@@ -82,6 +83,8 @@ def properties_of(value: Any, context: Context) -> dict[str, Any] | None:
     """
     if value is None or isinstance(value, dict):
         return value
+    if isinstance(value, Node | Relationship):  # a virtual one
+        return dict(value.properties)
     if isinstance(value, NodeRef):
         properties = context.root.node_properties
     elif isinstance(value, RelationshipRef):

@@ -104,6 +104,8 @@ def test_settings_are_shown_and_take_effect(client):
         "REMOVE OPTION memoryLimit REMOVE OPTION txLogEnrichment"
     )
     assert client.code("CREATE ()", "sales") == "WriteOnReadOnlyAccessDatabase"
+    assert client.rows("CALL gds.graph.project('g', '*', '*') YIELD graphName", "sales") == [["g"]]
+    assert client.rows("CALL gds.graph.list()", "neo4j") == []
     client.rows("STOP DATABASE sales")
     assert client.shown("sales", columns) == [
         ["read-only", "offline", "CYPHER 5", {}, False, False]

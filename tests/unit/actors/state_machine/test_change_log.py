@@ -257,6 +257,17 @@ def test_a_second_database_follows() -> None:
     refused = target.write("CREATE (:A)")
     wrong = ask(target, records=[2**40], **{"from": newest(target)})
     assert target.done(twice, refused, wrong) == [Status.FAILED] * 3
+    # A standby has projections of its own, which are no changes, and outlast those that it takes.
+    target.leader.for_readers = []
+    projected = target.write("CALL gds.graph.project('g', '*', '*')")
+    target.settle()
+    run(source, "CREATE (:A)", "CALL gds.graph.project('h', '*', '*')")
+    assert target.done(follow(source, target)) == [Status.DONE]
+    (attempt,), target.leader.for_readers = target.leader.for_readers, None
+    attempt()
+    assert target.done(projected) == [Status.DONE] and newest(target) == newest(source)
+    assert rows(target, "CALL gds.graph.list() YIELD graphName, nodeCount") == [("g", 2)]
+    assert target.nodes() == target.nodes(2) == 3
     # What was read here goes on there, after the takeover too.
     ((last,),) = rows(source, "CALL db.cdc.current()")
     assert target.done(ask(target, source="")) == [Status.DONE]

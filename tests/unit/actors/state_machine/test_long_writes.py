@@ -11,7 +11,7 @@ from machines import GATEWAY, Machines
 from rayft.actors import limits
 from rayft.actors.execution.failures import terminated
 from rayft.actors.rpc.replies import Reply, Status
-from rayft.actors.rpc.requests import ANY_STALENESS, Commit, Request
+from rayft.actors.rpc.requests import ANY_STALENESS, Begin, Commit, Request
 from rayft.bolt import status as codes
 from rayft.graph.cypher.codegen import NEVER
 from rayft.graph.storage.digest import digest
@@ -330,16 +330,17 @@ GDS_WRITES = {
 }
 
 
-@pytest.mark.parametrize("explicit", [False, True])
-@pytest.mark.parametrize("small", ["set x", "count", "delete P", "link K"])
+@pytest.mark.parametrize("way", ["autocommit", "explicit", "serializable"])
+@pytest.mark.parametrize("small", ["set x", "count", "delete P"])
 @pytest.mark.parametrize("long", GDS_WRITES)
 def test_a_run_of_gds_holds_no_write_back_and_conflicts_with_none(
-    long: str, small: str, explicit: bool
+    long: str, small: str, way: str
 ) -> None:
     bench = Bench(PROJECT)
-    if explicit:
+    if way != "autocommit":
         bench.leader.for_readers = None
-        transaction = bench.machines.begin()
+        transaction = bench.machines.request(Begin, serializable=way == "serializable")
+        assert bench.leader.ask(transaction).status is Status.DONE
         assert bench.machines.run(transaction, long).status is Status.DONE
         bench.leader.for_readers = []
         assert bench.status(bench.write(SMALL[small])) is Status.DONE

@@ -199,6 +199,23 @@ def test_cypher_projections_of_integers_of_groups_and_of_no_rows(database):
     assert len(database.run("CALL gds.graph.drop(['g', 'h', 'i'], false)")) == 2
 
 
+def test_projections_in_batches(database):
+    assert database.tuples(
+        "UNWIND ['g', 'h'] AS name CALL (name) { MATCH (n) "
+        "RETURN gds.graph.project(name, n).nodeCount AS nodes } IN TRANSACTIONS RETURN nodes"
+    ) == [(5,), (5,)]
+    with pytest.raises(GraphError, match="beside CALL IN TRANSACTIONS"):
+        database.run(
+            "MATCH (n) WITH gds.graph.project('i', n) AS i CALL (i) { CREATE () } IN TRANSACTIONS"
+        )
+
+
+@pytest.mark.parametrize("key", ["sourceNodeProperties", "relationshipProperties"])
+def test_a_node_is_no_number(database, key):
+    with pytest.raises(GraphError, match=r"`k` cannot be projected.* one is Node"):
+        database.run(f"MATCH (a)-->(b) RETURN gds.graph.project('g', a, b, {{{key}: {{k: a}}}})")
+
+
 def test_projection_by_two_queries(database):
     query = "CALL gds.graph.project.cypher('g', $nodes, $links, $c)"
     given = {
