@@ -4,9 +4,9 @@
 and denials, and random transactions. What is hidden and what may be written is worked out here from
 the words of the grants, without the engine's rules.
 
-Rows are compared in their order, with counters, errors and plans. A write must be refused exactly
-if the administrator's write set has a step that the user may not make. If it is allowed, it must
-leave the whole graph, hidden data included, as that write set does.
+Rows are compared with counters, errors and plans; those of a single statement in their order.
+A write must be refused exactly if the administrator's write set has a step that the user may not
+make. If it is allowed, it must leave the whole graph, hidden data included, as that write set does.
 """
 
 from __future__ import annotations
@@ -32,7 +32,7 @@ from rayft.graph.storage.schema import SEARCHED
 from rayft.graph.storage.store import IdAllocator, Root
 from rayft.graph.values import Node, Path, Relationship
 from tests.differential.compare import _INDEXES, _NOW, Difference
-from tests.differential.ordered import ordered_read
+from tests.differential.ordered import SORTED, ordered_read
 from tests.differential.queries import Maker
 from tests.differential.restricted_statements import PROCEDURES, call_of, formed
 from tests.differential.shapes import shaped
@@ -201,7 +201,10 @@ def _run(engine: Engine, root: Root, texts: list[str], limits: QueryLimits) -> _
             prepared = engine.prepare(text)
             outcome.writes |= prepared.kind == "write"
             result = transaction.run(prepared, {"x": 2})
-            outcome.answers.append(_plain([result.rows(), result.counters, result.plan]))
+            rows = _plain(result.rows())
+            if explicit and not text.startswith(SORTED):
+                rows.sort(key=repr)  # only the administrator's plans ignore pending changes
+            outcome.answers.append([rows, result.counters, _plain(result.plan)])
         transaction.root.check(transaction.write_set)
     except GraphError as error:
         outcome.error = error
@@ -315,6 +318,7 @@ def _random_transactions(random: Random, procedures: Sequence[str]) -> Iterator[
     names = procedures or random.sample(list(PROCEDURES), _ROUNDS)
     for name in sorted(names, key=lambda name: PROCEDURES[name].writes):
         yield [call_of(random, PROCEDURES[name])]
+    yield [formed(random, "<project>"), formed(random, "<projected>")]
     for _ in range(0 if procedures else _ROUNDS):
         yield [write()]
         yield [write(), write(), read(), "MATCH (a) OPTIONAL MATCH (a)-[r]->() RETURN a, r"]

@@ -82,6 +82,18 @@ _TEXTS: dict[str, tuple[str, ...]] = {
         "MATCH (a<L>) REMOVE a:<l> RETURN a",
         "MATCH (a<L>) CALL (a) { CREATE (:<l> {k: a.k}) } IN TRANSACTIONS OF 2 ROWS",
     ),
+    "project": (
+        "CALL gds.graph.project('g', '*', '*') YIELD nodeCount, relationshipCount",
+        "CALL gds.graph.project('g', ['A', '<l>'], '*', {nodeProperties: 'i'}) YIELD nodeCount",
+        "MATCH (a<L>) OPTIONAL MATCH (a)-[r<T>]->(b) "
+        "RETURN gds.graph.project('g', a, b).relationshipCount",
+    ),
+    "projected": (
+        "CALL gds.<algorithm of GDS>.stream('g')",
+        "CALL gds.graph.nodeProperty.stream('g', 'i')",
+        "CALL gds.degree.write('g', {writeProperty: '<k>'}) YIELD nodePropertiesWritten",
+    ),
+    "algorithm of GDS": ("pageRank", "wcc", "degree", "scc"),
     # Arguments of procedures, by their names or kinds.
     "a label": ("'<l>'",),
     "a type": ("'<t>'",),
