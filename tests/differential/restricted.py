@@ -49,7 +49,7 @@ _SEARCHED = (
 _WORDS = ("red", "green", "blue", "grey")
 # Measured, and so different in each run.
 _TIMES = ("time", "Time", "Memory", "GlobalMemory", "string-representation")
-_ROUNDS = 4  # each of six transactions
+_ROUNDS = 4  # each of seven transactions
 # These report an error in a row of their result.
 _CATCHING = ("periodic.", "refactor.clone")
 
@@ -89,6 +89,8 @@ def _random_grants(random: Random) -> list[Grant]:
             types = random.choice(([], [], [random.choice("RS")]))
             keys = random.choice((None, *[random.sample("ikstvwp", 2)] * 4)) if keyed else None
             grants.append(Grant(action, labels, types, keys, True))
+    if random.random() < 0.4:  # so that an index on another label has hidden values
+        grants.append(Grant("READ", [random.choice("BC")], [], random.sample("iksp", 3), True))
     return grants
 
 
@@ -315,6 +317,7 @@ def _random_transactions(random: Random, procedures: Sequence[str]) -> Iterator[
 
     for _ in range(0 if procedures else _ROUNDS):
         yield from ([read()], [formed(random, "<read>")], [formed(random, "<read>")])
+        yield [formed(random, "<lookup>")]
     names = procedures or random.sample(list(PROCEDURES), _ROUNDS)
     for name in sorted(names, key=lambda name: PROCEDURES[name].writes):
         yield [call_of(random, PROCEDURES[name])]

@@ -26,6 +26,16 @@ _TEXTS: dict[str, tuple[str, ...]] = {
     "step": ("-[r<T>]->", "<-[r<T>]-", "-[r<T>]-"),
     "text index": ("texts", "all_texts"),
     "algorithm": ("pageRank", "wcc", "scc", "degree", "triangleCount", "kCore", "betweenness"),
+    "lookup": (
+        "MATCH (a:A) WHERE a.i IN range(0, 20) RETURN id(a)",
+        "UNWIND range(0, 14) AS x MATCH (a:A {<k>: x}) RETURN id(a)",
+        "MATCH (a:<l>) WHERE a.k >= 0 RETURN id(a)",
+        "MATCH (a:<l>) WHERE a.s STARTS WITH '' RETURN id(a)",
+        "MATCH (a:A) WHERE a.s CONTAINS 'a' RETURN id(a)",
+        "MATCH (a:<l>) RETURN a.<k> AS key ORDER BY key LIMIT 20",
+        "MATCH (a:A) RETURN a.<k> AS key ORDER BY key DESC LIMIT 3",
+        "MATCH (a:<l>) RETURN min(a.i), max(a.i)",
+    ),
     "read": (
         "MATCH (a<L>) RETURN count(*)",
         "MATCH (a) RETURN count(a.<k>)",

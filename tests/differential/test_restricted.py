@@ -44,5 +44,5 @@ def test_a_leak_is_noticed(
 ) -> None:
     monkeypatch.setattr(owner, name, faulty)
     with pytest.raises(Difference):
-        for seed in range(300):
+        for seed in range(100):
             check_seed(seed)
