@@ -143,7 +143,8 @@ def check_tenants(histories: dict[str, list[Operation]]) -> Verdict:
         unsure = [op for op in history if op.action == "add" and op.outcome is not Outcome.OK]
         # A database that was dropped has no last read, so that the set may have no verdict.
         for seen in by_id.values():
-            findings += check_set([*seen, *unsure]).findings
+            if (found := check_set([*seen, *unsure])).valid is False:
+                findings += found.findings
         findings += _outlived(name, history, by_id)
     findings += [f"{it} is in {sorted(places)}" for it, places in homes.items() if len(places) > 1]
     return verdict(findings, len(homes))

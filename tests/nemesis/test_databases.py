@@ -22,6 +22,7 @@ def findings(*steps: tuple[str, str, Any, Any]) -> str:
 
 
 def test_a_replaced_database_begins_empty() -> None:
+    assert not findings(ADDED, REPLACE)
     assert not findings(
         ADDED, ("a", "read", None, ("x", (1,))), REPLACE, ("a", "read", None, ("y", ()))
     )
