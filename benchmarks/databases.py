@@ -31,9 +31,10 @@ BUSY_SECONDS, IDLE_SECONDS = 3.0, 5.0
 SETTLE_SECONDS, SETTLE_SECONDS_EACH = 13.0, 0.001
 
 CREATE = Statement("CREATE DATABASE $name", ["name"], database="system")
+# Values differ between databases, because checkpoints store equal blocks once.
 FILL = (
-    "CREATE (a:Person {name: 'Ada', born: 1815}) WITH a UNWIND range(1, 9) AS i "
-    "CREATE (a)-[:WROTE {year: 1840 + i}]->(:Note {name: 'Note ' + i})"
+    "CREATE (a:Person {name: $name, share: rand()}) WITH a UNWIND range(1, 9) AS i "
+    "CREATE (a)-[:WROTE {weight: rand()}]->(:Note {name: $name + ' ' + i})"
 )
 COUNT = "MATCH (:Person)-[:WROTE]->(n) RETURN count(n)"
 WRITE = Statement("MATCH (n:Item {id: $id}) SET n.value = n.value + 1", ["id"])
@@ -169,7 +170,7 @@ async def create(cluster: LocalCluster, names: list[str]) -> str:
 async def fill(cluster: LocalCluster, names: list[str]) -> None:
     async def work(connection: Connection) -> None:
         for name in left:
-            await connection.run(Statement(FILL, database=name))
+            await connection.run(Statement(FILL, ["name"], database=name), [name])
         connection.close()
 
     left = iter(names)
