@@ -13,6 +13,9 @@ from rayft.graph.cypher.syntax import commands as c
 
 __all__ = ["FUNCTIONS", "resolved", "with_current"]
 
+# The handle, and Java's driver, take any connection of their pool for each query of a session.
+_ROTATING_AGENTS: Final = ("rayft", "neo4j-java")
+
 
 async def resolved(context: Context, name: str) -> str:
     """The real name of a database, or of the home database for "". Raises ``RequestFailed``."""
@@ -42,7 +45,7 @@ def _obstacle(context: Context) -> str:
         return "a transaction is open"
     if context.step.database_named:
         return "the session names its database"
-    if client.routed or client.agent.lower().startswith("rayft"):
+    if client.routed or client.agent.lower().startswith(_ROTATING_AGENTS):
         return "this client may send its next query over another connection"
     return ""
 

@@ -75,6 +75,8 @@ class Column:
 
 # It refuses a query beside an open result of the same session, rather than read that first.
 _JAVASCRIPT = frozenset({"queries beside an open result"})
+# It takes any connection of its pool for each query of a session.
+_JAVA = frozenset({"lasting connections"})
 # Memgraph's driver has what Memgraph has; an unknown structure ends its process.
 _PYMGCLIENT = frozenset(
     {
@@ -106,10 +108,10 @@ COLUMNS = (
     Column("JavaScript", "5.28", lacks=_JAVASCRIPT),
     Column("JavaScript", "5.28", (4, 1), lacks=_JAVASCRIPT),
     Column("Chromium", "6.3", lacks=_JAVASCRIPT | {"encryption"}),  # it must know the certificate
-    Column("Java", "6.3"),
-    Column("Java", "6.3", (4, 2)),
-    Column("Java", "5.28"),
-    Column("Java", "5.28", (4, 2)),
+    Column("Java", "6.3", lacks=_JAVA),
+    Column("Java", "6.3", (4, 2), lacks=_JAVA),
+    Column("Java", "5.28", lacks=_JAVA),
+    Column("Java", "5.28", (4, 2), lacks=_JAVA),
     Column("Go", "5.28"),
     Column("Go", "5.28", (4, 2)),
     Column("pymgclient", "1.6", lacks=_PYMGCLIENT),

@@ -55,5 +55,6 @@ DATABASES = (
             run("USE DATABASE memgraph"),
             run(COUNT, rows=[[0]]),
         ),
+        needs=frozenset({"lasting connections"}),
     ),
 )
