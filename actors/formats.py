@@ -121,7 +121,7 @@ VOUCHING = 4
 ROLES = 4
 # From here on the log and snapshots may hold several databases.
 DATABASES = 4
-# From here on write sets and snapshots may hold projections (``graph/storage/projections.py``).
+# From here on write sets and snapshots may hold projections (``graph/storage/projections/``).
 PROJECTIONS = 4
 # From here on a snapshot is a checkpoint in mapped files (``storage/checkpoint.py``).
 CHECKPOINTS = 4

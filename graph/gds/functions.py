@@ -24,7 +24,6 @@ if TYPE_CHECKING:
 __all__ = ["GDS_FUNCTIONS"]
 
 GDS_FUNCTIONS = Namespace()
-_function = GDS_FUNCTIONS.function
 
 GDS_FUNCTIONS.descriptions.append(
     Description(
@@ -34,15 +33,17 @@ GDS_FUNCTIONS.descriptions.append(
         "Makes a projection with a relationship for each row.",
     )
 )
-_function("gds.version() :: STRING", "The version of GDS that is followed here.")(lambda: VERSION)
-_function("gds.util.NaN() :: FLOAT", "Not a number.")(lambda: math.nan)
-_function("gds.util.infinity() :: FLOAT", "Positive infinity.")(lambda: math.inf)
-_function(
+GDS_FUNCTIONS.function("gds.version() :: STRING", "The version of GDS that is followed here.")(
+    lambda: VERSION
+)
+GDS_FUNCTIONS.function("gds.util.NaN() :: FLOAT", "Not a number.")(lambda: math.nan)
+GDS_FUNCTIONS.function("gds.util.infinity() :: FLOAT", "Positive infinity.")(lambda: math.inf)
+GDS_FUNCTIONS.function(
     "gds.util.isFinite(value :: FLOAT) :: BOOLEAN",
     "Whether a value is a finite number.",
     nulls=True,
 )(lambda value: value is not None and math.isfinite(value))
-_function(
+GDS_FUNCTIONS.function(
     "gds.util.isInfinite(value :: FLOAT) :: BOOLEAN",
     "Whether a value is infinite, not a number, or null.",
     nulls=True,
@@ -65,12 +66,11 @@ def _id(node: Any) -> int:
 
 def _nodes(context: Context, ids: Vector) -> Vector:
     """The nodes with these ids; null for an id that no node has."""
-    valid = ~ids.null_mask() & (ids.data >= 0) & (ids.data < context.root.next_node_id)
-    valid[valid] = context.root.nodes_alive(ids.data[valid])
+    valid = ~ids.null_mask() & context.root.nodes_alive(ids.data)
     return Vector(Kind.NODE, np.where(valid, ids.data, 0), None if valid.all() else valid)
 
 
-@_function(
+@GDS_FUNCTIONS.function(
     "gds.util.asNodes(nodeIds :: LIST<ANY>) :: LIST<NODE>",
     "The nodes with some ids, as far as they exist.",
     context=True,
@@ -80,7 +80,9 @@ def as_nodes(context: Context, ids: Sequence[Any]) -> list[Any]:
     return [node for node in found if node is not None]
 
 
-@_function("gds.util.asNode(nodeId :: ANY) :: NODE", "The node with an id, or null.", context=True)
+@GDS_FUNCTIONS.function(
+    "gds.util.asNode(nodeId :: ANY) :: NODE", "The node with an id, or null.", context=True
+)
 def as_node(context: Context, node: Any) -> Any:
     return next(iter(as_nodes(context, [node])), None)
 
@@ -95,7 +97,7 @@ GDS_FUNCTIONS.functions["gds.util.asnode"] = replace(
 )
 
 
-@_function(
+@GDS_FUNCTIONS.function(
     "gds.graph.exists(graphName :: STRING) :: BOOLEAN",
     "Whether the user has a projection with a name.",
     context=True,
@@ -105,7 +107,7 @@ def exists(context: Context, name: str) -> bool:
     return _catalog(context).has_own(name)
 
 
-@_function(
+@GDS_FUNCTIONS.function(
     "gds.util.nodeProperty(graphName :: STRING, nodeId :: ANY, propertyKey :: STRING, "
     "nodeLabel = '*' :: STRING) :: ANY",
     "The value that a node has for a property in a projection.",

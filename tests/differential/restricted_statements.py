@@ -11,6 +11,7 @@ from random import Random
 
 from rayft.graph.cypher.procedures.procedures import Procedure
 from rayft.graph.engine import Engine
+from rayft.graph.gds.algorithms import GDS_ALGORITHMS
 from rayft.graph.rights import Right
 
 __all__ = ["PROCEDURES", "call_of", "formed"]
@@ -136,6 +137,8 @@ _BY_NAME = (
 )
 # These tell of the server and not of the graph, or are refused to anybody from whom data is hidden.
 _LEFT_OUT = ("db.cdc.", "rayft.changes.", "db.clearQueryCaches", "uuid_generator.", "dbms.")
+# These read a projection, and there is none here (tests/unit/graph/gds has a restricted one).
+_LEFT_OUT += tuple(f"gds.{algorithm.name}." for algorithm in GDS_ALGORITHMS)
 
 PROCEDURES = {
     name: procedure

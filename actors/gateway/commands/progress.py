@@ -21,7 +21,7 @@ _BAR_CHARS = 10
 
 
 async def list_progress(
-    context: Context, job_id: str | None = None, show_completed: bool | None = None
+    context: Context, job_id: str | None = None, _show_completed: bool | None = None
 ) -> list[list[Any]]:
     """The rows of all running jobs, or of one. Raises ``GraphError`` if that one is missing."""
     answers = await ask_all(context.caller, requests.ShowTransactions)

@@ -10,7 +10,7 @@ from graphdatascience import GraphDataScience
 
 warnings.simplefilter("error", RuntimeWarning)  # such as "Unable to get progress"
 FIRST = graphdatascience.__version__.startswith("1.")
-gds = GraphDataScience(sys.argv[1], database="neo4j", show_progress=True)
+gds = GraphDataScience(sys.argv[1])
 
 
 def spelled(name):
@@ -57,7 +57,7 @@ assert len(gds.graph.list()) == 1 and graph.density() == 42 / 90
 
 WEIGHTED = {"relationshipWeightProperty": "km"}
 ON_ROADS = {"relationshipTypes": ["ROAD"]}
-# The names in both versions, further options, and how many rows the mode stream gives.
+# The names in both versions, and further options.
 OF_NODES = [
     ("degree", "degreeCentrality", WEIGHTED),
     ("pageRank", "pageRank", {"scaler": "MinMax", "sourceNodes": [first]}),
@@ -86,13 +86,13 @@ for name, newer, options in OF_NODES:
     assert field(call(estimate, graph, **sized), "bytesMin") > 0
 assert field(call(gds.louvain.stats, graph), "communityCount") == 2
 
-TARGET = {"targetNode": last}
+# Likewise, and how many rows the mode stream gives.
 OF_RELATIONSHIPS = [
     ("nodeSimilarity", "nodeSimilarity", {"topK": 1}, 10),
     ("knn", "knn", {"nodeProperties": ["fastRP", "place"], "topK": 2}, 20),
     ("shortestPath.dijkstra", "shortestPath.dijkstra", {"targetNodes": [last]}, 1),
     ("allShortestPaths.dijkstra", "allShortestPaths.dijkstra", {}, 10),
-    ("shortestPath.yens", "shortestPath.yens", {**TARGET, "k": 3}, 3),
+    ("shortestPath.yens", "shortestPath.yens", {"targetNode": last, "k": 3}, 3),
 ]
 for name, newer, options, rows in OF_RELATIONSHIPS:
     path, type_name, of_paths = name if FIRST else newer, name.replace(".", "_"), "." in name

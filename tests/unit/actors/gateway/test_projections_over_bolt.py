@@ -5,7 +5,7 @@ from __future__ import annotations
 import neo4j
 import pytest
 from bolt_cluster import BoltCluster
-from neo4j.exceptions import ClientError
+from neo4j.exceptions import ClientError, Neo4jError
 
 GRAPH = "CREATE (a:P {n: 1})-[:R]->(b:P {n: 2}), (a)-[:R]->(:P {n: 3})"
 PROJECT = "MATCH (a)-->(b) RETURN gds.graph.project($name, a, b).nodeCount"
@@ -46,3 +46,22 @@ def test_a_projection_is_made_in_read_mode_and_survives_its_leader() -> None:
                 read(driver, "CALL gds.listProgress('x') YIELD status RETURN status")
             assert read(driver, "CALL gds.graph.drop('g')") == ["g"]
             assert read(driver, NAMES) == []
+
+
+def test_projections_count_against_a_limit_on_memory() -> None:
+    noise = (
+        "UNWIND range(1, 25000) AS i WITH i, {a: rand(), b: rand(), c: rand(), d: rand()} AS v "
+        "RETURN gds.graph.project($name, i, null, {sourceNodeProperties: v})"
+    )
+    with BoltCluster(1) as cluster, cluster.driver() as driver:
+        driver.execute_query(
+            "CREATE DATABASE small OPTIONS {memoryLimit: '2M'}", database_="system"
+        )
+        with driver.session(database="small") as session:
+            with pytest.raises(Neo4jError, match="memory"):
+                for name in "abcd":  # each takes 0.7 MB
+                    session.run(noise, name=name).consume()
+            made = session.run(NAMES).value()
+            assert made == list("abcd"[: "abcd".index(name)]) != []
+            session.run("CALL gds.graph.drop($names)", names=made).consume()
+            session.run(noise, name=name).consume()
