@@ -433,6 +433,9 @@ class Chunked:
             index = ids + 1
             out = tuple([array.take(index, mode="clip") for array in flat.arrays])
         else:
+            joined = self._joined(ids)
+            if joined is not None:
+                return joined
             out = flat.pages.gather(ids)
         if flat.dirty_any:
             dirty = flat.dirty.take((ids >> CHUNK_BITS) + 1, mode="clip")
@@ -450,7 +453,7 @@ class Chunked:
         """
         flat = self._flat
         if (flat is None and self.is_stored) or (flat is not None and flat.pages is not None):
-            return self._joined(ids) if len(ids) >= _SPAN_MIN and _is_range(ids) else None
+            return self._joined(ids)
         if flat is None or flat.dirty_any or len(ids) < _SPAN_MIN or not _is_range(ids):
             return None
         start = ids.item(0) + 1
@@ -459,17 +462,27 @@ class Chunked:
         return tuple([array[start : start + len(ids)] for array in flat.arrays])
 
     def _joined(self, ids: IntArray) -> Arrays | None:
-        """The cells at consecutive ``ids``, from their chunks; None if a chunk is absent."""
-        parts, is_mapped = [], False
-        for number, _, offsets, _ in _range_pieces(ids.item(0), len(ids)):
+        """Copy the cells at ``ids`` out of their chunks, if they are consecutive and all there."""
+        if len(ids) < _SPAN_MIN or not _is_range(ids):
+            return None
+        first, stop = ids.item(0), ids.item(-1) + 1
+        parts, edited = [], []
+        for number in range(first >> CHUNK_BITS, ((stop - 1) >> CHUNK_BITS) + 1):
             chunk = self.chunks.get(number)
             if chunk is None:
                 return None
-            parts.append([array[offsets] for array in chunk.arrays])
-            is_mapped = chunk.extent is not None
-        if len(parts) == 1 and is_mapped:  # a chunk in the heap may be written in place later
-            return tuple(parts[0])
-        return tuple([np.concatenate(field) for field in zip(*parts, strict=True)])
+            edits, arrays = chunk.layers()
+            shift = (number << CHUNK_BITS) - first
+            if shift < 0 or shift + CHUNK_IDS > len(ids):
+                arrays = tuple([array[max(-shift, 0) : len(ids) - shift] for array in arrays])
+            parts.append(arrays)
+            if edits:
+                edited += [(offset + shift, cells) for offset, cells in edits.items()]
+        out = tuple([np.concatenate(field) for field in zip(*parts, strict=True)])
+        if edited:
+            inside = {row: cells for row, cells in edited if 0 <= row < len(ids)}
+            _enter(inside, tuple([array.data for array in out]))
+        return out
 
     def _gather_pieces(self, ids: IntArray) -> Arrays:
         count = len(ids)

@@ -109,7 +109,8 @@ def answers(root: Root, seed: int) -> list[Any]:
         found += [column.vector(ids).to_list() for ids in (nodes, np.arange(4_000, 9_000))]
         found += map(column.value, some)
     found += [members.mask(nodes).tolist() for members in (root.alive, *root.labels_members)]
-    found += [part.tolist() for part in root.table.ends(nodes * 3)]
+    for ids in (nodes * 3, np.arange(some[1], some[1] + 70 + 1_000 * (seed % 9))):
+        found += [part.tolist() for part in root.table.ends(ids)]
     for side in (*root.outgoing, *root.incoming):
         found += [part.tolist() for part in side.expand(nodes, root.table.mask)]
         found.append(side.degrees(nodes, root.table.mask).tolist())
