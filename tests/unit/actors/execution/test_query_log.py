@@ -38,7 +38,7 @@ class Server:
             self.leader.ask(self.machines.request(Pull, cursor=request.id))
 
     def totals(self) -> dict[str, dict[str, Any]]:
-        rows = summed_rows([self.log.totals(self.leader.database)])
+        rows = summed_rows([self.log.totals(self.leader.machine.replica.databases)])
         return {row[0]: dict(zip(COLUMNS, row, strict=True)) for row in rows}
 
 
@@ -123,6 +123,7 @@ def test_a_write_that_waits_is_slow() -> None:
         "query": query,
         "query_id": query_id(query),
         "user": "ada",
+        "database": "neo4j",
         "transaction": transaction_name(GATEWAY, request.id),
         "time_ms": 2000,
         "wait_time_ms": 2000,

@@ -12,6 +12,7 @@ import pytest
 from machines import Machines
 
 from rayft.actors import formats
+from rayft.actors.databases.directory import DatabaseRecord, DirectoryChange
 from rayft.actors.errors import Outdated
 from rayft.actors.raft.messages import Entry, EntryKind
 from rayft.actors.rpc.codec import decode_requests, encode_requests
@@ -22,9 +23,12 @@ from rayft.actors.rpc.requests import Commit, Pull, Unknown
 from rayft.actors.state_machine import log_commands
 from rayft.actors.state_machine.log_commands import (
     ClusterNamed,
+    DatabasesChanged,
     DigestAsked,
     FormatRaised,
     LogArchived,
+    RestoreEnded,
+    TransactionId,
     Transactions,
 )
 from rayft.actors.state_machine.replica import Replica
@@ -53,6 +57,23 @@ ENTRIES = {
         ("010a0300", FormatRaised(3)),
         ("0102" + CLUSTER.encode().hex() + "0300", ClusterNamed(CLUSTER, 3)),
         ("010d" + "0900000000000000" + "e803000000000000", LogArchived(9, 1_000)),
+    ],
+    4: [
+        (
+            "010f0100000007000000" + "01010000000003000000616263",
+            Transactions((), (b"abc",), (), (7,)),
+        ),
+        (
+            "0110" + "00" * 24 + b'[[[8,"abc"]],[7],null]'.hex(),
+            DatabasesChanged(
+                DirectoryChange((DatabaseRecord(8, "abc"),), (7,)), TransactionId(0, 0, 0)
+            ),
+        ),
+        ("0111" + "0000000007000000", DigestAsked((0, 7))),
+        (
+            "0112" + CLUSTER + "09" + "00" * 31 + "07000000",
+            RestoreEnded(CLUSTER, 9, TransactionId(0, 0, 0), 7),
+        ),
     ],
 }
 

@@ -11,10 +11,11 @@ from typing import Any
 import pytest
 from little_cluster import LittleCluster, Server
 
+from rayft.actors.databases.changes import CreateDatabase, encode_change
 from rayft.actors.errors import DirectoryRefused, Diverged, Restart
 from rayft.actors.rpc.peer_messages import DigestFound
 from rayft.actors.rpc.replies import Status
-from rayft.actors.rpc.requests import Administer
+from rayft.actors.rpc.requests import Administer, ChangeDatabases
 from rayft.actors.state_machine import quarantine
 from rayft.actors.state_machine.divergence import DigestWatch, Divergence
 from rayft.actors.state_machine.log_commands import DigestAgreed
@@ -37,12 +38,13 @@ def cluster_with_data(size: int = 3, **settings: Any) -> LittleCluster:
     return cluster
 
 
-def corrupt(server: Server, value: int = 99) -> None:
+def corrupt(server: Server, value: int = 99, name: str = "neo4j") -> None:
     """Write past the log into the graph that the server has in memory."""
     write_set = WriteSet()
     write_set.set_node_property([3], "x", Vector.from_values([value]))
-    server.machine.replica.database.head.apply(write_set)
-    server.machine.replica.database._view = None
+    database = server.machine.replica.databases.named(name)
+    database.head.apply(write_set)
+    database._view = None
 
 
 def compared(cluster: LittleCluster) -> list[int]:
@@ -127,6 +129,20 @@ def test_the_one_that_differs_stops_and_comes_back_with_the_others_state(which: 
             server.die()
             break
     assert cluster.write("CREATE (:Two)").status is Status.DONE
+
+
+def test_a_difference_in_an_idle_database_is_found_and_repaired() -> None:
+    cluster = cluster_with_data()
+    cluster.ask(ChangeDatabases, change=encode_change(CreateDatabase("other")))
+    cluster.write("UNWIND range(0, 5) AS x CREATE ({x: x})", database="other")
+    assert write_until(cluster, lambda: min(compared(cluster)) >= 2)
+    victim = next(s for s in cluster.servers.values() if not s.leads)
+    corrupt(victim, name="other")
+    assert write_until(cluster, lambda: not victim.alive)
+    assert isinstance(victim.ended, Diverged)
+    heal(cluster, victim)
+    roots = [s.machine.replica.databases.named("other").view() for s in cluster.servers.values()]
+    assert len(set(map(digest, roots))) == 1
 
 
 def test_snapshots_are_set_aside_and_nothing_is_deleted() -> None:

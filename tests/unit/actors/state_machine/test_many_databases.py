@@ -5,6 +5,7 @@ from __future__ import annotations
 from typing import Any
 
 import pytest
+from machines import Machines, OneMachine, metadata
 
 from rayft.actors import limits
 from rayft.actors.databases import changes as c
@@ -12,17 +13,18 @@ from rayft.actors.databases.directory import decode_records
 from rayft.actors.raft.messages import EntryKind
 from rayft.actors.raft.ready import RefusalReason
 from rayft.actors.rpc import requests
+from rayft.actors.rpc.codec import decode_requests, encode_requests
 from rayft.actors.rpc.dialects import DIALECTS
 from rayft.actors.rpc.peer_messages import FreshnessTold, SendNote
 from rayft.actors.rpc.replies import Reply, Status
 from rayft.actors.rpc.requests import ANY_STALENESS, Begin, Commit, Request
 from rayft.actors.state_machine import log_commands
+from rayft.actors.storage.backup_file import LogPlace, write_graph
 from rayft.bolt.limits import RESULTS
 from rayft.bolt.packstream import unpack
 from rayft.bolt.records import decode_messages
 from rayft.graph.storage.digest import digest
 from tests.make_request import Autocommit
-from tests.unit.actors.machines import Machines, OneMachine, metadata
 
 REPLACE = c.IfTaken.REPLACE
 NAMES = "MATCH (n) RETURN n.name ORDER BY n.name"
@@ -327,3 +329,43 @@ def test_procedures_know_the_name_of_their_database(bench: Bench) -> None:
         "RETURN metadata.databaseName"
     )
     assert values(bench.query("captured", query)) == ["captured"]
+
+
+def test_an_older_server_is_sent_no_request_for_another_database() -> None:
+    sent = [Begin(id=1, database=name) for name in ("", "memgraph", "one")]
+    assert list(map(type, decode_requests(encode_requests(sent, 3)))) == [
+        Begin,
+        Begin,
+        requests.Unknown,
+    ]
+
+
+@pytest.mark.parametrize(
+    ("meanwhile", "refusal"),
+    [
+        (c.AlterDatabase("two", online=False), ""),
+        (c.CreateDatabase("two", REPLACE), "DatabaseUnavailable"),
+        (c.AlterDatabase("two", read_only=True), "WriteOnReadOnlyAccessDatabase"),
+        (c.AlterDatabase("two", memory_bytes_max=10), "LimitReached"),
+    ],
+)
+def test_a_backup_is_restored_into_the_database_in_which_that_began(
+    bench: Bench, meanwhile: c.Change, refusal: str
+) -> None:
+    def step(verb: str, **parameters: Any) -> Reply:
+        text = f"RESTORE DATABASE {verb}"
+        return bench.answer(
+            bench.request(requests.Restore, text, parameters=parameters, database="two")
+        )
+
+    bench.add("one", "a")
+    root = bench.leader.machine.replica.databases.named("one").view()
+    pieces = write_graph(root, LogPlace(1, 1, "ab" * 16), "2026-01-01T00:00:00Z")
+    data = b"".join(pieces)
+    (_, ((name,),)), _ = unpack(step("BEGIN", size=len(data), replace=False).body, 0, RESULTS)
+    step("PART", restore=name, offset=0, data=data)
+    bench.change(meanwhile)
+    assert code(step("END", restore=name)) == refusal
+    bench.change(c.AlterDatabase("two", online=True))
+    expected = [["a"], [] if refusal else ["a"], []]
+    assert [bench.names(database) for database in ("one", "two", "neo4j")] == expected
