@@ -94,6 +94,7 @@ EXAMPLES = [
     "CALL dbms.cluster.routing.getRoutingTable({})",
     "CALL dbms.showCurrentUser()",
     "CALL dbms.listConnections()",
+    "CALL gds.listProgress()",
     "CALL dbms.killConnection('bolt-0')",
     "CALL dbms.killConnections([])",
     "CALL tx.getMetaData()",
