@@ -21,7 +21,7 @@ from functools import partial
 from rayft.actors import formats, limits
 from rayft.actors.databases.directory import FIRST, DatabaseRecord, Directory
 from rayft.actors.execution.context import RequestContext, Stage
-from rayft.actors.execution.database import Database
+from rayft.actors.execution.database import open_graph
 from rayft.actors.execution.executor import Executor
 from rayft.actors.execution.failures import failure, no_room
 from rayft.actors.execution.results import Cursor
@@ -69,10 +69,10 @@ class Backups:
             place = replace(place, cluster_id=first.uuid.replace("-", ""))
 
         def graph_of(record: DatabaseRecord) -> Root:
-            stored, copy = graphs[record.number], Database(record, databases)
-            copy.reset(record, stored.fork() if isinstance(stored, Root) else stored)
-            copy.head.changes = copy.head.changes.without_transactions()
-            return copy.head
+            stored = graphs[record.number]
+            root = open_graph(record, stored.fork() if isinstance(stored, Root) else stored)
+            root.changes = root.changes.without_transactions()
+            return root
 
         # Clients of earlier releases name no database, and read only the format of one graph.
         is_one_graph = first is not None and len(directory) == 1 and not context.request.database

@@ -43,7 +43,7 @@ from rayft.graph.storage.growth import data_bytes
 from rayft.graph.storage.store import IdAllocator, Root
 from rayft.graph.storage.write_set import WriteSet
 
-__all__ = ["READ_ONLY", "Database", "Databases", "View"]
+__all__ = ["READ_ONLY", "Database", "Databases", "View", "open_graph"]
 
 READ_ONLY = "Neo.ClientError.General.WriteOnReadOnlyAccessDatabase"
 # Databases in each comparison of digests besides those that were written.
@@ -62,6 +62,16 @@ class View:
     term: int = 0
     version: int = 0
     ids: IdAllocator | None = None
+
+
+def open_graph(record: DatabaseRecord, stored: Root | StoredRoot | None) -> Root:
+    """Open a database's graph, or make the empty one if nothing is stored."""
+    root = Root.empty() if stored is None else opened(stored)
+    if stored is None and record.capture != OFF:
+        branch = int(record.uuid[:8], 16)
+        root.changes = root.changes.set(LogSettings(record.capture, "", branch))
+    root.database = record.uuid
+    return root
 
 
 class Database:
@@ -102,12 +112,7 @@ class Database:
     @cached_property
     def head(self) -> Root:
         """The graph with all writes so far. Its first use opens or creates the graph."""
-        record = self.record
-        root = Root.empty() if self._stored is None else opened(self._stored)
-        if self._stored is None and record.capture != OFF:
-            branch = int(record.uuid[:8], 16)
-            root.changes = root.changes.set(LogSettings(record.capture, "", branch))
-        root.database = record.uuid
+        root = open_graph(self.record, self._stored)
         if root is self._stored:  # of a snapshot that is no checkpoint
             self.set_changed()
         self._databases.open[self] = None

@@ -171,10 +171,13 @@ def components(edition: str) -> Procedure:
 
 def components_25(plain: Procedure) -> Procedure:
     """Make what ``dbms.components`` is in Cypher 25. Programs for Neo4j 5 expect a single row."""
+    run = plain.run
+    if run is None:  # a user's procedure has taken the name
+        return replace(plain, name="@dbms.components")
     return replace(
         plain,
         name="@dbms.components",
-        run=lambda root, arguments: [*plain.run(root, arguments), ("Cypher", ["5", "25"], "")],
+        run=lambda root, arguments: [*run(root, arguments), ("Cypher", ["5", "25"], "")],
     )
 
 

@@ -14,6 +14,7 @@ from typing import Any
 from rayft.graph.cypher.literals import quoted_name
 from rayft.graph.cypher.operators.base import ONE_ROW, Execution
 from rayft.graph.cypher.parser.lexer import tokenize
+from rayft.graph.cypher.runtime.budget import Budget
 from rayft.graph.cypher.runtime.evaluation import Context
 from rayft.graph.cypher.runtime.references import boxed
 from rayft.graph.cypher.syntax import Mode
@@ -52,7 +53,12 @@ def prepare_statement(context: Context, text: str, *, writes: bool) -> Any:
         raise LimitError(f"Statements run within each other more than {_NESTING_MAX} levels deep.")
     if context.prepare is None:
         raise CypherArgumentError("A statement cannot run within this one.")
-    if _names_default_database(text) and context.budget.caller.database != "neo4j":
+    budget = context.budget
+    if (
+        isinstance(budget, Budget)
+        and _names_default_database(text)
+        and budget.caller.database != "neo4j"
+    ):
         raise CypherArgumentError(
             "A statement within another one runs in the same database, so it cannot USE neo4j."
         )
