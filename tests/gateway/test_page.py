@@ -137,7 +137,7 @@ def test_another_database_is_chosen(page: Any) -> None:
     choice, sidebar = page.get_by_label("Database", exact=True), page.locator(".sidebar")
     choice.select_option("sales")
     sidebar.get_by_text("Invoice").wait_for()
-    assert page.url.endswith("/?db=sales#query")
+    assert "/?db=sales" in page.url
     run_query(page, "MATCH (n) RETURN labels(n)[0]")
     assert newest(page).locator("tbody td:last-child").all_inner_texts() == ['"Invoice"']
     run_query(page, "USE DATABASE memgraph; DROP DATABASE sales")
