@@ -153,6 +153,8 @@ class Checks:
             }
         shadow.written.clear()
         if not host.damage:  # which the server is to find by itself
+            if process.assembly.case is not None:
+                fail("Durable snapshot", f"server {host.id}: {process.assembly.case.found}")
             self.compare(process)
         self._attach(process, shadow)
 
