@@ -35,7 +35,7 @@ from rayft.graph.cypher.codegen import policy
 from rayft.graph.cypher.functions.definition import Functions
 from rayft.graph.cypher.procedures.procedures import Procedure, Procedures
 from rayft.graph.engine import Engine
-from tests.simulation.disk import PowerCut
+from tests.simulation.disk import PowerCut, Trap
 from tests.simulation.world import US, SimulationFailure
 
 if TYPE_CHECKING:
@@ -55,6 +55,7 @@ def _engine(server: int, procedures: Procedures, functions: Functions, load: Pro
 
 
 SWEEP_US = 250_000
+CHECKPOINT_CUTS = 0.15
 NEVER = 1 << 62
 # 2030-01-01, in seconds since 1970.
 START_SECONDS = 1_893_456_000
@@ -302,7 +303,9 @@ class Process:
             removed=self._removed,
             dismiss=self._dismiss,
             write_pulse=self._write_pulse,
-            spawn=lambda name, task: self.after(random.randint(0, 20 * swarm.disk_us), task),
+            spawn=lambda name, task: self.after(
+                random.randint(0, 20 * swarm.disk_us), partial(self._run_spawned, name, task)
+            ),
             new_engine=partial(_engine, self.host.id),
             core={
                 "append_entries_max": swarm.append_entries_max,
@@ -313,6 +316,20 @@ class Process:
                 "persist_stall_max_ms": 4 * swarm.election_timeout_max_ms,
             },
         )
+
+    def _run_spawned(self, name: str, task: Callable[[], None]) -> None:
+        """Run what has a thread of its own. Now and then the power goes amid a checkpoint."""
+        disk, world = self.host.disk, self.world
+        aims = name == "snapshot" and world.swarm.checkpoint_us and not world.network.calm
+        if not aims or disk.trap is not None or self.random.random() > CHECKPOINT_CUTS:
+            task()
+            return
+        steps = "create", "sync", "rename", "remove"
+        disk.trap = Trap("power", steps, self.random.randint(1, 8))
+        try:
+            task()
+        finally:
+            disk.trap = None
 
     def _time_of_day(self) -> DateTime:
         seconds, microseconds = divmod(self.host.clock.now_us(), US)

@@ -181,19 +181,17 @@ class Swarm:
 
     @classmethod
     def with_checkpoints(cls, seed: int) -> Swarm:
-        """As that seed draws it, with many checkpoints, and power cuts in the disk's operations.
+        """As that seed draws it, with many checkpoints, and with power cuts amid them.
 
         Every third seed has a witness.
         """
         swarm = cls.draw(Random(seed)) if seed % 3 else cls.with_witness(seed)
-        faults = tuple(dict.fromkeys((*swarm.faults, "power at operation")))
         every_us = swarm.election_timeout_max_ms * 1_000
-        swarm = replace(swarm, snapshot_threshold=20, checkpoint_us=every_us)
-        return replace(swarm, faults=faults, upgrades=False)
+        return replace(swarm, snapshot_threshold=20, checkpoint_us=every_us, upgrades=False)
 
     @classmethod
     def with_damage(cls, seed: int) -> Swarm:
-        """As ``with_checkpoints``, with flipped bits as the only fault."""
+        """As ``with_checkpoints``, with flipped bits in place of the drawn faults."""
         return replace(cls.with_checkpoints(seed), faults=("bit flip",))
 
     @property
