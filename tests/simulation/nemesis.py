@@ -490,6 +490,8 @@ class Nemesis:
         host.die("to be damaged")
         kinds = ".wal", ".snapshot", ".blocks"
         paths = [path for path in host.disk.paths() if path.endswith(kinds)]
+        if self.world.swarm.checkpoint_us:  # the newest blocks, which are live for certain
+            paths = [path for path in paths if path.endswith(".blocks")][-1:]
         if not paths:
             return False
         path = random.choice(paths)
