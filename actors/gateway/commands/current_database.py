@@ -14,7 +14,7 @@ from rayft.graph.cypher.syntax import commands as c
 __all__ = ["FUNCTIONS", "resolved", "with_current"]
 
 # The handle, and Java's driver, take any connection of their pool for each query of a session.
-_ROTATING_AGENTS: Final = ("rayft", "neo4j-java")
+_ROTATING_AGENTS: Final = ("rayft", "neo4j-java/")
 
 
 async def resolved(context: Context, name: str) -> str:
