@@ -20,7 +20,8 @@ from prometheus_client import CollectorRegistry, Gauge, generate_latest
 from prometheus_client.core import HistogramMetricFamily
 from prometheus_client.registry import Collector
 
-from rayft.actors.databases.directory import SYSTEM_DATABASE
+from rayft.actors.auth.roles import BUILT_IN
+from rayft.actors.databases.directory import DEFAULT_DATABASE, SYSTEM_DATABASE
 from rayft.actors.errors import RayftError
 from rayft.actors.gateway.cluster.caller import Caller
 from rayft.actors.gateway.cluster.client import Client, Login
@@ -37,6 +38,8 @@ __all__ = ["Metrics"]
 SECONDS = (0.001, 0.003, 0.01, 0.03, 0.1, 0.3, 1.0, 3.0, 10.0, 30.0, 100.0)
 
 _VOTERS = ("leader", "follower", "witness")  # roles in SHOW SERVERS
+
+_DEFAULT_SIZES = ("vertex_count", "edge_count")
 
 # By the items of SHOW STORAGE INFO.
 _STORAGE = {
@@ -127,7 +130,12 @@ class Metrics:
         ``login`` is that of the client; without one, no database is named.
         """
         storage, raft, members = await self._ask()
-        largest = await self._largest_databases(login) if raft is not None and login else []
+        largest: list[Any] = []
+        if raft is not None and login:
+            largest = await self._largest_databases(login)
+            listed = any(name == DEFAULT_DATABASE for name, *_ in largest)
+            if not listed and not await self._has_built_in_roles_only(login):
+                storage = [row for row in storage if row[1] not in _DEFAULT_SIZES]
         # From here on nothing waits, so two who ask at once cannot mix what they are told.
         for gauge in self._server_gauges:
             gauge.clear()
@@ -160,6 +168,16 @@ class Metrics:
         except (GraphError, RayftError, ServerLost, TimeoutError):
             return []
         return next((value for _, item, value in rows if item == "largest_databases"), [])
+
+    async def _has_built_in_roles_only(self, login: Login) -> bool:
+        """Whether a user is no tenant. One that exists only to collect metrics has no role."""
+        caller = Caller(self._router, Client(login=login), SYSTEM_DATABASE)
+        request = requests.ShowMyself(read_only=True, staleness_ms_max=requests.ANY_STALENESS)
+        try:
+            users = await caller.ask(self._router.view.home, request)
+        except (GraphError, RayftError, ServerLost, TimeoutError):
+            return False
+        return all(role in BUILT_IN for user in users for role in user["roles"])
 
     async def _ask(self) -> tuple[list[Any], Any, Iterable[dict[str, Any]]]:
         """Ask the home server for its storage, its Raft role and, if it leads, the members."""

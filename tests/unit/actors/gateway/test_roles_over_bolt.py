@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+from base64 import b64encode
 from collections.abc import Iterator
 from contextlib import ExitStack
 from typing import Any
@@ -10,9 +11,13 @@ import neo4j
 import pytest
 from bolt_cluster import BoltCluster
 from neo4j.exceptions import Forbidden, Neo4jError
+from websockets.datastructures import Headers
+from websockets.http11 import Request
 
 from rayft.actors.auth import passwords
 from rayft.actors.auth.authentication_settings import AuthenticationSettings
+from rayft.actors.gateway.connections.metrics import Metrics
+from rayft.actors.gateway.connections.pages import Pages
 from rayft.actors.gateway.security.audit import AuditLog
 
 FORBIDDEN = "Security.Forbidden"
@@ -343,3 +348,19 @@ def test_a_transaction_stays_with_the_user_who_has_begun_it(site: Site) -> None:
             pytest.raises(Forbidden, match="Another user"),
         ):
             session.run(SECRETS).consume()
+
+
+@pytest.mark.parametrize(("user", "told"), [("ada", True), ("monitor", True), ("sam", False)])
+def test_metrics_keep_the_size_of_the_default_database_from_tenants(
+    site: Site, user: str, told: bool
+) -> None:
+    site.ask("ada", "CREATE USER monitor IF NOT EXISTS SET PASSWORD 'secret'")
+    leader = site.cluster.leader()
+    router = site.cluster.routers[leader]
+    pages = Pages(router, site.cluster.authenticators[leader], Metrics(router))
+    token = f"Basic {b64encode(f'{user}:secret'.encode()).decode()}"
+    request = Request("/metrics", Headers(Authorization=token))
+    text = site.cluster.wait(pages.answer(request, "127.0.0.1", False)).text
+    assert "\nrayft_leader{" in text
+    assert ("\nrayft_nodes{" in text) == ("\nrayft_relationships{" in text) == told
+    assert ('database="bank"' in text) == (user == "ada")
