@@ -48,6 +48,7 @@ __all__ = [
     "LEADER_SWITCH",
     "LOCK_CLIENT_STOPPED",
     "MEMORY_POOL_OUT_OF_MEMORY",
+    "MERGE_CONFLICT",
     "NOT_A_LEADER",
     "NO_THREADS_AVAILABLE",
     "OUTDATED",
@@ -92,6 +93,7 @@ DATABASE_NOT_FOUND = "Neo.ClientError.Database.DatabaseNotFound"
 DATABASE_LIMIT_REACHED = "Neo.DatabaseError.Database.DatabaseLimitReached"
 EXISTING_ALIAS = "Neo.ClientError.Database.ExistingAliasFound"
 EXISTING_DATABASE = "Neo.ClientError.Database.ExistingDatabaseFound"
+MERGE_CONFLICT = "Neo.ClientError.Database.MergeConflict"
 
 # Transactions and bookmarks
 INVALID_BOOKMARK = "Neo.ClientError.Transaction.InvalidBookmark"

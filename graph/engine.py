@@ -36,6 +36,7 @@ from rayft.graph.cypher.parser.normalise import normalise
 from rayft.graph.cypher.parser.parser import parse
 from rayft.graph.cypher.plan import HIDDEN
 from rayft.graph.cypher.prepared import Prepared, Shape
+from rayft.graph.cypher.procedures.branch_procedures import BRANCH_PROCEDURES
 from rayft.graph.cypher.procedures.bulk_procedures import BULK_PROCEDURES
 from rayft.graph.cypher.procedures.cdc_procedures import CHANGE_PROCEDURES
 from rayft.graph.cypher.procedures.fulltext_procedures import FULLTEXT_PROCEDURES
@@ -107,6 +108,7 @@ class Engine:
             **VECTOR_PROCEDURES,
             **FULLTEXT_PROCEDURES,
             **CHANGE_PROCEDURES,
+            **BRANCH_PROCEDURES,
             **BULK_PROCEDURES,
             **MEMGRAPH_PROCEDURES,
             **algorithms,

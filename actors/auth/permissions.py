@@ -12,7 +12,14 @@ from fnmatch import translate
 from functools import cached_property, lru_cache
 from typing import Final
 
-from rayft.actors.auth.roles import EVERY_DATABASE, HOME_DATABASE, Privilege, Role
+from rayft.actors.auth.roles import (
+    EVERY_DATABASE,
+    HOME_DATABASE,
+    OWNER,
+    RESTRICTED_OWNER,
+    Privilege,
+    Role,
+)
 from rayft.graph import privileges as graph
 from rayft.graph.cypher.syntax.privileges import (
     DEFINITIONS,
@@ -75,6 +82,14 @@ class Allowed:
             new_types=self.allows(_P.CREATE_TYPE),
             new_keys=self.allows(_P.CREATE_KEY),
         )
+
+    @cached_property
+    def in_own_branch(self) -> Allowed:
+        """What the user may do in an own branch of this database. Denials hold there, too."""
+        if not self.allows(_P.BRANCH):
+            return self
+        added = OWNER if self.sees_all else RESTRICTED_OWNER
+        return Allowed((*self.privileges, *added.privileges))
 
     @property
     def sees_all(self) -> bool:

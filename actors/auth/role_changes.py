@@ -234,6 +234,11 @@ def _numbers(change: ChangePrivileges, directory: Directory) -> list[int]:
     numbers = []
     for name in change.databases:
         if (record := directory.named(name)) is not None:
+            if record.is_branch:
+                raise refused(
+                    f"'{record.name}' is a branch, and has the privileges of its parent. Name "
+                    f"'{record.parent_names[0]}' instead"
+                )
             numbers.append(record.number)
         elif name.lower() != SYSTEM_DATABASE:
             raise refused(f"There is no database '{name:.100}'", codes.DATABASE_NOT_FOUND)

@@ -28,7 +28,9 @@ __all__ = [
     "EVERY_DATABASE",
     "FIRST_ROLES",
     "HOME_DATABASE",
+    "OWNER",
     "PUBLIC",
+    "RESTRICTED_OWNER",
     "Privilege",
     "Role",
     "RoleChange",
@@ -125,6 +127,7 @@ _ADMIN: Final = (
     _P.TRANSACTION_MANAGEMENT,
     _P.READ_CHANGES,
     _P.BACKUP,
+    _P.BRANCH,
     _P.ALL_DBMS,
 )
 
@@ -136,6 +139,12 @@ BUILT_IN: Final[Mapping[str, Role]] = {
     "publisher": _granted(*_EDITOR),
     "reader": _granted(*_READER),
 }
+# What the privilege BRANCH adds in a branch that the user has created.
+OWNER: Final = _granted(_P.WRITE, _P.NAME_MANAGEMENT, _P.INDEX_MANAGEMENT, _P.CONSTRAINT_MANAGEMENT)
+# For a user from whom something is hidden. Other labels, or a constraint, could reveal it.
+RESTRICTED_OWNER: Final = _granted(
+    _P.CREATE, _P.DELETE, _P.SET_PROPERTY, _P.NAME_MANAGEMENT, _P.INDEX_MANAGEMENT
+)
 # The roles of a new cluster. Unlike Neo4j's, PUBLIC opens no database and no file.
 FIRST_ROLES: Final[Mapping[str, Role]] = {
     PUBLIC: _granted(_P.EXECUTE_PROCEDURE, _P.EXECUTE_FUNCTION),

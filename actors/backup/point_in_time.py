@@ -183,6 +183,7 @@ def replay(
     """Apply the archived log to a backup's graphs up to ``moment``. Raises ``BackupRefused``."""
     cut = _cut(location, plan, moment)
     replica = Replica()
+    replica.has_branches = False
     directory = contents.directory
     if isinstance(contents.head, DatabasesHead):
         replica.format = formats.DATABASES

@@ -9,13 +9,14 @@ from __future__ import annotations
 import re
 from dataclasses import dataclass
 from enum import Enum
-from typing import Final, TypeAlias
+from typing import ClassVar, Final, TypeAlias
 
 from msgspec import MsgspecError, Struct, json, structs
 
 from rayft.actors.databases.directory import (
     DEFAULT_ALIAS,
     DEFAULT_DATABASE,
+    SEPARATOR,
     SYSTEM_DATABASE,
     DatabaseRecord,
     Directory,
@@ -28,17 +29,26 @@ from rayft.graph.errors import GraphError
 __all__ = [
     "AlterAlias",
     "AlterDatabase",
+    "BranchChange",
+    "BranchConflicts",
     "Change",
     "Circumstances",
     "CreateAlias",
+    "CreateBranch",
     "CreateDatabase",
+    "DatabaseChange",
     "DropAlias",
+    "DropBranch",
     "DropDatabase",
     "IfTaken",
+    "MergeBranch",
     "RenameDatabase",
+    "ResetBranch",
+    "check_room",
     "decide",
     "decode_change",
     "encode_change",
+    "refused",
 ]
 
 # Neo4j's rule, and the underscores that Memgraph allows.
@@ -108,7 +118,36 @@ class DropAlias(_Change, frozen=True):
     if_exists: bool = False
 
 
-Change: TypeAlias = (
+class BranchChange(_Change, frozen=True):
+    """A statement about the branch ``name``, on which ``branches.py`` decides."""
+
+    parent: str = ""  # if the statement names one
+    session: str = ""  # the database of the client's session
+    keeps_writes: ClassVar[bool] = False
+
+
+class CreateBranch(BranchChange, frozen=True):
+    if_taken: IfTaken = IfTaken.FAIL
+    lifetime_ms: int = 0  # 0 for no limit
+
+
+class ResetBranch(BranchChange, frozen=True):
+    pass
+
+
+class DropBranch(BranchChange, frozen=True):
+    if_exists: bool = False
+
+
+class MergeBranch(BranchChange, frozen=True):
+    keeps_writes: ClassVar[bool] = True
+
+
+class BranchConflicts(BranchChange, frozen=True):
+    """List what stands in the way of a merge, and change nothing."""
+
+
+DatabaseChange: TypeAlias = (
     CreateDatabase
     | AlterDatabase
     | RenameDatabase
@@ -116,6 +155,9 @@ Change: TypeAlias = (
     | CreateAlias
     | AlterAlias
     | DropAlias
+)
+Change: TypeAlias = (
+    DatabaseChange | CreateBranch | ResetBranch | DropBranch | MergeBranch | BranchConflicts
 )
 _DECODER: Final = json.Decoder(Change)
 
@@ -127,6 +169,7 @@ class Circumstances:
     uuid: str  # for a new database
     now_ms: int  # since 1970
     databases_max: int
+    user: str = ""  # who asks
 
 
 def encode_change(change: Change) -> bytes:
@@ -142,17 +185,46 @@ def decode_change(data: bytes) -> Change:
     return change
 
 
-def decide(change: Change, directory: Directory, given: Circumstances) -> DirectoryChange | None:
+def decide(
+    change: DatabaseChange, directory: Directory, given: Circumstances
+) -> DirectoryChange | None:
     """Work out what a statement does to the directory; None if it does nothing.
 
     Raises ``GraphError`` if the statement is refused.
     """
+    decided = _decide(change, directory, given)
+    if decided is None:
+        return None
+    for record in filter(None, map(directory.numbered, decided.dropped)):
+        if branches := [branch.name for branch in directory.branches_of(record)]:
+            raise refused(
+                f"The database '{record.name}' has the branches {', '.join(branches[:10])}. Drop "
+                "them first, with DROP BRANCH"
+            )
+    renamed = [
+        structs.replace(
+            branch,
+            name=f"{parent.name}{SEPARATOR}{branch.name.partition(SEPARATOR)[2]}",
+            parent_names=parent.names,
+        )
+        for parent in decided.stored
+        for branch in directory.branches_of(parent)
+        if branch.parent_names != parent.names
+    ]
+    return structs.replace(decided, stored=(*decided.stored, *renamed))
+
+
+def _decide(
+    change: DatabaseChange, directory: Directory, given: Circumstances
+) -> DirectoryChange | None:
     name = change.name.lower()
     if name == SYSTEM_DATABASE:
         if isinstance(change, CreateDatabase) and change.if_taken is IfTaken.SKIP:
             return None
-        raise _refused("The database 'system' cannot be changed", codes.UNSUPPORTED_COMMAND)
+        raise refused("The database 'system' cannot be changed", codes.UNSUPPORTED_COMMAND)
     found = directory.named(name)
+    if found is not None and found.is_branch and not isinstance(change, AlterDatabase):
+        raise refused(f"'{found.name}' is a branch. Use RESET BRANCH or DROP BRANCH")
     if isinstance(change, CreateDatabase):
         return _create(name, change, found, directory, given)
     if isinstance(change, (CreateAlias, AlterAlias, DropAlias)):
@@ -170,7 +242,7 @@ def decide(change: Change, directory: Directory, given: Circumstances) -> Direct
             raise _exists(new_name, taken)
         return DirectoryChange((structs.replace(found, name=new_name),))
     if found.aliases and not change.with_aliases:
-        raise _refused(
+        raise refused(
             f"The database '{name}' has the aliases {', '.join(found.aliases[:10])}. Drop them "
             "first, or add CASCADE ALIASES"
         )
@@ -186,14 +258,9 @@ def _create(
 ) -> DirectoryChange | None:
     if found is None:
         if change.guarded and directory.inherited:
-            raise _refused(_INHERITED.format(name=name[:100]), codes.UNSUPPORTED_COMMAND)
+            raise refused(_INHERITED.format(name=name[:100]), codes.UNSUPPORTED_COMMAND)
         _checked_name(name)
-        if len(directory) >= given.databases_max:
-            raise _refused(
-                f"This cluster has {len(directory)} databases, which is its limit. Drop one, or "
-                "start the servers with a higher --max_databases",
-                codes.DATABASE_LIMIT_REACHED,
-            )
+        check_room(directory, given)
     elif change.if_taken is IfTaken.SKIP:
         return None
     elif change.if_taken is IfTaken.FAIL or name not in (found.name, DEFAULT_ALIAS):
@@ -211,11 +278,21 @@ def _create(
     return DirectoryChange((record,), () if found is None else (found.number,))
 
 
+def check_room(directory: Directory, given: Circumstances) -> None:
+    """Raise ``GraphError`` if the cluster may not have another database or branch."""
+    if len(directory) >= given.databases_max:
+        raise refused(
+            f"This cluster has {len(directory)} databases, which is its limit. Drop one, or "
+            "start the servers with a higher --max_databases",
+            codes.DATABASE_LIMIT_REACHED,
+        )
+
+
 def _alter(
     change: AlterDatabase, found: DatabaseRecord, directory: Directory
 ) -> DirectoryChange | None:
     if change.fallback is not None and found.name != DEFAULT_DATABASE:
-        raise _refused(f"Only the database '{DEFAULT_DATABASE}' has the option fallback")
+        raise refused(f"Only the database '{DEFAULT_DATABASE}' has the option fallback")
     fields = ("online", "read_only", "language", "memory_bytes_max")
     values = {field: value for field in fields if (value := getattr(change, field)) is not None}
     altered = structs.replace(found, **values)
@@ -227,12 +304,12 @@ def _alter(
 def _check_removable(name: str, found: DatabaseRecord) -> None:
     """Raise ``GraphError`` unless the database may be dropped or renamed under this name."""
     if found.name == DEFAULT_DATABASE:
-        raise _refused(
+        raise refused(
             "The default database cannot be dropped or renamed. CREATE OR REPLACE DATABASE "
             f"{DEFAULT_DATABASE} empties it"
         )
     if name != found.name:
-        raise _refused(f"'{name}' is an alias of '{found.name}'. Name the database itself")
+        raise refused(f"'{name}' is an alias of '{found.name}'. Name the database itself")
 
 
 def _change_alias(
@@ -247,7 +324,7 @@ def _change_alias(
         if not is_alias:
             if change.if_exists:
                 return None
-            raise _refused(f"There is no alias '{name[:100]}'", codes.DATABASE_NOT_FOUND)
+            raise refused(f"There is no alias '{name[:100]}'", codes.DATABASE_NOT_FOUND)
     elif holder is None:
         _check_new_alias(name, directory, given)
     elif change.if_taken is IfTaken.SKIP:
@@ -255,7 +332,7 @@ def _change_alias(
     elif change.if_taken is IfTaken.FAIL or not is_alias:
         raise _exists(name, holder)
     if name == DEFAULT_ALIAS:
-        raise _refused(f"The alias '{name}' always stands for the default database")
+        raise refused(f"The alias '{name}' always stands for the default database")
     stored = []
     if holder is not None:
         others = tuple(alias for alias in holder.aliases if alias != name)
@@ -270,18 +347,20 @@ def _change_alias(
 
 def _target(name: str, directory: Directory) -> DatabaseRecord:
     if name == SYSTEM_DATABASE:
-        raise _refused("The database 'system' cannot have an alias", codes.UNSUPPORTED_COMMAND)
+        raise refused("The database 'system' cannot have an alias", codes.UNSUPPORTED_COMMAND)
     target = directory.named(name)
     if target is None:
         raise not_found(name)
+    if target.is_branch:
+        raise refused(f"'{target.name}' is a branch, and a branch cannot have an alias")
     if name not in (target.name, DEFAULT_ALIAS):
-        raise _refused(f"'{name}' is an alias itself. Name its database, '{target.name}'")
+        raise refused(f"'{name}' is an alias itself. Name its database, '{target.name}'")
     return target
 
 
 def _checked_name(name: str) -> str:
     if not _NAME.fullmatch(name) or name.startswith(SYSTEM_DATABASE):
-        raise _refused(
+        raise refused(
             f"'{name[:100]}' cannot be the name of a database. A name has 3 to 63 ASCII letters, "
             "digits, dots, dashes or underscores. It begins with a letter or digit, but not with "
             "'system', and does not end with a dot or dash"
@@ -292,12 +371,12 @@ def _checked_name(name: str) -> str:
 def _check_new_alias(name: str, directory: Directory, given: Circumstances) -> None:
     usable = name.isprintable() and name == name.strip() and not set(name) & set("@`")
     if not (usable and 1 <= len(name) <= _ALIAS_CHARS_MAX):
-        raise _refused(
+        raise refused(
             f"{name[:100]!r} cannot be an alias. An alias has 1 to {_ALIAS_CHARS_MAX} printable "
             "characters other than @ and `, and no space at either end"
         )
     if directory.name_count >= _NAMES_PER_DATABASE_MAX * given.databases_max:
-        raise _refused(
+        raise refused(
             f"This cluster has {directory.name_count} names and aliases of databases, which is its "
             "limit. Drop an alias, or start the servers with a higher --max_databases",
             codes.DATABASE_LIMIT_REACHED,
@@ -306,9 +385,10 @@ def _check_new_alias(name: str, directory: Directory, given: Circumstances) -> N
 
 def _exists(name: str, found: DatabaseRecord) -> GraphError:
     if name == found.name:
-        return _refused(f"The database '{name}' already exists", codes.EXISTING_DATABASE)
-    return _refused(f"The alias '{name}' already exists, for '{found.name}'", codes.EXISTING_ALIAS)
+        return refused(f"The database '{name}' already exists", codes.EXISTING_DATABASE)
+    return refused(f"The alias '{name}' already exists, for '{found.name}'", codes.EXISTING_ALIAS)
 
 
-def _refused(what: str, code: str = codes.STATEMENT_ARGUMENT_ERROR) -> GraphError:
+def refused(what: str, code: str = codes.STATEMENT_ARGUMENT_ERROR) -> GraphError:
+    """The error for a statement that changes nothing. ``what`` says why."""
     return GraphError(f"{what}. Nothing was changed.", code=code)

@@ -4,7 +4,8 @@ Clients know a database by its name or an alias. Servers and the log know it by 
 is never used again. So a late COMMIT cannot land in a new database that has the name of an old one.
 
 There is always a database called ``neo4j``, the default. It has the number 0 until it is replaced.
-``system`` has no graph, and is not in the directory.
+``system`` has no graph, and is not in the directory. A branch is a database with a parent, and has
+the name ``parent@branch`` (``branches.py``).
 """
 
 from __future__ import annotations
@@ -22,6 +23,7 @@ __all__ = [
     "DEFAULT_ALIAS",
     "DEFAULT_DATABASE",
     "FIRST",
+    "SEPARATOR",
     "SYSTEM",
     "SYSTEM_DATABASE",
     "DatabaseRecord",
@@ -35,6 +37,7 @@ __all__ = [
 DEFAULT_DATABASE: Final = "neo4j"
 DEFAULT_ALIAS: Final = "memgraph"
 SYSTEM_DATABASE: Final = "system"
+SEPARATOR: Final = "@"  # between the names of a database and its branch
 # The parts of the table of names, and the numbers in one part of the other table.
 _PARTS: Final = 128
 
@@ -54,6 +57,16 @@ class DatabaseRecord(Struct, frozen=True, array_like=True, gc=False):
     language: int = 5  # the default version of Cypher
     memory_bytes_max: int = 0  # 0 means no limit of its own
     capture: str = "OFF"  # the mode of change data capture (txLogEnrichment)
+    # The other fields are those of a branch.
+    parent: int | None = None  # the number of the database that it was forked from
+    parent_names: tuple[str, ...] = ()  # which say whose home database the parent is
+    owner: str = ""  # the user who created it
+    expires_ms: int = 0  # since 1970; 0 for never
+    key_scope: int = 0  # the earlier number under which its idempotency keys still count
+
+    @property
+    def is_branch(self) -> bool:
+        return self.parent is not None
 
     @property
     def names(self) -> tuple[str, ...]:
@@ -99,7 +112,7 @@ class Directory:
     the operator removes the option ``fallback`` (``changes.py``).
     """
 
-    __slots__ = ("_by_name", "_by_number", "inherited", "next_number")
+    __slots__ = ("_branches", "_by_name", "_by_number", "inherited", "next_number")
 
     def __init__(
         self,
@@ -116,6 +129,7 @@ class Directory:
                 self._by_name.setdefault(hash(name) % _PARTS, {})[name] = record
         self.next_number = next_number
         self.inherited = inherited
+        self._branches: list[DatabaseRecord] | None = None
 
     def __len__(self) -> int:
         return sum(map(len, self._by_number.values()))
@@ -138,9 +152,31 @@ class Directory:
         """The number of names and aliases."""
         return sum(map(len, self._by_name.values()))
 
+    @property
+    def branches(self) -> Sequence[DatabaseRecord]:
+        """The branches of all databases."""
+        if self._branches is None:
+            self._branches = [record for record in self if record.parent is not None]
+        return self._branches
+
+    def branches_of(self, parent: DatabaseRecord) -> list[DatabaseRecord]:
+        return [record for record in self.branches if record.parent == parent.number]
+
+    def without_branches(self) -> Directory:
+        kept = (record for record in self if not record.is_branch)
+        return Directory(kept, self.next_number, self.inherited)
+
     def named(self, name: str) -> DatabaseRecord | None:
-        """The database with a name or alias, in any case."""
+        """The database with a name or alias, in any case. ``alias@name`` finds a branch, too."""
         name = name.lower()
+        found = self._exactly(name)
+        if found is None and SEPARATOR in name:
+            alias, _, branch = name.partition(SEPARATOR)
+            parent = self._exactly(alias)
+            return parent and self._exactly(f"{parent.name}{SEPARATOR}{branch}")
+        return found
+
+    def _exactly(self, name: str) -> DatabaseRecord | None:
         part = self._by_name.get(hash(name) % _PARTS)
         return part.get(name) if part else None
 

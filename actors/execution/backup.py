@@ -2,7 +2,8 @@
 
 ``BACKUP DATABASE`` is answered by the server behind the gateway that is asked, leader or not, with
 rows of bytes; one after another they are a backup file (``storage/backup_file.py``). It holds the
-database of its session. On ``system``, or if the session names no database, it holds all of them.
+database of its session. On ``system``, or if the session names no database, it holds all of them,
+but no branches: each would be a whole copy of its parent.
 
 Graphs are roots, so nobody waits for a backup and a backup waits for nobody: it shows one moment,
 at which its bookmark had been applied, however long the client takes to fetch it. The rows are made
@@ -17,6 +18,8 @@ import weakref
 from collections.abc import Callable, Iterable, Iterator
 from dataclasses import replace
 from functools import partial
+
+from msgspec import structs
 
 from rayft.actors import formats, limits
 from rayft.actors.databases.directory import FIRST, DatabaseRecord, Directory
@@ -58,10 +61,12 @@ class Backups:
         This runs in the state machine's thread, at the log position ``place``.
         """
         databases = self._executor.databases
-        directory, only = databases.directory, ""
+        directory, only = databases.directory.without_branches(), ""
         if context.request.database and context.database is not databases.system:
             only = context.database.name
-            directory = Directory((context.database.record,), inherited=directory.inherited)
+            # A copy of a branch stands alone.
+            chosen = structs.replace(context.database.record, parent=None, parent_names=())
+            directory = Directory((chosen,), inherited=directory.inherited)
         found = (databases.get(record.number) for record in directory)
         graphs = {one.record.number: one.committed() for one in found if one is not None}
         first = databases.directory.numbered(FIRST.number)

@@ -8,13 +8,16 @@ when its log entry is committed.
 An idle database costs one small object. Its graph is opened at its first use, a leader prepares it
 for writes at its first use in the term, and housekeeping visits only those that were written. Where
 many are open, small ones that are not in use are closed again once a checkpoint has them.
+
+A branch begins as a fork of its parent's view. It keeps a second fork as its *base*, for diffs and
+merges. The base is a ``Database`` that no directory lists, so checkpoints treat it like any other.
 """
 
 from __future__ import annotations
 
 import hashlib
 from bisect import bisect
-from collections.abc import Callable, Collection, Iterable, Iterator, Mapping
+from collections.abc import Callable, Collection, Iterable, Iterator, Mapping, Sequence
 from dataclasses import dataclass, replace
 from functools import cached_property
 from itertools import islice
@@ -37,7 +40,7 @@ from rayft.actors.storage.roots import Roots, StoredRoot, opened
 from rayft.bolt import status as codes
 from rayft.graph.engine import Engine
 from rayft.graph.errors import GraphError
-from rayft.graph.storage.cdc.change_log import OFF, LogSettings
+from rayft.graph.storage.cdc.change_log import OFF, ChangeLog, LogSettings
 from rayft.graph.storage.compaction import adopt_columns, compact
 from rayft.graph.storage.growth import data_bytes
 from rayft.graph.storage.store import IdAllocator, Root
@@ -85,7 +88,11 @@ class Database:
     view_version = 0
     swept_version = 0  # the view's version when old conflict keys were last forgotten
     leader_view: View | None = None  # the newest view, once this leader has used the database
-    ids: IdAllocator | None = None  # likewise
+    ids: IdAllocator | None = None  # likewise; a parent and its branches have the same one
+    parent: Database | None = None  # of a branch
+    base: Database | None = None  # likewise; its number is the branch's with all bits inverted
+    # The first node id and relationship id that no branch of this database has ever committed.
+    branch_ids = (0, 0)
     dropped = False
     used_at = -inf  # when a request last named the database
     checkpointed: tuple[Root, StoredRoot] | None = None  # the view, if a checkpoint has stored it
@@ -93,6 +100,7 @@ class Database:
     conflicts = ConflictLog()
     locks = WriteLocks()
     _view: Root | None = None
+    _term_ids: IdAllocator | None = None  # ``ids``, which branches go on using after ``close``
     _is_changed = False  # the committed graph is no longer what ``_stored`` stands for
 
     def __init__(self, record: DatabaseRecord, databases: Databases) -> None:
@@ -169,7 +177,7 @@ class Database:
 
     def scoped(self, idempotency_key: bytes) -> bytes:
         """The form of a client's key in the table of outcomes, which all databases share."""
-        number = self.record.number
+        number = self.record.key_scope or self.record.number
         if not (number and idempotency_key):
             return idempotency_key
         digest = hashlib.blake2b(b"%d:%b" % (number, idempotency_key), digest_size=16).digest()
@@ -207,6 +215,19 @@ class Database:
                 "READ WRITE allows writes again. Nothing was done.",
                 code=READ_ONLY,
             )
+
+    def check_without_branches(self, action: str) -> None:
+        """Raise ``GraphError`` if the database is a branch or has one, and so shares its ids."""
+        if self.record.is_branch:
+            problem = f"'{self.name}' is a branch, and so cannot {action}"
+        elif self._databases.directory.branches_of(self.record):
+            problem = (
+                f"The database '{self.name}' has branches, and so cannot {action}. Drop them "
+                "first; SHOW BRANCHES lists them"
+            )
+        else:
+            return
+        raise GraphError(f"{problem}. Nothing was done.", code=codes.STATEMENT_ARGUMENT_ERROR)
 
     def check_size(self, root: Root) -> None:
         """Raise ``GraphError`` if ``root`` is larger than the database's memory limit."""
@@ -254,8 +275,13 @@ class Database:
         self.leader_view = View(root, index, term, version, self.ids)
 
     def lead(self, index: int, term: int) -> None:
-        """Begin to execute writes as the leader. Transactions of earlier terms will conflict."""
-        ids = IdAllocator(self.head.next_node_id, self.head.next_relationship_id)
+        """Begin to execute writes as the leader. Transactions of earlier terms will conflict.
+
+        The parent of a branch must lead already.
+        """
+        ids = (self.parent or self)._term_ids or IdAllocator(*self.branch_ids)
+        ids.skip_to(self.head.next_node_id, self.head.next_relationship_id)
+        self._term_ids = ids
         if self.locks is Database.locks:
             self.conflicts, self.locks = ConflictLog(), WriteLocks()
         self.version += 1
@@ -267,7 +293,7 @@ class Database:
         """Stop executing writes as the leader, and drop those that are not committed."""
         if self.version != self.view_version:
             self.head, self.view_version = self.view().fork(), self.version
-        self.leader_view = self.ids = None
+        self.leader_view = self.ids = self._term_ids = None
 
 
 class Databases:
@@ -297,7 +323,11 @@ class Databases:
         return self.named(FIRST.name)
 
     def get(self, number: int) -> Database | None:
-        return self._by_number.get(number)
+        """The database with a number, or the base of a branch."""
+        if number >= 0:
+            return self._by_number.get(number)
+        branch = self._by_number.get(~number)
+        return branch and branch.base
 
     def named(self, name: str) -> Database:
         """The database with a name or alias. Raises ``GraphError`` if there is none."""
@@ -312,6 +342,12 @@ class Databases:
         """Record that ``root`` is a database's committed graph after a write."""
         self.uncompacted[database] = self.uncompared[database] = self.unswept[database] = None
         database.set_changed()
+        if (parent := database.parent) is not None:
+            nodes, relationships = parent.branch_ids
+            parent.branch_ids = (
+                max(nodes, root.next_node_id),
+                max(relationships, root.next_relationship_id),
+            )
         record = database.record
         # The directory repeats these two, so that SHOW DATABASES need not open any graph.
         if root.database != record.uuid or root.changes.mode != record.capture:
@@ -349,7 +385,7 @@ class Databases:
         They are up to ``count`` of those written since their last comparison, the default one, and
         a few other open ones in turn, so that damaged memory is found where nobody writes.
         """
-        others = sorted(database.record.number for database in self.open)
+        others = sorted(one.record.number for one in self.open if one.record.number >= 0)
         start = bisect(others, self._last_compared)
         others = (others[start:] + others[:start])[:_IDLE_COMPARED]
         self._last_compared = others[-1] if others else 0
@@ -367,12 +403,30 @@ class Databases:
         for record in change.stored:
             database = self._by_number.get(record.number)
             if database is None:
-                database = self._by_number[record.number] = Database(record, self)
+                database = self._add(record)
+                self._fork(database)
             now = database.record  # a write may have been committed since the leader decided
             database.record = structs.replace(record, uuid=now.uuid, capture=now.capture)
             stored.append(database.record)
         self.directory = self.directory.changed(structs.replace(change, stored=tuple(stored)))
         self._drop(change.dropped)
+
+    def _add(self, record: DatabaseRecord) -> Database:
+        database = self._by_number[record.number] = Database(record, self)
+        if record.parent is not None:
+            database.parent = self._by_number[record.parent]
+            database.base = Database(structs.replace(record, number=~record.number), self)
+        return database
+
+    @staticmethod
+    def _fork(branch: Database) -> None:
+        """Give a new branch and its base the committed graph of its parent, if it has a parent."""
+        if branch.parent is not None and branch.base is not None:
+            for database in (branch, branch.base):
+                root = branch.parent.view().fork()
+                root.changes = ChangeLog()  # those are the parent's
+                database.reset(database.record, root)
+                database.view()
 
     def _drop(self, numbers: Iterable[int]) -> None:
         for number in numbers:
@@ -380,17 +434,30 @@ class Databases:
                 database.dropped, database.leader_view = True, None
                 for listed in (self.open, self.uncompacted, self.uncompared, self.unswept):
                     listed.pop(database, None)
+                if database.base is not None:
+                    self.open.pop(database.base, None)
 
     def roots(self) -> Roots:
         """The committed graphs by number. A database that was never written has none."""
-        found = ((number, database.to_save()) for number, database in self._by_number.items())
+        databases = list(self._by_number.values())
+        bases = [database.base for database in databases if database.base is not None]
+        found = ((one.record.number, one.to_save()) for one in (*databases, *bases))
         return {number: root for number, root in found if root is not None}
 
-    def restore(self, directory: Directory, roots: Roots) -> None:
+    def branch_ids(self) -> list[tuple[int, int, int]]:
+        """The number of each database that has had branches, with its ``branch_ids``."""
+        return [(n, *one.branch_ids) for n, one in self._by_number.items() if any(one.branch_ids)]
+
+    def restore(
+        self, directory: Directory, roots: Roots, branch_ids: Iterable[Sequence[int]] = ()
+    ) -> None:
         """Take the databases of a snapshot or a backup."""
-        for record in directory:
-            database = self._by_number.get(record.number) or Database(record, self)
+        for record in directory:  # a parent comes before its branches
+            database = self._by_number.get(record.number) or self._add(record)
             database.reset(record, roots.get(record.number))
-            self._by_number[record.number] = database
+            if database.base is not None:
+                database.base.reset(database.base.record, roots.get(~record.number))
+        for number, nodes, relationships in branch_ids:
+            self._by_number[number].branch_ids = nodes, relationships
         self.directory = directory
         self._drop([number for number in self._by_number if directory.numbered(number) is None])

@@ -54,6 +54,7 @@ OPERATIONS: Final[Mapping[type[Request], Need]] = {
     requests.ShowLanguage: OpenTo.USER,
     requests.FindDatabase: OpenTo.USER,
     requests.ShowDatabases: OpenTo.USER,
+    requests.ShowBranches: OpenTo.USER,
     requests.ReadPart: Right.READ,  # as RUN
     # The leader checks these by what they ask for.
     requests.ChangeDatabases: Right.READ,
@@ -126,7 +127,7 @@ def database_need(request: Request) -> Need | None:
     return Right.READ
 
 
-def privileges_for_databases(change: changes.Change) -> list[PrivilegeAction]:
+def privileges_for_databases(change: changes.DatabaseChange) -> list[PrivilegeAction]:
     """The privileges that a statement about databases or aliases needs."""
     replaces = getattr(change, "if_taken", None) is changes.IfTaken.REPLACE
     match change:

@@ -14,6 +14,7 @@ from rayft.actors.execution.rights import Guard
 from rayft.actors.rpc.requests import Begin
 from rayft.graph.cypher.runtime.budget import Caller
 from rayft.graph.cypher.syntax import Mode
+from rayft.graph.cypher.syntax.privileges import PrivilegeAction
 from rayft.graph.engine import Prepared
 from rayft.graph.errors import CypherError, GraphError
 from rayft.graph.gds.names import CHANGES_CATALOG
@@ -21,6 +22,7 @@ from rayft.graph.transaction import ACCESS_MODE
 
 __all__ = ["caller_of", "changes_only_catalog", "check_catalog_access"]
 
+_SHOWING_SCHEMA = PrivilegeAction.SHOW_INDEX, PrivilegeAction.SHOW_CONSTRAINT
 _READ_MODE = (
     "Writing in read access mode is not allowed. Use a session or transaction with write access."
 )
@@ -30,12 +32,15 @@ def caller_of(transaction: OpenTransaction, guard: Guard) -> Caller:
     """The user and the database of a transaction."""
     request = transaction.request
     statement = getattr(transaction.running or request, "statement", None)
+    base, record = transaction.database.base, transaction.database.record
     return Caller(
         guard.name(request),
         guard.administers(request),
         transaction.database.name,
         "" if statement is None else statement.query,
         partial(setattr, transaction, "job"),
+        None if base is None else base.recent_root,
+        all(guard.may(request, action, record) for action in _SHOWING_SCHEMA),
     )
 
 

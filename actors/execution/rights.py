@@ -406,14 +406,17 @@ def _impersonated(name: str, asker: User | None, users: Users) -> User:
 
 def _is_home(user: User | None, database: DatabaseRecord) -> bool:
     home = DEFAULT_DATABASE if user is None else user.home or DEFAULT_DATABASE
-    return home == database.name or home in database.aliases
+    return home == database.name or home in database.aliases or home in database.parent_names
 
 
 def _allowed(permissions: Permissions, user: User, database: DatabaseRecord | None) -> Allowed:
     if database is None:
         return permissions.general
     is_home = permissions.has_home_privileges and _is_home(user, database)
-    return permissions.in_database(database.number, is_home)
+    if database.parent is None:
+        return permissions.in_database(database.number, is_home)
+    allowed = permissions.in_database(database.parent, is_home)
+    return allowed.in_own_branch if database.owner == user.name else allowed
 
 
 def _check_password(request: Request, user: User) -> None:
@@ -465,8 +468,13 @@ def _described(action: PrivilegeAction, about: str, database: DatabaseRecord | N
     if definition.scope in (Scope.DBMS, Scope.DATA):
         place = definition.scope.value
     else:
-        place = f"{definition.scope.value} {'*' if database is None else database.name}"
+        place = f"{definition.scope.value} {'*' if database is None else _granted_on(database)}"
     return " ".join(filter(None, ("the privilege", definition.words, about, "ON", place)))
+
+
+def _granted_on(database: DatabaseRecord) -> str:
+    """The name that privileges on a database are granted on. A branch has those of its parent."""
+    return database.parent_names[0] if database.is_branch else database.name
 
 
 def _least_role(action: PrivilegeAction) -> str:

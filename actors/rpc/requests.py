@@ -43,6 +43,7 @@ __all__ = [
     "Run",
     "SetLanguage",
     "Settle",
+    "ShowBranches",
     "ShowDatabases",
     "ShowLanguage",
     "ShowMyself",
@@ -293,10 +294,19 @@ class ShowDatabases(StateRequest, kw_only=True, tag=38):
     for_aliases: bool = False  # the privilege SHOW ALIAS counts, if it is granted or denied
 
 
-class ChangeDatabases(Request, kw_only=True, tag=39):
-    """Have the leader create, alter or drop a database or an alias.
+class ShowBranches(StateRequest, kw_only=True, tag=45):
+    """List the branches that the user may see, or those of them that have one ``parent``.
 
-    The reply has a body only if there was nothing to change.
+    The reply's value is a map: ``records``, and the ``bytes`` of memory that each takes by itself.
+    """
+
+    parent: str = ""
+
+
+class ChangeDatabases(Request, kw_only=True, tag=39):
+    """Have the leader create, alter or drop a database, an alias or a branch.
+
+    The reply has a body only if nothing was changed.
     """
 
     change: bytes  # see ``databases/changes.py``

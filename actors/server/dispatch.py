@@ -21,12 +21,12 @@ from contextlib import suppress
 from functools import partial
 from typing import Any
 
-from rayft.actors.databases.directory import SYSTEM, DatabaseRecord, encode_records
+from rayft.actors.databases.directory import SYSTEM, DatabaseRecord, encode_records, not_found
 from rayft.actors.errors import OLDER, NotLeader
 from rayft.actors.execution import running_transactions
 from rayft.actors.execution.backup import Backups
 from rayft.actors.execution.context import UNBOUND, OpenTransaction, RequestContext
-from rayft.actors.execution.database import View
+from rayft.actors.execution.database import Database, View
 from rayft.actors.execution.failures import failure
 from rayft.actors.raft.messages import PeerBusy
 from rayft.actors.rpc import requests
@@ -40,6 +40,7 @@ from rayft.actors.state_machine.user_registry import identity, shown_users
 from rayft.actors.storage.backup_file import LogPlace
 from rayft.bolt import status as codes
 from rayft.bolt.packer import Packer
+from rayft.graph.branches.sharing import own_bytes
 from rayft.graph.cypher.syntax import Mode
 from rayft.graph.errors import GraphError
 from rayft.graph.transaction import ACCESS_MODE
@@ -300,7 +301,7 @@ class Dispatcher:
         def answer(context: RequestContext, view: View) -> None:
             request, guard = context.request_as(requests.ShowDatabases), self._executor.guard
             directory, home = self._executor.databases.directory, guard.home_database(request)
-            records: Iterable[DatabaseRecord] = directory
+            records: Iterable[DatabaseRecord] = (one for one in directory if not one.is_branch)
             if request.names is not None:
                 named = (directory.named(name or home) for name in request.names)
                 records = dict.fromkeys(filter(None, named))
@@ -313,6 +314,21 @@ class Dispatcher:
             self._executor.reply(context, _packed(context, found, view.index))
 
         self._read(context, answer)
+
+    def _show_branches(self, context: RequestContext) -> None:
+        def answer(index: int, context: RequestContext) -> Reply:
+            request, databases = context.request_as(requests.ShowBranches), self._executor.databases
+            records = (directory := databases.directory).branches
+            if request.parent:
+                if (parent := directory.named(request.parent)) is None:
+                    return failure(request, not_found(request.parent))
+                records = directory.branches_of(parent)
+            seen = [record for record in records if self._executor.guard.may_see(request, record)]
+            sizes = [_own_bytes(databases.get(record.number)) for record in seen]
+            return _packed(context, {"records": encode_records(seen), "bytes": sizes}, index)
+
+        long = self._executor.scheduler.long
+        self._read(context, lambda _, view: long(partial(answer, view.index), context))
 
     def _show_language(self, context: RequestContext) -> Reply:
         self._bind_loosely(context)
@@ -367,6 +383,13 @@ def _packed(context: RequestContext, value: Any, index: int = 0) -> Reply:
     return context.reply(Status.DONE, index, _PACKER.pack(value))
 
 
+def _own_bytes(branch: Database | None) -> int:
+    """The memory that a branch shares with nobody. One that is not open takes none."""
+    if branch is None or branch.base is None or not branch.is_open:
+        return 0
+    return own_bytes(branch.base.recent_root(), branch.recent_root())
+
+
 _IN_TRANSACTION = (requests.Run, requests.Commit, requests.Rollback, requests.Release)
 _IN_DATABASE = (
     requests.Begin,
@@ -413,6 +436,7 @@ _HANDLERS: dict[type[Request], Callable[[Dispatcher, RequestContext], Reply | No
     requests.ChangeOwnPassword: Dispatcher._command,
     requests.FindDatabase: Dispatcher._find_database,
     requests.ShowDatabases: Dispatcher._show_databases,
+    requests.ShowBranches: Dispatcher._show_branches,
     requests.ChangeDatabases: Dispatcher._command,
     requests.Unknown: Dispatcher._unknown,
 }

@@ -21,7 +21,7 @@ from rayft.actors.execution.context import OpenTransaction, RequestContext
 from rayft.actors.execution.database import READ_ONLY, Database
 from rayft.actors.execution.executor import Executor
 from rayft.actors.rpc.dialects import DIALECTS, HANDLE_DIALECT
-from rayft.actors.rpc.requests import Begin, ChangeLog
+from rayft.actors.rpc.requests import Begin, ChangeLog, Request
 from rayft.actors.state_machine.replica import Replica
 from rayft.bolt.errors import BoltError
 from rayft.bolt.records import decode_parameters
@@ -58,10 +58,15 @@ class ChangeStream:
 
     def capture(self, before: Root, write_set: WriteSet, transaction: OpenTransaction) -> None:
         """Add the before-images and the transaction's metadata to a write set."""
-        request, runtime = transaction.request, self._executor.runtime
-        assert isinstance(request, Begin), "no other request begins a transaction that writes"
+        self.capture_for(before, write_set, transaction.request, transaction.began_at)
+
+    def capture_for(
+        self, before: Root, write_set: WriteSet, request: Request, began_at: float
+    ) -> None:
+        """Like ``capture``, for the request that has begun a transaction or a merge."""
+        runtime = self._executor.runtime
         now = date_time_of(runtime.now())
-        began = now - timedelta(seconds=max(0.0, runtime.clock() - transaction.began_at))
+        began = now - timedelta(seconds=max(0.0, runtime.clock() - began_at))
         user = self._executor.guard.name(request)
         mode = before.changes.mode
         metadata = ChangeMetadata(
@@ -70,9 +75,9 @@ class ChangeStream:
             mode,
             began,
             now,
-            _client_metadata(request),
-            request.client_address,
-            request.gateway_address,
+            _client_metadata(request) if isinstance(request, Begin) else {},
+            getattr(request, "client_address", ""),
+            getattr(request, "gateway_address", ""),
         )
         format_4 = self._replica.format >= formats.CHANGE_METADATA
         write_set.capture = captured(before, write_set, metadata.values(format_4=format_4))
@@ -119,6 +124,7 @@ class ChangeStream:
             int(wanted["branch"]),
         )
         if settings.following and settings.following != log.following:
+            database.check_without_branches("follow another database")
             self._check_empty(database.head, bool(wanted.get("replace")))
         write_set = WriteSet(log_settings=settings.encode())
         encoded = encode(write_set)

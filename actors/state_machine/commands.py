@@ -14,8 +14,9 @@ from uuid import UUID
 from rayft.actors import formats
 from rayft.actors.databases.changes import (
     AlterDatabase,
-    Change,
+    BranchChange,
     Circumstances,
+    DatabaseChange,
     decide,
     decode_change,
 )
@@ -26,6 +27,7 @@ from rayft.actors.execution.needs import privileges_for_databases
 from rayft.actors.rpc.replies import Status
 from rayft.actors.rpc.requests import ChangeDatabases, Register, Restore, SetLanguage
 from rayft.actors.state_machine import log_commands
+from rayft.actors.state_machine.branching import Branching
 from rayft.actors.state_machine.engine_changes import engine_change
 from rayft.actors.state_machine.host import Host
 from rayft.actors.state_machine.log_commands import DatabasesChanged
@@ -56,6 +58,7 @@ class CommandQueue:
         self._writer = writer
         self._restorer = restorer
         self._host = host
+        self._branching = Branching(replica, executor, writer)
         self._waiting: deque[RequestContext] = deque()
         self._proposed = 0  # the version that the last command has made
 
@@ -86,6 +89,14 @@ class CommandQueue:
                 self._proposed = replica.version
             self._waiting.popleft()
 
+    def sweep(self) -> None:
+        """As the leader, drop the branches that have expired, unless a command is on its way."""
+        replica = self._replica
+        if self._writer.has_room() and not replica.is_pending(self._proposed):
+            self._branching.drop_expired()
+            if self._writer.changes_directory:
+                self._proposed = replica.version
+
     def _execute(self, context: RequestContext) -> None:
         replica, executor, request = self._replica, self._executor, context.request
         executor.guard.check(request)  # again, since it may have waited for its user's removal
@@ -94,6 +105,9 @@ class CommandQueue:
             return
         if isinstance(request, ChangeDatabases):
             change = decode_change(request.change)
+            if isinstance(change, BranchChange):
+                self._branching.execute(context, change, self._circumstances(context))
+                return
             record = replica.databases.directory.named(change.name)
             for action in privileges_for_databases(change):
                 executor.guard.require(request, action, record)
@@ -113,13 +127,18 @@ class CommandQueue:
         else:
             self._writer.propose(payload, [done(context)])
 
-    def _change_databases(self, context: RequestContext, change: Change) -> None:
-        replica, executor = self._replica, self._executor
-        now_ms = int(executor.runtime.time_of_day() * 1000)
-        given = Circumstances(
-            str(UUID(self._host.new_id())), now_ms, executor.settings.databases_max
+    def _circumstances(self, context: RequestContext) -> Circumstances:
+        executor = self._executor
+        return Circumstances(
+            str(UUID(self._host.new_id())),
+            int(executor.runtime.time_of_day() * 1000),
+            executor.settings.databases_max,
+            executor.guard.name(context.request),
         )
-        decided = decide(change, replica.databases.directory, given)
+
+    def _change_databases(self, context: RequestContext, change: DatabaseChange) -> None:
+        replica, executor = self._replica, self._executor
+        decided = decide(change, replica.databases.directory, self._circumstances(context))
         if decided is None:
             executor.reply(context, context.reply(Status.DONE, replica.applied_index, _UNCHANGED))
             return

@@ -28,6 +28,8 @@ A COMMAND entry's payload is, in a versioned binary form of our own::
     kind 16, databases changed: one transaction's id as in kind 1, JSON (``databases/directory.py``)
     kind 17, digest asked of any databases: their numbers, each u32
     kind 18, backup ended in any database: as kind 7, then the database's number u32
+    kind 19, branch merged:   length u32 | the payload of kind 16 that renews the branch; then write
+                              sets for its parent as in kind 1, which are applied first
 
 The other kinds that concern a graph are about the database with the number 0.
 
@@ -58,6 +60,7 @@ __all__ = [
     "DIGEST_ASKED",
     "FIRST_FORMATS",
     "FRAGMENT_BYTES",
+    "BranchMerged",
     "ClusterNamed",
     "Command",
     "DatabasesChanged",
@@ -84,6 +87,7 @@ __all__ = [
     "encode_format",
     "encode_function",
     "encode_language",
+    "encode_merge",
     "encode_restore",
     "encode_transactions",
     "encode_users",
@@ -115,6 +119,7 @@ _KIND_IN_DATABASES = 15
 _KIND_DATABASES = 16
 _KIND_DIGESTS_ASKED = 17
 _KIND_RESTORED_IN = 18
+_KIND_MERGED = 19
 _TIMED = bytes((VERSION, _KIND_TIMED))  # how a payload with a time begins
 _ABOUT_USERS = bytes((VERSION, _KIND_USERS))
 _TRANSACTIONS = tuple(
@@ -131,6 +136,7 @@ FIRST_FORMATS = {
     _KIND_DATABASES: formats.DATABASES,
     _KIND_DIGESTS_ASKED: formats.DATABASES,
     _KIND_RESTORED_IN: formats.DATABASES,
+    _KIND_MERGED: formats.DATABASES,
 }
 _HEAD = struct.Struct("<BB")
 _COUNT = struct.Struct("<I")
@@ -253,6 +259,21 @@ class DatabasesChanged:
 
 
 @dataclass(frozen=True, slots=True)
+class BranchMerged:
+    """The log command that applies write sets to a branch's parent, and then renews the branch."""
+
+    renewal: DatabasesChanged
+    write_sets: tuple[bytes, ...]
+
+    @property
+    def parent(self) -> int:
+        """The number of the database that is written."""
+        number = self.renewal.change.stored[0].parent
+        assert number is not None, "decoding has checked that"
+        return number
+
+
+@dataclass(frozen=True, slots=True)
 class FormatRaised:
     """The log command that raises the log's format, once all members can read the new one."""
 
@@ -277,6 +298,7 @@ Command = (
     | UsersChanged
     | LanguageChanged
     | DatabasesChanged
+    | BranchMerged
     | FormatRaised
     | LogArchived
     | RestoreCommand
@@ -325,6 +347,14 @@ def encode_databases(changed: DatabasesChanged) -> bytes:
     """Encode the command that creates, alters or drops databases."""
     identity = _ID.pack(*changed.transaction)
     return _HEAD.pack(VERSION, _KIND_DATABASES) + identity + changed.change.encode()
+
+
+def encode_merge(merged: BranchMerged) -> bytes:
+    """Encode the command that merges a branch into its parent."""
+    parts = [_HEAD.pack(VERSION, _KIND_MERGED)]
+    for part in (encode_databases(merged.renewal), *merged.write_sets):
+        parts += _COUNT.pack(len(part)), part
+    return b"".join(parts)
 
 
 def encode_format(format: int) -> bytes:
@@ -505,6 +535,14 @@ def _decode_databases(payload: bytes) -> DatabasesChanged:
     return DatabasesChanged(change, transaction)
 
 
+def _decode_merge(payload: bytes) -> BranchMerged:
+    renewal, *write_sets = _parts_from(payload, _HEAD.size) or (b"",)
+    changed = _decode_databases(renewal)
+    if [record.is_branch for record in changed.change.stored] != [True]:
+        raise CorruptionError("a log entry is damaged: it merges no branch")
+    return BranchMerged(changed, tuple(write_sets))
+
+
 def _decode_restored_in(payload: bytes) -> RestoreEnded:
     ended = _decode_restore_ended(payload[: -_COUNT.size])
     return replace(ended, database=_COUNT.unpack(payload[-_COUNT.size :])[0])
@@ -537,6 +575,11 @@ def _transactions_from(payload: bytes, offset: int, names: tuple[Named, ...]) ->
     if end > len(payload):
         raise CorruptionError("a log entry is damaged: it is shorter than its count says")
     ids = tuple(starmap(TransactionId, _ID.iter_unpack(payload[offset:end])))
+    return Transactions(ids, _parts_from(payload, end), names)
+
+
+def _parts_from(payload: bytes, end: int) -> tuple[bytes, ...]:
+    """Cut the rest of a payload into parts that each have their length before them."""
     write_sets: list[bytes] = []
     while end < len(payload):
         (length,) = _COUNT.unpack_from(payload, end)
@@ -545,7 +588,7 @@ def _transactions_from(payload: bytes, offset: int, names: tuple[Named, ...]) ->
             raise CorruptionError("a log entry is damaged: a write set is cut short")
         write_sets.append(payload[end : end + length])
         end += length
-    return Transactions(ids, tuple(write_sets), names)
+    return tuple(write_sets)
 
 
 def _decode_restore_part(payload: bytes) -> RestorePart:
@@ -612,4 +655,5 @@ _DECODERS: dict[int, Callable[[bytes], Command]] = {
     _KIND_DATABASES: _decode_databases,
     _KIND_DIGESTS_ASKED: _decode_digests_asked,
     _KIND_RESTORED_IN: _decode_restored_in,
+    _KIND_MERGED: _decode_merge,
 }

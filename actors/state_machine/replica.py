@@ -34,6 +34,7 @@ from rayft.actors.raft.messages import Entry, EntryKind
 from rayft.actors.raft.ready import Role, SoftState
 from rayft.actors.state_machine import log_commands
 from rayft.actors.state_machine.log_commands import (
+    BranchMerged,
     ClusterNamed,
     Command,
     DatabasesChanged,
@@ -83,6 +84,7 @@ class Replica:
     """
 
     loads_graphs = True  # whether ``restore`` uses a snapshot's roots
+    has_branches = True  # false where a log is replayed on a backup, which has none
 
     def __init__(self, newest_format: int = formats.NEWEST) -> None:
         self.newest_format = newest_format
@@ -184,12 +186,15 @@ class Replica:
         for encoded, number in zip(
             command.write_sets, command.databases or repeat(0), strict=False
         ):
-            database = self._numbered(number)
-            database.apply(decode_write_set(encoded), encoded)
-            self._show_head(database)
+            if self.has_branches or self.databases.get(number) is not None:
+                self._apply_write_set(self._numbered(number), encoded)
         self.outcomes.record(command.ids, index)
         for named in command.names:
             self.outcomes.names.record(named, index)
+
+    def _apply_write_set(self, database: Database, encoded: bytes) -> None:
+        database.apply(decode_write_set(encoded), encoded)
+        self._show_head(database)
 
     def _show_head(self, database: Database) -> None:
         """Make a database's head its committed graph, after an entry of another leader."""
@@ -223,10 +228,11 @@ class Replica:
             self.databases.change(DirectoryChange((record,)))
             self.outcomes.record([command.transaction], index)
         elif isinstance(command, DatabasesChanged):
-            for number in command.change.dropped:
-                self._led.pop(self._numbered(number), None)
-            self.databases.change(command.change)
-            self.outcomes.record([command.transaction], index)
+            self._change_databases(command, index)
+        elif isinstance(command, BranchMerged):
+            for encoded in () if ours else command.write_sets:
+                self._apply_write_set(self._numbered(command.parent), encoded)
+            self._change_databases(command.renewal, index)
         elif isinstance(command, RestoreDropped):
             self.restore_parts.clear()
         elif isinstance(command, LogArchived):
@@ -238,6 +244,18 @@ class Replica:
             self._raise_format(command.format)
         elif isinstance(command, (DigestAsked, DigestAgreed)):
             self.check = command
+
+    def _change_databases(self, command: DatabasesChanged, index: int) -> None:
+        change = command.change
+        if not self.has_branches:
+            stored = tuple(record for record in change.stored if not record.is_branch)
+            dropped = tuple(number for number in change.dropped if self.databases.get(number))
+            change = structs.replace(change, stored=stored, dropped=dropped)
+        for number in change.dropped:
+            self._led.pop(self._numbered(number), None)
+        self.databases.change(change)
+        if command.transaction.gateway:  # otherwise branches have expired
+            self.outcomes.record([command.transaction], index)
 
     def _raise_format(self, format: int) -> None:
         if format > self.newest_format:
@@ -278,6 +296,8 @@ class Replica:
     def take_lead(self, database: Database) -> None:
         """Prepare a database for a leader's requests, at its first use in the term."""
         if database.ids is None and self.leading_term and not database.dropped:
+            if database.parent is not None:
+                self.take_lead(database.parent)
             database.lead(self.applied_index, self.leading_term)
             self._led[database] = None
 
@@ -376,19 +396,21 @@ class Replica:
         return meta, self.databases.roots() if meta.databases else {0: self.database.view()}
 
     def _directory_fields(self) -> Sequence[Mapping[str, Any]]:
-        """The directory for a snapshot: the same object as long as it has not changed."""
+        """The directory for a snapshot, and then the ids that branches have used, if any."""
         directory = self.databases.directory
         if self.format < formats.DATABASES:
             return ()
         if self._stored_directory is None or self._stored_directory[0] is not directory:
             self._stored_directory = directory, [directory.fields()]
-        return self._stored_directory[1]
+        used = self.databases.branch_ids()
+        return [*self._stored_directory[1], {"ids": used}] if used else self._stored_directory[1]
 
     def restore(self, meta: SnapshotMeta, roots: Roots) -> None:
         """Replace this replica's state by that of a snapshot."""
         assert not self.leading_term
         if meta.databases:
-            self.databases.restore(Directory.of(meta.databases[0]), roots)
+            used = [ids for fields in meta.databases[1:] for ids in fields["ids"]]
+            self.databases.restore(Directory.of(meta.databases[0]), roots, used)
         else:
             root = opened(roots[0])
             first = structs.replace(

@@ -258,6 +258,7 @@ def _check_target(database: Database, replace: bool) -> None:
     if database.dropped:
         raise database.unavailable()
     database.check_not_read_only()
+    database.check_without_branches("be restored")
     root = database.head
     schema = len(root.indexes()) + len(root.constraints())
     if replace or not (root.node_count or schema):

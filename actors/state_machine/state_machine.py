@@ -240,6 +240,7 @@ class StateMachine:
         self._name_cluster()
         self._raise_format()
         self._restorer.sweep(now)
+        self.commands.sweep()
         self._compare_digests()
         self._look_at_room()
         self.executor.transactions.sweep(now)

@@ -56,6 +56,8 @@ from rayft.graph.errors import (
     LimitError,
     RequiredPropertyError,
 )
+from rayft.graph.privileges import Restrictions
+from rayft.graph.restricted.view import restricted
 from rayft.graph.storage.growth import growth_bytes
 from rayft.graph.storage.store import Root
 from rayft.graph.storage.write_set import WriteSet
@@ -548,6 +550,33 @@ class Writer:
             database.conflicts.record(database.version + 1, conflict_keys(write_set))
         batch.succeed(done(context))
 
+    def apply_merge(
+        self,
+        context: RequestContext,
+        parent: Database,
+        write_sets: Sequence[WriteSet],
+        restrictions: Restrictions | None,
+    ) -> list[bytes]:
+        """Apply a merge to the parent's head, all or nothing, and return its bytes for the log.
+
+        The caller must propose them at once. Raises ``GraphError``.
+        """
+        root, encoded = parent.head.fork(), []
+        for write_set in write_sets:
+            if self._changes.captures(parent):
+                self._changes.capture_for(root, write_set, context.request, context.received)
+            encoded.append(self._admit(parent, write_set))
+            _check_size(sum(map(len, encoded)))
+            restricted(root, restrictions, writes=True).apply(write_set)
+            root.changes = root.changes.applied(write_set, encoded[-1])
+        if any(growth_bytes(root, write_set) for write_set in write_sets):
+            parent.check_size(root)
+        parent.head = root
+        self.long_writes.note_unseen(parent)
+        for write_set in write_sets:
+            parent.conflicts.record(parent.version + 1, conflict_keys(write_set))
+        return encoded
+
     def _enter(self, batch: _Batch, write_set: WriteSet, data: bytes, keys: ConflictKeys) -> None:
         """Add a write set, already applied to the head, to the batch, change log and conflicts."""
         database = batch.database
@@ -629,9 +658,11 @@ class Writer:
         """Whether a change of the directory is proposed, and not committed yet."""
         return bool(self._replica.pending) and self._replica.is_pending(self._directory_version)
 
-    def propose_directory(self, payload: bytes, answers: Sequence[Answer]) -> None:
+    def propose_directory(
+        self, payload: bytes, answers: Sequence[Answer], written: Iterable[Database] = ()
+    ) -> None:
         """Propose a change of the directory, and hold all writes until it is committed."""
-        self.propose(payload, answers)
+        self.propose(payload, answers, written=written)
         self._directory_version, self._busy = self._replica.version, ()
 
     def propose(

@@ -148,9 +148,11 @@ class _Merger:
         return dropped, defined
 
     def create_nodes(self, created: IntArray) -> None:
-        """Create nodes bare. Their labels and properties are changes like any others."""
+        """Create nodes with their labels, by which privileges judge them. Properties follow."""
         for ids in pages(created[~self._parent.nodes_alive(created)]):
-            self.data.create_nodes(ids, (), {})
+            numbers, label_sets = self._branch.label_sets(ids)
+            for number, labels in enumerate(label_sets):
+                self.data.create_nodes(ids[numbers == number], labels, {})
 
     def create_relationships(self, created: IntArray) -> None:
         branch = self._branch
@@ -172,7 +174,7 @@ class _Merger:
         self._conflicts(Reason.DELETED_IN_PARENT, gone, of_nodes)
         for label, ids in changed.labels.items():
             has = branch.has_label(ids, label)
-            differs = has != parent.has_label(ids, label)
+            differs = (has != parent.has_label(ids, label)) & parent.nodes_alive(ids)
             for page in pages(ids[differs & has]):
                 data.add_label(page, label)
             for page in pages(ids[differs & ~has]):

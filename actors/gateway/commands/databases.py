@@ -25,18 +25,18 @@ from rayft.graph.cypher.syntax import commands as c
 from rayft.graph.errors import GraphError
 from rayft.graph.storage.cdc.change_log import OFF
 
-__all__ = ["FUNCTIONS", "change_log"]
+__all__ = ["FUNCTIONS", "apply_change", "change_log", "if_taken", "name_of", "request_for"]
 
 _PACKER = Packer()
 # No name or alias is longer, and no server is sent a longer text.
 _NAME_CHARS_MAX: Final = 256
 
 
-def _name(context: Context, text: c.Text) -> str:
+def name_of(context: Context, text: c.Text) -> str:
     return context.string(text)[:_NAME_CHARS_MAX]
 
 
-def _if_taken(action: c.CreateDatabase | c.CreateAlias) -> IfTaken:
+def if_taken(action: c.CreateDatabase | c.CreateAlias | c.CreateBranch) -> IfTaken:
     if action.replaces:
         return IfTaken.REPLACE
     return IfTaken.SKIP if action.if_not_exists else IfTaken.FAIL
@@ -54,11 +54,11 @@ def _options(context: Context, given: tuple[c.DatabaseOption, ...] | Parameter) 
     return read_options(values.items())
 
 
-def _request(change: Change) -> requests.Request:
+def request_for(change: Change) -> requests.Request:
     return requests.ChangeDatabases(change=changes.encode_change(change))
 
 
-async def _apply(
+async def apply_change(
     context: Context,
     sent: list[requests.Request],
     on_error: Callable[[GraphError], None] | None = None,
@@ -89,8 +89,8 @@ async def _create(context: Context, action: c.CreateDatabase) -> Table | None:
         text = "A new database cannot have the option fallback. Nothing was changed."
         raise GraphError(text, code=codes.STATEMENT_ARGUMENT_ERROR)
     change = changes.CreateDatabase(
-        _name(context, action.name),
-        _if_taken(action),
+        name_of(context, action.name),
+        if_taken(action),
         action.language,
         options.memory_bytes_max or 0,
         options.capture or OFF,
@@ -103,12 +103,12 @@ async def _create(context: Context, action: c.CreateDatabase) -> Table | None:
             raise GraphError(error.message, code=codes.UNSUPPORTED_COMMAND)
         raise error
 
-    return await _apply(context, [_request(change)], as_before_the_upgrade)
+    return await apply_change(context, [request_for(change)], as_before_the_upgrade)
 
 
 async def _alter(context: Context, action: c.AlterDatabase) -> Table | None:
     """Alter a database. Its language and change log have requests that format 3 knows, too."""
-    name, options = _name(context, action.name).lower(), _options(context, action.options)
+    name, options = name_of(context, action.name).lower(), _options(context, action.options)
     if not name:  # which a request would take for the home database
         raise not_found(name)
     change = changes.AlterDatabase(
@@ -123,13 +123,13 @@ async def _alter(context: Context, action: c.AlterDatabase) -> Table | None:
     if options.capture is not None:
         sent.append(_change_log_request({"mode": options.capture}, name))
     if change != changes.AlterDatabase(name) or not sent:
-        sent.insert(0, _request(change))
+        sent.insert(0, request_for(change))
 
     def unless_missing(error: GraphError) -> None:
         if not (action.if_exists and error.code == codes.DATABASE_NOT_FOUND):
             raise error
 
-    return await _apply(context, sent, unless_missing)
+    return await apply_change(context, sent, unless_missing)
 
 
 async def _change(context: Context, action: c.Action) -> Table | None:
@@ -137,19 +137,19 @@ async def _change(context: Context, action: c.Action) -> Table | None:
     match action:
         case c.StartDatabase(name) | c.StopDatabase(name):
             online = isinstance(action, c.StartDatabase)
-            change = changes.AlterDatabase(_name(context, name), online=online)
+            change = changes.AlterDatabase(name_of(context, name), online=online)
         case c.DropDatabase(name, if_exists, with_aliases):
-            change = changes.DropDatabase(_name(context, name), if_exists, with_aliases)
+            change = changes.DropDatabase(name_of(context, name), if_exists, with_aliases)
         case c.RenameDatabase(name, new_name):
-            change = changes.RenameDatabase(_name(context, name), _name(context, new_name))
+            change = changes.RenameDatabase(name_of(context, name), name_of(context, new_name))
         case c.CreateAlias(name, target):
-            names = _name(context, name), _name(context, target)
-            change = changes.CreateAlias(*names, _if_taken(action))
+            names = name_of(context, name), name_of(context, target)
+            change = changes.CreateAlias(*names, if_taken(action))
         case c.AlterAlias(name, target, if_exists):
-            change = changes.AlterAlias(_name(context, name), _name(context, target), if_exists)
+            change = changes.AlterAlias(name_of(context, name), name_of(context, target), if_exists)
         case c.DropAlias(name, if_exists):
-            change = changes.DropAlias(_name(context, name), if_exists)
-    return await _apply(context, [_request(change)])
+            change = changes.DropAlias(name_of(context, name), if_exists)
+    return await apply_change(context, [request_for(change)])
 
 
 def _change_log_request(change: dict[str, Any], database: str = "") -> requests.Request:

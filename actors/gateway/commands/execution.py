@@ -12,6 +12,7 @@ from msgspec import structs
 from rayft.actors.gateway.cluster.caller import Caller
 from rayft.actors.gateway.cluster.steps import ServerLost
 from rayft.actors.gateway.commands import (
+    branches,
     current_database,
     database_tables,
     databases,
@@ -68,6 +69,7 @@ FUNCTIONS: Final[Mapping[type, Callable[[Context, Any], Awaitable[Table | None]]
     **transactions.FUNCTIONS,
     **query_statistics.FUNCTIONS,
     **databases.FUNCTIONS,
+    **branches.FUNCTIONS,
     **database_tables.FUNCTIONS,
     **current_database.FUNCTIONS,
     ProcedureCalls: call_procedures,

@@ -71,6 +71,8 @@ class Caller(NamedTuple):
     query: str = ""  # as the client has written it
     # Takes the job that the statement has begun (``graph/gds/jobs.py``), and None at its end.
     show_job: Callable[[Any], None] = lambda job: None
+    base: Callable[[], Any] | None = None  # in a branch, gives the root that it began with
+    sees_schema: bool = True  # whether the user may list indexes and constraints
 
 
 @dataclass(slots=True, eq=False)  # a frozen one takes five times as long to make

@@ -433,6 +433,47 @@ class ShowAliases(Action):
 
 
 @dataclass(frozen=True, slots=True)
+class BranchAction(Action):
+    """The base class of commands about one branch. ``parent`` is None if the text names none."""
+
+    name: Text
+    parent: Text | None = None
+
+
+@dataclass(frozen=True, slots=True)
+class CreateBranch(BranchAction):
+    replaces: bool = False
+    if_not_exists: bool = False
+    lifetime: Text | int | None = None  # the number behind EXPIRES IN
+    unit_seconds: int = 1
+
+
+@dataclass(frozen=True, slots=True)
+class ResetBranch(BranchAction):
+    pass
+
+
+@dataclass(frozen=True, slots=True)
+class DropBranch(BranchAction):
+    if_exists: bool = False
+
+
+@dataclass(frozen=True, slots=True)
+class MergeBranch(BranchAction):
+    pass
+
+
+@dataclass(frozen=True, slots=True)
+class ShowBranchConflicts(BranchAction):
+    pass
+
+
+@dataclass(frozen=True, slots=True)
+class ShowBranches(Action):
+    parent: Text | None = None
+
+
+@dataclass(frozen=True, slots=True)
 class BackupDatabase(Action):
     pass
 

@@ -82,6 +82,7 @@ class PrivilegeAction(StrEnum):
     TERMINATE_TRANSACTION = "terminate_transaction"
     READ_CHANGES = "read_changes"
     BACKUP = "backup"
+    BRANCH = "branch"
 
     LOAD = "load"
 
@@ -222,6 +223,7 @@ DEFINITIONS: Final[Mapping[PrivilegeAction, Definition]] = {
     ),
     _P.READ_CHANGES: _database("READ CHANGES"),
     _P.BACKUP: _database("BACKUP"),
+    _P.BRANCH: _database("BRANCH"),
     _P.LOAD: Definition(Scope.DATA, "LOAD"),
     _P.ALL_DBMS: _dbms("ALL DBMS PRIVILEGES", None, "ALL [PRIVILEGES]"),
     _P.ROLE_MANAGEMENT: _dbms("ROLE MANAGEMENT"),

@@ -10,6 +10,7 @@ from collections.abc import Iterator, Sequence
 from itertools import islice
 from typing import TYPE_CHECKING, Final, NamedTuple
 
+from rayft.graph.cypher.parser.commands.branches import BRANCH_FORMS
 from rayft.graph.cypher.parser.commands.current_database import CURRENT_DATABASE_FORMS
 from rayft.graph.cypher.parser.commands.databases import DATABASE_FORMS
 from rayft.graph.cypher.parser.commands.foreign import FOREIGN_FORMS
@@ -43,6 +44,7 @@ _FORMS: Final[dict[Keywords, Form | None]] = {
         *USER_FORMS,
         *TRANSACTION_FORMS,
         *DATABASE_FORMS,
+        *BRANCH_FORMS,
         *CURRENT_DATABASE_FORMS,
         *FOREIGN_FORMS,
     )

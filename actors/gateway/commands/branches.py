@@ -1,0 +1,96 @@
+"""Commands about branches. The gateway resolves parameters, and the leader decides."""
+
+from __future__ import annotations
+
+from datetime import UTC, datetime
+from math import ceil
+from typing import Any, Final
+
+from neo4j.time import DateTime
+
+from rayft.actors.databases import changes
+from rayft.actors.databases.directory import SEPARATOR, decode_records
+from rayft.actors.gateway.cluster.caller import value_of
+from rayft.actors.gateway.commands.context import Context
+from rayft.actors.gateway.commands.databases import apply_change, if_taken, name_of, request_for
+from rayft.actors.gateway.commands.tables import Table
+from rayft.actors.rpc import requests
+from rayft.graph.cypher.syntax import Parameter
+from rayft.graph.cypher.syntax import commands as c
+
+__all__ = ["FUNCTIONS"]
+
+_COLUMNS: Final = ["name", "branch", "parent", "owner", "createdAt", "expiresAt", "memory"]
+_CONFLICT_COLUMNS: Final = ["entity", "id", "name", "reason"]
+_LIFETIME_SECONDS_MAX: Final = 100 * 365 * 86_400
+
+
+def _parent(context: Context, parent: c.Text | None) -> str:
+    """The parent that a command names; empty if it names none."""
+    name = "" if parent is None else name_of(context, parent)
+    if parent is not None and not name:
+        raise changes.refused("The name of a database cannot be empty")
+    return name
+
+
+def _names(context: Context, action: c.BranchAction) -> tuple[str, str, str]:
+    """The first fields of a ``BranchChange``."""
+    return name_of(context, action.name), _parent(context, action.parent), context.step.database
+
+
+def _lifetime_ms(context: Context, action: c.CreateBranch) -> int:
+    """How long a new branch lives; 0 for no limit, which a null parameter asks for, too."""
+    given = action.lifetime
+    count = context.value(given) if isinstance(given, Parameter) else given
+    if count is None:
+        return 0
+    is_number = isinstance(count, int | float) and not isinstance(count, bool)
+    if not (is_number and 0 < count * action.unit_seconds <= _LIFETIME_SECONDS_MAX):
+        raise changes.refused(
+            f"EXPIRES IN needs a number above 0, and at most 100 years, not {count!r:.100}"
+        )
+    return ceil(float(count) * action.unit_seconds * 1000)
+
+
+async def _change(context: Context, action: c.BranchAction) -> Table | None:
+    names = _names(context, action)
+    change: changes.Change
+    match action:
+        case c.CreateBranch():
+            change = changes.CreateBranch(*names, if_taken(action), _lifetime_ms(context, action))
+        case c.DropBranch():
+            change = changes.DropBranch(*names, action.if_exists)
+        case c.MergeBranch():
+            change = changes.MergeBranch(*names)
+        case _:
+            change = changes.ResetBranch(*names)
+    return await apply_change(context, [request_for(change)])
+
+
+async def _show_conflicts(context: Context, action: c.ShowBranchConflicts) -> Table:
+    request = request_for(changes.BranchConflicts(*_names(context, action)))
+    return _CONFLICT_COLUMNS, value_of(await context.caller.write(request))
+
+
+def _time(time_ms: int) -> DateTime | None:
+    return DateTime.from_native(datetime.fromtimestamp(time_ms / 1000, UTC)) if time_ms else None
+
+
+async def _show(context: Context, action: c.ShowBranches) -> Table:
+    found = await context.caller.read(requests.ShowBranches(parent=_parent(context, action.parent)))
+    rows = []
+    for record, size in zip(decode_records(found["records"]), found["bytes"], strict=True):
+        parent, _, branch = record.name.partition(SEPARATOR)
+        times = _time(record.created_ms), _time(record.expires_ms)
+        rows.append([record.name, branch, parent, record.owner or None, *times, size])
+    return _COLUMNS, sorted(rows, key=lambda row: str(row[0]))
+
+
+FUNCTIONS: Final[dict[type, Any]] = {
+    c.CreateBranch: _change,
+    c.ResetBranch: _change,
+    c.DropBranch: _change,
+    c.MergeBranch: _change,
+    c.ShowBranchConflicts: _show_conflicts,
+    c.ShowBranches: _show,
+}

@@ -1,0 +1,71 @@
+"""Estimates the memory that a root does not share with the root that it was forked from."""
+
+from __future__ import annotations
+
+from itertools import zip_longest
+
+from rayft.graph.storage.adjacency import Adjacency
+from rayft.graph.storage.chunked import Chunked
+from rayft.graph.storage.store import Root
+
+__all__ = ["own_bytes"]
+
+# Python's objects for a chunk or group, for one of its edits, and for its place in a dictionary.
+_PIECE_BYTES = 400
+_EDIT_BYTES = 120
+_SLOT_BYTES = 40
+_TAIL_ENTRY_BYTES = 24
+
+
+def own_bytes(base: Root, root: Root) -> int:
+    """The bytes of the chunks and adjacency lists that ``root`` has, and ``base`` has not.
+
+    Mapped files do not count, and neither do the heaps and indexes that both go on writing to.
+    No stored block is read.
+    """
+    size = _array_bytes(base.alive, root.alive) + _array_bytes(base.table, root.table)
+    for name in ("labels_members", "node_columns", "relationship_columns"):
+        for old, new in zip_longest(getattr(base, name), getattr(root, name)):
+            size += _array_bytes(old, new)
+    for name in ("outgoing", "incoming"):
+        for old, new in zip_longest(getattr(base, name), getattr(root, name)):
+            size += _adjacency_bytes(old, new)
+    return size
+
+
+def _array_bytes(old: Chunked | None, new: Chunked) -> int:
+    if old is new:
+        return 0
+    before, size = {} if old is None else old.chunks, _SLOT_BYTES * len(new.chunks)
+    for number, chunk in new.chunks.copy().items():
+        other = before.get(number)
+        if chunk is other or not chunk.is_read:
+            continue
+        edits, arrays = chunk.layers()
+        size += _PIECE_BYTES + _EDIT_BYTES * len(edits)
+        is_borrowed = other is not None and other.is_read and other.layers()[1] is arrays
+        if chunk.extent is None and not is_borrowed:
+            size += sum(array.nbytes for array in arrays if array.base is None or _is_copy(array))
+    return size
+
+
+def _is_copy(array: object) -> bool:
+    """Whether an array lies in a buffer of its own, and not in a flat form that roots share."""
+    return isinstance(getattr(array, "base", None), memoryview | bytearray)
+
+
+def _adjacency_bytes(old: Adjacency | None, new: Adjacency) -> int:
+    if old is new:
+        return 0
+    before, size = {} if old is None else old.groups, _SLOT_BYTES * len(new.groups)
+    for number, group in new.groups.copy().items():
+        other = before.get(number)
+        if group is other:
+            continue
+        shared = set(map(id, other.runs)) if other is not None else set()
+        added = group.tail_count - (0 if other is None else other.tail_count)
+        size += _PIECE_BYTES + _TAIL_ENTRY_BYTES * max(added, 0)
+        for run in group.runs:
+            if id(run) not in shared and run.is_read and run.extent is None:
+                size += run.offsets.nbytes + 2 * run.size * run.neighbours.itemsize
+    return size

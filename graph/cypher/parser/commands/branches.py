@@ -1,0 +1,87 @@
+"""Commands about branches.
+
+::
+
+    CREATE [OR REPLACE] BRANCH name [IF NOT EXISTS] [FROM database] [EXPIRES IN n unit]
+    RESET BRANCH name [FROM database]
+    DROP BRANCH name [IF EXISTS] [FROM database]
+    MERGE BRANCH name [INTO database]
+    SHOW BRANCH CONFLICTS name [FROM database] [YIELD ... | WHERE ...]
+    SHOW BRANCHES [FROM database] [YIELD ... | WHERE ...]
+"""
+
+from __future__ import annotations
+
+from typing import Final
+
+from rayft.graph.cypher.parser.commands.reader import Form, Reader
+from rayft.graph.cypher.syntax.commands import (
+    Action,
+    CreateBranch,
+    DropBranch,
+    MergeBranch,
+    ResetBranch,
+    ShowBranchConflicts,
+    ShowBranches,
+    Text,
+)
+
+__all__ = ["BRANCH_FORMS"]
+
+_SECONDS: Final = {"SECOND": 1, "MINUTE": 60, "HOUR": 3_600, "DAY": 86_400}
+
+
+def _parent(reader: Reader, keyword: str = "FROM") -> Text | None:
+    return reader.dashed_name() if reader.accept(keyword) else None
+
+
+def _name(reader: Reader, condition: str) -> tuple[Text, Text | None, bool]:
+    """Read the branch and its parent, with ``condition`` before or behind the parent."""
+    name, has_condition = reader.dashed_name(), reader.accept(condition)
+    return name, _parent(reader), has_condition or reader.accept(condition)
+
+
+def _create(reader: Reader) -> Action:
+    name, parent, if_not_exists = _name(reader, "IF NOT EXISTS")
+    replaces = "REPLACE" in reader.keywords
+    if replaces and if_not_exists:
+        reader.error("OR REPLACE and IF NOT EXISTS exclude each other")
+    if not reader.accept("EXPIRES IN"):
+        return CreateBranch(name, parent, replaces, if_not_exists)
+    count = reader.text() if reader.next_is("parameter") else reader.integer("a whole number")
+    unit = reader.expect(*(f"{unit}S" for unit in _SECONDS), *_SECONDS).removesuffix("S")
+    return CreateBranch(name, parent, replaces, if_not_exists, count, _SECONDS[unit])
+
+
+_CREATE: Final = (
+    "CREATE [OR REPLACE] BRANCH name [IF NOT EXISTS] [FROM database] [EXPIRES IN 2 HOURS]"
+)
+BRANCH_FORMS: Final = (
+    Form("CREATE BRANCH", _create, _CREATE),
+    Form("CREATE OR REPLACE BRANCH", _create, _CREATE),
+    Form(
+        "RESET BRANCH",
+        lambda reader: ResetBranch(reader.dashed_name(), _parent(reader)),
+        "RESET BRANCH name [FROM database]",
+    ),
+    Form(
+        "DROP BRANCH",
+        lambda reader: DropBranch(*_name(reader, "IF EXISTS")),
+        "DROP BRANCH name [IF EXISTS] [FROM database]",
+    ),
+    Form(
+        "MERGE BRANCH",
+        lambda reader: MergeBranch(reader.dashed_name(), _parent(reader, "INTO")),
+        "MERGE BRANCH name [INTO database]",
+    ),
+    Form(
+        "SHOW BRANCH CONFLICTS",
+        lambda reader: ShowBranchConflicts(reader.dashed_name(), _parent(reader)),
+        "SHOW BRANCH CONFLICTS name [FROM database] [YIELD ...]",
+    ),
+    Form(
+        "SHOW BRANCHES",
+        lambda reader: ShowBranches(_parent(reader)),
+        "SHOW BRANCHES [FROM database] [YIELD ...]",
+    ),
+)
