@@ -16,7 +16,7 @@ from rayft.graph.errors import GraphError
 from rayft.graph.restricted.view import stored_root
 from rayft.graph.storage.schema import IndexInfo
 from rayft.graph.values import Node, Relationship
-from rayft.graph.values.values import node_element_id, relationship_element_id
+from rayft.graph.values.element_ids import node_element_id, relationship_element_id
 from rayft.graph.values.vector import Chunk
 
 __all__ = ["BRANCH_PROCEDURES"]

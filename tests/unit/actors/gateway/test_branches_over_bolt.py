@@ -37,7 +37,8 @@ def test_searches_on_a_branch_find_its_own_state_and_a_merge_hands_that_on(site:
     ):
         site.ask("ada", query)
     for query in (
-        "MATCH (p {name: 'a'}) SET p.at = [-1.0, 0.0], p.text = 'red hen', p.on = date('2026-01-02')",
+        "MATCH (p {name: 'a'}) SET p.at = [-1.0, 0.0], p.text = 'red hen'",
+        "MATCH (p {name: 'a'}) SET p.on = date('2026-01-02')",
         "CREATE (:Page {name: 'c', at: [1.0, 0.1], text: 'quick fox'})",
     ):
         site.driver("ada").execute_query(query, database_="neo4j@trial")
