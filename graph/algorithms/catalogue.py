@@ -168,7 +168,7 @@ def _from_sources(job: Job) -> float:
 
 def _leiden_passes(job: Job) -> float:
     """Leiden's work in passes over the graph: a hundred for each iteration, and the levels."""
-    trials, iterations = leiden.effort(len(job.graph.sources))
+    trials, iterations, _ = leiden.effort(len(job.graph.sources))
     return 100.0 * trials * iterations + 200
 
 

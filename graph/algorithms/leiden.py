@@ -25,22 +25,20 @@ Columns = dict[str, Any]
 
 # The default of ``maxLevels``. A lower limit cuts the hierarchy, and the result is a finer level.
 LEVELS = 10
-# Up to so many relationships: independent trials, and iterations of each. The result on a small
-# graph depends more on chance, and further attempts cost it only milliseconds.
-_EFFORTS = ((5_000, 8, 10), (50_000, 2, 10), (300_000, 1, 6))
-_EFFORT_OF_LARGE_GRAPHS = (1, 3)
-# Sweeps over the nodes before each refinement. More cost time, and gave no better modularity.
-_SWEEPS = 2
+# Up to so many relationships: independent trials, the iterations of each, and the most sweeps over
+# the nodes before each refinement (0: until none moves). The result on a small graph depends more
+# on chance, and further attempts cost it little. A large graph gets about the time that igraph
+# takes, which costs modularity only where the graph has no clear communities.
+_EFFORTS = ((5_000, (8, 10, 2)), (50_000, (2, 10, 0)), (300_000, (1, 8, 0)))
+_EFFORT_OF_LARGE_GRAPHS = (1, 3, 2)
 # The library takes only positive values for the resolution and for theta.
 _POSITIVE = 1e-12
 
 
-def effort(relationships: int) -> tuple[int, int]:
-    """The number of trials for a graph of this size, and the number of iterations of each."""
-    for size, trials, iterations in _EFFORTS:
-        if relationships <= size:
-            return trials, iterations
-    return _EFFORT_OF_LARGE_GRAPHS
+def effort(relationships: int) -> tuple[int, int, int]:
+    """The trials for a graph of this size, the iterations of each, and the limit on sweeps."""
+    fitting = (found for size, found in _EFFORTS if relationships <= size)
+    return next(fitting, _EFFORT_OF_LARGE_GRAPHS)
 
 
 def working_bytes(graph: Graph) -> int:
@@ -83,7 +81,7 @@ def _partition(matrix: Any, options: Options, budget: Budget) -> Labels:
 
     count = matrix.shape[0]
     matrix = _without_loops(matrix)
-    trials, iterations = effort(matrix.nnz // 2)
+    trials, iterations, sweeps = effort(matrix.nnz // 2)
     budget.check()
     _, found = graspologic_native.leiden_csr(
         matrix.indptr.astype(np.int64),
@@ -95,7 +93,7 @@ def _partition(matrix: Any, options: Options, budget: Budget) -> Labels:
         iterations=iterations,
         trials=trials,
         seed=options["seed"] % 2**64,
-        max_local_moving_iterations=_SWEEPS,
+        max_local_moving_iterations=sweeps or None,
     )
     budget.check()
     labels = np.zeros(matrix.shape[0], dtype=np.int32)

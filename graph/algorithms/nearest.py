@@ -93,7 +93,8 @@ def knn(graph: Graph, options: Options, budget: Budget, wanted: Collection[str])
     if not options["properties"]:
         raise CypherArgumentError("kNN needs the option `nodeProperties`: what it is to compare.")
     count = graph.count
-    metrics = [metric_of(*each, budget) for each in options["properties"]] if count else []
+    properties = options["properties"] if count else ()
+    metrics = [metric_of(name, metric, values, budget) for name, metric, values in properties]
     budget.charge(_search_bytes(count, options))
     search = _Search(metrics, count, _kept(count, options), budget)
     iterations, converged = 1, True

@@ -77,16 +77,22 @@ KINDS: dict[str, Callable[[], Any]] = {
     ),
     "scattered": lambda: networkx.gnm_random_graph(400, 250, seed=1),
 }
+LARGER_KINDS: dict[str, Callable[[], Any]] = {
+    "larger random": lambda: networkx.gnm_random_graph(12_000, 60_000, seed=1),
+}
 
 
 def of_kind(kind: str) -> Graph:
-    made = networkx.convert_node_labels_to_integers(KINDS[kind]())
+    made = networkx.convert_node_labels_to_integers((KINDS | LARGER_KINDS)[kind]())
     edges = list(made.edges(data="weight", default=1))
     return graph_of(len(made), [edge[:2] for edge in edges], [edge[2] for edge in edges])
 
 
-@pytest.mark.parametrize("resolution", [1.0, 2.5])
-@pytest.mark.parametrize("kind", KINDS)
+@pytest.mark.parametrize(
+    ("kind", "resolution"),
+    [(kind, resolution) for kind in KINDS for resolution in (1.0, 2.5)]
+    + [pytest.param(kind, 1.0, marks=pytest.mark.slow) for kind in LARGER_KINDS],
+)
 def test_leiden_is_within_a_percent_of_leidenalg(kind: str, resolution: float) -> None:
     leidenalg, igraph = pytest.importorskip("leidenalg"), pytest.importorskip("igraph")
     graph = of_kind(kind)
