@@ -41,7 +41,7 @@ from rayft.bolt import status as codes
 from rayft.graph.engine import Engine
 from rayft.graph.errors import GraphError
 from rayft.graph.storage.cdc.change_log import OFF, ChangeLog, LogSettings
-from rayft.graph.storage.compaction import adopt_columns, compact
+from rayft.graph.storage.compaction import adopt_columns, compact, is_mostly_garbage
 from rayft.graph.storage.growth import data_bytes
 from rayft.graph.storage.store import IdAllocator, Root
 from rayft.graph.storage.write_set import WriteSet
@@ -246,6 +246,10 @@ class Database:
         """Apply a write set to the head, and enter it into the change log."""
         self.head.apply(write_set)
         self.head.changes = self.head.changes.applied(write_set, encoded)
+
+    def gains_by_compacting(self, root: Root) -> bool:
+        """Whether to compact one of this database's roots. A branch would copy what it shares."""
+        return not self.record.is_branch or (self.base is not None and is_mostly_garbage(root))
 
     def compact(self, thorough: bool, goes_on: Callable[[], bool]) -> bool:
         """Compact the head (``graph/storage/compaction.py``); return whether that freed memory."""

@@ -126,18 +126,22 @@ class Reclaimer:
             if not goes_on():
                 break
             waiting.pop(database, None)
-            if not database.is_open:
+            if not database.is_open or not database.gains_by_compacting(database.head):
                 continue
+            # What its branches still read is no garbage, and a compacted column would be a copy.
+            is_thorough = thorough and not databases.directory.branches_of(database.record)
             if long_writes.of(database) and not (thorough or self._pool.refusing):
                 # Their new values would count as garbage here. They compact their own forks.
                 waiting[database] = None
                 continue
             is_large = takes_long(database.head)
             if is_large and self._clock() >= self._fork_from:
-                task = partial(self._compact_fork, database, database.head.fork(), thorough)
+                task = partial(
+                    self._compact_fork, database, database.head.fork(), is_thorough, thorough
+                )
                 self._machine.executor.runtime.run_reads(task)
                 return
-            if has_freed := database.compact(thorough, goes_on):
+            if has_freed := database.compact(is_thorough, goes_on):
                 self._pool.freed()
             if has_freed or is_large or not goes_on():
                 waiting[database] = None
@@ -145,8 +149,11 @@ class Reclaimer:
         self._thread.sweep(frees_memory=self._has_grown() or thorough)
         self._compacting = False
 
-    def _compact_fork(self, database: Database, start: Root, thorough: bool) -> None:
-        """Compact a fork of a graph. It runs in a reader thread, while writes go on."""
+    def _compact_fork(self, database: Database, start: Root, thorough: bool, frees: bool) -> None:
+        """Compact a fork of a graph. It runs in a reader thread, while writes go on.
+
+        ``frees`` says that the round of compaction is for FREE MEMORY.
+        """
         compacted = start.fork()
         compact(compacted, thorough=thorough)
 
@@ -158,7 +165,7 @@ class Reclaimer:
                 self._fork_from = self._clock() + _FORK_AGAIN_SECONDS
             if not database.dropped:
                 self._machine.replica.databases.uncompacted[database] = None
-            self._compact(thorough=thorough)
+            self._compact(thorough=frees)
 
         self._thread.worker.submit(adopt)
 

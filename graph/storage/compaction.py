@@ -13,15 +13,17 @@ from functools import partial
 
 from rayft.graph.storage.adjacency import Adjacency
 from rayft.graph.storage.chunked import Chunked
+from rayft.graph.storage.columns import OBJECT, STRING
 from rayft.graph.storage.state import RootState
 
-__all__ = ["adopt_columns", "compact", "takes_long"]
+__all__ = ["adopt_columns", "compact", "is_mostly_garbage", "takes_long"]
 
 # What may be wasted of a heap, and of a flat form. Readers that scan replace the latter themselves.
 GARBAGE_PART = 0.25
 STALE_PART = 0.5
 # A heap with so many values takes some 25 ms to compact.
 LARGE_HEAP_VALUES = 100_000
+_SHARED_HEAP_BYTES_MIN = 2**20
 
 
 def compact(
@@ -44,6 +46,18 @@ def takes_long(root: RootState) -> bool:
     """Whether ``compact`` would work on a large heap, which it cannot do in pieces."""
     return any(
         column.heap.count > LARGE_HEAP_VALUES and column.may_have_garbage(GARBAGE_PART)
+        for column in (*root.node_columns, *root.relationship_columns)
+    )
+
+
+def is_mostly_garbage(root: RootState) -> bool:
+    """Whether a large heap has four times the values that its column can use.
+
+    Only then does compaction pay for a root that shares its heaps with others that stay.
+    """
+    return any(
+        column.heap.size_bytes > _SHARED_HEAP_BYTES_MIN
+        and column.heap.count > 4 * (column.counts[STRING] + column.counts[OBJECT])
         for column in (*root.node_columns, *root.relationship_columns)
     )
 

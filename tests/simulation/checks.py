@@ -406,7 +406,9 @@ class Checks:
             return  # it has no graph, or none until it gets another server's
         replica = process.assembly.replica
         databases, leads = replica.databases, bool(replica.leading_term)
-        graphs = [digest(_committed(database, leads=leads)) for database in databases]
+        bases = [database.base for database in databases if database.base is not None]
+        graphs = [digest(_committed(database, leads=leads)) for database in (*databases, *bases)]
+        graphs.append(repr(databases.branch_ids()).encode())
         state = (
             b"".join(graphs) + databases.directory.encode().encode(),
             replica.outcomes.encode(),

@@ -19,6 +19,7 @@ from rayft.actors.gateway.http.bolt_client import BoltFailure
 from rayft.bolt.status import COMMIT_OUTCOME_UNKNOWN, NOT_A_LEADER
 from tests.checkers.history import Operation, Outcome
 from tests.simulation import oracle, verdicts
+from tests.simulation.branching import Branching
 from tests.simulation.gateway import GatewayLost, SimulatedGateway, rows_of
 from tests.simulation.operator import operate
 from tests.simulation.tenants import Tenants
@@ -102,6 +103,7 @@ class Clients:
         self.last_index = 0  # bookmark of the last answer
         self._bookmarks: dict[int, int] = {}  # of each client's last answer about lists
         self.tenants = Tenants(world)
+        self.branching = Branching(world)
 
     # ----------------------------------------------------------------- life
 
@@ -111,6 +113,8 @@ class Clients:
             self._spawn(f"client {number}", self._client(number))
         for number in range(TENANTS if self.world.swarm.databases else 0):
             self._spawn(f"tenant {number}", self.tenants.work(changes=number == 0))
+        for number in range(TENANTS if self.world.swarm.branches else 0):
+            self._spawn(f"brancher {number}", self.branching.work(changes=number == 0))
 
     def finish(self) -> None:
         """No more new operations."""
@@ -476,6 +480,8 @@ class Clients:
         verdicts.judge(self.history, found, asked_us, now_us, serializable=serializable)
         if self.world.swarm.databases:
             await self.tenants.scan()
+        if self.world.swarm.branches:
+            await self.branching.scan()
 
 
 _READS: tuple[Callable[[Clients, int], Awaitable[None]], ...] = (

@@ -45,6 +45,7 @@ __all__ = [
     "Result",
     "World",
     "run_seed",
+    "run_with_branches",
     "run_with_checkpoints",
     "run_with_damage",
     "run_with_databases",
@@ -381,6 +382,11 @@ def run_with_witness(seed: int) -> Result:
 def run_with_databases(seed: int) -> Result:
     """Run a seed with databases that are created, replaced and dropped."""
     return run_seed(seed, Options(swarm=Swarm.with_databases(seed)))
+
+
+def run_with_branches(seed: int) -> Result:
+    """Run a seed with several databases, and with branches that are merged and dropped."""
+    return run_seed(seed, Options(swarm=Swarm.with_branches(seed)))
 
 
 def run_with_checkpoints(seed: int) -> Result:

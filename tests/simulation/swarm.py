@@ -101,6 +101,7 @@ class Swarm:
     checkpoint_us: int = 0
     # Further clients create, use, replace and drop other databases (``tenants.py``).
     databases: bool = False
+    branches: bool = False  # and yet others use, merge and drop branches (``branching.py``)
 
     @classmethod
     def draw(cls, random: Random) -> Swarm:
@@ -173,6 +174,12 @@ class Swarm:
         swarm = cls.draw(Random(seed))
         faults = tuple(dict.fromkeys((*swarm.faults, "pause")))
         return replace(swarm, faults=faults, upgrades=False, stalls=True)
+
+    @classmethod
+    def with_branches(cls, seed: int) -> Swarm:
+        """With several databases and branches, and for every other seed with many checkpoints."""
+        swarm = cls.with_checkpoints(seed) if seed % 2 else cls.draw(Random(seed))
+        return replace(swarm, upgrades=False, databases=True, branches=True)
 
     @classmethod
     def with_databases(cls, seed: int) -> Swarm:

@@ -21,6 +21,7 @@ from tests.simulation.simulation import (
     Options,
     World,
     run_seed,
+    run_with_branches,
     run_with_checkpoints,
     run_with_witness,
 )
@@ -62,6 +63,13 @@ def test_seeds_with_many_checkpoints(processes: Any) -> None:
     for result in results:
         assert result.failure is None, report(result)
     assert any(result.count.get("checkpoints that merge") for result in results)
+
+
+def test_seeds_with_branches(processes: Any) -> None:
+    results = list(processes.imap(run_with_branches, range(2)))
+    for result in results:
+        assert result.failure is None, report(result)
+    assert any(result.count.get("databases: merge ok") for result in results)
 
 
 def test_seeds_with_a_witness(processes: Any) -> None:

@@ -44,12 +44,12 @@ def _lifetime_ms(context: Context, action: c.CreateBranch) -> int:
     count = context.value(given) if isinstance(given, Parameter) else given
     if count is None:
         return 0
-    is_number = isinstance(count, int | float) and not isinstance(count, bool)
-    if not (is_number and 0 < count * action.unit_seconds <= _LIFETIME_SECONDS_MAX):
+    seconds = 0.0 if type(count) not in (int, float) else float(count) * action.unit_seconds
+    if not 0 < seconds <= _LIFETIME_SECONDS_MAX:
         raise changes.refused(
             f"EXPIRES IN needs a number above 0, and at most 100 years, not {count!r:.100}"
         )
-    return ceil(float(count) * action.unit_seconds * 1000)
+    return ceil(seconds * 1000)
 
 
 async def _change(context: Context, action: c.BranchAction) -> Table | None:
