@@ -38,12 +38,16 @@ from rayft.actors.execution.conflicts import ConflictLog
 from rayft.actors.execution.write_locks import WriteLocks
 from rayft.actors.storage.roots import Roots, StoredRoot, opened
 from rayft.bolt import status as codes
+from rayft.graph.branches.sharing import borrowed_index, unfilled_index
 from rayft.graph.engine import Engine
 from rayft.graph.errors import GraphError
 from rayft.graph.storage.cdc.change_log import OFF, ChangeLog, LogSettings
 from rayft.graph.storage.compaction import adopt_columns, compact, is_mostly_garbage
 from rayft.graph.storage.growth import data_bytes
+from rayft.graph.storage.index.entries import Index
+from rayft.graph.storage.schema import IndexInfo
 from rayft.graph.storage.store import IdAllocator, Root
+from rayft.graph.storage.stored.roots import Lender
 from rayft.graph.storage.write_set import WriteSet
 
 __all__ = ["READ_ONLY", "Database", "Databases", "View", "open_graph"]
@@ -67,9 +71,11 @@ class View:
     ids: IdAllocator | None = None
 
 
-def open_graph(record: DatabaseRecord, stored: Root | StoredRoot | None) -> Root:
+def open_graph(
+    record: DatabaseRecord, stored: Root | StoredRoot | None, lend: Lender | None = None
+) -> Root:
     """Open a database's graph, or make the empty one if nothing is stored."""
-    root = Root.empty() if stored is None else opened(stored)
+    root = Root.empty() if stored is None else opened(stored, lend)
     if stored is None and record.capture != OFF:
         branch = int(record.uuid[:8], 16)
         root.changes = root.changes.set(LogSettings(record.capture, "", branch))
@@ -120,11 +126,15 @@ class Database:
     @cached_property
     def head(self) -> Root:
         """The graph with all writes so far. Its first use opens or creates the graph."""
-        root = open_graph(self.record, self._stored)
+        root = open_graph(self.record, self._stored, self._borrow_index)
         if root is self._stored:  # of a snapshot that is no checkpoint
             self.set_changed()
         self._databases.open[self] = None
         return root
+
+    def _borrow_index(self, root: Root, info: IndexInfo) -> Index | None:
+        """Let a branch that is being opened share an index with its parent again."""
+        return None if self.parent is None else borrowed_index(self.parent.head, root, info)
 
     @property
     def is_open(self) -> bool:
@@ -138,9 +148,11 @@ class Database:
         return self._view
 
     def recent_root(self) -> Root:
-        """A recent state of the graph, for its sizes and schema. Any thread may ask."""
+        """A recent state of the graph, which must not be searched. Any thread may ask."""
         stored = self._stored
-        return self.__dict__.get("head") or opened(self._stored or stored or Root.empty())
+        return self.__dict__.get("head") or opened(
+            self._stored or stored or Root.empty(), unfilled_index
+        )
 
     def set_changed(self) -> None:
         """Record that no checkpoint has the committed graph."""

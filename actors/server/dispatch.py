@@ -33,8 +33,8 @@ from rayft.actors.rpc import requests
 from rayft.actors.rpc.replies import Reply, Status
 from rayft.actors.rpc.requests import ANY_STALENESS, Request, StateRequest
 from rayft.actors.server.administration_server import AdminRequest
+from rayft.actors.server.outcome_reply import outcome_reply
 from rayft.actors.state_machine.call_in_transactions import BatchedRun
-from rayft.actors.state_machine.outcome_reply import outcome_reply
 from rayft.actors.state_machine.state_machine import StateMachine
 from rayft.actors.state_machine.user_registry import identity, shown_users
 from rayft.actors.storage.backup_file import LogPlace
@@ -43,6 +43,7 @@ from rayft.bolt.packer import Packer
 from rayft.graph.branches.sharing import own_bytes
 from rayft.graph.cypher.syntax import Mode
 from rayft.graph.errors import GraphError
+from rayft.graph.storage.store import Root
 from rayft.graph.transaction import ACCESS_MODE
 
 __all__ = ["Dispatcher"]
@@ -387,7 +388,10 @@ def _own_bytes(branch: Database | None) -> int:
     """The memory that a branch shares with nobody. One that is not open takes none."""
     if branch is None or branch.base is None or not branch.is_open:
         return 0
-    return own_bytes(branch.base.recent_root(), branch.recent_root())
+    # After a restart the base stays closed, and what is shared is shared with the parent.
+    other = branch.base if branch.base.is_open else branch.parent
+    shared = other.recent_root() if other is not None and other.is_open else Root.empty()
+    return own_bytes(shared, branch.recent_root())
 
 
 _IN_TRANSACTION = (requests.Run, requests.Commit, requests.Rollback, requests.Release)

@@ -56,7 +56,7 @@ def _about_all_databases(request: Request, machine: StateMachine) -> list[tuple[
         with suppress(GraphError):
             guard.check_access(request, record)
             largest.append([record.name, nodes, relationships])
-    directory = databases.directory
+    directory = databases.directory.without_branches()
     return [
         ("database_count", len(directory)),
         ("stopped_database_count", sum(not record.online for record in directory)),

@@ -27,7 +27,7 @@ from rayft.graph.errors import CorruptionError
 from rayft.graph.storage.index.upkeep import Saved
 from rayft.graph.storage.store import Root
 from rayft.graph.storage.stored.blocks import Shared
-from rayft.graph.storage.stored.roots import open_root
+from rayft.graph.storage.stored.roots import Lender, open_root
 
 __all__ = ["DIRECTORY", "Checkpoint", "Manifest", "Rows", "SavedOf", "StoredGraph"]
 
@@ -163,7 +163,8 @@ class StoredGraph:
         self._number = number
         self._saved = saved
 
-    def open(self) -> Root:
+    def open(self, lend: Lender | None = None) -> Root:
         checkpoint, rows = self.home
         saved = self._saved(self._number) if self._saved else None
-        return open_root(checkpoint.place(int(rows[0]))[0], checkpoint, saved, checkpoint.shared)
+        top = checkpoint.place(int(rows[0]))[0]
+        return open_root(top, checkpoint, saved, checkpoint.shared, lend)

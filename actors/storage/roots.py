@@ -6,6 +6,7 @@ from collections.abc import Mapping
 from typing import Protocol, TypeAlias
 
 from rayft.graph.storage.store import Root
+from rayft.graph.storage.stored.roots import Lender
 
 __all__ = ["Roots", "StoredRoot", "opened"]
 
@@ -13,7 +14,7 @@ __all__ = ["Roots", "StoredRoot", "opened"]
 class StoredRoot(Protocol):
     """A graph that lies in a checkpoint's files, and takes no memory until it is opened."""
 
-    def open(self) -> Root:
+    def open(self, lend: Lender | None = None) -> Root:
         """A new root with the graph's contents, which the caller may write to."""
 
 
@@ -21,6 +22,6 @@ class StoredRoot(Protocol):
 Roots: TypeAlias = Mapping[int, Root | StoredRoot]
 
 
-def opened(root: Root | StoredRoot) -> Root:
+def opened(root: Root | StoredRoot, lend: Lender | None = None) -> Root:
     """The root itself, or the graph that a stored root stands for."""
-    return root if isinstance(root, Root) else root.open()
+    return root if isinstance(root, Root) else root.open(lend)

@@ -7,7 +7,7 @@ have numbered new ones in its own order.
 
 from __future__ import annotations
 
-from collections.abc import Iterator, Sequence
+from collections.abc import Collection, Iterator, Sequence
 from dataclasses import dataclass
 from typing import NamedTuple
 
@@ -110,10 +110,13 @@ def _contents(entity: object) -> object:
     return set(entity.labels if isinstance(entity, Node) else ()), stored
 
 
-def diff(old: Root, new: Root, check: Check = lambda: None) -> Diff:
+def diff(
+    old: Root, new: Root, check: Check = lambda: None, keys: Collection[str] | None = None
+) -> Diff:
     """Compare two roots with a common ancestor, which may be ``old`` itself.
 
     Only chunks that the two do not share are looked at. ``check`` is called for each of them.
+    If ``keys`` are given, other properties are left out.
     """
     labels = {}
     for label, arrays in _pairs(
@@ -123,16 +126,23 @@ def diff(old: Root, new: Root, check: Check = lambda: None) -> Diff:
         ids = ids[new.nodes_alive(ids) & (old.has_label(ids, label) != new.has_label(ids, label))]
         if len(ids):
             labels[label] = ids
-    nodes = _entity_diff(old, new, True, labels, check)
-    return Diff(old, new, nodes, _entity_diff(old, new, False, {}, check))
+    nodes = _entity_diff(old, new, True, labels, check, keys)
+    return Diff(old, new, nodes, _entity_diff(old, new, False, {}, check, keys))
 
 
 def _entity_diff(
-    old: Root, new: Root, of_nodes: bool, labels: dict[str, IntArray], check: Check
+    old: Root,
+    new: Root,
+    of_nodes: bool,
+    labels: dict[str, IntArray],
+    check: Check,
+    keys: Collection[str] | None,
 ) -> EntityDiff:
     before, after = (r.node_columns if of_nodes else r.relationship_columns for r in (old, new))
     properties = {}
     for key, arrays in _pairs(old.key_names, before, new.key_names, after):
+        if keys is not None and key not in keys:
+            continue
         ids = changed_cells(*arrays, check)
         ids = ids[alive(new, ids, of_nodes)]
         ids = ids[~same_property(old, new, ids, key, of_nodes, check)]

@@ -1,20 +1,53 @@
-"""Estimates the memory that a root does not share with the root that it was forked from."""
+"""What related roots share: the memory that one has to itself, and indexes that one can borrow."""
 
 from __future__ import annotations
 
 from itertools import zip_longest
 
+import numpy as np
+
+from rayft.graph.branches.diff import diff, pages
 from rayft.graph.storage.adjacency import Adjacency
 from rayft.graph.storage.chunked import Chunked
+from rayft.graph.storage.distinct import distinct
+from rayft.graph.storage.index.entries import GARBAGE_SPARE, Index
+from rayft.graph.storage.schema import NODE, IndexInfo
 from rayft.graph.storage.store import Root
 
-__all__ = ["own_bytes"]
+__all__ = ["borrowed_index", "own_bytes", "unfilled_index"]
 
 # Python's objects for a chunk or group, for one of its edits, and for its place in a dictionary.
 _PIECE_BYTES = 400
 _EDIT_BYTES = 120
 _SLOT_BYTES = 40
 _TAIL_ENTRY_BYTES = 24
+# At twice the entries that it needs, the lender would build its index anew.
+_BORROWED_GROWTH_MAX = 1.5
+
+
+def borrowed_index(lender: Root, root: Root, info: IndexInfo) -> Index | None:
+    """Enter what ``root`` has changed into an index of a related root, and return that index.
+
+    Returns None if ``lender`` has no such index, or if the new entries would slow its searches.
+    """
+    index = lender.schema.indexes.get(info.name)
+    if index is None or index.info != info or index.failure is not None:
+        return None
+    found = diff(lender, root, keys=None if info.whole else info.properties)
+    changed = found.nodes if info.entity == NODE else found.relationships
+    relabelled = [ids for label, ids in changed.labels.items() if label in info.labels]
+    ids = distinct(np.concatenate([changed.created, *changed.properties.values(), *relabelled]))
+    ids = ids[root.members(info, ids)]
+    if index.size + len(ids) > _BORROWED_GROWTH_MAX * lender.live_max(index) + GARBAGE_SPARE / 2:
+        return None
+    for page in pages(ids):
+        index.add(root.entry_keys(index, page), page.tolist())
+    return index
+
+
+def unfilled_index(root: Root, info: IndexInfo) -> Index:
+    """An index without entries, for a root that is only compared and never searched."""
+    return Index(info)
 
 
 def own_bytes(base: Root, root: Root) -> int:

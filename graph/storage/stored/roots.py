@@ -11,7 +11,7 @@ only asks the sink to keep that block. ``adopt`` replaces such parts by views of
 from __future__ import annotations
 
 import struct
-from collections.abc import Hashable
+from collections.abc import Callable, Hashable
 from dataclasses import replace
 
 from rayft.graph.errors import CorruptionError, LimitError
@@ -20,10 +20,11 @@ from rayft.graph.storage.bitmaps import Bitmap
 from rayft.graph.storage.cdc.change_log import ChangeLog, Segment, log_parts, with_part
 from rayft.graph.storage.chunked import Chunked
 from rayft.graph.storage.columns import OBJECT, STRING, TAGS, Column
+from rayft.graph.storage.index.entries import Index
 from rayft.graph.storage.index.ranges import RangeIndex
 from rayft.graph.storage.index.upkeep import Saved, build_index
 from rayft.graph.storage.projections import catalog_parts, with_catalog_part
-from rayft.graph.storage.schema import Schema
+from rayft.graph.storage.schema import RANGE, UNIQUE, IndexInfo, Schema
 from rayft.graph.storage.snapshot import describe, described
 from rayft.graph.storage.store import Root
 from rayft.graph.storage.stored.blocks import (
@@ -42,7 +43,10 @@ from rayft.graph.storage.stored.groups import adopt_groups, open_groups, write_g
 from rayft.graph.storage.stored.heaps import adopt_heap, open_heap, write_heap
 from rayft.graph.storage.stored.index_runs import adopt_entries, open_entries, write_entries
 
-__all__ = ["adopt", "blocks_of", "open_root", "write_root"]
+__all__ = ["Lender", "adopt", "blocks_of", "open_root", "write_root"]
+
+# Gives a root that is being opened an index that it then need not build, or else None.
+Lender = Callable[[Root, IndexInfo], Index | None]
 
 _VERSION = 1
 # The segments of the change log in one directory have their numbers in a range of this length.
@@ -133,7 +137,11 @@ def _write_changes(log: ChangeLog, sink: Sink, top: Listing) -> Steps[None]:
 
 
 def open_root(
-    top: bytes, source: Source, saved: Saved | None = None, shared: Shared | None = None
+    top: bytes,
+    source: Source,
+    saved: Saved | None = None,
+    shared: Shared | None = None,
+    lend: Lender | None = None,
 ) -> Root:
     """Open the root whose top block is named ``top``. Other blocks are read when they are needed.
 
@@ -142,6 +150,7 @@ def open_root(
     Args:
         saved: finds saved HNSW graphs for vector indexes.
         shared: roots that are opened with the same one share their equal parts in memory.
+        lend: is asked for each index that would have to be filled.
 
     Raises:
         CorruptionError: a block is missing, or a directory is damaged or of a later version.
@@ -154,12 +163,12 @@ def open_root(
             "upgrade it"
         )
     try:
-        return _open(directory, saved)
+        return _open(directory, saved, lend)
     except (struct.error, ValueError, LookupError, OverflowError, TypeError, LimitError) as error:
         raise directory.malformed() from error
 
 
-def _open(top: Directory, saved: Saved | None) -> Root:
+def _open(top: Directory, saved: Saved | None, lend: Lender | None) -> Root:
     root, indexes, constraints = described(top.data())
     root.alive.count, root.table.count = top.numbers(2)
     root.type_counts = list(top.numbers(len(root.type_names)))
@@ -173,7 +182,7 @@ def _open(top: Directory, saved: Saved | None) -> Root:
         _open_array(root, place, arrays[place], top)
     for _ in range(side_count):
         open_groups(sides[top.number()], top)
-    built = {info.name: build_index(root, info, saved, hurried=True) for info in indexes}
+    built = {info.name: _index(root, info, saved, lend) for info in indexes}
     root.schema = Schema(built, {rule.name: rule for rule in constraints})
     for index in root.schema.ordered:
         assert isinstance(index, RangeIndex)
@@ -186,6 +195,12 @@ def _open(top: Directory, saved: Saved | None) -> Root:
     if top.has_more or top.directories:
         raise top.malformed()
     return root
+
+
+def _index(root: Root, info: IndexInfo, saved: Saved | None, lend: Lender | None) -> Index:
+    must_fill = info.kind not in (RANGE, UNIQUE) and info.properties
+    lent = lend(root, info) if lend is not None and must_fill else None
+    return build_index(root, info, saved, hurried=True) if lent is None else lent
 
 
 def _open_array(root: Root, place: int, array: Chunked, top: Directory) -> None:

@@ -72,6 +72,8 @@ def test_branches_are_listed_apart_from_databases(site: Site) -> None:
     assert before == 0 and site.ask("ada", f"{listed} YIELD memory")[0][0] > 100_000
     assert not site.ask("ada", "SHOW DATABASES YIELD name WHERE name CONTAINS '@'")
     assert not site.ask("sam", listed)
+    backup = b"".join(part for (part,) in site.ask("ada", "BACKUP DATABASE", "system"))
+    assert b"vault" in backup and b"bank@brief" not in backup
     for wrong in (0, -1, "1", True, float("nan"), 1e300):
         with pytest.raises(ClientError, match="EXPIRES IN needs a number"):
             site.ask("ada", create, b="wrong", db="bank", n=wrong)

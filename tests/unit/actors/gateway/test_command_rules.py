@@ -84,6 +84,12 @@ EXAMPLES = [
     "ALTER ALIAS missing IF EXISTS SET DATABASE TARGET neo4j",
     "DROP ALIAS missing IF EXISTS FOR DATABASE",
     "SHOW ALIASES FOR DATABASES",
+    "CREATE BRANCH trial IF NOT EXISTS",
+    "RESET BRANCH missing",
+    "DROP BRANCH missing IF EXISTS",
+    "MERGE BRANCH missing",
+    "SHOW BRANCH CONFLICTS missing",
+    "SHOW BRANCHES",
     "BACKUP DATABASE",
     "BACKUP LOG",
     "RESTORE DATABASE CANCEL",
@@ -131,7 +137,7 @@ def test_every_command_has_a_rule_a_function_and_an_example() -> None:
         for kind in vars(commands).values()
         if isinstance(kind, type) and issubclass(kind, commands.Action)
     }
-    assert set(RULES) == actions - {commands.Action}
+    assert set(RULES) == actions - {commands.Action, commands.BranchAction}
     of_session = {kind for kind, rule in RULES.items() if rule.executor is ExecutedBy.SESSION}
     assert set(FUNCTIONS) == set(RULES) - of_session | {ProcedureCalls}
     assert set(PROCEDURES) == set(PROCEDURE_RULES)

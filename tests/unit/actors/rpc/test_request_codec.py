@@ -44,6 +44,7 @@ SINCE_FORMAT_4 = (
     requests.FreeMemory,
     requests.FindDatabase,
     requests.ShowDatabases,
+    requests.ShowBranches,
     requests.ChangeDatabases,
 )
 
@@ -110,5 +111,5 @@ def test_tags_on_the_wire_do_not_change():
         "23:Restart 24:Vouch 28:FreeMemory "
         "30:Backup 31:BackupLog 32:Restore 33:ChangeLog 34:Register 35:SetLanguage "
         "36:ShowLanguage 37:FindDatabase 38:ShowDatabases 39:ChangeDatabases "
-        "40:Identify 41:ShowUsers 42:ShowMyself 43:ChangeUsers 44:ChangeOwnPassword"
+        "40:Identify 41:ShowUsers 42:ShowMyself 43:ChangeUsers 44:ChangeOwnPassword 45:ShowBranches"
     )

@@ -107,6 +107,22 @@ def test_a_diff_has_both_sides_and_survives_a_restart(bench: Branches) -> None:
     assert b"is not a branch" in bench.query("one", DIFF).body
 
 
+def test_a_branch_shares_indexes_with_its_parent_after_a_restart(bench: Branches) -> None:
+    bench.do("one", "CREATE FULLTEXT INDEX words FOR (n:P) ON EACH [n.name]")
+    bench.do("one", "CREATE (:P {name: 'old fox'}), (:P {name: 'lost fox'}), ({name: 'late fox'})")
+    bench.change(c.ResetBranch(TRIAL))
+    bench.do(TRIAL, "CREATE (:P {name: 'new fox'})", "MATCH (n {name: 'late fox'}) SET n:P")
+    bench.do("one", "MATCH (n {name: 'old fox'}) SET n.name = 'hen'")
+    bench.do("one", "MATCH (n {name: 'lost fox'}) DELETE n", "CREATE (:P {name: 'our fox'})")
+    bench.restart()
+    search = "CALL db.index.fulltext.queryNodes('words', 'fox') YIELD node RETURN node.name"
+    in_branch = ["late fox", "lost fox", "new fox", "old fox"]
+    assert sorted(values(bench.query(TRIAL, search))) == in_branch
+    assert values(bench.query("one", search)) == ["our fox"]
+    one, trial = (bench.leader.machine.replica.databases.named(n).head for n in ("one", TRIAL))
+    assert one.schema.indexes["words"] is trial.schema.indexes["words"]
+
+
 def test_a_diff_shows_the_writes_of_its_own_transaction(bench: Branches) -> None:
     transaction = bench.open(TRIAL, "CREATE (:N)")
     assert [row[2] for row in rows(bench.run(transaction, DIFF))] == ["created"]
