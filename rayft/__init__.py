@@ -10,10 +10,12 @@ from rayft.actors import pickled_names as _pickled_names  # noqa: F401  # for ol
 
 if TYPE_CHECKING:
     from rayft.actors.client.public_names import (
+        Branch,
         ConfigurationError,
         Database,
         FrameError,
         ImportSummary,
+        MergeConflictError,
         MissingPackageError,
         Node,
         NotReachable,
@@ -30,10 +32,12 @@ if TYPE_CHECKING:
     )
 
 __all__ = [
+    "Branch",
     "ConfigurationError",
     "Database",
     "FrameError",
     "ImportSummary",
+    "MergeConflictError",
     "MissingPackageError",
     "Node",
     "NotReachable",

@@ -4,6 +4,7 @@
 
     RayftError
     ├── QueryError            the database refused a query, or was lost over it
+    │   └── MergeConflictError    a branch and its parent have changed the same things
     ├── NotReachable          no database was found, or it does not answer any more
     ├── ParameterError        a parameter cannot be sent (a TypeError, too)
     └── ResultError           a result has not the rows that were asked for (a ValueError, too)
@@ -13,13 +14,14 @@ All of them can be pickled, so they come out of Ray's tasks and actors as what t
 
 from __future__ import annotations
 
+from collections.abc import Sequence
 from typing import Any
 
 from rayft.actors.errors import RayftError
 from rayft.bolt import status as codes
 from rayft.bolt.status import retryable
 
-__all__ = ["NotReachable", "QueryError", "ResultError"]
+__all__ = ["MergeConflictError", "NotReachable", "QueryError", "ResultError"]
 
 
 class QueryError(RayftError):
@@ -43,6 +45,21 @@ class QueryError(RayftError):
 
     def __reduce__(self) -> tuple[Any, ...]:
         return type(self), (self.code, self.message, self.outcome)
+
+
+class MergeConflictError(QueryError):
+    """A branch was not merged, because its parent has changed the same things. Nothing was done.
+
+    ``conflicts`` has the first 10,000 rows of SHOW BRANCH CONFLICTS, as records with ``entity``,
+    ``id``, ``name`` and ``reason``.
+    """
+
+    def __init__(self, code: str, message: str, conflicts: Sequence[Any] = ()) -> None:
+        super().__init__(code, message)
+        self.conflicts = list(conflicts)
+
+    def __reduce__(self) -> tuple[Any, ...]:
+        return type(self), (self.code, self.message, self.conflicts)
 
 
 class NotReachable(RayftError):

@@ -24,6 +24,7 @@ import inspect
 import operator
 import time
 from collections.abc import Callable, Coroutine, Mapping, Sequence
+from datetime import timedelta
 from functools import partial
 from pathlib import Path
 from typing import TYPE_CHECKING, Any, Concatenate, Literal, ParamSpec, TypeVar, overload
@@ -40,10 +41,10 @@ from rayft.actors.client.discovery import HostPlace, Place, find, secret_endpoin
 from rayft.actors.client.errors import QueryError
 from rayft.actors.client.handle_result import Record, Result
 from rayft.actors.client.import_summary import ImportSummary
-from rayft.actors.client.query_runner import NOT_OPEN, Options, QueryRunner, Session, retry_pauses
+from rayft.actors.client.query_runner import Options, QueryRunner, retry_pauses
+from rayft.actors.client.transaction import Transaction
 from rayft.actors.data_frames.frame import Frame
 from rayft.actors.databases.directory import SYSTEM_DATABASE
-from rayft.actors.errors import RayftError
 from rayft.actors.storage.backup_file import BackupHead
 from rayft.graph.cypher.syntax.commands import (
     AddServer,
@@ -60,6 +61,8 @@ if TYPE_CHECKING:
     import networkx
     import ray.data
 
+    from rayft.actors.client.branch import Branch
+
 __all__ = ["Database", "Transaction", "connect"]
 
 # How long a transaction is retried after retryable errors.
@@ -67,81 +70,9 @@ RETRY_SECONDS_MAX = 30.0
 
 T = TypeVar("T")
 P = ParamSpec("P")
+D = TypeVar("D", bound="Database")
 # The nodes at one end of relationships: a label, and a column, columns, or columns by property.
 End = tuple[str, str | Sequence[str] | Mapping[str, str]]
-
-
-class Transaction:
-    """An explicit transaction, for use in a ``with`` or ``async with`` block.
-
-    It commits at the end of the block and rolls back if the block raises. Its queries see its own
-    writes; others see them when it is committed. A conflict with another transaction, or the loss
-    of the leader, raises ``QueryError`` whose ``retryable`` is true: run the whole block again, or
-    let ``Database.execute_write`` do that.
-    """
-
-    _runner: QueryRunner
-    _options: Options
-    _session: Session | None
-
-    @classmethod
-    def _made(cls, runner: QueryRunner, options: Options) -> Transaction:
-        self = cls()
-        self._runner, self._options, self._session = runner, options, None
-        return self
-
-    def query(
-        self, text: str, parameters: Mapping[str, Any] | None = None, /, **more: Any
-    ) -> Result:
-        """Run a query in this transaction, and return its result.
-
-        The query's ``$`` parameters are given as a mapping, as keywords, or both. Raises
-        ``QueryError`` if the query fails, which also ends the transaction.
-        """
-        if self._session is None:
-            raise RayftError(NOT_OPEN)
-        return self._session.run(text, {**(parameters or {}), **more})
-
-    run = query  # as Neo4j's driver calls it
-
-    async def aquery(
-        self, text: str, parameters: Mapping[str, Any] | None = None, /, **more: Any
-    ) -> Result:
-        """Run a query as ``query`` does, without blocking the event loop."""
-        return await self._runner.asynchronous.aside(lambda: self.query(text, parameters, **more))
-
-    def _check_has_run(self, returned: object) -> None:
-        """Raise ``TypeError`` if a transaction function returned a coroutine or a generator."""
-        if inspect.iscoroutine(returned):
-            returned.close()
-            raise TypeError(
-                "the transaction function returned a coroutine, which nobody would run: use "
-                "await db.aexecute_write(...) or aexecute_read(...). Nothing was done."
-            )
-        lazy = inspect.isgenerator(returned) or inspect.isasyncgen(returned)
-        if lazy and self._session is not None and not self._session.queries:
-            raise TypeError(
-                "the transaction function returned a generator, whose queries would run after the "
-                "transaction has ended: return a list instead. Nothing was done."
-            )
-
-    def _end(self, *, commit: bool) -> None:
-        session, self._session = self._session, None
-        if session is not None:
-            session.end(commit=commit)
-
-    def __enter__(self) -> Transaction:
-        self._session = Session(self._runner, self._options)
-        return self
-
-    def __exit__(self, kind: Any, error: Any, trace: Any) -> None:
-        self._end(commit=kind is None)
-
-    async def __aenter__(self) -> Transaction:
-        return await self._runner.asynchronous.aside(self.__enter__)
-
-    async def __aexit__(self, kind: Any, error: Any, trace: Any) -> None:
-        await self._runner.asynchronous.aside(lambda: self._end(commit=kind is None))
 
 
 class Database:
@@ -185,11 +116,40 @@ class Database:
         closed. No server is asked: if the database does not exist, its queries raise
         ``QueryError``.
         """
+        return self._sharing(Database, name)
+
+    def _sharing(self, kind: type[D], name: str | None) -> D:
         self.check_open()
-        other = type(self)()
+        other = kind()
         other._pool, other._aside, other._origin = self._pool, self._aside, self._origin or self
         other._runner = QueryRunner(self._pool, self._aside, _checked_name(name))
         return other
+
+    def branch(
+        self,
+        name: str | None = None,
+        *,
+        expires_in: float | timedelta | None = 86_400,
+        replace: bool = False,
+    ) -> Branch:
+        """Create a branch of this handle's database, and return a handle to it.
+
+        ::
+
+            with db.branch() as trial:  # dropped at the end of the block
+                trial.query("MATCH (n:Draft) DETACH DELETE n")
+                print(trial.diff().data())
+                trial.merge()
+
+        Args:
+            name: by default a unique one. Other clients use the branch as ``database@name``.
+            expires_in: the seconds after which the branch drops itself, so that a program that
+                crashes leaves nothing behind. With None it stays until it is dropped.
+            replace: drop a branch that has this name already, instead of raising ``QueryError``.
+        """
+        from rayft.actors.client.branch import create_branch
+
+        return create_branch(self, name, expires_in, replace)
 
     @property
     def bookmark(self) -> int:
@@ -799,6 +759,17 @@ class Database:
         return await self._aside.aside(
             lambda: self.import_networkx(graph, label=label, type=type, key=key)
         )
+
+    async def abranch(
+        self,
+        name: str | None = None,
+        *,
+        expires_in: float | timedelta | None = 86_400,
+        replace: bool = False,
+    ) -> Branch:
+        """Create a branch as ``branch`` does: ``async with await db.abranch() as trial``."""
+        work = partial(self.branch, name, expires_in=expires_in, replace=replace)
+        return await self._aside.aside(work)
 
     async def aoutcome(self, transaction_id: str, *, since: int | None = None) -> Record:
         """Look up a write's outcome as ``outcome`` does, without blocking the event loop."""

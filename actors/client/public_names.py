@@ -7,7 +7,8 @@ defined. Every release has these names; what only servers send one another is in
 
 from __future__ import annotations
 
-from rayft.actors.client.errors import NotReachable, QueryError, ResultError
+from rayft.actors.client.branch import Branch
+from rayft.actors.client.errors import MergeConflictError, NotReachable, QueryError, ResultError
 from rayft.actors.client.handle import Database, Transaction, connect
 from rayft.actors.client.handle_result import Record, Result
 from rayft.actors.client.import_summary import ImportSummary
@@ -19,10 +20,12 @@ from rayft.actors.errors import RayftError
 from rayft.graph.values import Node, Path, Relationship
 
 __all__ = [
+    "Branch",
     "ConfigurationError",
     "Database",
     "FrameError",
     "ImportSummary",
+    "MergeConflictError",
     "MissingPackageError",
     "Node",
     "NotReachable",

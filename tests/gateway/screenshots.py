@@ -34,6 +34,14 @@ RETURN a.code, a.postcode, a.passengers, a.latitude, a.description, a.embedding,
 FOR_MANUAL = """MATCH path = (:Continent)-->(:Country)-[:CONTAINS]->(hub) WHERE hub.passengers > 2e7
 CALL (hub) { MATCH route = (hub)-[r:ROUTE]->() RETURN route ORDER BY r.miles LIMIT 5 }
 RETURN path, route"""
+BRANCH = """CREATE OR REPLACE BRANCH trial;
+:use neo4j@trial
+MATCH (a:Airport {code: 'TDJ'})-[r:ROUTE]->(b) WITH r, b LIMIT 3 SET r.miles = 1, b:Seasonal;
+MATCH (a:Airport {code: 'TDJ'}) SET a.passengers = 0 REMOVE a.postcode
+CREATE (a)-[:ROUTE {miles: 90}]->(:Airport {code: 'NEW', name: 'Newfield'})-[:ROUTE]->(a);
+MATCH (a:Airport) WHERE COUNT { (a)--() } > 2 WITH a ORDER BY COUNT { (a)--() } LIMIT 1
+DETACH DELETE a;
+CREATE INDEX cities FOR (a:Airport) ON (a.city)"""
 
 
 def click(page: Any, name: str, role: str = "button") -> None:
@@ -136,6 +144,12 @@ def schema(page: Any) -> None:
     page.locator(".schema table").first.wait_for()
 
 
+def changes(page: Any) -> None:
+    run_query(page, BRANCH)
+    click(page, "Changes", "link")
+    page.locator(".changes canvas").wait_for()
+
+
 SCENES: list[Callable[[Any], None]] = [
     routes,
     other_relationships,
@@ -154,6 +168,7 @@ SCENES: list[Callable[[Any], None]] = [
     refused_writes,
     statistics,
     schema,
+    changes,
 ]
 
 

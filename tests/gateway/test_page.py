@@ -145,6 +145,39 @@ def test_another_database_is_chosen(page: Any) -> None:
     sidebar.get_by_text("Invoice").wait_for(state="detached")
 
 
+def test_the_changes_of_a_branch(page: Any) -> None:
+    run_query(
+        page,
+        """CREATE (:Part {name: 'kept'})-[:OLD]->(:Part {name: 'gone'}), (:Part {name: 'old'});
+        CREATE BRANCH trial""",
+    )
+    choice = page.get_by_label("Database", exact=True)
+    choice.select_option("neo4j@trial")
+    page.get_by_role("link", name="Changes").click()
+    page.get_by_text("This branch has changed nothing.").wait_for()
+    run_query(
+        page,
+        """MATCH (p:Part {name: 'gone'}) DETACH DELETE p;
+        MATCH (p:Part {name: 'old'}) SET p.name = '<img src=x>', p:`<b>`;
+        UNWIND range(1, 150) AS i CREATE (:Part {i: i});
+        CREATE INDEX parts FOR (p:Part) ON (p.i)""",
+    )
+    page.get_by_role("link", name="Changes").click()
+    view = page.locator(".changes")
+    view.get_by_role("img", name="Graph of 100 nodes and 1 relationships").wait_for()
+    text = view.inner_text()
+    for words in ("Fetched: 100 of 153 changes.", '"old" → "<img src=x>"', ":<b>", "kept → gone"):
+        assert words in text
+    assert "Part(i)" in text and view.locator("img, b").count() == 0
+    view.get_by_role("button", name="Draw more").click()
+    view.get_by_role("img", name="Graph of 153 nodes and 1 relationships").wait_for()
+    legend = ["".join(entry.split()) for entry in view.locator(".entry").all_inner_texts()]
+    assert legend == ["+created150", "~changed1", "\u2212deleted1", "unchanged1", "\u2212deleted1"]
+    run_query(page, ":use\nDROP BRANCH trial; MATCH (p:Part) DETACH DELETE p")
+    choice.wait_for(state="hidden")
+    assert page.get_by_role("link", name="Changes").count() == 0
+
+
 def test_a_picture_has_what_was_returned_and_says_what_it_leaves_out(page: Any) -> None:
     run_query(
         page,

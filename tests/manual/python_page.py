@@ -17,7 +17,7 @@ INTRODUCTION = """# Python API
 These are all names of `import rayft`. The [Python guide](../guides/python.md) shows them in use."""
 
 # The names that come first, in the order in which a program meets them. Errors come last.
-FIRST = ("connect", "Database", "Transaction", "Result", "Record")
+FIRST = ("connect", "Database", "Transaction", "Branch", "Result", "Record")
 SIGNATURE_COLUMNS_MAX = 100
 
 
@@ -49,7 +49,7 @@ def _class(name: str, kind: type) -> Iterator[str]:
     members = {
         member: value
         for base in reversed(kind.__mro__)
-        if base.__module__.startswith("rayft")
+        if base.__module__.startswith("rayft") and (base is kind or base.__name__ not in FIRST)
         for member, value in vars(base).items()
         if not member.startswith("_") and (inspect.isfunction(value) or type(value) is property)
     }

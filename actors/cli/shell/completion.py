@@ -1,7 +1,7 @@
 """What may come next in a statement: names from the real schema, functions, keywords, parameters.
 
 The character before the word decides: ``:`` wants a label or type, ``.`` a property, ``$`` a
-parameter, ``CALL`` a procedure.
+parameter, ``CALL`` a procedure, ``:use`` a database or branch, ``BRANCH`` a branch.
 """
 
 from __future__ import annotations
@@ -23,10 +23,14 @@ _KEYWORDS: Final = """
     ORDER BY SKIP LIMIT DISTINCT AS AND OR NOT XOR IN IS NULL STARTS ENDS CONTAINS CASE WHEN THEN
     ELSE END EXISTS COUNT COLLECT FOREACH ON LOAD CSV FROM HEADERS EXPLAIN PROFILE SHOW INDEXES
     CONSTRAINTS FUNCTIONS PROCEDURES TRANSACTIONS SERVERS INDEX CONSTRAINT FOR REQUIRE UNIQUE DROP
-    IF ASC DESC TRUE FALSE
+    IF ASC DESC TRUE FALSE USE DATABASE DATABASES BRANCH BRANCHES RESET INTO EXPIRES CONFLICTS
     """.split()  # noqa: SIM905
 _WORD: Final = re.compile(
     r"(?P<call>\bCALL\s+)?(?P<before>[:$|&!]\s*)?(?P<word>`[^`]*|[\w.]*)$", re.IGNORECASE
+)
+_USE: Final = re.compile(r"(?:^(?P<bare>:use)|\bUSE(?:\s+DATABASE)?)\s+(?P<word>[\w.@`-]*)$", re.I)
+_BRANCH: Final = re.compile(
+    r"\b(?:(?:MERGE|RESET|DROP)\s+BRANCH|BRANCH\s+CONFLICTS)\s+(?P<word>[\w.@`-]*)$", re.I
 )
 _INSIDE: Final = re.compile(r"""(?:[^'"]|'(?:[^'\\]|\\.)*'|"(?:[^"\\]|\\.)*")*""", re.DOTALL)
 
@@ -40,6 +44,8 @@ class Schema:
     keys: Sequence[str] = ()
     functions: Sequence[str] = ()
     procedures: Sequence[str] = ()
+    databases: Sequence[str] = ()
+    branches: Sequence[str] = ()  # their full names, such as neo4j@trial
 
 
 _QUERIES: Final[Mapping[str, str]] = {
@@ -49,17 +55,23 @@ _QUERIES: Final[Mapping[str, str]] = {
     "functions": "SHOW FUNCTIONS YIELD name",
     "procedures": "SHOW PROCEDURES YIELD name",
 }
+# These are asked of `system`, so that they are known when the shell's own database is gone.
+_SYSTEM_QUERIES: Final[Mapping[str, str]] = {
+    "databases": "SHOW DATABASES YIELD name RETURN DISTINCT name",
+    "branches": "SHOW BRANCHES YIELD name",
+}
 
 
 def read_schema(driver: neo4j.Driver, database: str | None) -> Schema:
     """Read the names for completion from the database. Those that fail stay empty."""
     found: dict[str, Sequence[str]] = {}
-    try:
-        with driver.session(database=database, default_access_mode=neo4j.READ_ACCESS) as session:
-            for name, query in _QUERIES.items():
-                found[name] = [row[0] for row in session.run(query)]
-    except (DriverError, Neo4jError):
-        pass
+    for where, queries in ((database, _QUERIES), ("system", _SYSTEM_QUERIES)):
+        try:
+            with driver.session(database=where, default_access_mode=neo4j.READ_ACCESS) as session:
+                for name, query in queries.items():
+                    found[name] = [row[0] for row in session.run(query)]
+        except (DriverError, Neo4jError):
+            pass
     return Schema(**found)
 
 
@@ -74,6 +86,11 @@ def suggestions(
         return len(text), [name for name in commands if name.startswith(text)]
     if _INSIDE.fullmatch(text) is None:
         return 0, []  # in a string
+    if use := _USE.search(text):
+        word, names = use["word"], [*schema.databases, *schema.branches]
+        return len(word), sorted(_beginning(word, names)) if use["bare"] else _names(word, names)
+    if branch := _BRANCH.search(text):
+        return len(branch["word"]), _branches(branch["word"], schema.branches)
     match = _WORD.search(text)
     assert match is not None, "it matches nothing, too"
     before, word = (match["before"] or "").strip(), match["word"]
@@ -99,6 +116,13 @@ def suggestions(
 
 def _beginning(word: str, names: Iterable[str]) -> list[str]:
     return [name for name in names if name.lower().startswith(word.lower())]
+
+
+def _branches(word: str, names: Iterable[str]) -> list[str]:
+    """The full names of the branches whose full or own name begins with the word."""
+    begun = word.strip("`").lower()
+    found = (name for name in names if name.startswith(begun) or f"@{begun}" in name)
+    return [cypher_name(name) for name in sorted(found)]
 
 
 def _names(word: str, names: Iterable[str]) -> list[str]:

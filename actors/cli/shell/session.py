@@ -45,7 +45,8 @@ COMMANDS: Final = {
     ":param clear forgets all",
     ":params": "show the parameters",
     ":source": ":source FILE runs a script",
-    ":use": ":use NAME changes the database; without a name, to your home database",
+    ":use": ":use NAME changes the database, and :use neo4j@trial goes to a branch; "
+    "without a name, to your home database",
     ":help": "show this list",
     ":exit": "leave; so do :quit and Ctrl-D",
 }
@@ -136,7 +137,8 @@ class ShellSession:
                 result.consume()
                 raise
             summary = result.consume()
-        self.schema_changed |= summary.counters.contains_updates
+        counters = summary.counters
+        self.schema_changed |= counters.contains_updates or counters.contains_system_updates
         if self.chatty:
             seconds = time.monotonic() - begun
             for line in summary_lines(summary, count[0] if columns else None, seconds):

@@ -2,7 +2,7 @@
 
 import { chosen, readAll } from "./api.js";
 import { pieces, quoted } from "./cypher.js";
-import { choose, findDatabase } from "./databases.js";
+import { choose, findDatabase, isBranch } from "./databases.js";
 import { h } from "./dom.js";
 import { indexCards } from "./schema_view.js";
 import { simpleTable } from "./table.js";
@@ -14,7 +14,7 @@ const HELP = [
   [":params", "Shows the parameters."],
   [":param clear", "Forgets all parameters."],
   [":schema", "Shows the indexes and constraints."],
-  [":use name", "Shows this database, and sends the following queries to it."],
+  [":use name", "Shows this database or branch, and sends the following queries to it."],
   [":clear", "Removes the earlier results."],
   [":help", "Shows this list."],
 ];
@@ -103,7 +103,7 @@ async function use(text, _, signal) {
   const database = await findDatabase(name, signal);
   if (!database) {
     throw new Error(
-      `There is no ${name ? `database "${name}"` : "home database"}. SHOW DATABASES lists those that you may use. Queries still go to "${chosen.database}".`,
+      `There is no ${name ? `database "${name}"` : "home database"}. ${isBranch(name) ? "SHOW BRANCHES" : "SHOW DATABASES"} lists those that you may use. Queries still go to "${chosen.database}".`,
     );
   }
   choose(database);

@@ -1,4 +1,4 @@
-// Which database the page shows, and the list in the header with which the user chooses another.
+// Which database or branch the page shows, and the list in the header with which the user chooses another.
 //
 // The choice stands in the page's address as ?db=name, so it survives a reload and can be sent on.
 
@@ -9,6 +9,7 @@ import { fill, h } from "./dom.js";
 const LISTED_MAX = 500;
 const NAMES = `SHOW DATABASES YIELD name, type WHERE type <> 'system'
 RETURN DISTINCT name ORDER BY name LIMIT ${LISTED_MAX + 1}`;
+const BRANCHES = `SHOW BRANCHES YIELD name ORDER BY name LIMIT ${LISTED_MAX + 1}`;
 
 /** Dispatches "change" when another database has been chosen. */
 export const choice = new EventTarget();
@@ -19,6 +20,10 @@ export const databaseList = h("select", {
 });
 
 let listed = [];
+let branches = [];
+
+/** Whether this is the name of a branch, such as neo4j@trial. No other name has that sign. */
+export const isBranch = (name) => name.includes("@");
 
 /** Chooses the database in the page's address if the user has it, and else one that they have. */
 export async function chooseAtFirst() {
@@ -46,9 +51,10 @@ export function choose(name) {
   if (isNew) choice.dispatchEvent(new Event("change"));
 }
 
-/** Reads the list of databases again. */
+/** Reads the list of databases and branches again. */
 export async function refreshDatabases() {
-  listed = (await ask(NAMES, {}, ON_SYSTEM)).map((row) => row.name);
+  const names = async (statement) => (await ask(statement, {}, ON_SYSTEM)).map((row) => row.name);
+  [listed, branches] = await Promise.all([names(NAMES), names(BRANCHES)]);
   fillList();
 }
 
@@ -61,11 +67,15 @@ function showChoice(inAddress) {
 }
 
 function fillList() {
-  const names = [...new Set([...listed.slice(0, LISTED_MAX), chosen.database])];
+  const first = [listed, branches].flatMap((list) => list.slice(0, LISTED_MAX));
+  const names = [...new Set([...first, chosen.database])];
+  const option = (name) => h("option", { value: name }, name);
   fill(
     databaseList,
-    names.map((name) => h("option", { value: name }, name)),
-    listed.length > LISTED_MAX && h("option", { disabled: true }, "For the others, run :use name"),
+    names.filter((name) => !isBranch(name)).map(option),
+    names.some(isBranch) && h("optgroup", { label: "Branches" }, names.filter(isBranch).map(option)),
+    Math.max(listed.length, branches.length) > LISTED_MAX &&
+      h("option", { disabled: true }, "For the others, run :use name"),
   );
   databaseList.value = chosen.database;
   databaseList.hidden = names.length < 2;

@@ -3,6 +3,7 @@
 // Everything is computed in pixels of the screen, so that no text gets too small to read. A text
 // without room is left out, and `draw` says so.
 
+import { CHANGE_STYLES } from "./label_styles.js";
 import { Grid } from "./layout.js";
 
 const FONT_PX_MIN = 9;
@@ -49,10 +50,14 @@ export function draw(canvas, { nodes, links, chosen, marked }, view) {
     const { link } = curve;
     const alpha = isFaded(link) ? FADED * back : endsInSight(curve) ? front : back;
     context.globalAlpha = link === chosen ? 1 : link.isOther && !marked ? alpha * 0.6 : alpha;
-    context.strokeStyle = context.fillStyle = link === chosen ? accent : line;
+    const change = CHANGE_STYLES[link.change];
+    context.strokeStyle = context.fillStyle = link === chosen ? accent : (change?.colour ?? line);
     context.lineWidth = link === chosen ? 3 : link.isOther || view.scale < 0.6 ? 1 : 1.5;
+    if (change) context.lineWidth += 1;
+    context.setLineDash(change?.dashes ?? []);
     drawCurve(context, curve, view.scale);
   }
+  context.setLineDash([]);
 
   const omitted = new Set();
   const circles = nodes.map((node) => ({ node, ...circleOf(node, view) })).filter(inSight);
@@ -64,6 +69,7 @@ export function draw(canvas, { nodes, links, chosen, marked }, view) {
     drawCircle(context, circle, circle.node === chosen && text);
     if (circle.radius < CAPTION_RADIUS_PX_MIN) omitted.add("captions");
     else if (!drawCaption(context, circle)) omitted.add("whole captions");
+    if (CHANGE_STYLES[circle.node.change]?.sign) drawChange(context, circle, { text, panel });
   }
   context.globalAlpha = 1;
   if (omitted.has("captions")) omitted.delete("whole captions");
@@ -142,7 +148,9 @@ function drawTypes(context, curves, circles) {
     if (counts.get(curve.link.type) > LINKS_OF_TYPE_MAX) return false;
     const [start, , , end] = curve.points;
     const angle = curve.isLoop ? 0 : Math.atan((end.y - start.y) / (end.x - start.x || 1e-9));
-    const width = context.measureText(curve.link.type).width;
+    const { type, change } = curve.link;
+    const words = change ? `${CHANGE_STYLES[change].sign} ${type}` : type;
+    const width = context.measureText(words).width;
     // The text is taken as a row of dots.
     const count = Math.ceil(width / 8);
     const dotsAround = ({ x, y }) =>
@@ -159,8 +167,8 @@ function drawTypes(context, curves, circles) {
     context.save();
     context.translate(middle.x, middle.y);
     context.rotate(angle);
-    context.strokeText(curve.link.type, 0, 0);
-    context.fillText(curve.link.type, 0, 0);
+    context.strokeText(words, 0, 0);
+    context.fillText(words, 0, 0);
     context.restore();
     return true;
   });
@@ -175,6 +183,26 @@ function drawCircle(context, { node, x, y, radius }, ringColour) {
   if (!ringColour) return;
   Object.assign(context, { lineWidth: 3, strokeStyle: ringColour });
   context.stroke();
+}
+
+/** Marks a changed node with a ring in the line of its change, and with a badge for its sign. */
+function drawChange(context, { node, x, y, radius }, { text, panel }) {
+  const { sign, colour, dashes } = CHANGE_STYLES[node.change];
+  const ring = radius + Math.min(radius * 0.2, 4);
+  Object.assign(context, { lineWidth: Math.min(radius * 0.15, 2.5), strokeStyle: colour });
+  context.setLineDash(dashes);
+  context.beginPath();
+  context.arc(x, y, ring, 0, 2 * Math.PI);
+  context.stroke();
+  context.setLineDash([]);
+  const size = Math.min(Math.max(radius * 0.33, 5), 11);
+  const [badgeX, badgeY] = [x + ring * Math.SQRT1_2, y - ring * Math.SQRT1_2];
+  context.beginPath();
+  context.arc(badgeX, badgeY, size, 0, 2 * Math.PI);
+  context.fillStyle = text;
+  context.fill();
+  Object.assign(context, { fillStyle: panel, font: `bold ${font(Math.round(size * 1.7))}` });
+  context.fillText(sign, badgeX, badgeY + 0.5);
 }
 
 /** Writes a caption in the largest font in which it fits. Returns false if it had to be cut. */

@@ -1,6 +1,6 @@
 // The nodes and relationships that a picture was given, and which of them it draws.
 
-import { COLOURS, SIZES, captionOf, decidingLabel, styleOf } from "./label_styles.js";
+import { CHANGE_STYLES, COLOURS, SIZES, captionOf, decidingLabel, styleOf } from "./label_styles.js";
 import { text } from "./values.js";
 
 // With more, arranging and painting take many seconds.
@@ -57,7 +57,7 @@ export class GraphModel {
     }
     for (const node of this.drawnNodes) {
       const { colour, size, captionKey } = styleOf(decidingLabel(node.labels));
-      node.colour = COLOURS[colour];
+      node.colour = CHANGE_STYLES[node.change]?.colour ?? COLOURS[colour];
       node.radius = SIZES[size](node.degree);
       node.caption = captionOf(node, captionKey);
     }
@@ -83,13 +83,18 @@ export class GraphModel {
   }
 }
 
+// Only the entities in the picture of a branch's changes have these.
+const changeOf = (value) => ({ change: value._change, before: value._before });
+
 const nodeOf = (value) => ({
+  ...changeOf(value),
   id: value._element_id,
   labels: value._labels,
   properties: value._properties,
 });
 
 const linkOf = (value) => ({
+  ...changeOf(value),
   id: value._element_id,
   type: value._type,
   properties: value._properties,

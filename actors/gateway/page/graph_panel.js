@@ -2,6 +2,7 @@
 // when it is asked to, and says above the picture what is left out.
 
 import { ask, chosen, readAll } from "./api.js";
+import { changeDetails, changeOverview } from "./change_inspector.js";
 import { button, fill, h } from "./dom.js";
 import { GraphCanvas } from "./graph_canvas.js";
 import { entityDetails, overview, styleEditor } from "./graph_inspector.js";
@@ -28,14 +29,17 @@ export class GraphPanel {
    * `remainder(model)` returns what the owner has not given to the panel, as {text, load}, or
    * null. `load()` adds some of it; it is missing if no more can be had.
    * `describeSchema(entity)` makes this a picture of the schema, whose nodes are labels.
+   * `isDiff` makes this a picture of a branch's changes, to which nothing else can be added.
    * `tools` are further buttons.
    */
-  constructor({ remainder = () => null, describeSchema = null, tools = [] } = {}) {
+  constructor({ remainder = () => null, describeSchema = null, isDiff = false, tools = [] } = {}) {
     this.remainder = remainder;
     this.describeSchema = describeSchema;
+    this.isDiff = isDiff;
+    const canGrow = !describeSchema && !isDiff;
     const picture = new GraphCanvas({
       choose: (entity) => this.#choose(entity),
-      expand: (node) => node && !describeSchema && this.#expand(node, NEIGHBOURS_AT_ONCE),
+      expand: (node) => node && canGrow && this.#expand(node, NEIGHBOURS_AT_ONCE),
       hide: (node) => node && this.#hide([node]),
     });
     this.picture = picture;
@@ -73,7 +77,7 @@ export class GraphPanel {
     this.element = h(
       "div",
       { class: "graph styled", onrestyle: () => this.#restyle() },
-      h("div", { class: "tools" }, this.search, !describeSchema && others, buttons),
+      h("div", { class: "tools" }, this.search, canGrow && others, buttons),
       this.notes,
       h("div", { class: "stage" }, picture.element, this.details),
     );
@@ -304,14 +308,19 @@ export class GraphPanel {
 
   #showDetails() {
     const { chosen } = this.picture;
+    if (!chosen && this.isDiff) {
+      fill(this.details, changeOverview(this.#model));
+      return;
+    }
     if (!chosen) {
       const editStyle = (label) => this.#editStyle(label);
       fill(this.details, overview(this.#model, { counts: !this.describeSchema, editStyle }));
       return;
     }
     const back = button("← Overview", () => this.#choose(null), { class: "link back" });
-    if (this.describeSchema) {
-      fill(this.details, back, this.describeSchema(chosen));
+    const describe = this.isDiff ? changeDetails : this.describeSchema;
+    if (describe) {
+      fill(this.details, back, describe(chosen));
       return;
     }
     const { fetched, total } = this.#neighbours.get(chosen) ?? { fetched: 0, total: Infinity };

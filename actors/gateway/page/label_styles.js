@@ -18,6 +18,13 @@ export const COLOURS = {
   purple: "#8a45b5",
   grey: "#66728c",
 };
+// How a branch's changes are drawn. Signs and lines tell them apart without their colours.
+export const CHANGE_STYLES = {
+  created: { sign: "+", colour: "#2b8350", border: "solid", dashes: [] },
+  changed: { sign: "~", colour: "#a06a00", border: "dotted", dashes: [2.5, 3] },
+  deleted: { sign: "−", colour: "#d13d43", border: "dashed", dashes: [9, 6] },
+  unchanged: { sign: "", colour: COLOURS.grey, border: "solid", dashes: [] },
+};
 // The radius of a node with so many relationships in the picture.
 export const SIZES = {
   small: () => 20,

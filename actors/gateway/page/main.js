@@ -1,8 +1,9 @@
 // The frame of the page: views by the address behind "#", who is logged in, and what went wrong.
 
-import { QueryFailed, ServerLost, logOut } from "./api.js";
+import { QueryFailed, ServerLost, chosen, logOut } from "./api.js";
+import { ChangesView } from "./changes_view.js";
 import { ClusterView } from "./cluster_view.js";
-import { choice, chooseAtFirst, databaseList } from "./databases.js";
+import { choice, chooseAtFirst, databaseList, isBranch } from "./databases.js";
 import { button, h } from "./dom.js";
 import { GraphView } from "./graph_view.js";
 import { QueryView } from "./query_view.js";
@@ -20,7 +21,7 @@ const RETRY_MS = 2_000;
 
 let views = {};
 
-/** Makes all views anew, except the editor's if one is given. */
+/** Makes all views anew, except the editor's if one is given, and the links to them. */
 function newViews(query = new QueryView()) {
   const open = (text) => {
     location.hash = "#query";
@@ -33,12 +34,16 @@ function newViews(query = new QueryView()) {
   views = {
     query: { title: "Query", view: query },
     graph: { title: "Graph", view: new GraphView() },
+    ...(isBranch(chosen.database) && { changes: { title: "Changes", view: new ChangesView() } }),
     cluster: { title: "Cluster", view: new ClusterView(tell) },
     ...(session.isAdministrator && {
       statistics: { title: "Statistics", view: new StatisticsView(edit) },
     }),
     schema: { title: "Schema", view: new SchemaView(open) },
   };
+  links.replaceChildren(
+    ...Object.entries(views).map(([name, { title }]) => h("a", { href: `#${name}` }, title)),
+  );
 }
 
 /** Say what went wrong (null: nothing); if this server is gone, where else this page is. */
@@ -93,9 +98,6 @@ async function start() {
     return;
   }
   newViews();
-  links.append(
-    ...Object.entries(views).map(([name, { title }]) => h("a", { href: `#${name}` }, title)),
-  );
   const leave = () => {
     logOut();
     start();

@@ -83,7 +83,8 @@ export async function indexCards() {
   ];
 }
 
-function target({ entityType, labelsOrTypes, properties }) {
+/** The labels or types and the properties that an index or a constraint is on. */
+export function target({ entityType, labelsOrTypes, properties }) {
   if (!labelsOrTypes?.length) return entityType === "NODE" ? "all labels" : "all types";
   return `${labelsOrTypes.map(quoted).join("|")}(${(properties ?? []).map(quoted).join(", ")})`;
 }

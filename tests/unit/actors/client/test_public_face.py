@@ -12,6 +12,7 @@ import rayft
 ERRORS = [
     rayft.ConfigurationError("file", "entry", "message", "remedy"),
     rayft.FrameError("no column"),
+    rayft.MergeConflictError("Neo.ClientError.Database.MergeConflict", "both", [{"id": 1}]),
     rayft.MissingPackageError("pyarrow"),
     rayft.NotReachable("nowhere"),
     rayft.ParameterError("$x"),
@@ -32,7 +33,7 @@ def test_every_exported_error_is_tried() -> None:
     assert exported == {type(error).__name__ for error in ERRORS} | {"RayftError"}
 
 
-@pytest.mark.parametrize("kind", [rayft.Database, rayft.Transaction, rayft.Result])
+@pytest.mark.parametrize("kind", [rayft.Database, rayft.Branch, rayft.Transaction, rayft.Result])
 def test_each_method_has_a_twin_for_await(kind: type) -> None:
     # These do not wait, or are another method's second name.
     plain = {"keys", "batches", "transaction", "run", "seen", "check_open", "use"}
