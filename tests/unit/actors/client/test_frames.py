@@ -394,7 +394,7 @@ def test_a_notebook_shows_a_part_of_a_large_result(db: rayft.Database) -> None:
 
 def test_the_example_of_the_manual(db: rayft.Database, monkeypatch: pytest.MonkeyPatch) -> None:
     page = (Path(__file__).parents[4] / "docs" / "guides" / "python.md").read_text("utf-8")
-    (example,) = re.findall(r"^```py\n(.*?)^```$", page, re.DOTALL | re.MULTILINE)
+    (example,) = re.findall(r"^```py\n(?!# )(.*?)^```$", page, re.DOTALL | re.MULTILINE)
     monkeypatch.setattr(rayft, "connect", lambda: db)
     exec(example, {})
     assert values(db, "MATCH (a)-[:FOLLOWS]->(b) RETURN a.initial + b.initial") == ["AB"]
