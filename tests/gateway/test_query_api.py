@@ -208,6 +208,17 @@ def test_the_path_names_the_database(gateway: GatewayProcess) -> None:
     assert counts == [[[1]], [[0]]]
 
 
+def test_the_path_names_a_branch(gateway: GatewayProcess) -> None:
+    plain, encoded = "/db/neo4j@trial/query/v2", "/db/neo4j%40trial/query/v2"
+    count = {"statement": "MATCH (n:Tried) RETURN count(n)"}
+    assert failure(send(gateway, count, plain)) == (404, "Database.DatabaseNotFound")
+    run(gateway, "CREATE BRANCH trial")
+    opened = send(gateway, {"statement": "CREATE (:Tried)"}, f"{plain}/tx")[1]["transaction"]["id"]
+    assert send(gateway, None, f"{encoded}/tx/{opened}/commit")[0] == 202
+    counts = [send(gateway, count, path)[1]["data"]["values"] for path in (encoded, QUERY)]
+    assert counts == [[[1]], [[0]]]
+
+
 def test_an_implicit_transaction_may_begin_with_batches(gateway: GatewayProcess) -> None:
     batches = "UNWIND [1, 2] AS x CALL (x) { CREATE (:Batch) } IN TRANSACTIONS OF 1 ROW RETURN x"
     assert send(gateway, {"statement": batches}, f"{QUERY}/tx")[0] == 500

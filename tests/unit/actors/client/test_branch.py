@@ -18,6 +18,8 @@ import pytest
 from bolt_cluster import BoltCluster
 
 import rayft
+from rayft.actors.cli.export_command import export
+from rayft.actors.cli.import_command import import_files
 from rayft.actors.cli.shell.command import shell
 from rayft.actors.cli.shell.completion import read_schema, suggestions
 
@@ -161,6 +163,20 @@ def test_the_shell(
         "SHOW BRANCHE": (7, ["BRANCHES"]),
     }.items():
         assert suggestions(text, schema, (), ()) == expected
+
+
+def test_export_and_import_take_a_branch(
+    cluster: BoltCluster, db: rayft.Database, tmp_path: Path
+) -> None:
+    with db.branch() as source, db.branch() as target:
+        source.query("MATCH (i:Item) SET i.price = 8")
+        target.query("MATCH (i:Item) DELETE i")
+        flags = [str(tmp_path / "graph"), "-a", cluster.address(), "-d"]
+        assert export([*flags, str(source.name)]) == 0
+        assert import_files([*flags, str(target.name)]) == 0
+        assert (prices(db), prices(target)) == ([1], [8])
+        target.merge()
+    assert prices(db) == [8]
 
 
 @pytest.mark.parametrize(("answer", "customers"), [("n", 3), ("y", 2)])
