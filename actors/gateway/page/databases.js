@@ -2,7 +2,7 @@
 //
 // The choice stands in the page's address as ?db=name, so it survives a reload and can be sent on.
 
-import { ON_SYSTEM, ask, chosen } from "./api.js";
+import { ON_SYSTEM, QueryFailed, ask, chosen } from "./api.js";
 import { fill, h } from "./dom.js";
 
 // A longer list is of no use to a person, who can name any database with :use.
@@ -54,7 +54,9 @@ export function choose(name) {
 /** Reads the list of databases and branches again. */
 export async function refreshDatabases() {
   const names = async (statement) => (await ask(statement, {}, ON_SYSTEM)).map((row) => row.name);
-  [listed, branches] = await Promise.all([names(NAMES), names(BRANCHES)]);
+  // During a rolling upgrade, a server that knows no branches may get the request.
+  const noBranches = (error) => (error instanceof QueryFailed ? [] : Promise.reject(error));
+  [listed, branches] = await Promise.all([names(NAMES), names(BRANCHES).catch(noBranches)]);
   fillList();
 }
 
