@@ -290,6 +290,14 @@ class Database:
         self._view, self.view_version = root, version
         self.leader_view = View(root, index, term, version, self.ids)
 
+    def note_branch_ids(self, root: Root) -> None:
+        """Raise ``branch_ids`` beyond the ids in a committed root of one of the branches."""
+        nodes, relationships = self.branch_ids
+        self.branch_ids = (
+            max(nodes, root.next_node_id),
+            max(relationships, root.next_relationship_id),
+        )
+
     def lead(self, index: int, term: int) -> None:
         """Begin to execute writes as the leader. Transactions of earlier terms will conflict.
 
@@ -358,12 +366,8 @@ class Databases:
         """Record that ``root`` is a database's committed graph after a write."""
         self.uncompacted[database] = self.uncompared[database] = self.unswept[database] = None
         database.set_changed()
-        if (parent := database.parent) is not None:
-            nodes, relationships = parent.branch_ids
-            parent.branch_ids = (
-                max(nodes, root.next_node_id),
-                max(relationships, root.next_relationship_id),
-            )
+        if database.parent is not None:
+            database.parent.note_branch_ids(root)
         record = database.record
         # The directory repeats these two, so that SHOW DATABASES need not open any graph.
         if root.database != record.uuid or root.changes.mode != record.capture:
@@ -443,6 +447,8 @@ class Databases:
                 root.changes = ChangeLog()  # those are the parent's
                 database.reset(database.record, root)
                 database.view()
+            # A leader also counts a batch that has changed nothing, which followers do not see.
+            branch.parent.note_branch_ids(branch.view())
 
     def _drop(self, numbers: Iterable[int]) -> None:
         for number in numbers:

@@ -8,7 +8,13 @@ import pytest
 from little_cluster import LittleCluster, Server
 
 from rayft.actors import limits
-from rayft.actors.databases.changes import CreateDatabase, DropDatabase, encode_change
+from rayft.actors.databases.changes import (
+    CreateBranch,
+    CreateDatabase,
+    DropDatabase,
+    IfTaken,
+    encode_change,
+)
 from rayft.actors.execution.query_settings import QuerySettings
 from rayft.actors.process_memory import ProcessMemory
 from rayft.actors.rpc import requests
@@ -176,3 +182,26 @@ def test_the_files_of_a_dropped_database_are_freed_without_further_writes() -> N
     before = block_bytes()
     cluster.ask(requests.ChangeDatabases, change=encode_change(DropDatabase("big")))
     assert cluster.pass_time(compaction.IDLE_SECONDS + 2, lambda: block_bytes() < before - 500_000)
+
+
+def test_branches_share_their_parents_blocks_and_chunks_across_restarts() -> None:
+    def block_bytes() -> int:
+        cluster.ask(requests.FreeMemory)
+        checkpoint(cluster)
+        return server.assembly.snapshots.blocks.base.size
+
+    cluster = new_cluster(1)
+    server = cluster.leader()
+    cluster.write("UNWIND range(1, 30000) AS i CREATE (n {i: i, s: 'n' + i})-[:R {w: rand()}]->(n)")
+    alone, names = block_bytes(), [f"neo4j@b{number}" for number in range(4)]
+    for _ in range(2):
+        for number, name in enumerate(names):
+            change = CreateBranch(name, if_taken=IfTaken.SKIP)
+            cluster.ask(requests.ChangeDatabases, change=encode_change(change))
+            query = f"MATCH (n) WHERE n.i = {number + 1} SET n.s = randomUUID() CREATE (n)-[:R]->()"
+            assert cluster.write(query, database=name).status is Status.DONE
+        assert block_bytes() < 1.1 * alone
+        databases = server.start().machine.replica.databases
+        parent, branch = (databases.named(name).head for name in ("neo4j", names[0]))
+        assert parent.table.chunks[0] is branch.table.chunks[0]
+    assert branch.relationship_count == parent.relationship_count + 2
