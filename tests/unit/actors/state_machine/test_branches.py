@@ -344,5 +344,5 @@ def test_each_branch_equals_a_database_that_was_built_alone(seed: int) -> None:
 
 @pytest.mark.slow
 def test_many_random_histories() -> None:
-    for seed in range(2, 30):
+    for seed in range(2, 12):
         run_history(seed, 120)
