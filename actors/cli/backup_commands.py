@@ -349,8 +349,19 @@ def _rows(
     address = _first_that_answers(addresses)
     bookmarks = neo4j.Bookmarks.from_raw_values([bookmark_of(archived)]) if archived else None
     access = {"default_access_mode": neo4j.READ_ACCESS, "bookmarks": bookmarks}
-    with _session(address, database, **access) as session, _bar() as show:
-        yield (record["part"] for record in session.run("BACKUP DATABASE")), show
+    with _session(address, database, **access) as session:
+        with _bar() as show:
+            yield (record["part"] for record in session.run("BACKUP DATABASE")), show
+        if database == SYSTEM_DATABASE:
+            _note_branches(session)
+
+
+def _note_branches(session: neo4j.Session) -> None:
+    """Name the branches, which a backup of all databases leaves out."""
+    with suppress(DriverError, Neo4jError, OSError):  # an older version has none
+        if names := session.run("SHOW BRANCHES YIELD name").value():
+            text = f"note: the backup has no branches. Save one with --database: {listed(names)}"
+            click.echo(text, err=True)
 
 
 def _answers(address: str) -> bool:
