@@ -24,6 +24,7 @@ import numpy.typing as npt
 
 from rayft.actors.storage.block_files import PLACE, Files, MappedBlock, Place, Places
 from rayft.graph.errors import CorruptionError
+from rayft.graph.storage.distinct import distinct
 from rayft.graph.storage.index.upkeep import Saved
 from rayft.graph.storage.store import Root
 from rayft.graph.storage.stored.blocks import Shared
@@ -95,7 +96,7 @@ class Manifest:
         return {number: self.members[start:end] for number, start, end in spans}
 
     def file_numbers(self) -> list[int]:
-        numbers: list[int] = np.unique(self.places["file"]).tolist()
+        numbers: list[int] = distinct(self.places["file"]).tolist()
         return numbers
 
 

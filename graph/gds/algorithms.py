@@ -21,6 +21,7 @@ from rayft.graph.gds.configuration import choice, option, refusal
 from rayft.graph.gds.parts import Array
 from rayft.graph.gds.results import NodeResult, PairResult, PathResult, Result
 from rayft.graph.gds.run import WEIGHT, Run
+from rayft.graph.storage.distinct import distinct
 
 __all__ = ["GDS_ALGORITHMS", "GdsAlgorithm", "similarity_properties"]
 
@@ -249,7 +250,7 @@ def _paths(run: Run) -> Result:
     if "targetNode" in given:
         if len(named) != 1:
             raise refusal("Give the end of the paths as either `targetNode` or `targetNodes`.")
-        ends["targets"] = np.unique(run.positions(named[0], given[named[0]]))
+        ends["targets"] = distinct(run.positions(named[0], given[named[0]]))
     if len(ends["sources"]) != 1:
         raise refusal("`sourceNode` must be one node.")
     graph = run.graph()

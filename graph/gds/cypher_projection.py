@@ -167,7 +167,8 @@ class RowCollector:
         for label, places in positions.items():
             bare[places] = label == ALL
         if bare.any() or not positions:
-            positions[ALL] = np.union1d(np.flatnonzero(bare), positions.get(ALL, [])).astype(int)
+            bare[positions.get(ALL, [])] = True
+            positions[ALL] = np.flatnonzero(bare)
         for label, places in positions.items():
             draft.add_label(label, places)
         for name, builder in self._values.items():

@@ -20,6 +20,7 @@ from neo4j.time import DateTime
 from rayft.graph.cypher.codegen import NEVER
 from rayft.graph.cypher.operators import expand
 from rayft.graph.cypher.operators.profile import Profile
+from rayft.graph.cypher.prepared import Shape
 from rayft.graph.engine import Engine, QueryLimits, Result, Transaction
 from rayft.graph.storage.store import IdAllocator, Root
 from rayft.graph.values.vector import Chunk, Vector
@@ -86,6 +87,7 @@ def _metered(meter: _Meter) -> Iterator[None]:
         stack.enter_context(patch.object(Profile, "watch", meter.counted(Profile.watch)))
         # What it takes to apply a write and keep indexes up to date is no matter of the plan.
         stack.enter_context(patch.object(Root, "apply", meter.uncounted(Root.apply)))
+        stack.enter_context(patch.object(Shape, "explained", meter.uncounted(Shape.explained)))
         # Searches would read these arrays without asking the root.
         stack.enter_context(patch.object(Root, "flat_adjacency", lambda *_: None))
         stack.enter_context(patch.object(expand, "_FEW_ROWS", _FEW_ROWS))
@@ -121,7 +123,6 @@ class Database:
             TooMuchWork: the work exceeds ``limit``.
         """
         prepared, meter = self._engine.prepare(f"PROFILE {text}"), _Meter(limit)
-        prepared.shape.executable(self._root)
         transaction = self._transaction(self._root.fork(), self._next_ids())
         with _metered(meter):
             rows = transaction.run(prepared, parameters).rows()

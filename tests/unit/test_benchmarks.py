@@ -24,7 +24,9 @@ TINY: dict[str, tuple[list[str], dict[str, Any], int]] = {
     "engine": (["expansion_1"], {"SIZES": {"small": (1_000, 5_000)}}, 1),
     "engine_quick": ([], {"_USERS": 10_000, "_FRIENDS": 2_000, "_ROUNDS_MAX": 1}, 20),
     "memory": (["--nodes=1000", "--degree=3"], {}, 4),
+    "merges": (["5000"], {}, 2),
     "neighbours": (["200"], {}, 30),
+    "projections": (["--relationships=1000"], {}, 4),
     "request_path": ([], {}, 8),
     "small_statements": (["200"], {"_DRAWS": 3}, 20),
     "storage": ([], {"NODES": 3_000, "RELATIONSHIPS": 6_000, "REPEATS_MAX": 2}, 20),
@@ -32,17 +34,22 @@ TINY: dict[str, tuple[list[str], dict[str, Any], int]] = {
 WITH_SERVERS = {
     "application",
     "bolt_peers",
+    "branches",
     "bulk_import",
+    "databases",
     "failover",
     "handle",
     "idle",
     "load",
+    "mapped_files",
     "retrieval",
     "snapshot_latency",
     "streaming",
     "tables",
     "witness",
 }
+# The first needs its full size to find rows for each user, and the second starts processes.
+TOO_LARGE = {"restricted", "stored"}
 PARTS = {"bolt_client", "engine_peers", "engine_workload", "local_cluster", "shop"}
 
 
@@ -50,7 +57,8 @@ FIGURE = re.compile(r"(?<![\w.,])\d[\d,]*(?:\.\d+)?(?= (?:us|µs|ms|s|MB|M rows/
 
 
 def test_every_benchmark_is_tried() -> None:
-    assert {path.stem for path in BENCHMARKS.glob("*.py")} == {*TINY, *WITH_SERVERS, *PARTS}
+    known = {*TINY, *WITH_SERVERS, *TOO_LARGE, *PARTS}
+    assert {path.stem for path in BENCHMARKS.glob("*.py")} == known
 
 
 @pytest.mark.parametrize("name", TINY)

@@ -52,11 +52,8 @@ def test_the_routing_table_as_a_procedure(query: str) -> None:
     run(test)
 
 
-def test_a_routing_table_of_no_database() -> None:
+def test_a_routing_table_needs_its_arguments() -> None:
     async def test(servers: Servers) -> None:
-        with pytest.raises(RequestFailed, match="no database 'movies'"):
-            text = "CALL dbms.routing.getRoutingTable($context, 'movies')"
-            await run_command(servers.caller, text, context={})
         with pytest.raises(RequestFailed, match=r"takes \(context :: MAP, database :: STRING\)"):
             await run_command(servers.caller, "CALL dbms.routing.getRoutingTable()")
 

@@ -171,6 +171,12 @@ def test_the_audit_log_names_the_database(cluster: BoltCluster, driver: neo4j.Dr
     assert {event["database"] for event in events} == {"sales"}
 
 
+def test_no_routing_table_for_an_unknown_database(driver: neo4j.Driver) -> None:
+    with pytest.raises(neo4j.exceptions.ClientError, match="movies") as caught:
+        driver.execute_query("CALL dbms.routing.getRoutingTable({}, 'movies')")
+    assert caught.value.code == "Neo.ClientError.Database.DatabaseNotFound"
+
+
 def test_metrics_name_a_few_databases(
     cluster: BoltCluster, monkeypatch: pytest.MonkeyPatch
 ) -> None:

@@ -84,6 +84,7 @@ def test_only_these_modules_look_behind_a_view():
     folder = Path(rayft.graph.__path__[0])
     users = [path for path in folder.rglob("*.py") if re.search(r"stored_root\(", path.read_text())]
     assert sorted(path.stem for path in users) == [
+        "branch_procedures",  # the diff compares blocks, and then applies the restrictions itself
         "delete",  # for the memory that a deletion takes
         "prepared",  # for when to plan again
         "shared_runs",  # for the next request
