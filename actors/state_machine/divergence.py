@@ -48,6 +48,10 @@ KEPT_MAX = 8
 REPEAT_SECONDS = 2.0
 # A digest without a verdict holds up the next one for so long.
 PATIENCE_SECONDS = 60.0
+# Scattered writes make a large graph's digest costly. If one takes longer than this, the interval
+# to the next one grows in proportion, up to a limit.
+CHEAP_SECONDS = 0.3
+STRETCH_MAX = 60.0
 
 
 def _joined(digests: list[bytes]) -> bytes:
@@ -97,6 +101,7 @@ class DigestWatch:
         self._root: tuple[int, Sequence[Root | StoredRoot]] | None = None  # to be looked at next
         self._busy = False
         self._turn = 0
+        self._stretch = 1.0  # of the interval
         # The state machine's alone.
         self._asked_at = 0  # index of the newest DigestAsked
         self._asked_when = clock()
@@ -137,9 +142,11 @@ class DigestWatch:
                 (index, roots), self._root = self._root, None
                 self._turn += 1
                 turn = self._turn
+            began = self._clock()
             found = _joined([quick_digest(opened(root), turn) for root in roots])
             del roots
             with self._lock:
+                self._stretch = min(max(1.0, (self._clock() - began) / CHEAP_SECONDS), STRETCH_MAX)
                 self._found[index] = found
                 while len(self._found) > KEPT_MAX:
                     del self._found[min(self._found)]
@@ -208,7 +215,7 @@ class DigestWatch:
         open_ = self._asked_at > self._closed
         return (
             applied_index - self._asked_at >= self._entries
-            and waited >= self._seconds
+            and waited >= self._seconds * self._stretch
             and (not open_ or waited >= PATIENCE_SECONDS)
         )
 

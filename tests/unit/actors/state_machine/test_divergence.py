@@ -378,6 +378,25 @@ class Watch:
         return digest(root)
 
 
+@pytest.mark.parametrize(("took", "interval"), [(0.0, 1.0), (3.0, 10.0), (30.0, 60.0)])
+def test_a_costly_digest_is_taken_less_often(
+    took: float, interval: float, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    bench = Watch()
+    began = bench.now
+
+    def slowly(root: Root, turn: int) -> bytes:
+        bench.now += took
+        return digest(root)
+
+    monkeypatch.setattr("rayft.actors.state_machine.divergence.quick_digest", slowly)
+    bench.watch.agreed(DigestAgreed(20, bench.take(20, Root.empty())), 21)
+    bench.now = began + interval - 0.1
+    assert not bench.watch.due(100)
+    bench.now = began + interval + 0.1
+    assert bench.watch.due(100)
+
+
 def test_a_majority_of_the_voters_decides_and_nobody_else() -> None:
     bench = Watch()
     own = bench.take(20, Root.empty())
