@@ -64,8 +64,8 @@ class Scrubber:
             (places["file"] == file) & (places["offset"] > offset)
         )
         self._last_file = self._last_file or max(checkpoint.files, default=0)
-        rows, read = np.flatnonzero(is_later & (places["file"] <= self._last_file)).tolist(), 0
-        for row in rows[:STEP_BLOCKS]:
+        rows, read = np.flatnonzero(is_later & (places["file"] <= self._last_file)), 0
+        for row in rows[:STEP_BLOCKS].tolist():
             if read >= STEP_BYTES:
                 return
             self._done = checkpoint.place(row)[1:3]
