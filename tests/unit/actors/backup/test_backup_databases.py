@@ -145,12 +145,12 @@ def test_one_database_under_another_name(
 def test_a_branch_is_saved_only_if_it_is_named(
     db: rayft.Database, address: str, tmp_path: Path, capsys: Capture
 ) -> None:
-    db.query("CREATE BRANCH trial FROM neo4j").consume()
-    db.use("neo4j@trial").query("CREATE ({x: 'tried'})").consume()
-    assert backup([str(tmp_path / "all.backup"), "-a", address]) == 0
-    assert "no branches. Save one with --database: neo4j@trial" in capsys.readouterr().err
     file = str(tmp_path / "trial.backup")
-    assert backup([file, "--database", "neo4j@trial", "-a", address]) == 0
+    with db.branch("trial") as trial:
+        trial.query("CREATE ({x: 'tried'})").consume()
+        assert backup([str(tmp_path / "all.backup"), "-a", address]) == 0
+        assert "no branches. Save one with --database: neo4j@trial" in capsys.readouterr().err
+        assert backup([file, "--database", "neo4j@trial", "-a", address]) == 0
     assert restore([file, "--as", "copy", "-a", address]) == 0
     assert values(db, "copy") == ["tried"]
 
