@@ -29,6 +29,8 @@ TIMED = 200  # statements that are timed one by one
 BUSY_SECONDS, IDLE_SECONDS = 3.0, 5.0
 # Servers close idle databases after 10 s, and 500 of them in each half second.
 SETTLE_SECONDS, SETTLE_SECONDS_EACH = 13.0, 0.001
+# A minute after their start, and then daily, servers verify their files: 2,000 blocks a second.
+SCRUB_SECONDS_EACH = 0.007
 
 CREATE = Statement("CREATE DATABASE $name", ["name"], database="system")
 # Values differ between databases, because checkpoints store equal blocks once.
@@ -226,6 +228,7 @@ def main() -> int:
             run_event_loop(prepare(cluster))
             alone = measure(cluster, ["neo4j"])
             costs = grow(cluster, names)
+            time.sleep(SCRUB_SECONDS_EACH * len(names))
             many = costs | measure(cluster, names)
     except (ClusterError, BoltError) as error:
         print(f"databases.py: {error}\n{cluster.tail()}", file=sys.stderr)
