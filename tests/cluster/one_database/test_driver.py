@@ -417,8 +417,13 @@ def test_storage_info_of_all_servers(cluster: Cluster) -> None:
     }
     assert len(records) == len(SERVERS) * len(items)
     assert all(r["value"] > 0 for r in records if r["item"] in ("memory_usage", "disk_usage"))
-    limits = [r["value"] for r in records if r["item"] == "memory_limit"]
-    assert 0 < sum(limits) < machine_bytes(), "the servers of one machine share it"
+
+    def is_shared() -> bool:  # from each server's first sweep on
+        with cluster.driver() as driver:
+            rows = driver.execute_query("SHOW STORAGE INFO").records
+        return 0 < sum(r["value"] for r in rows if r["item"] == "memory_limit") < machine_bytes()
+
+    eventually(is_shared, "the servers of one machine share it")
 
 
 def test_the_routing_table_names_the_leader_as_its_only_writer(cluster: Cluster) -> None:
