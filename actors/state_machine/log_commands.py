@@ -48,7 +48,7 @@ import struct
 from collections.abc import Callable, Sequence
 from dataclasses import dataclass, replace
 from itertools import starmap
-from typing import NamedTuple
+from typing import NamedTuple, TypeVar
 
 from rayft.actors import formats
 from rayft.actors.auth.users import UserChange
@@ -96,6 +96,8 @@ __all__ = [
     "join",
     "split",
 ]
+
+_Change = TypeVar("_Change")
 
 VERSION = 1
 FRAGMENT_BYTES = 256 * 1024
@@ -526,13 +528,19 @@ def _decode_in_databases(payload: bytes) -> Transactions:
     return Transactions(found.ids, found.write_sets, found.names, numbers)
 
 
-def _decode_databases(payload: bytes) -> DatabasesChanged:
+def _decode_change(
+    payload: bytes, decode_change: Callable[[bytes], _Change]
+) -> tuple[_Change, TransactionId]:
+    """Decode an entry that has one transaction's id, and then a change."""
     transaction = TransactionId(*_ID.unpack_from(payload, _HEAD.size))
     try:
-        change = DirectoryChange.decode(payload[_HEAD.size + _ID.size :])
+        return decode_change(payload[_HEAD.size + _ID.size :]), transaction
     except ValueError as error:
         raise CorruptionError(f"a log entry is damaged: {error}") from error
-    return DatabasesChanged(change, transaction)
+
+
+def _decode_databases(payload: bytes) -> DatabasesChanged:
+    return DatabasesChanged(*_decode_change(payload, DirectoryChange.decode))
 
 
 def _decode_merge(payload: bytes) -> BranchMerged:
@@ -623,12 +631,7 @@ def _decode_function(payload: bytes) -> FunctionChanged:
 
 
 def _decode_users(payload: bytes) -> UsersChanged:
-    transaction = TransactionId(*_ID.unpack_from(payload, _HEAD.size))
-    try:
-        change = UserChange.decode(payload[_HEAD.size + _ID.size :])
-    except ValueError as error:
-        raise CorruptionError(f"a log entry is damaged: {error}") from error
-    return UsersChanged(change, transaction)
+    return UsersChanged(*_decode_change(payload, UserChange.decode))
 
 
 def _decode_language(payload: bytes) -> LanguageChanged:
