@@ -203,7 +203,7 @@ class Directory:
         return new
 
     def fields(self) -> dict[str, Any]:
-        """The directory as values that JSON can hold, for a snapshot."""
+        """The directory as values that JSON can hold."""
         records = list(map(structs.astuple, self))
         return {"records": records, "next_number": self.next_number, "inherited": self.inherited}
 
@@ -215,6 +215,17 @@ class Directory:
         except MsgspecError as error:
             raise ValueError(f"the directory of databases is damaged: {error}") from error
         return Directory(stored.records, stored.next_number, stored.inherited)
+
+    def pages(self) -> list[Mapping[Any, Any]]:
+        """The directory for a checkpoint. A page of records is one object until it changes."""
+        head = {"next_number": self.next_number, "inherited": self.inherited}
+        return [head, *self._by_number.values()]
+
+    @staticmethod
+    def of_pages(pages: Sequence[Mapping[Any, Any]]) -> Directory:
+        """The directory that had these ``pages``. Raises ``ValueError`` if they are damaged."""
+        records = [record for page in pages[1:] for record in page.values()]
+        return Directory.of({**pages[0], "records": records})
 
     def encode(self) -> str:
         """The directory as JSON, for a backup."""

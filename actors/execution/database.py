@@ -36,7 +36,7 @@ from rayft.actors.databases.directory import (
 )
 from rayft.actors.execution.conflicts import ConflictLog
 from rayft.actors.execution.write_locks import WriteLocks
-from rayft.actors.storage.roots import Roots, StoredRoot, opened
+from rayft.actors.storage.roots import ChangedRoots, Roots, StoredRoot, StoredRoots, opened
 from rayft.bolt import status as codes
 from rayft.graph.branches.sharing import borrowed_index, unfilled_index
 from rayft.graph.engine import Engine
@@ -101,18 +101,17 @@ class Database:
     branch_ids = (0, 0)
     dropped = False
     used_at = -inf  # when a request last named the database
-    checkpointed: tuple[Root, StoredRoot] | None = None  # the view, if a checkpoint has stored it
+    newest_file = inf  # the head reads from no block file with a higher number
     # Only a leader's transactions take locks and conflict. ``lead`` replaces these empty ones.
     conflicts = ConflictLog()
     locks = WriteLocks()
     _view: Root | None = None
     _term_ids: IdAllocator | None = None  # ``ids``, which branches go on using after ``close``
-    _is_changed = False  # the committed graph is no longer what ``_stored`` stands for
+    _own: StoredRoot | None = None  # the graph to open, if it is not that in ``Databases.stored``
 
     def __init__(self, record: DatabaseRecord, databases: Databases) -> None:
         self.record = record
         self._databases = databases
-        self._stored: Root | StoredRoot | None = None  # the graph to open; None for an empty one
 
     @property
     def name(self) -> str:
@@ -126,11 +125,13 @@ class Database:
     @cached_property
     def head(self) -> Root:
         """The graph with all writes so far. Its first use opens or creates the graph."""
-        root = open_graph(self.record, self._stored, self._borrow_index)
-        if root is self._stored:  # of a snapshot that is no checkpoint
-            self.set_changed()
+        root = open_graph(self.record, self._stored(), self._borrow_index)
         self._databases.open[self] = None
         return root
+
+    def _stored(self) -> StoredRoot | None:
+        """The graph to open; None for an empty one."""
+        return self._own or self._databases.stored.get(self.record.number)
 
     def _borrow_index(self, root: Root, info: IndexInfo) -> Index | None:
         """Let a branch that is being opened share an index with its parent again."""
@@ -149,43 +150,65 @@ class Database:
 
     def recent_root(self) -> Root:
         """A recent state of the graph, which must not be searched. Any thread may ask."""
-        stored = self._stored
+        stored = None if self.is_open else self._stored()
         return self.__dict__.get("head") or opened(
-            self._stored or stored or Root.empty(), unfilled_index
+            stored or self._stored() or Root.empty(), unfilled_index
         )
 
     def set_changed(self) -> None:
-        """Record that no checkpoint has the committed graph."""
-        self._is_changed, self._stored, self.checkpointed = True, None, None
+        """Record that no checkpoint has the committed graph, which is open."""
+        self._own = None
+        if not self.dropped:
+            self._databases.unsaved[self.record.number] = self
 
     def close(self) -> bool:
         """Let go of a small graph that a checkpoint has; return whether that was possible.
 
         A transaction that has begun with it just now will conflict at its COMMIT.
         """
-        is_saved = self.checkpointed is not None or not self._is_changed
-        if not is_saved or self.version != self.view_version:
+        if self.record.number in self._databases.unsaved or self.version != self.view_version:
             return False
         if data_bytes(self.head) > limits.CLOSED_DATABASE_BYTES_MAX:
             return False
         self.leader_view = self.ids = None
-        self.reset(self.record, self.checkpointed[1] if self.checkpointed else self._stored)
+        self.reset(self.record)
         return True
 
     def committed(self) -> Root | StoredRoot | None:
         """The committed graph without opening it; None if the database was never used."""
-        return self.view() if self.is_open else self._stored
+        return self.view() if self.is_open else self._stored()
 
-    def to_save(self) -> Root | StoredRoot | None:
-        """The committed graph for a snapshot: as it was stored, if it has not changed since."""
-        return self.view() if self._is_changed else self._stored
+    def to_save(self) -> Root | StoredRoot:
+        """The committed graph for a checkpoint: the same object for as long as it is unchanged."""
+        return self._own or self.view()
 
-    def reset(self, record: DatabaseRecord, stored: Root | StoredRoot | None) -> None:
-        """Take the state of a snapshot."""
-        self.record, self._stored, self._view = record, stored, None
-        self.checkpointed, self._is_changed = None, False
+    def set_saved(self) -> None:
+        """Record that ``Databases.stored`` has the committed graph."""
+        self._own = None
+        self._databases.unsaved.pop(self.record.number, None)
+
+    def reset(self, record: DatabaseRecord, root: Root | StoredRoot | None = None) -> None:
+        """Begin anew with ``root``, or else with the graph that ``Databases.stored`` has."""
+        self.record, self._view, self.newest_file = record, None, inf
+        self.set_saved()
         self.__dict__.pop("head", None)
         self._databases.open.pop(self, None)
+        if root is not None:
+            self.set_changed()
+        if isinstance(root, Root):
+            self.head = open_graph(record, root)
+            self._databases.open[self] = None
+        else:
+            self._own = root
+
+    def drop(self) -> None:
+        """Remove the graph from later checkpoints. Transactions that have it may still read it."""
+        self._own = self._stored()
+        self.dropped, self.leader_view = True, None
+        self._databases.open.pop(self, None)
+        self._databases.unsaved[self.record.number] = None
+        if self.base is not None:
+            self.base.drop()
 
     def scoped(self, idempotency_key: bytes) -> bytes:
         """The form of a client's key in the table of outcomes, which all databases share."""
@@ -276,6 +299,7 @@ class Database:
         self._show_compacted()
 
     def _show_compacted(self) -> None:
+        self.set_changed()
         if self.version == self.view_version:  # otherwise the next commit replaces the view
             self._view = None if self.ids is None else self.head.fork()
             if self.leader_view is not None:
@@ -293,6 +317,7 @@ class Database:
     def note_branch_ids(self, root: Root) -> None:
         """Raise ``branch_ids`` beyond the ids in a committed root of one of the branches."""
         nodes, relationships = self.branch_ids
+        self._databases.branched[self] = None
         self.branch_ids = (
             max(nodes, root.next_node_id),
             max(relationships, root.next_relationship_id),
@@ -332,7 +357,11 @@ class Databases:
         self.directory = Directory()
         self.system = Database(SYSTEM, self)  # always empty
         self._by_number = {FIRST.number: Database(FIRST, self)}
+        self.stored: Mapping[int, StoredRoot] = {}  # the graphs of the newest checkpoint
+        # The databases whose graphs differ from those, by number; None for one that is dropped.
+        self.unsaved: dict[int, Database | None] = {}
         self.open: dict[Database, None] = {}  # an ordered set
+        self.branched: dict[Database, None] = {}  # likewise, those that have had branches
         # Ordered sets of the databases that were written, each emptied by one periodic job.
         self.uncompacted: dict[Database, None] = {}
         self.uncompared: dict[Database, None] = {}
@@ -453,33 +482,46 @@ class Databases:
     def _drop(self, numbers: Iterable[int]) -> None:
         for number in numbers:
             if (database := self._by_number.pop(number, None)) is not None:
-                database.dropped, database.leader_view = True, None
-                for listed in (self.open, self.uncompacted, self.uncompared, self.unswept):
+                for listed in (self.branched, self.uncompacted, self.uncompared, self.unswept):
                     listed.pop(database, None)
-                if database.base is not None:
-                    self.open.pop(database.base, None)
+                database.drop()
 
-    def roots(self) -> Roots:
+    def roots(self) -> ChangedRoots:
         """The committed graphs by number. A database that was never written has none."""
-        databases = list(self._by_number.values())
-        bases = [database.base for database in databases if database.base is not None]
-        found = ((one.record.number, one.to_save()) for one in (*databases, *bases))
-        return {number: root for number, root in found if root is not None}
+        changes = {number: one and one.to_save() for number, one in self.unsaved.items()}
+        return ChangedRoots(self.stored, changes)
+
+    def set_saved(self, roots: ChangedRoots, stored: StoredRoots) -> None:
+        """Record that a checkpoint of ``roots`` was written, and has the graphs ``stored``."""
+        if roots.stored is not self.stored:
+            return  # a snapshot from the leader has been restored meanwhile
+        self.stored = stored
+        for number, root in roots.changes.items():
+            database = self.unsaved.get(number)
+            if database is None and root is None:
+                self.unsaved.pop(number, None)
+            elif database is not None and database.to_save() is root:
+                database.set_saved()
 
     def branch_ids(self) -> list[tuple[int, int, int]]:
         """The number of each database that has had branches, with its ``branch_ids``."""
-        return [(n, *one.branch_ids) for n, one in self._by_number.items() if any(one.branch_ids)]
+        return sorted((one.record.number, *one.branch_ids) for one in self.branched)
 
     def restore(
         self, directory: Directory, roots: Roots, branch_ids: Iterable[Sequence[int]] = ()
     ) -> None:
         """Take the databases of a snapshot or a backup."""
+        gone = [number for number in self._by_number if directory.numbered(number) is None]
+        for number in gone:
+            self._by_number[number].drop()  # while its graph is still stored
+        self.stored, own = (roots, {}) if isinstance(roots, StoredRoots) else ({}, roots)
         for record in directory:  # a parent comes before its branches
             database = self._by_number.get(record.number) or self._add(record)
-            database.reset(record, roots.get(record.number))
+            database.reset(record, own.get(record.number))
             if database.base is not None:
-                database.base.reset(database.base.record, roots.get(~record.number))
+                database.base.reset(database.base.record, own.get(~record.number))
         for number, nodes, relationships in branch_ids:
             self._by_number[number].branch_ids = nodes, relationships
+            self.branched[self._by_number[number]] = None
         self.directory = directory
-        self._drop([number for number in self._by_number if directory.numbered(number) is None])
+        self._drop(gone)

@@ -1,19 +1,18 @@
-"""Connects a server's databases with its checkpoints, in the state machine's thread.
+"""Lets a server's databases use each new checkpoint, in the state machine's thread.
 
-Before a checkpoint, the databases that have not changed are exchanged for what the last one stored.
-After it, the others *adopt* their blocks: they read from the mapped files what they held in memory.
+After a checkpoint, the databases that it has written *adopt* their blocks: they read from the
+mapped files what they held in memory. So do the open ones whose blocks a merge may have moved.
 """
 
 from __future__ import annotations
 
 from collections.abc import Callable
 
-from rayft.actors.execution.database import Databases
+from rayft.actors.execution.database import Database, Databases
 from rayft.actors.server.worker import Task
 from rayft.actors.storage.block_directory import BlockDirectory
 from rayft.actors.storage.checkpoint_writer import Written
-from rayft.actors.storage.roots import Roots
-from rayft.graph.storage.store import Root
+from rayft.actors.storage.roots import ChangedRoots, Roots
 from rayft.graph.storage.stored.roots import adopt
 
 __all__ = ["Adoption"]
@@ -37,30 +36,26 @@ class Adoption:
         self._submit = submit
         self._clock = clock
 
-    def to_write(self, roots: Roots) -> Roots:
-        """The ``roots`` of a checkpoint, with stored graphs in place of the unchanged ones."""
-        found = dict(roots)
-        for number, root in roots.items():
-            database = self._databases.get(number)
-            if database and database.checkpointed and database.checkpointed[0] is root:
-                found[number] = database.checkpointed[1]
-        return found
-
     def begin(self, roots: Roots, written: Written, done: Task) -> None:
         """Have the databases adopt the checkpoint that was written of ``roots``; call ``done``."""
-        for number, root in roots.items():
-            database = self._databases.get(number)
-            if isinstance(root, Root) and database and database.committed() is root:
-                database.checkpointed = root, written.graphs[number]
-        self._step(list(written.changed), done)
+        assert isinstance(roots, ChangedRoots)
+        self._databases.set_saved(roots, written.graphs)
+        waiting = [
+            database
+            for database in self._databases.open
+            if database.record.number in roots.changes
+            or database.newest_file >= written.oldest_merged
+        ]
+        self._step(waiting, done)
 
-    def _step(self, numbers: list[int], done: Task) -> None:
-        until = self._clock() + STEP_SECONDS
-        while numbers:
-            database = self._databases.get(numbers.pop())
-            if database is not None and database.is_open:
-                adopt(database.head, self._blocks.base)
+    def _step(self, waiting: list[Database], done: Task) -> None:
+        until, base = self._clock() + STEP_SECONDS, self._blocks.base
+        while waiting:
+            database = waiting.pop()
+            if database.is_open:
+                adopt(database.head, base)
+                database.newest_file = max(base.files, default=0)
             if self._clock() > until:
-                self._submit(lambda: self._step(numbers, done))
+                self._submit(lambda: self._step(waiting, done))
                 return
         done()

@@ -6,9 +6,7 @@ months, and by then the other servers' copies may be damaged, too.
 
 from __future__ import annotations
 
-from collections.abc import Callable
-
-import numpy as np
+from collections.abc import Callable, Iterator
 
 from rayft.actors.server.worker import Task
 from rayft.actors.storage.block_directory import BlockDirectory
@@ -40,8 +38,7 @@ class Scrubber:
         self._on_failure = on_failure
         self._due_at = clock() + FIRST_SECONDS
         self._running = False
-        self._done = 0, 0  # the file and the offset of the last block that this pass has verified
-        self._last_file = 0  # of this pass, which later files would prolong for ever
+        self._names: Iterator[bytes] | None = None  # of the blocks that this pass has yet to verify
 
     def sweep(self) -> None:
         if not self._running and self._clock() >= self._due_at:
@@ -59,16 +56,13 @@ class Scrubber:
 
     def _step(self) -> None:
         checkpoint = self._blocks.base
-        places, (file, offset) = checkpoint.manifest.places, self._done
-        is_later = (places["file"] > file) | (
-            (places["file"] == file) & (places["offset"] > offset)
-        )
-        self._last_file = self._last_file or max(checkpoint.files, default=0)
-        rows, read = np.flatnonzero(is_later & (places["file"] <= self._last_file)), 0
-        for row in rows[:STEP_BLOCKS].tolist():
-            if read >= STEP_BYTES:
+        if self._names is None:
+            self._names = map(bytes, checkpoint.table.rows()["name"].copy())
+            if checkpoint.manifest.settled is not None:
+                checkpoint.read_at(checkpoint.manifest.settled)
+        read = 0
+        for count, name in enumerate(self._names, 1):
+            read += len(checkpoint.read(name) or b"")  # a later checkpoint may lack the block
+            if read >= STEP_BYTES or count >= STEP_BLOCKS:
                 return
-            self._done = checkpoint.place(row)[1:3]
-            read += len(checkpoint.read(row))
-        if len(rows) <= STEP_BLOCKS:
-            self._done, self._last_file, self._due_at = (0, 0), 0, self._clock() + PASS_SECONDS
+        self._names, self._due_at = None, self._clock() + PASS_SECONDS

@@ -75,8 +75,8 @@ def start_thread(name: str, task: Task) -> None:
 def _vector_indexes(databases: Databases, saved: set[int]) -> dict[int, list[VectorIndex]]:
     """The vector indexes of open databases by number, and none for ``saved`` ones that are gone."""
     found: dict[int, list[VectorIndex]] = {n: [] for n in saved if databases.get(n) is None}
-    for database in databases:
-        if database.is_open:
+    for database in databases.open:
+        if database.record.number >= 0:  # not the base of a branch
             indexes = database.head.schema.indexes.values()
             vectors = [index for index in indexes if isinstance(index, VectorIndex)]
             if vectors or database.record.number in saved:
@@ -406,10 +406,7 @@ class MachineThread:
         self._saving = True
         self._compaction.begin()
         self._dropped_count = replica.databases.directory.dropped_count
-        meta, roots = captured
-        if meta.is_checkpoint:
-            roots = self._adoption.to_write(roots)
-        self._spawn("snapshot", partial(self._save, meta, roots))
+        self._spawn("snapshot", partial(self._save, *captured))
 
     def _save(self, meta: SnapshotMeta, roots: Roots) -> None:
         """Write a snapshot. It runs in a thread of its own."""

@@ -107,7 +107,6 @@ class Replica:
         self.users = Users()
         self.archived = LogArchived(0, 0)
         self._led: dict[Database, None] = {}  # those that this leader has used in its term
-        self._stored_directory: tuple[Directory, Sequence[Mapping[str, Any]]] | None = None
         self._fragments: list[bytes] = []
 
     # ----------------------------------------------------------------- reading
@@ -391,26 +390,22 @@ class Replica:
             database=default.uuid,
             archived=(self.archived.index, self.archived.time_ms),
             language=default.language,
-            databases=self._directory_fields(),
+            databases=self._directory_pages(),
         )
         return meta, self.databases.roots() if meta.databases else {0: self.database.view()}
 
-    def _directory_fields(self) -> Sequence[Mapping[str, Any]]:
-        """The directory for a snapshot, and then the ids that branches have used, if any."""
-        directory = self.databases.directory
+    def _directory_pages(self) -> Sequence[Mapping[Any, Any]]:
+        """The ids that branches have used, and then the pages of the directory, for a snapshot."""
         if self.format < formats.DATABASES:
             return ()
-        if self._stored_directory is None or self._stored_directory[0] is not directory:
-            self._stored_directory = directory, [directory.fields()]
-        used = self.databases.branch_ids()
-        return [*self._stored_directory[1], {"ids": used}] if used else self._stored_directory[1]
+        return [{"ids": self.databases.branch_ids()}, *self.databases.directory.pages()]
 
     def restore(self, meta: SnapshotMeta, roots: Roots) -> None:
         """Replace this replica's state by that of a snapshot."""
         assert not self.leading_term
         if meta.databases:
-            used = [ids for fields in meta.databases[1:] for ids in fields["ids"]]
-            self.databases.restore(Directory.of(meta.databases[0]), roots, used)
+            directory = Directory.of_pages(meta.databases[1:])
+            self.databases.restore(directory, roots, meta.databases[0]["ids"])
         else:
             root = opened(roots[0])
             first = structs.replace(

@@ -48,15 +48,14 @@ class BlockDirectory:
 
     def open(self, manifest: Manifest) -> Checkpoint:
         """Map a manifest's files. Raises ``CorruptionError`` if one is missing or too short."""
-        places, files = manifest.places, {}
-        for number in manifest.file_numbers():
+        files = {}
+        for number, length in manifest.lengths.items():
             path = self._path(number)
             try:
                 file = self._open.get(number) or BlockFile(self._disk, path, self._on_damage)
             except FileNotFoundError:
                 raise CorruptionError(f"its file {path} is missing") from None
-            own = places[places["file"] == number]
-            if (own["offset"] + own["size"]).max() > file.size:
+            if file.size < length:
                 raise CorruptionError(f"its file {path} ends too early")
             files[number] = self._open[number] = file
         return Checkpoint(manifest, files)

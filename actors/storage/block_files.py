@@ -2,24 +2,19 @@
 
 A *block* is a piece of a graph (``graph/storage/stored/blocks.py``). Its name is a hash of its
 bytes, so the name is also its checksum, and equal blocks are stored once. A file holds nothing but
-blocks, each at a multiple of ``ALIGNMENT``. A manifest (``checkpoint.py``) says where they are, by
-one ``PLACE`` for each.
+blocks, each at a multiple of ``ALIGNMENT``. A table (``block_table.py``) says where they are.
 """
 
 from __future__ import annotations
 
 from collections.abc import Callable, Mapping
-from typing import Any, NoReturn, TypeAlias
-
-import numpy as np
-import numpy.typing as npt
+from functools import partial
+from typing import NoReturn, TypeAlias
 
 from rayft.actors.storage.disk import AppendFile, Disk
-from rayft.graph.storage.stored.blocks import NAME_BYTES, block_name
+from rayft.graph.storage.stored.blocks import block_name
 
 __all__ = [
-    "ALIGNMENT",
-    "PLACE",
     "SYNC_BYTES",
     "BlockFile",
     "BlockWriter",
@@ -27,9 +22,9 @@ __all__ = [
     "MappedBlock",
     "OnDamage",
     "Place",
-    "Places",
     "file_name",
     "file_number",
+    "padded",
 ]
 
 ALIGNMENT = 16
@@ -38,11 +33,14 @@ ALIGNMENT = 16
 SYNC_BYTES = 8 * 2**20
 _SUFFIX = ".blocks"
 
-PLACE = np.dtype([("name", f"V{NAME_BYTES}"), ("file", "<i8"), ("offset", "<i8"), ("size", "<u4")])
-Places: TypeAlias = npt.NDArray[Any]  # of ``PLACE``
-Place: TypeAlias = tuple[bytes, int, int, int]  # one of them as Python values
+Place: TypeAlias = tuple[bytes, int, int, int]  # a block's name, file, offset and size
 # Is told what is damaged. It raises an error, or ends the process.
 OnDamage: TypeAlias = Callable[[str], NoReturn]
+
+
+def padded(size: int) -> int:
+    """The bytes that a block of ``size`` bytes takes in its file."""
+    return -(-max(size, 1) // ALIGNMENT) * ALIGNMENT
 
 
 def file_name(number: int) -> str:
@@ -85,15 +83,22 @@ class BlockFile:
         The bytes come from a system call and not from the mapping. So other threads run while the
         disk works, and a bad sector is an error instead of SIGBUS.
         """
-        name, _, offset, size = place
-        try:
-            data = self._file.read(offset, size)
-        except OSError as error:
-            self._on_damage(f"{self._path} cannot be read at byte {offset} ({error.strerror})")
-        if block_name(data) != name:
-            self._on_damage(f"the block at byte {offset} of {self._path} has a wrong checksum")
-        self._verified.add(offset)
+        data = _read_verified(self._file.read, place, self._path, self._on_damage)
+        self._verified.add(place[2])
         return data
+
+
+def _read_verified(
+    read: Callable[[int, int], bytes], place: Place, path: str, on_damage: OnDamage
+) -> bytes:
+    name, _, offset, size = place
+    try:
+        data = read(offset, size)
+    except OSError as error:
+        on_damage(f"{path} cannot be read at byte {offset} ({error.strerror})")
+    if block_name(data) != name:
+        on_damage(f"the block at byte {offset} of {path} has a wrong checksum")
+    return data
 
 
 Files: TypeAlias = Mapping[int, BlockFile]  # by their numbers
@@ -104,7 +109,7 @@ class MappedBlock:
 
     __slots__ = ("_file", "_place")
 
-    def __init__(self, file: BlockFile, place: Place) -> None:
+    def __init__(self, file: BlockFile | BlockWriter, place: Place) -> None:
         self._file = file
         self._place = place
 
@@ -119,6 +124,8 @@ class MappedBlock:
 class BlockWriter:
     """Writes one new file of blocks, which is created with its first block."""
 
+    is_left = False
+
     def __init__(self, disk: Disk, directory: str, number: int, on_damage: OnDamage) -> None:
         self.number = number
         self.size = 0
@@ -132,13 +139,17 @@ class BlockWriter:
         """Append a block. It is not durable before ``finish``."""
         if self._file is None:
             self._file = self._disk.append(self._path)
-        padded = data + bytes(-len(data) % ALIGNMENT if data else ALIGNMENT)
-        self._file.write(padded)
-        offset, self.size = self.size, self.size + len(padded)
+        self._file.write(data.ljust(padded(len(data)), b"\0"))
+        offset, self.size = self.size, self.size + padded(len(data))
         if self.size - self._synced >= SYNC_BYTES:
             self._file.sync()
             self._synced = self.size
         return name, self.number, offset, len(data)
+
+    def view(self, place: Place) -> memoryview:
+        """Read back a block that was added."""
+        read = partial(self._disk.read, self._path)
+        return memoryview(_read_verified(read, place, self._path, self._on_damage))
 
     def finish(self) -> Files:
         """Make the file durable, and open it. There is none if no block was added."""

@@ -1,12 +1,13 @@
 """A checkpoint: the graphs of all databases at one log index, as blocks in mapped files.
 
-Its *manifest* is the stream of a snapshot file (``snapshots.py``)::
+The blocks are one tree (``catalog.py``), and a table says where each one is (``block_table.py``).
+The *manifest* leads to both. It is the stream of a snapshot file (``snapshots.py``)::
 
-    graphs u32, members u32, blocks u32
-    numbers  i64 for each graph: the number of its database
-    ends     u32 for each graph: where its members end
-    members  u32: the blocks of each graph, as rows of ``places``; its top block comes first
-    places   a ``block_files.PLACE`` for each block, in the order of files and offsets
+    top      the name of the tree's top block
+    settled  the place of the table's settled rows; in file 0 if there are none
+    size     u64: the bytes of all live blocks
+    files    u32, and for each file three i64: its number, its length, and its live bytes
+    recent   the table's recent rows
 
 So the files can be merged, cleaned and sent without opening any graph.
 """
@@ -14,90 +15,72 @@ So the files can be merged, cleaned and sent without opening any graph.
 from __future__ import annotations
 
 import struct
-from collections.abc import Callable, Mapping
-from dataclasses import dataclass
+from collections.abc import Callable, Iterator, Mapping
+from dataclasses import dataclass, field
 from functools import cached_property
 from typing import TypeAlias
 
-import numpy as np
-import numpy.typing as npt
-
-from rayft.actors.storage.block_files import PLACE, Files, MappedBlock, Place, Places
+from rayft.actors.storage.block_files import Files, MappedBlock, Place
+from rayft.actors.storage.block_table import BlockTable, Row, Settled, decode_rows, encode_rows
+from rayft.actors.storage.catalog import Catalog
+from rayft.actors.storage.roots import StoredRoots
 from rayft.graph.errors import CorruptionError
-from rayft.graph.storage.distinct import distinct
 from rayft.graph.storage.index.upkeep import Saved
 from rayft.graph.storage.store import Root
-from rayft.graph.storage.stored.blocks import Shared
+from rayft.graph.storage.stored.blocks import NAME_BYTES, Shared
 from rayft.graph.storage.stored.roots import Lender, open_root
 
-__all__ = ["DIRECTORY", "Checkpoint", "Manifest", "Rows", "SavedOf", "StoredGraph"]
+__all__ = ["Checkpoint", "Manifest", "SavedOf", "StoredGraph", "StoredGraphs"]
 
-# The directory of databases is stored like a graph of one block, under a number that none has.
-DIRECTORY = -(2**63)
-
-Rows: TypeAlias = npt.NDArray[np.uint32]
 # Gives the function that finds the saved HNSW indexes of the database with a number.
 SavedOf: TypeAlias = Callable[[int], Saved]
 
-_COUNTS = struct.Struct("<III")
-_FORMS = (np.dtype("<i8"), np.dtype("<u4"), np.dtype("<u4"), PLACE)
+_HEAD = struct.Struct(f"<{NAME_BYTES}s{NAME_BYTES}sqqIQI")
+_FILE = struct.Struct("<qqq")
+_NOWHERE: Place = b"", 0, 0, 0
 
 
-@dataclass(frozen=True, slots=True, eq=False)
+@dataclass(frozen=True, slots=True)
 class Manifest:
-    """Which blocks each graph has, and where they are. The module describes the fields."""
+    """What leads to a checkpoint's blocks. The module describes the fields."""
 
-    numbers: npt.NDArray[np.int64]
-    ends: Rows
-    members: Rows
-    places: Places
+    top: bytes = b""
+    settled: Place | None = None
+    size: int = 0
+    lengths: Mapping[int, int] = field(default_factory=dict)  # by the number of the file
+    used: Mapping[int, int] = field(default_factory=dict)  # likewise
+    recent: Mapping[bytes, Row] = field(default_factory=dict)
 
-    @classmethod
-    def of(cls, graphs: Mapping[int, Rows], places: Places) -> Manifest:
-        """The manifest of graphs that are given as rows of ``places``, without unused places."""
-        members = np.concatenate([np.empty(0, np.uint32), *graphs.values()])
-        used = np.flatnonzero(np.bincount(members, minlength=len(places)))
-        used = used[np.lexsort((places["offset"][used], places["file"][used]))]
-        rows = np.zeros(len(places), np.uint32)
-        rows[used] = np.arange(len(used))
-        ends = np.cumsum([len(graph) for graph in graphs.values()], dtype=np.uint32)
-        return cls(np.array(list(graphs), np.int64), ends, rows[members], places[used])
+    @staticmethod
+    def of(top: bytes, table: BlockTable, files: Files) -> Manifest:
+        lengths = {number: files[number].size for number in table.used}
+        return Manifest(top, table.settled.place, table.size, lengths, table.used, table.recent)
 
-    @classmethod
-    def decode(cls, data: bytes) -> Manifest:
+    @staticmethod
+    def decode(data: bytes) -> Manifest:
         """Raises ``CorruptionError`` if the bytes are not a manifest."""
         try:
-            graphs, members, blocks = _COUNTS.unpack_from(data)
-            arrays, offset = [], _COUNTS.size
-            for form, count in zip(_FORMS, (graphs, graphs, members, blocks), strict=True):
-                arrays.append(np.frombuffer(data, form, count, offset))
-                offset += arrays[-1].nbytes
+            top, name, file, offset, length, size, count = _HEAD.unpack_from(data)
+            end = _HEAD.size + count * _FILE.size
+            files = [_FILE.unpack_from(data, at) for at in range(_HEAD.size, end, _FILE.size)]
+            recent = decode_rows(data[end:])
         except (struct.error, ValueError) as error:
             raise CorruptionError("its list of blocks ends too early") from error
-        manifest = cls(*arrays)
-        bounds = np.concatenate([[0], manifest.ends])
-        has_tops = (np.diff(bounds) > 0).all() and bounds[-1] == members
-        if offset != len(data) or not has_tops or (manifest.members >= blocks).any():
+        settled = (name, file, offset, length) if file else None
+        lengths = {number: file_bytes for number, file_bytes, _ in files}
+        named = {row.file for row in recent.values() if row.is_live} | {file}
+        if not named <= {0, *lengths}:
             raise CorruptionError("its list of blocks does not add up")
-        return manifest
+        used = {number: used_bytes for number, _, used_bytes in files}
+        return Manifest(top, settled, size, lengths, used, recent)
 
     def encode(self) -> bytes:
-        arrays = self.numbers, self.ends, self.members, self.places
-        counts = _COUNTS.pack(len(self.numbers), len(self.members), len(self.places))
-        parts = (
-            np.asarray(array, form).tobytes() for array, form in zip(arrays, _FORMS, strict=True)
-        )
-        return b"".join((counts, *parts))
+        head = _HEAD.pack(self.top, *(self.settled or _NOWHERE), self.size, len(self.lengths))
+        files = (_FILE.pack(n, length, self.used[n]) for n, length in self.lengths.items())
+        return b"".join((head, *files, encode_rows(self.recent.values())))
 
-    def graphs(self) -> dict[int, Rows]:
-        """The rows of each graph's blocks, by the number of its database."""
-        ends = self.ends.tolist()
-        spans = zip(self.numbers.tolist(), [0, *ends], ends, strict=False)
-        return {number: self.members[start:end] for number, start, end in spans}
-
-    def file_numbers(self) -> list[int]:
-        numbers: list[int] = distinct(self.places["file"]).tolist()
-        return numbers
+    def table(self, settled: Settled) -> BlockTable:
+        return BlockTable(settled, self.recent, self.used, self.size)
 
 
 class Checkpoint:
@@ -107,65 +90,81 @@ class Checkpoint:
         self.manifest = manifest
         # With this, the forks of one graph share their equal parts in memory, too.
         self.shared = Shared() if shared is None else shared
-        self.files = {number: files[number] for number in manifest.file_numbers()}
+        self.files = {number: files[number] for number in manifest.lengths}
 
     @classmethod
     def empty(cls) -> Checkpoint:
-        return cls(Manifest.of({}, np.empty(0, PLACE)), {})
+        return cls(Manifest(), {})
 
     @cached_property
-    def rows(self) -> Mapping[bytes, int]:
-        """The row of each block in the manifest's places, by its name."""
-        names = self.manifest.places["name"].tolist()
-        return dict(zip(names, range(len(names)), strict=True))
+    def table(self) -> BlockTable:
+        return self.manifest.table(self.map_settled())
+
+    def map_settled(self) -> Settled:
+        """The settled rows of the table, as they lie in their file."""
+        place = self.manifest.settled
+        return Settled() if place is None else Settled(place, self.files[place[1]].view(place))
 
     @cached_property
+    def catalog(self) -> Catalog:
+        return Catalog.read(self.manifest.top, self) if self.manifest.top else Catalog()
+
+    @property
     def size(self) -> int:
         """The bytes of all live blocks."""
-        return int(self.manifest.places["size"].sum())
-
-    def place(self, row: int) -> Place:
-        place: Place = self.manifest.places.item(row)
-        return place
+        return self.manifest.size
 
     def find(self, name: bytes) -> MappedBlock | None:
-        row = self.rows.get(name)
-        if row is None:
-            return None
-        place = self.place(row)
-        return MappedBlock(self.files[place[1]], place)
+        row = self.table.get(name)
+        return None if row is None else MappedBlock(self.files[row.file], row.place)
 
-    def read(self, row: int) -> bytes:
-        """Read a block from the disk, and verify it."""
-        place = self.place(row)
+    def read(self, name: bytes) -> bytes | None:
+        """Read a block from the disk, and verify it. Returns None if there is no such block."""
+        row = self.table.get(name)
+        return None if row is None else self.read_at(row.place)
+
+    def read_at(self, place: Place) -> bytes:
         return self.files[place[1]].read(place)
-
-    def graphs(self, saved: SavedOf | None = None) -> dict[int, StoredGraph]:
-        """The graphs, unopened, by their numbers."""
-        return {
-            number: StoredGraph(self, rows, number, saved)
-            for number, rows in self.manifest.graphs().items()
-            if number != DIRECTORY
-        }
 
 
 class StoredGraph:
-    """A graph in a checkpoint's files (``roots.StoredRoot``).
+    """A graph in a checkpoint's files (``roots.StoredRoot``), known by the name of its top block.
 
-    Each later checkpoint that holds the graph takes it over, so that it keeps no old files open.
+    A later checkpoint that is given the graph takes it over, so that it keeps no old files open.
     """
 
-    __slots__ = ("_number", "_saved", "home")
+    __slots__ = ("_number", "_saved", "checkpoint", "top")
 
     def __init__(
-        self, checkpoint: Checkpoint, rows: Rows, number: int, saved: SavedOf | None
+        self, checkpoint: Checkpoint, top: bytes, number: int, saved: SavedOf | None
     ) -> None:
-        self.home = checkpoint, rows  # replaced as a whole, since other threads may open the graph
+        self.checkpoint = checkpoint
+        self.top = top
         self._number = number
         self._saved = saved
 
     def open(self, lend: Lender | None = None) -> Root:
-        checkpoint, rows = self.home
+        checkpoint = self.checkpoint
         saved = self._saved(self._number) if self._saved else None
-        top = checkpoint.place(int(rows[0]))[0]
-        return open_root(top, checkpoint, saved, checkpoint.shared, lend)
+        return open_root(self.top, checkpoint, saved, checkpoint.shared, lend)
+
+
+class StoredGraphs(StoredRoots):
+    """All graphs of a checkpoint by their numbers. ``saved`` finds their saved HNSW indexes."""
+
+    def __init__(self, checkpoint: Checkpoint, saved: SavedOf | None = None) -> None:
+        self.checkpoint = checkpoint
+        self._catalog = checkpoint.catalog
+        self._saved = saved
+
+    def __getitem__(self, number: int) -> StoredGraph:
+        top = self._catalog.top_of(number)
+        if top is None:
+            raise KeyError(number)
+        return StoredGraph(self.checkpoint, top, number, self._saved)
+
+    def __iter__(self) -> Iterator[int]:
+        return self._catalog.numbers()
+
+    def __len__(self) -> int:
+        return sum(len(page.tops) for page in self._catalog.graph_pages.values())

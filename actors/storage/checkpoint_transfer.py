@@ -2,43 +2,53 @@
 
 A checkpoint travels like a snapshot file, as one run of bytes that is fetched by offsets::
 
-    "RFTSEND1" | bytes of the manifest's file u64 | that file | the blocks, in the manifest's order
+    "RFTSEND1" | bytes of the manifest's file u64 | that file | the settled rows | the blocks
 
-Once the receiver has the manifest, it knows the offset of each block. It skips the blocks that its
-own newest checkpoint has, and verifies the others as they arrive. The newest blocks come last, so
-a server that is a little behind skips once. It does not skip the blocks of its own files that are
-due to be merged, because a witness writes no checkpoints that could merge them.
+The blocks come in the order of the sender's files. So once the receiver has the manifest and the
+settled rows, it knows the offset of each block. It skips the blocks that its own newest checkpoint
+has, and verifies the others as they arrive. The newest blocks come last, so a server that is a
+little behind skips once. It does not skip the blocks of its own files that are due to be merged,
+because a witness writes no checkpoints that could merge them.
 """
 
 from __future__ import annotations
 
 import struct
-from collections import deque
+from collections import Counter, deque
 from dataclasses import dataclass
 
 import numpy as np
 
-from rayft.actors.storage.block_files import BlockWriter
+from rayft.actors.storage.block_files import BlockWriter, Place, padded
+from rayft.actors.storage.block_table import BlockTable, Row, Settled
 from rayft.actors.storage.checkpoint import Checkpoint, Manifest
-from rayft.actors.storage.merging import rows_to_move
+from rayft.actors.storage.merging import blocks_to_move
 from rayft.graph.errors import CorruptionError
 from rayft.graph.storage.stored.blocks import block_name
 
-__all__ = ["MAGIC", "PREFIX", "BlockReceiver", "Outgoing"]
+__all__ = ["MAGIC", "PREFIX", "BlockReceiver", "Outgoing", "sent_bytes"]
 
 MAGIC = b"RFTSEND1"
 PREFIX = struct.Struct("<8sQ")
+
+
+def sent_bytes(file_bytes: int, manifest: Manifest) -> int:
+    """The length of the transfer of a checkpoint whose manifest's file has ``file_bytes``."""
+    settled = 0 if manifest.settled is None else manifest.settled[3]
+    return PREFIX.size + file_bytes + settled + manifest.size
 
 
 class Outgoing:
     """The bytes that a checkpoint is sent as. No block leaves unless it was verified."""
 
     def __init__(self, manifest_file: bytes, checkpoint: Checkpoint) -> None:
-        self._head = PREFIX.pack(MAGIC, len(manifest_file)) + manifest_file
+        place = checkpoint.manifest.settled
+        settled = b"" if place is None else checkpoint.read_at(place)
+        self._head = PREFIX.pack(MAGIC, len(manifest_file)) + manifest_file + settled
         self._checkpoint = checkpoint
-        sizes = checkpoint.manifest.places["size"]
-        self._ends = len(self._head) + np.cumsum(sizes, dtype=np.int64)
-        self.size = len(self._head) + checkpoint.size
+        self._rows = checkpoint.table.rows()
+        self._ends = len(self._head) + np.cumsum(self._rows["size"], dtype=np.int64)
+        self.size = sent_bytes(len(manifest_file), checkpoint.manifest)
         self._last = -1, b""  # the row and the bytes of the block in which the last read ended
 
     def read(self, offset: int, size: int) -> bytes:
@@ -48,7 +58,7 @@ class Outgoing:
         while offset < end:
             row = int(np.searchsorted(self._ends, offset, side="right"))
             if self._last[0] != row:
-                self._last = row, self._checkpoint.read(row)
+                self._last = row, self._checkpoint.read_at(self._rows.item(row)[:4])
             block = self._last[1]
             start = offset - (int(self._ends[row]) - len(block))
             parts.append(block[start : start + end - offset])
@@ -58,42 +68,65 @@ class Outgoing:
 
 @dataclass(frozen=True, slots=True)
 class _Lacking:
-    """A block that the receiver lacks: its row in the manifest, and its span in the transfer."""
+    """A block that the receiver lacks: the sender's row, and its span in the transfer."""
 
-    row: int
+    row: Row
     start: int
     end: int
 
 
-def _kept_rows(manifest: Manifest, base: Checkpoint) -> set[int]:
-    """The rows of ``base`` whose blocks ``manifest`` has, and which are to stay in their files."""
-    shared = base.rows.keys() & manifest.places["name"].tolist()
-    rows = np.array(sorted(base.rows[name] for name in shared), np.int64)
-    live = base.manifest.places[rows]
-    lacking = int(manifest.places["size"].sum()) - int(live["size"].sum())
+def _kept_places(rows: list[Row], base: Checkpoint) -> dict[bytes, Place]:
+    """The places in ``base`` of those blocks of ``rows`` that are to stay in their files."""
+    kept = {own.name: own.place for row in rows if (own := base.table.get(row.name)) is not None}
+    used = Counter[int]()
+    for _, file, _, size in kept.values():
+        used[file] += padded(size)
+
+    def places_in(file: int) -> list[Place]:
+        return [place for place in kept.values() if place[1] == file]
+
+    lacking = sum(row.size for row in rows if row.name not in kept)
     sizes = {number: file.size for number, file in base.files.items()}
-    return set(np.delete(rows, rows_to_move(live, sizes, lacking)).tolist())
+    for name, _, _, _ in blocks_to_move(used, sizes, places_in, lacking):
+        del kept[name]
+    return kept
 
 
 class BlockReceiver:
-    """Writes the blocks of ``manifest`` that ``base`` lacks. The first block is at ``offset``."""
+    """Writes the blocks of ``manifest`` that ``base`` lacks. Its file ends at ``offset``."""
 
     def __init__(
         self, manifest: Manifest, offset: int, base: Checkpoint, file: BlockWriter
     ) -> None:
         self._manifest = manifest
-        self._places = manifest.places.copy()  # each is replaced by the block's place on this disk
+        self._base = base
         self._file = file
+        self._table = BlockTable()  # with the places on this disk
         self._lacking: deque[_Lacking] = deque()
         self._block = bytearray()  # what has come of the first of them
-        kept = _kept_rows(manifest, base)
-        for row, (name, _, _, size) in enumerate(manifest.places.tolist()):
-            if (own := base.rows.get(name, -1)) in kept:
-                self._places[row] = base.place(own)
-            else:
-                self._lacking.append(_Lacking(row, offset, offset + size))
-            offset += size
         self._end = offset
+        self._has_rows = False
+        if manifest.settled is None:
+            self._list_blocks(Settled())
+        else:
+            self._expect(Row(*manifest.settled))
+
+    def _expect(self, row: Row) -> None:
+        self._lacking.append(_Lacking(row, self._end, self._end + row.size))
+        self._end += row.size
+
+    def _list_blocks(self, settled: Settled) -> None:
+        rows = [Row(*row) for row in self._manifest.table(settled).rows().tolist()]
+        kept, self._has_rows = _kept_places(rows, self._base), True
+        for row in rows:
+            if (place := kept.get(row.name)) is None:
+                self._expect(row)
+            else:
+                self._enter(row, place)
+                self._end += row.size
+
+    def _enter(self, row: Row, place: Place) -> None:
+        self._table.set(Row(*place, row.as_leaf, row.as_directory))
 
     @property
     def wanted(self) -> int:
@@ -107,12 +140,15 @@ class BlockReceiver:
             self._block += data[self.wanted - offset : lacking.end - offset]
             if self.wanted < lacking.end:
                 return
-            block, name = bytes(self._block), self._places.item(lacking.row)[0]
-            if block_name(block) != name:
+            block, row = bytes(self._block), lacking.row
+            if block_name(block) != row.name:
                 raise CorruptionError(f"the block at byte {lacking.start} has a wrong checksum")
-            self._places[lacking.row] = self._file.add(name, block)
             self._lacking.popleft()
             self._block.clear()
+            if self._has_rows:
+                self._enter(row, self._file.add(row.name, block))
+            else:
+                self._list_blocks(Settled(row.place, block))
 
     def finish(self) -> Manifest:
         """Make the blocks durable, and return the manifest for this disk.
@@ -121,5 +157,6 @@ class BlockReceiver:
         """
         if self._lacking:
             raise CorruptionError("it ends too early")
-        self._file.finish()
-        return Manifest.of(self._manifest.graphs(), self._places)
+        self._table.finish(self._file.add)
+        files = {**self._base.files, **self._file.finish()}
+        return Manifest.of(self._manifest.top, self._table, files)

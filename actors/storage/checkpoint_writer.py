@@ -1,31 +1,34 @@
-"""Writes the blocks of a checkpoint: those that the one before lacks, and those that are merged."""
+"""Writes the blocks of a checkpoint: those that the one before lacks, and those that are merged.
+
+The live blocks are found by counting references, which visits only the directories that are new or
+no longer used. So an unchanged graph costs nothing, and neither do the blocks that graphs share.
+"""
 
 from __future__ import annotations
 
-import json
+from collections import Counter
 from collections.abc import Callable, Mapping, Sequence
 from contextlib import suppress
 from dataclasses import dataclass
+from math import inf
 from typing import Any
-
-import numpy as np
 
 from rayft.actors import limits
 from rayft.actors.errors import NoDiskRoom
-from rayft.actors.storage.block_files import PLACE, SYNC_BYTES, BlockWriter, Place
+from rayft.actors.storage.block_files import SYNC_BYTES, BlockWriter, MappedBlock, Place
+from rayft.actors.storage.block_table import Row
 from rayft.actors.storage.checkpoint import (
-    DIRECTORY,
     Checkpoint,
     Manifest,
-    Rows,
     SavedOf,
     StoredGraph,
+    StoredGraphs,
 )
-from rayft.actors.storage.merging import rows_to_move
-from rayft.actors.storage.roots import Roots, opened
+from rayft.actors.storage.merging import blocks_to_move
+from rayft.actors.storage.roots import ChangedRoots, Changes, Roots, StoredRoot, opened
 from rayft.graph.errors import CorruptionError
 from rayft.graph.storage.store import Root
-from rayft.graph.storage.stored.blocks import block_name
+from rayft.graph.storage.stored.blocks import Directory
 from rayft.graph.storage.stored.roots import write_root
 
 __all__ = ["CheckpointWriter", "Written"]
@@ -36,10 +39,10 @@ class Written:
     """A new checkpoint, and what was done for it."""
 
     checkpoint: Checkpoint
-    graphs: Mapping[int, StoredGraph]
-    changed: Sequence[int]  # the numbers of the graphs that were written, or whose blocks moved
+    graphs: StoredGraphs
     new_bytes: int
     moved_bytes: int
+    oldest_merged: float  # the lowest number of a file from which blocks have moved
 
     def sizes(self) -> dict[str, int]:
         """The figures for the server's log."""
@@ -68,95 +71,143 @@ class CheckpointWriter:
         self._file = file
         self._free_bytes = free_bytes
         self._rest = rest
-        # New blocks get the rows behind those of the base.
-        self._new_places: list[Place] = []
-        self._new_rows: dict[bytes, int] = {}
-        self._used: set[int] = set()  # by the graph that is being written
+        self._table = base.table.copy()
+        self._added: dict[bytes, Place] = {}
         self._looked_at = -SYNC_BYTES  # the size of the file when the disk last had room
+        self.taken_over: list[StoredGraph] = []  # that were given, and have the same top here
 
     def keep(self, name: bytes) -> bool:
-        row = self._row(name)
-        if row is not None:
-            self._used.add(row)
-        return row is not None
+        return name in self._added or self._base.table.get(name) is not None
 
     def put(self, name: bytes, data: bytes) -> None:
-        if self.keep(name):
-            return
+        if not self.keep(name):
+            self._added[name] = self._add(name, data)
+
+    def _add(self, name: bytes, data: bytes) -> Place:
         if self._file.size + len(data) - self._looked_at >= SYNC_BYTES:
             self._looked_at = self._file.size
             if self._free_bytes() - len(data) < limits.DISK_FREE_BYTES_MIN // 2:
                 raise NoDiskRoom(self._file.size + len(data))
-        self._new_rows[name] = len(self._base.manifest.places) + len(self._new_places)
-        self._new_places.append(self._file.add(name, data))
-        self._used.add(self._new_rows[name])
+        return self._file.add(name, data)
 
-    def _row(self, name: bytes) -> int | None:
-        return self._new_rows.get(name, self._base.rows.get(name))
+    def find(self, name: bytes) -> MappedBlock | None:
+        place = self._added.get(name)
+        return self._base.find(name) if place is None else MappedBlock(self._file, place)
 
     def write(
-        self, roots: Roots, databases: Sequence[Mapping[str, Any]], saved: SavedOf | None
+        self, roots: Roots, databases: Sequence[Mapping[Any, Any]], saved: SavedOf | None
     ) -> Written:
         """Write the graphs and the directory of databases durably, but not the manifest.
 
         Raises ``NoDiskRoom`` before the disk is full.
         """
-        graphs: dict[int, Rows] = {}
-        changed: set[int] = set()
-        for number, root in roots.items():
-            home = root.home if isinstance(root, StoredGraph) else None
-            if home is not None and home[0] is self._base:
-                graphs[number] = home[1]
-            else:
-                graphs[number] = self._write_graph(opened(root))
-                changed.add(number)
-        if databases:
-            text = json.dumps(databases).encode()
-            self.put(name := block_name(text), text)
-            graphs[DIRECTORY] = self._members(name)
+        base, table = self._base, self._table
+        tops = {
+            number: None if root is None else self._top_of(root)
+            for number, root in self._changes(roots).items()
+        }
+        catalog = base.catalog.changed(tops, databases, self)
+        self._count(catalog.top, base.manifest.top)
         new_bytes = self._file.size
-        places = np.concatenate([self._base.manifest.places, np.array(self._new_places, PLACE)])
-        manifest = self._merge(Manifest.of(graphs, places), changed)
-        files = {**self._base.files, **self._file.finish()}
-        checkpoint = Checkpoint(manifest, files, self._base.shared)
-        changed.discard(DIRECTORY)
+        moved = self._merge()
         moved_bytes = self._file.size - new_bytes
-        stored = checkpoint.graphs(saved)
-        return Written(checkpoint, stored, sorted(changed), new_bytes, moved_bytes)
+        table.finish(self._add, must_settle=table.settled.place in moved)
+        files = {**base.files, **self._file.finish()}
+        checkpoint = Checkpoint(Manifest.of(catalog.top, table, files), files, base.shared)
+        if table.settled is not base.table.settled:
+            table.settled = checkpoint.map_settled()  # in place of the copy in memory
+        checkpoint.table, checkpoint.catalog = table, catalog
+        oldest = min((file for _, file, _, _ in moved), default=inf)
+        return Written(checkpoint, StoredGraphs(checkpoint, saved), new_bytes, moved_bytes, oldest)
 
-    def _write_graph(self, root: Root) -> Rows:
+    def _changes(self, roots: Roots) -> Changes:
+        """The graphs that may differ from those of the base."""
+        if isinstance(roots, ChangedRoots):
+            stored = roots.stored
+            if isinstance(stored, StoredGraphs) and stored.checkpoint is self._base:
+                return roots.changes
+        return {**dict.fromkeys(self._base.catalog.numbers()), **roots}
+
+    def _top_of(self, root: Root | StoredRoot) -> bytes:
+        """Write the blocks of a graph that the base lacks, and return the name of its top."""
+        if not isinstance(root, StoredGraph):
+            return self._write_graph(opened(root))
+        row = self._base.table.get(root.top)
+        top = root.top if row is not None and row.as_directory else self._write_graph(root.open())
+        if top == root.top:
+            self.taken_over.append(root)
+        return top
+
+    def _write_graph(self, root: Root) -> bytes:
         steps = write_root(root, self)
         try:
             while True:
                 next(steps)
                 self._rest()
         except StopIteration as end:
-            return self._members(end.value)
+            top: bytes = end.value
+            return top
 
-    def _members(self, top: bytes) -> Rows:
-        """The rows of the blocks that were put or kept since the last call, ``top`` first."""
-        first, used, self._used = self._row(top), self._used, set()
-        assert first is not None
-        return np.array([first, *sorted(used - {first})], np.uint32)
+    def _count(self, top: bytes, old_top: bytes) -> None:
+        """Count the references of the tree below ``top``, in place of those below ``old_top``.
 
-    def _merge(self, manifest: Manifest, changed: set[int]) -> Manifest:
-        """Move blocks out of old files, and add the graphs that have them to ``changed``."""
-        files, places = self._base.files, manifest.places.copy()
-        old = np.flatnonzero(places["file"] != self._file.number)
+        The trees are visited level by level, so that what both list cancels out.
+        """
+        directories, leaves = Counter([top]), Counter[bytes]()
+        directories.subtract([old_top] if old_top else [])
+        while directories:
+            level, directories = directories, Counter()
+            for name, change in level.items():
+                if not change:
+                    continue
+                row = self._row(name)
+                self._table.set(row._replace(as_directory=row.as_directory + change))
+                if not row.as_directory:
+                    listed = Directory(self, name)
+                    directories.update(listed.directories)
+                    leaves.update(listed.leaves)
+                elif not row.as_directory + change:
+                    # Damage is reported. It keeps the blocks below it, and not the checkpoint.
+                    with suppress(CorruptionError):
+                        listed = Directory(self, name)
+                        directories.subtract(listed.directories)
+                        leaves.subtract(listed.leaves)
+                self._rest()
+        for name, change in leaves.items():
+            if change:
+                row = self._row(name)
+                self._table.set(row._replace(as_leaf=row.as_leaf + change))
+
+    def _row(self, name: bytes) -> Row:
+        """The row of a block as it is counted so far, which need not be live."""
+        if (row := self._table.get(name)) is not None:
+            return row
+        if (place := self._added.get(name)) is not None:
+            return Row(*place)
+        if (row := self._base.table.get(name)) is not None:
+            return Row(*row.place)
+        raise CorruptionError(f"block {name.hex()} of the stored graph is missing")
+
+    def _merge(self) -> list[Place]:
+        """Move blocks out of old files, and return their old places.
+
+        The place of the settled rows may be among them. Those must then be settled anew.
+        """
+        table, files, settled = self._table, self._base.files, self._table.settled.place
+
+        def places_in(file: int) -> list[Place]:
+            places = [row[:4] for row in table.rows(file).tolist()]
+            return [*places, settled] if settled is not None and settled[1] == file else places
+
+        used = {number: size for number, size in table.used.items() if number in files}
         sizes = {number: file.size for number, file in files.items()}
         room = self._free_bytes() - limits.DISK_FREE_BYTES_MIN
-        rows = old[rows_to_move(places[old], sizes, self._file.size, room)]
-        if not len(rows):
-            return manifest
-        for row in rows.tolist():
-            place: Place = places.item(row)
-            file = files[place[1]]
-            with suppress(CorruptionError):  # it is reported, and stays where it is
-                places[row] = self._file.add(place[0], file.read(place))
-            file.is_left = True
-            self._rest()
-        owners = np.searchsorted(
-            manifest.ends, np.flatnonzero(np.isin(manifest.members, rows)), side="right"
-        )
-        changed.update(manifest.numbers[owners].tolist())
-        return Manifest.of(manifest.graphs(), places)
+        moved = blocks_to_move(used, sizes, places_in, self._file.size, room)
+        for place in moved:
+            files[place[1]].is_left = True
+            if place != settled:
+                with suppress(CorruptionError):  # it is reported, and stays where it is
+                    name, file, offset, _ = self._file.add(place[0], self._base.read_at(place))
+                    table.set(self._row(name)._replace(file=file, offset=offset))
+                self._rest()
+        return moved

@@ -13,15 +13,12 @@ checkpoint moves a bounded number of bytes, and the next one goes on where it ha
 
 from __future__ import annotations
 
-from collections.abc import Mapping
+from collections.abc import Callable, Iterable, Mapping
 from math import inf
 
-import numpy as np
+from rayft.actors.storage.block_files import Place, padded
 
-from rayft.actors.storage.block_files import ALIGNMENT, Places
-from rayft.graph.values.vector import IntArray
-
-__all__ = ["rows_to_move"]
+__all__ = ["blocks_to_move"]
 
 # A file is small if its live blocks have fewer bytes than this, or than a part of all live blocks.
 SMALL_BYTES = 16 * 2**20
@@ -30,26 +27,34 @@ SMALL_FILES_MAX = 8
 LIVE_PART_MIN = 0.5
 
 
-def rows_to_move(
-    live: Places, sizes: Mapping[int, int], written: int, room: float = inf
-) -> IntArray:
-    """The rows to move, of the ``live`` blocks in old files, which are in the order of files.
+def blocks_to_move(
+    used: Mapping[int, int],
+    sizes: Mapping[int, int],
+    places_in: Callable[[int], Iterable[Place]],
+    written: int,
+    room: float = inf,
+) -> list[Place]:
+    """The places of the blocks to move out of old files.
 
-    ``sizes`` has the bytes of each old file, ``written`` those of the checkpoint's new blocks, and
-    ``room`` what the disk can spare.
+    Args:
+        used: the live bytes of each old file that has any.
+        sizes: the bytes of each old file.
+        places_in: gives the live blocks of a file.
+        written: the bytes of the checkpoint's new blocks.
+        room: what the disk can spare.
     """
-    padded = -(-np.maximum(live["size"], 1).astype(np.int64) // ALIGNMENT) * ALIGNMENT
-    numbers, starts = np.unique(live["file"], return_index=True)
-    used = dict(zip(numbers.tolist(), np.add.reduceat(padded, starts).tolist(), strict=True))
     small_bytes = max(SMALL_BYTES, sum(used.values()) // SMALL_PARTS)
     by_use = sorted(used, key=used.__getitem__)
     chosen = _small_files([number for number in by_use if used[number] < small_bytes], used)
     chosen += [n for n in by_use if used[n] < LIVE_PART_MIN * sizes[n] and n not in chosen]
-    if not chosen:
-        return np.empty(0, np.int64)
-    rows: IntArray = np.concatenate([np.flatnonzero(live["file"] == number) for number in chosen])
-    before = np.cumsum(padded[rows]) - padded[rows]
-    return rows[: int(np.searchsorted(before, min(3 * small_bytes + written, room)))]
+    moved: list[Place] = []
+    left = min(3 * small_bytes + written, room)
+    for place in (place for number in chosen for place in places_in(number)):
+        if left <= 0:
+            break
+        moved.append(place)
+        left -= padded(place[3])
+    return moved
 
 
 def _small_files(small: list[int], used: Mapping[int, int]) -> list[int]:

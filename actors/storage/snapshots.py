@@ -17,7 +17,6 @@ version before, can read it (``formats.py``).
 
 from __future__ import annotations
 
-import json
 import threading
 import time
 from collections.abc import Callable, Iterable, Iterator, Mapping, Sequence
@@ -31,8 +30,8 @@ from rayft.actors.errors import DAMAGED, DirectoryRefused, DiskFailure, NoDiskRo
 from rayft.actors.raft.membership import Membership
 from rayft.actors.storage.block_directory import BlockDirectory
 from rayft.actors.storage.block_files import SYNC_BYTES, OnDamage
-from rayft.actors.storage.checkpoint import DIRECTORY, Checkpoint, Manifest, SavedOf, StoredGraph
-from rayft.actors.storage.checkpoint_transfer import PREFIX, Outgoing
+from rayft.actors.storage.checkpoint import Checkpoint, Manifest, SavedOf, StoredGraphs
+from rayft.actors.storage.checkpoint_transfer import Outgoing, sent_bytes
 from rayft.actors.storage.checkpoint_writer import CheckpointWriter, Written
 from rayft.actors.storage.disk import Disk
 from rayft.actors.storage.incoming import Incoming
@@ -71,8 +70,8 @@ class SnapshotMeta:
     database: str = ""  # the UUID in element ids
     archived: Sequence[int] = (0, 0)  # ``log_commands.LogArchived``
     language: int = 5  # the default version of Cypher
-    # From format 6 on: the directory of databases, and the roles, as records that JSON can hold.
-    databases: Sequence[Mapping[str, Any]] = ()
+    # From format 6 on: the pages of the directory of databases (``catalog.py``), and the roles.
+    databases: Sequence[Mapping[Any, Any]] = ()
     roles: Sequence[Mapping[str, Any]] = ()
 
     @property
@@ -154,7 +153,7 @@ class SnapshotStore:
     def size(self, name: str) -> int:
         """The bytes that a snapshot is sent as."""
         checkpoint, size = self._checkpoint(name), self._disk.size(self._path(name))
-        return size if checkpoint is None else PREFIX.size + size + checkpoint.size
+        return size if checkpoint is None else sent_bytes(size, checkpoint.manifest)
 
     # ----------------------------------------------------------------- writing
 
@@ -197,9 +196,8 @@ class SnapshotStore:
         with self._lock:
             self._checkpoints[name] = written.checkpoint
         self.blocks.build_on(name, written.checkpoint)
-        for number, root in roots.items():
-            if isinstance(root, StoredGraph):
-                root.home = written.graphs[number].home
+        for graph in writer.taken_over:
+            graph.checkpoint = written.checkpoint
         self.blocks.end(draft)
         self._remove_unused_blocks()
         return written
@@ -238,11 +236,10 @@ class SnapshotStore:
         meta, stream = self.load(name)
         checkpoint = self._checkpoint(name)
         if checkpoint is not None:
-            rows = checkpoint.manifest.graphs().get(DIRECTORY)
-            if rows is not None:
-                meta = replace(meta, databases=json.loads(checkpoint.read(int(rows[0]))))
+            if pages := checkpoint.catalog.database_pages:
+                meta = replace(meta, databases=[page.contents for page in pages])
             self.blocks.build_on(name, checkpoint)
-            return meta, checkpoint.graphs(saved)
+            return meta, StoredGraphs(checkpoint, saved)
         if graphs:
             return meta, {0: read_snapshot(stream, saved(0) if saved else None)}
         for _ in stream:

@@ -24,7 +24,6 @@ from collections.abc import Callable, Iterable, Iterator, Sequence
 from dataclasses import dataclass, replace
 from functools import cache
 from typing import Any
-from weakref import WeakKeyDictionary
 
 import pytest
 
@@ -43,7 +42,6 @@ from rayft.actors.raft.ready import SnapshotMark
 from rayft.actors.raft.state import Leadership, Receiving, State
 from rayft.actors.rpc.message_order import Receiver
 from rayft.actors.rpc.replies import Status
-from rayft.actors.server.adoption import Adoption
 from rayft.actors.server.assembly import Assembly
 from rayft.actors.server.event_loop import RaftServer
 from rayft.actors.state_machine.freshness import Freshness
@@ -277,27 +275,23 @@ def blocks_not_verified(patch: Patch) -> None:
 
 
 def changed_graph_not_written(patch: Patch) -> None:
-    begin, stored = Adoption.begin, WeakKeyDictionary[Adoption, Any]()
+    set_changed = Database.set_changed
 
-    def begin_(self: Adoption, roots: Any, written: Any, done: Any) -> None:
-        stored[self] = written.graphs
-        begin(self, roots, written, done)
+    def set_changed_(self: Database) -> None:
+        if self.record.number not in self._databases.stored:
+            set_changed(self)
 
-    def to_write(self: Adoption, roots: Any) -> Any:
-        return {number: stored.get(self, {}).get(number, root) for number, root in roots.items()}
-
-    patch.setattr(Adoption, "begin", begin_)
-    patch.setattr(Adoption, "to_write", to_write)
+    patch.setattr(Database, "set_changed", set_changed_)
 
 
 def skipped_blocks_keep_foreign_places(patch: Patch) -> None:
-    begin = BlockReceiver.__init__
+    enter = BlockReceiver._enter
 
-    def begin_(self: BlockReceiver, manifest: Any, *arguments: Any) -> None:
-        begin(self, manifest, *arguments)
-        self._places = manifest.places.copy()
+    def enter_(self: BlockReceiver, row: Any, place: Any) -> None:
+        is_skipped = place[1] != self._file.number
+        enter(self, row, (*place[:2], row.offset, row.size) if is_skipped else place)
 
-    patch.setattr(BlockReceiver, "__init__", begin_)
+    patch.setattr(BlockReceiver, "_enter", enter_)
 
 
 def outcomes_not_in_snapshot(patch: Patch) -> None:

@@ -26,7 +26,7 @@ from rayft.actors import formats, limits
 from rayft.actors.raft.membership import MemberRole, Membership
 from rayft.actors.server import scrubber
 from rayft.actors.state_machine import log_commands
-from rayft.actors.storage import merging
+from rayft.actors.storage import block_table, merging
 from tests.simulation.checks import Checks
 from tests.simulation.clients import Clients
 from tests.simulation.gateway import SimulatedGateway
@@ -321,6 +321,7 @@ def _tuned(swarm: Swarm) -> Any:
         (limits, "OPEN_DATABASES_MIN", 0),
         (limits, "DATABASE_IDLE_SECONDS", 0.02),
         (limits, "SNAPSHOT_LEASE_SECONDS", 0.3),
+        (block_table, "REPEATED_ROWS_MIN", 100),
         (merging, "SMALL_FILES_MAX", 3),
         (merging, "LIVE_PART_MIN", 0.1),  # or the few cold blocks would move each time
         (scrubber, "FIRST_SECONDS", 0.6),

@@ -2,28 +2,37 @@
 
 from __future__ import annotations
 
+from collections import Counter
 from dataclasses import replace
 from functools import cache
 from pathlib import Path
 from random import Random
 from typing import Any
 
-import numpy as np
 import pytest
 from actor_fakes import MemoryDisk
 from little_cluster import LittleCluster
+from msgspec import Raw
 
 from rayft.actors import limits
 from rayft.actors.errors import DirectoryRefused, DiskFailure, NoDiskRoom
-from rayft.actors.storage import merging
-from rayft.actors.storage.block_files import PLACE
-from rayft.actors.storage.checkpoint import Manifest
+from rayft.actors.storage import block_table, merging
+from rayft.actors.storage.block_files import padded
+from rayft.actors.storage.checkpoint import Checkpoint, Manifest
 from rayft.actors.storage.disk import FileDisk
-from rayft.actors.storage.roots import Roots, opened
+from rayft.actors.storage.roots import ChangedRoots, Roots, opened
 from rayft.actors.storage.snapshots import FORMAT_VERSION, SnapshotMeta, SnapshotStore
 from rayft.graph.errors import CorruptionError
 from rayft.graph.storage.digest import digest
 from rayft.graph.storage.store import Root
+from rayft.graph.storage.stored.blocks import blocks_of
+
+
+@pytest.fixture(autouse=True, params=["recent", "settled"])
+def _rows(request: pytest.FixtureRequest, monkeypatch: pytest.MonkeyPatch) -> None:
+    """Each test runs with all rows of the table in the manifest, and with most of them settled."""
+    if request.param == "settled":
+        monkeypatch.setattr(block_table, "REPEATED_ROWS_MIN", 1)
 
 
 @cache
@@ -82,24 +91,68 @@ def test_graphs_and_directory_come_back_from_real_files(tmp_path: Path) -> None:
     assert digests(stored) == digests(roots)
 
 
-def test_equal_graphs_share_their_blocks() -> None:
+def test_equal_graphs_share_their_blocks_and_their_rows() -> None:
     store = SnapshotStore(MemoryDisk())
     store.write(meta(1), {0: graph(0)})
-    written = store.write(meta(2), {0: graph(0), 1: graph(0).fork()})
-    assert written is not None and written.new_bytes == 0
+    rows = len(store.blocks.base.table.rows())
+    written = store.write(meta(2), {number: graph(0).fork() for number in range(10)})
+    assert written is not None and written.new_bytes < 500  # a page and the top
+    assert len(store.blocks.base.table.rows()) == rows
 
 
 def test_an_idle_graph_is_not_read_for_a_checkpoint() -> None:
     disk = MemoryDisk()
     SnapshotStore(disk).write(meta(1), {0: graph(0)})
-    (path,) = block_files(disk)
-    disk.overwrite(path, bytes(len(disk.files[path])))  # any block that is read fails now
     store = SnapshotStore(disk)
-    (idle,) = store._checkpoint(store.names()[0]).graphs().values()
-    store.blocks.build_on(store.names()[0], idle.home[0])
+    _, idle = store.read(store.names()[0])
+    (file,) = store.blocks.base.files.values()
+    file.read = file.view = None  # type: ignore[assignment]
     for index in (2, 3):
-        written = store.write(meta(index), {0: idle})
-        assert written is not None and (written.new_bytes, written.changed) == (0, [])
+        written = store.write(meta(index), idle)
+        assert written is not None and written.new_bytes == 0
+
+
+def assert_counts_are_exact(checkpoint: Checkpoint) -> None:
+    rows, used = checkpoint.table.rows(), Counter[int]()
+    assert set(rows["name"].tolist()) == set(blocks_of(checkpoint.manifest.top, checkpoint))
+    assert checkpoint.size == rows["size"].sum()
+    for _, file, _, size, *_ in filter(None, [*rows.tolist(), checkpoint.manifest.settled]):
+        used[file] += padded(size)
+    assert checkpoint.manifest.used == used
+
+
+def test_the_table_has_exactly_the_blocks_in_use(monkeypatch: pytest.MonkeyPatch) -> None:
+    """Graphs come, go and are shared at random, and the store is opened again or sent."""
+    monkeypatch.setattr(merging, "SMALL_FILES_MAX", 2)
+    random, disk = Random(3), MemoryDisk()
+    store, stored, expected = SnapshotStore(disk), {}, {}
+    for index in range(1, 40):
+        choices = [None, graph(random.randrange(4)), *stored.values()]
+        changes = {random.choice((-200, 0, 1, 500)): random.choice(choices) for _ in range(2)}
+        roots = ChangedRoots(stored, changes)
+        expected = set(roots)
+        store.write(meta(index), roots)
+        if index % 7 == 0:
+            source, store = store, SnapshotStore(disk := MemoryDisk())
+            send(source, store)
+        elif index % 3 == 0:
+            store = SnapshotStore(disk)
+        stored = store.read(store.names()[-1])[1]
+        assert set(stored) == expected
+        assert_counts_are_exact(store.blocks.base)
+    assert digests(stored) == digests(roots)
+
+
+def test_a_leaf_may_have_the_bytes_of_a_directory() -> None:
+    store = SnapshotStore(MemoryDisk())
+    store.write(meta(1), {0: graph(0)})
+    top = store.blocks.base.catalog.top_of(0)
+    page = Raw(store.blocks.base.read(top))  # is stored as a leaf, with these very bytes
+    store.write(replace(meta(2), databases=[page]), {0: graph(0)})
+    store.write(replace(meta(3), databases=[page]), {})
+    assert len(store.blocks.base.table.rows()) == 2
+    written = store.write(replace(meta(4), databases=[page]), {0: graph(0)})
+    assert written is not None and digests(written.graphs) == digests({0: graph(0)})
 
 
 def test_a_state_outlives_the_names_of_its_files(tmp_path: Path) -> None:
@@ -168,11 +221,13 @@ def test_files_and_their_garbage_and_the_work_stay_bounded() -> None:
     for number in range(1, 300):
         new = {int(random.random() ** 3 * len(homes)) for _ in range(random.choice((1, 5, 30)))}
         old = sorted(set(range(len(homes))) - new, key=homes.__getitem__)
-        live = np.zeros(len(old), PLACE)
-        live["file"], live["size"] = [homes[n] for n in old], block
-        rows = merging.rows_to_move(live, sizes, len(new) * block, 2**40).tolist()
+        places: dict[int, list[Any]] = {}
+        for n in old:
+            places.setdefault(homes[n], []).append((b"", homes[n], n, block))
+        used = {file: len(found) * block for file, found in places.items()}
+        rows = merging.blocks_to_move(used, sizes, places.__getitem__, len(new) * block, 2**40)
         assert len(rows) <= 3 * len(homes) // merging.SMALL_PARTS + len(new) + 1
-        for n in (*new, *(old[row] for row in rows)):
+        for n in (*new, *(place[2] for place in rows)):
             homes[n] = number
         sizes[number] = (len(new) + len(rows)) * block
         sizes = {file: sizes[file] for file in set(homes)}
@@ -202,9 +257,11 @@ def test_a_damaged_file_is_neither_served_nor_sent(damage: str) -> None:
 
 
 def test_a_manifest_that_does_not_add_up_is_refused() -> None:
-    data = Manifest.of({3: np.array([1, 0], np.uint32)}, np.zeros(2, PLACE)).encode()
-    assert Manifest.decode(data).graphs()[3].tolist() == [1, 0]
-    for wrong in (data[:-1], data + b"x", data[:5], data[:24] + b"\x09" + data[25:]):
+    row = block_table.Row(bytes(24), 3, 0, 10, as_directory=1)
+    manifest = Manifest(row.name, None, 10, {3: 16}, {3: 16}, {row.name: row})
+    data, without_file = manifest.encode(), replace(manifest, lengths={}).encode()
+    assert Manifest.decode(data) == manifest
+    for wrong in (data[:-1], data + b"x", data[:5], without_file):
         with pytest.raises(CorruptionError):
             Manifest.decode(wrong)
 

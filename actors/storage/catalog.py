@@ -1,0 +1,104 @@
+"""The upper blocks of a checkpoint, which say what graphs and databases it has.
+
+A checkpoint is one tree of blocks (``graph/storage/stored/blocks.py``). Its top lists *pages*, so
+that a change of one database among thousands writes one page:
+
+* A page of graphs is a directory. It lists the tops of the graphs whose numbers are in one range.
+* A page of the directory of databases is a leaf, which holds JSON.
+"""
+
+from __future__ import annotations
+
+import struct
+from collections.abc import Iterable, Iterator, Mapping, Sequence
+from dataclasses import dataclass, field
+from itertools import chain
+from typing import Any, NamedTuple
+
+from msgspec import json
+
+from rayft.graph.storage.stored.blocks import Directory, Listing, Sink, Source, put
+
+__all__ = ["Catalog"]
+
+_NUMBERS_PER_PAGE = 128
+_NUMBER = struct.Struct("<q")
+
+
+class _GraphPage(NamedTuple):
+    name: bytes
+    tops: Mapping[int, bytes]  # by the number of the graph
+
+
+class _DatabasePage(NamedTuple):
+    name: bytes
+    contents: Mapping[Any, Any]
+
+
+@dataclass(frozen=True, slots=True)
+class Catalog:
+    """The top block of a checkpoint, with its pages."""
+
+    top: bytes = b""
+    graph_pages: Mapping[int, _GraphPage] = field(default_factory=dict)  # by their ranges
+    database_pages: Sequence[_DatabasePage] = ()
+
+    @staticmethod
+    def read(top: bytes, source: Source) -> Catalog:
+        """Read the top and all pages. Raises ``CorruptionError``."""
+        directory, graph_pages, database_pages = Directory(source, top), {}, []
+        while directory.directories:
+            page = directory.next_directory()
+            numbers = [number for (number,) in _NUMBER.iter_unpack(page.data())]
+            tops = dict(zip(numbers, page.directories, strict=True))
+            graph_pages[numbers[0] // _NUMBERS_PER_PAGE] = _GraphPage(page.name, tops)
+        while directory.leaves:
+            block = directory.next_block()
+            database_pages.append(_DatabasePage(block.name, json.decode(block.read())))
+        return Catalog(top, graph_pages, database_pages)
+
+    def numbers(self) -> Iterator[int]:
+        """The numbers of all graphs."""
+        return chain.from_iterable(page.tops for page in self.graph_pages.values())
+
+    def top_of(self, number: int) -> bytes | None:
+        """The name of a graph's top block; None if no graph has that number."""
+        page = self.graph_pages.get(number // _NUMBERS_PER_PAGE)
+        return None if page is None else page.tops.get(number)
+
+    def changed(
+        self, tops: Mapping[int, bytes | None], databases: Iterable[Mapping[Any, Any]], sink: Sink
+    ) -> Catalog:
+        """The catalog that follows this one. ``sink`` has this one's blocks, and gets the others.
+
+        Args:
+            tops: the graphs that differ; None removes one.
+            databases: all pages of the directory. One that is the same object as before must not
+                have changed.
+        """
+        graph_pages = self._changed_graph_pages(tops, sink)
+        known = {id(page.contents): page for page in self.database_pages}
+        database_pages = [
+            known.get(id(page)) or _DatabasePage(put(sink, json.encode(page)), page)
+            for page in databases
+        ]
+        top = Listing()
+        top.directories = [graph_pages[key].name for key in sorted(graph_pages)]
+        top.leaves = [page.name for page in database_pages]
+        return Catalog(top.put(sink), graph_pages, database_pages)
+
+    def _changed_graph_pages(
+        self, tops: Mapping[int, bytes | None], sink: Sink
+    ) -> dict[int, _GraphPage]:
+        changes: dict[int, dict[int, bytes | None]] = {}
+        for number, top in tops.items():
+            changes.setdefault(number // _NUMBERS_PER_PAGE, {})[number] = top
+        pages = dict(self.graph_pages)
+        for key, changed in changes.items():
+            merged = {**pages.pop(key).tops, **changed} if key in pages else changed
+            if kept := {number: top for number, top in sorted(merged.items()) if top is not None}:
+                listing = Listing()
+                listing.directories = list(kept.values())
+                listing.data(b"".join(map(_NUMBER.pack, kept)))
+                pages[key] = _GraphPage(listing.put(sink), kept)
+        return pages
