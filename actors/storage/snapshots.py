@@ -106,7 +106,7 @@ class SnapshotStore:
     leader belong to the log's thread, the rest to the machine's.
 
     ``on_damage`` is called by whichever thread finds a damaged block. By default it raises
-    ``DirectoryRefused``.
+    ``DirectoryRefused``. A store that is ``read_only`` only reads the snapshots of another process.
 
     Raises:
         DirectoryRefused: the newest snapshot is damaged.
@@ -119,6 +119,8 @@ class SnapshotStore:
         directory: str = "snapshots",
         clock: Callable[[], float] = time.monotonic,
         newest_format: int = formats.NEWEST,
+        *,
+        read_only: bool = False,
     ) -> None:
         self.directory = directory
         self.on_damage: OnDamage = _refuse
@@ -131,10 +133,12 @@ class SnapshotStore:
         self._outgoing: dict[str, Outgoing] = {}
         self._incoming: Incoming | None = None
         self._lacking_bytes = 0  # that the last checkpoint had no room for
-        disk.make_directory(directory)
-        for name in disk.names(directory):
-            if name.endswith((".tmp", ".part")):
-                disk.remove(self._path(name))
+        self._read_only = read_only
+        if not read_only:
+            disk.make_directory(directory)
+            for name in disk.names(directory):
+                if name.endswith((".tmp", ".part")):
+                    disk.remove(self._path(name))
         self.blocks = BlockDirectory(disk, directory, lambda what: self.on_damage(what))
 
     def names(self) -> list[str]:
@@ -239,6 +243,8 @@ class SnapshotStore:
             if pages := checkpoint.catalog.database_pages:
                 meta = replace(meta, databases=[page.contents for page in pages])
             self.blocks.build_on(name, checkpoint)
+            if self._read_only:  # it never learns that the others are removed
+                self._checkpoints = {name: checkpoint}
             return meta, StoredGraphs(checkpoint, saved)
         if graphs:
             return meta, {0: read_snapshot(stream, saved(0) if saved else None)}

@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import weakref
 from collections import Counter
 from dataclasses import replace
 from functools import cache
@@ -164,6 +165,18 @@ def test_a_state_outlives_the_names_of_its_files(tmp_path: Path) -> None:
     store.write(replace(meta(2), databases=()), {})
     assert not (tmp_path / first).exists()
     assert digests(old) == digests({0: graph(0)})
+
+
+def test_a_reader_changes_no_file_and_lets_go_of_earlier_checkpoints() -> None:
+    disk = MemoryDisk()
+    store = SnapshotStore(disk)
+    store.write(meta(1), {0: graph(0)})
+    disk.replace("snapshots/incoming.part", b"of the server")
+    reader = SnapshotStore(disk, read_only=True)
+    first = weakref.ref(reader.read(reader.names()[-1])[1].checkpoint)
+    store.write(meta(2), {0: graph(1)})
+    assert digests(reader.read(reader.names()[-1])[1]) == digests({0: graph(1)})
+    assert first() is None and "snapshots/incoming.part" in disk.files
 
 
 def test_a_power_cut_at_any_step_leaves_one_checkpoint_or_the_other(
