@@ -1,5 +1,5 @@
-"""What holds for all tests: no example fails for the time that it takes, bytecode is kept, and
-files that share a database run one after the other.
+"""What holds for all tests: no example fails for the time that it takes, no test runs for ever,
+bytecode is kept, and files that share a database run one after the other.
 
 The tests start hundreds of processes. Where the environment forbids Python to keep what it has
 compiled (``PYTHONDONTWRITEBYTECODE``), each would compile the whole project again.
@@ -7,6 +7,7 @@ compiled (``PYTHONDONTWRITEBYTECODE``), each would compile the whole project aga
 
 from __future__ import annotations
 
+import faulthandler
 import os
 import sys
 
@@ -22,6 +23,10 @@ settings.load_profile("no deadline")
 # With ``--dist loadfile`` each file goes to one process; those of this folder go to the same one.
 ONE_DATABASE = "tests/cluster/one_database/"
 
+# How long a test may go on after its timeout.
+GRACE_SECONDS = 30
+STDERR = pytest.StashKey[int]()
+
 
 def pytest_addoption(parser):
     parser.addoption(
@@ -32,11 +37,27 @@ def pytest_addoption(parser):
 
 
 def pytest_configure(config):
+    config.stash[STDERR] = os.dup(2)  # output is not captured yet
     if config.getoption("generated"):
         from rayft.graph.cypher.codegen import ALWAYS
         from rayft.graph.engine import Engine
 
         Engine.code_generation = ALWAYS
+
+
+@pytest.hookimpl(optionalhook=True)
+def pytest_timeout_set_timer(item, settings):
+    """End the process, with the stacks of its threads, if a test outlives its timeout.
+
+    The timeout itself is only an exception. It does not reach C code, Hypothesis and asyncio catch
+    it, and the clean-up behind it may wait again. This timer needs nothing of the interpreter.
+    """
+    seconds = settings.timeout + GRACE_SECONDS
+    faulthandler.dump_traceback_later(seconds, exit=True, file=item.config.stash[STDERR])
+
+
+def pytest_runtest_logfinish():
+    faulthandler.cancel_dump_traceback_later()
 
 
 @pytest.fixture
