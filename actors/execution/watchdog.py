@@ -15,6 +15,7 @@ the first, comes a long time later, and none comes for a call that is not on its
 from __future__ import annotations
 
 import ctypes
+import gc
 import sys
 import threading
 import time
@@ -110,7 +111,7 @@ class Watchdog:
         ``now`` is in monotonic seconds.
         """
         with self._lock:
-            frames = sys._current_frames()
+            frames = _top_frames()
             for thread, watched in list(self._calls.items()):
                 if not _runs(watched.frame, frames.get(thread)):
                     del self._calls[thread]
@@ -122,6 +123,21 @@ class Watchdog:
                         ctypes.pythonapi.PyThreadState_SetAsyncExc(
                             ctypes.c_ulong(thread), ctypes.py_object(_Stopped)
                         )
+
+
+def _top_frames() -> dict[int, FrameType]:
+    """The innermost frame of each thread.
+
+    Before Python 3.11.9, a garbage collection inside ``sys._current_frames`` can deadlock the whole
+    process (CPython's issue 106883), so there is none meanwhile.
+    """
+    collects = gc.isenabled()
+    gc.disable()
+    try:
+        return sys._current_frames()
+    finally:
+        if collects:
+            gc.enable()
 
 
 def _runs(frame: FrameType, top: FrameType | None) -> bool:
