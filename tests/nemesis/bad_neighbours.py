@@ -8,7 +8,9 @@ and beside them each bad neighbour has its turn. A turn fails if a server dies, 
 election, or if a small client has no success for longer than ``--pause-seconds``. At the end the
 servers are restarted, and each must have had at most 1.5 times the memory that it has then.
 
-Prints a row for each turn, and last ``N passed, M failed``.
+Prints a row for each turn, and last ``N passed, M failed``. During a long turn it also prints the
+longest pause and the memory every few minutes. On a machine that has other work,
+``--churn-nodes-per-second`` and ``--small-rest-seconds`` reduce the load.
 """
 
 from __future__ import annotations
@@ -21,9 +23,10 @@ import time
 import urllib.request
 from collections import Counter
 from collections.abc import Callable, Sequence
-from concurrent.futures import ThreadPoolExecutor
+from concurrent.futures import ThreadPoolExecutor, wait
 from contextlib import suppress
 from dataclasses import dataclass
+from math import inf
 from pathlib import Path
 from typing import Any
 
@@ -38,9 +41,8 @@ TIMED_OUT = "Neo.ClientError.Transaction.TransactionTimedOut"
 BATCH_ROWS = 10_000
 HOLD_SECONDS = 5
 RESTARTED_TIMES_MAX = 1.5
-CALM_SECONDS = 12.0  # a server begins to reclaim its log after five
 CAP_POLL_SECONDS = 0.02
-SMALL_REST_SECONDS = 0.02
+REPORT_SECONDS = 180.0
 
 PAD_BYTES = 1_000  # of each node of the load beyond the cap
 READ = "MATCH (c:Counter {id: $id}) RETURN c.n"
@@ -64,8 +66,19 @@ class Sizes:
     nodes: int = 1_000_000
     cap_mib: int = 2_000
     churn_seconds: float = 3_600.0
+    churn_nodes_per_second: float = inf  # once the window of live nodes is full
     endless_seconds: float = 20.0
     pause_seconds: float = 1.0
+    settle_seconds: float = 45.0  # for the servers' last checkpoints, which take their time
+    small_rest_seconds: float = 0.02  # between two statements of a small client
+
+
+@dataclass(frozen=True, order=True)
+class Pause:
+    """A time in which a small client had no success."""
+
+    seconds: float = 0.0
+    ended_at: float = 0.0  # the time of day
 
 
 def memory_mib(pid: int | None) -> float:
@@ -109,20 +122,21 @@ class Cap(threading.Thread):
 class SmallClient(threading.Thread):
     """Runs one small statement again and again, and notes the longest time without a success."""
 
-    def __init__(self, driver: Any, number: int, *, writes: bool, explicit: bool) -> None:
+    def __init__(self, driver: Any, number: int, rest_seconds: float) -> None:
         super().__init__(daemon=True)
         self._driver = driver
         self._number = number
-        self._explicit = explicit
+        self._rest_seconds = rest_seconds
+        self._explicit = number % 2 == 1
         self._succeeded_at = time.monotonic()
-        self._pause = 0.0
-        self.writes = writes
+        self._pause = Pause()
+        self.writes = number > 1
         self.errors: Counter[str] = Counter()
         self.ended = threading.Event()
 
     def run(self) -> None:
         mode = neo4j.WRITE_ACCESS if self.writes else neo4j.READ_ACCESS
-        while not self.ended.wait(SMALL_REST_SECONDS):
+        while not self.ended.wait(self._rest_seconds):
             try:
                 with self._driver.session(default_access_mode=mode) as session:
                     runner = session.begin_transaction() if self._explicit else session
@@ -132,15 +146,19 @@ class SmallClient(threading.Thread):
             except (DriverError, Neo4jError) as error:
                 self.errors[getattr(error, "code", None) or type(error).__name__] += 1
             else:
-                now = time.monotonic()
-                self._pause, self._succeeded_at = max(self._pause, now - self._succeeded_at), now
+                self._pause, self._succeeded_at = self._longest_pause(), time.monotonic()
 
-    def take_pause(self) -> float:
-        """The longest pause since the last call."""
-        now = time.monotonic()
-        pause = max(self._pause, now - self._succeeded_at)
-        self._pause, self._succeeded_at = 0.0, now
+    def _longest_pause(self) -> Pause:
+        return max(self._pause, Pause(time.monotonic() - self._succeeded_at, time.time()))
+
+    def take_pause(self) -> Pause:
+        """The longest pause since the last call. One that goes on counts again, in full."""
+        pause, self._pause = self._longest_pause(), Pause()
         return pause
+
+    def begin_turn(self) -> None:
+        self._pause, self._succeeded_at = Pause(), time.monotonic()
+        self.errors.clear()
 
 
 class Neighbours:
@@ -239,7 +257,7 @@ class Neighbours:
 
     def restore_beyond_the_cap(self) -> str:
         backup = str(self._cluster.place.path / "full.backup")
-        time.sleep(CALM_SECONDS)
+        time.sleep(self._sizes.settle_seconds)
         status, said = self._command("restore", backup, "--replace")
         assert status != 0 and "memory" in said, said
         assert self._count("(:Load)") == 0
@@ -327,7 +345,7 @@ class Neighbours:
         self.run("UNWIND range(1, 100) AS i CREATE (:Page {i: i})")
         batches = max(self._sizes.nodes // 2 // BATCH_ROWS, 1)
         deadline, batch = time.monotonic() + self._sizes.churn_seconds, 0
-        while time.monotonic() < deadline:
+        while (started := time.monotonic()) < deadline:
             self.run(
                 "UNWIND range(1, $rows / 2) AS i CREATE (:Event {batch: $batch, key: randomUUID()})"
                 "-[:THEN {i: i}]->(:Event {batch: $batch, list: [i, i]})",
@@ -339,6 +357,9 @@ class Neighbours:
                 self.run("MATCH (p:Page) SET p.text = $text + p.i", text=f"{batch:010}" * 10_000)
                 self.run("MATCH (:Event)-[r]->(e) RETURN sum(r.i + e.batch)")
             batch += 1
+            if batch >= batches:
+                due = started + BATCH_ROWS / self._sizes.churn_nodes_per_second
+                time.sleep(max(due - time.monotonic(), 0.0))
         return f"{batch * BATCH_ROWS:,} nodes came, {self._count('(:Event)'):,} are left"
 
 
@@ -382,6 +403,14 @@ def _resident_mib(cluster: Cluster) -> list[float]:
     return [memory_mib(cluster.pid(server)) for server in SERVERS]
 
 
+def _report(cluster: Cluster, pauses: Sequence[Pause]) -> None:
+    longest = max(pauses)
+    ended = time.strftime("%X", time.localtime(longest.ended_at))
+    memory = ", ".join(f"{mib:.0f}" for mib in _resident_mib(cluster))
+    text = f"longest pause {longest.seconds:.2f} s, until {ended}; servers hold {memory} MiB"
+    print(f"  {time.strftime('%X')}: {text}", flush=True)
+
+
 def _turn(
     cluster: Cluster, cap: Cap, clients: list[SmallClient], work: Callable[[], str], allowed: float
 ) -> list[str]:
@@ -389,17 +418,29 @@ def _turn(
     term, deaths, started = _term(cluster), cap.deaths, time.monotonic()
     cap.peak_mib = 0.0
     for client in clients:
-        client.take_pause()
-        client.errors.clear()
+        client.begin_turn()
+    pauses = dict.fromkeys(clients, Pause())
+
+    def take_pauses() -> list[Pause]:
+        taken = {client: client.take_pause() for client in clients}
+        pauses.update({client: max(pauses[client], taken[client]) for client in clients})
+        return list(taken.values())
+
+    thread = ThreadPoolExecutor(1)
+    working = thread.submit(work)
+    thread.shutdown(wait=False)  # so that an interrupt stops the servers, which ends the work
+    while wait([working], REPORT_SECONDS).not_done:
+        _report(cluster, take_pauses())
     faults = []
     try:
-        remark = work()
+        remark = working.result()
     except (AssertionError, DriverError, Neo4jError) as error:
         remark = ""
         faults.append(f"{type(error).__name__}: {error}")
     seconds = time.monotonic() - started
     time.sleep(2.0)  # followers apply what the leader has answered
-    read, write = (max(c.take_pause() for c in clients if c.writes is w) for w in (False, True))
+    take_pauses()
+    read, write = (max(pauses[c].seconds for c in clients if c.writes is w) for w in (False, True))
     cluster.wait_until_whole()
     elections, deaths = _term(cluster) - term, cap.deaths - deaths
     errors = sum((client.errors for client in clients), Counter[str]())
@@ -414,7 +455,6 @@ def _turn(
 
 
 def _against_restart(cluster: Cluster, neighbours: Neighbours, cap: Cap) -> list[str]:
-    time.sleep(CALM_SECONDS)
     after = _resident_mib(cluster)
     neighbours.run("FREE MEMORY")
     freed = _resident_mib(cluster)
@@ -441,7 +481,7 @@ def run(sizes: Sizes, turns: Sequence[str] = TURNS) -> dict[str, list[str]]:
             neighbours = Neighbours(cluster, bad, cap, sizes)
             neighbours.run("CREATE CONSTRAINT FOR (c:Counter) REQUIRE c.id IS UNIQUE")
             neighbours.run("UNWIND range(0, 3) AS id CREATE (:Counter {id: id, n: 0})")
-            clients = [SmallClient(small, n, writes=n > 1, explicit=n % 2 == 1) for n in range(4)]
+            clients = [SmallClient(small, number, sizes.small_rest_seconds) for number in range(4)]
             for client in clients:
                 client.start()
             print(_ROW.format(*_HEAD), flush=True)
@@ -452,6 +492,7 @@ def run(sizes: Sizes, turns: Sequence[str] = TURNS) -> dict[str, list[str]]:
             for client in clients:
                 client.ended.set()
                 client.join()
+            time.sleep(sizes.settle_seconds)
             faults["memory afterwards"] = _against_restart(cluster, neighbours, cap)
         cap.ended.set()
         cap.join()

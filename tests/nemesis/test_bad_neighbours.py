@@ -13,5 +13,12 @@ from tests.nemesis.bad_neighbours import Sizes, run
 @pytest.mark.cluster
 @pytest.mark.timeout(1800)
 def test_no_server_dies_nobody_is_elected_and_memory_comes_back() -> None:
-    sizes = Sizes(100_000, cap_mib=450, churn_seconds=30, endless_seconds=10, pause_seconds=inf)
+    sizes = Sizes(
+        100_000,
+        cap_mib=450,
+        churn_seconds=30,
+        endless_seconds=10,
+        pause_seconds=inf,
+        settle_seconds=20,
+    )
     assert {name: faults for name, faults in run(sizes).items() if faults} == {}
