@@ -12,6 +12,7 @@ from typing import Any
 
 from rayft.actors.backup.remote_directory import listed
 from rayft.actors.statements.administration import OPEN_NOTE
+from rayft.actors.statements.refused_writes import refusal_text
 
 __all__ = ["ClusterStatus", "ServerStatus", "databases_of", "rows_without_leader", "status_of"]
 
@@ -21,12 +22,6 @@ LAG_MAX = 1_000
 VOTERS = ("leader", "follower", "witness")
 
 _ALL_WELL = "All servers are up to date."
-# By the item ``refused_writes`` of the leader.
-_REFUSED = {
-    "all": "Writes are refused: disks are nearly full.",
-    "adding": "Writes that add data are refused: memory is nearly full.",
-    "large": "Large writes that add data are refused: memory is nearly full.",
-}
 
 Row = Mapping[str, Any]
 
@@ -100,7 +95,7 @@ class ClusterStatus:
         problems = ((down, "down"), (behind, "behind"))
         told = [f"{_named(ids)} {what}." for ids, what in problems if ids]
         if self.refused_writes:
-            told.insert(0, _REFUSED.get(self.refused_writes, "Writes are refused."))
+            told.insert(0, refusal_text(self.refused_writes))
         elif self.problems and not told:
             told.append("Something needs attention.")
         state = " ".join(told) or _ALL_WELL

@@ -5,7 +5,7 @@ files, which the system can drop. Estimates only decide whom to stop. Parts of t
 reserved in this order::
 
     70%   LARGE_WRITES_PART   data may grow to here (``state_machine/room_watch.py``)
-    78%   SMALL_WRITES_PART   small writes may add data to here
+    78%   SMALL_WRITES_PART   small writes may add data to here, and then use their reserve
     88%   QUERIES_PART        above, the transaction that holds most is stopped
     95%   LAST_PART           above, whoever asks for more is stopped
 

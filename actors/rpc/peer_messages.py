@@ -12,6 +12,7 @@ it from them::
     0xD7 connected     entries to apply u64, servers u8, then of each: id u32, incarnation u64
     0xD8 kind wanted   witness u8: 0 or 1
     0xD9 memory        data bytes u64, limit bytes u64, index u64
+    0xDA entry wanted  index u64
 
 Notes may be lost, doubled or late, as all messages between servers; whoever needs one asks again.
 """
@@ -25,6 +26,7 @@ __all__ = [
     "Connected",
     "DigestFound",
     "DiskRoom",
+    "EntryWanted",
     "FreshnessAsked",
     "FreshnessTold",
     "ImageChunk",
@@ -39,10 +41,11 @@ __all__ = [
 ]
 
 _DIGEST, _WANTED, _CHUNK, _DISK, _ASKED, _ANSWERED, _CONNECTED, _KIND, _MEMORY = range(0xD1, 0xDA)
+_ENTRY = 0xDA
 _DIGEST_FORM = struct.Struct("<BQ16s")
 _WANTED_FORM = struct.Struct("<BQQQQ")
 _CHUNK_FORM = struct.Struct("<BQQQQ")
-_DISK_FORM = struct.Struct("<BQ")
+_DISK_FORM = _ENTRY_FORM = struct.Struct("<BQ")
 _MEMORY_FORM = struct.Struct("<BQQQ")
 _ASKED_FORM = struct.Struct("<BII")
 _ANSWERED_FORM = struct.Struct("<BIIQ")
@@ -100,6 +103,13 @@ class MemoryRoom:
 
 
 @dataclass(frozen=True, slots=True)
+class EntryWanted:
+    """A request that the leader make the log reach ``index``, if need be by an empty entry."""
+
+    index: int
+
+
+@dataclass(frozen=True, slots=True)
 class FreshnessAsked:
     """A follower's request for the leader's read index.
 
@@ -147,6 +157,7 @@ Note = (
     | ImageChunk
     | DiskRoom
     | MemoryRoom
+    | EntryWanted
     | FreshnessAsked
     | FreshnessTold
     | Connected
@@ -164,7 +175,7 @@ class SendNote:
 
 def is_note(data: bytes) -> bool:
     """Whether a message between servers is a note, and not one of Raft's messages."""
-    return _DIGEST <= data[0] <= _MEMORY if data else False
+    return _DIGEST <= data[0] <= _ENTRY if data else False
 
 
 def encode_note(note: Note) -> bytes:
@@ -180,6 +191,8 @@ def encode_note(note: Note) -> bytes:
             return _DISK_FORM.pack(_DISK, note.free_bytes)
         case MemoryRoom():
             return _MEMORY_FORM.pack(_MEMORY, note.data_bytes, note.limit_bytes, note.index)
+        case EntryWanted():
+            return _ENTRY_FORM.pack(_ENTRY, note.index)
         case FreshnessAsked():
             return _ASKED_FORM.pack(_ASKED, note.question, note.term)
         case FreshnessTold():
@@ -202,6 +215,8 @@ def decode_note(data: bytes) -> Note:
             return DiskRoom(_DISK_FORM.unpack(data)[1])
         if data[0] == _MEMORY and len(data) == _MEMORY_FORM.size:
             return MemoryRoom(*_MEMORY_FORM.unpack(data)[1:])
+        if data[0] == _ENTRY and len(data) == _ENTRY_FORM.size:
+            return EntryWanted(_ENTRY_FORM.unpack(data)[1])
         if data[0] == _ASKED and len(data) == _ASKED_FORM.size:
             return FreshnessAsked(*_ASKED_FORM.unpack(data)[1:])
         if data[0] == _ANSWERED and len(data) == _ANSWERED_FORM.size:

@@ -328,6 +328,7 @@ class Assembly:
         self.executor = Executor(
             around, self._links.reply, self.short_lane.submit, settings.queries, around.new_engine
         )
+        self._share_machine()
         watch = DigestWatch(
             settings.server_id,
             run=around.run_reads,
@@ -367,6 +368,10 @@ class Assembly:
         )
         self._build_loop(identity)
         self.dispatcher = Dispatcher(self.machine, inform)
+
+    def _share_machine(self) -> None:
+        servers = servers_on_host(self.core.membership, self.settings.address)
+        self.executor.memory.share_machine(servers)
 
     def _flush_replies(self) -> float:
         return self.executor.scheduler.flush()
@@ -490,6 +495,7 @@ class Assembly:
             if own is not None and own.witness != self.is_witness:
                 self._switch(own.witness)
             self._announce()
+        self.machine.reading.shed()  # heartbeats come far more often than sweeps
         deadline_ms = self.server.deadline_ms
         return deadline_ms if stalls is None else stalls.end_turn(deadline_ms)
 
@@ -510,9 +516,7 @@ class Assembly:
 
     def sweep(self) -> None:
         """Do the periodic work: drop requests that waited too long, and report connections."""
-        self.executor.memory.share_machine(
-            servers_on_host(self.core.membership, self.settings.address)
-        )
+        self._share_machine()
         self.machine.reading.shed()
         self.reclaimer.sweep()
         self.machine_thread.worker.submit(self._scrubber.sweep)

@@ -13,6 +13,7 @@ from rayft.actors.rpc.requests import Request
 from rayft.actors.state_machine.log_only import LogOnlyReplica
 from rayft.actors.state_machine.replica import Replica
 from rayft.actors.state_machine.state_machine import StateMachine
+from rayft.actors.statements.refused_writes import refusal_text
 from rayft.actors.storage.data_directory import DataDirectory
 from rayft.bolt.packer import Packer
 from rayft.graph.errors import GraphError
@@ -67,8 +68,9 @@ def _about_all_databases(request: Request, machine: StateMachine) -> list[tuple[
 def storage_info(request: Request, machine: StateMachine, directory: DataDirectory) -> Reply:
     """The reply to SHOW STORAGE INFO: rows of (server id, item, value) as PackStream.
 
-    ``health`` and ``refused_writes`` have rows if they are not empty. A server without a graph has
-    no counts to show. The counts are those of the request's database; ``system`` tells about all.
+    ``health``, ``refused_writes`` and its ``refusal`` in words have rows if they are not empty. A
+    server without a graph has no counts to show. The counts are those of the request's database;
+    ``system`` tells about all.
     """
     replica, pool, scheduler = machine.replica, machine.executor.memory, machine.executor.scheduler
     items: list[tuple[str, Any]] = []
@@ -94,7 +96,8 @@ def storage_info(request: Request, machine: StateMachine, directory: DataDirecto
         ("waiting_queries", scheduler.waiting),
         ("waiting_writes", machine.writer.waiting_count),
     ]
-    texts = ("refused_writes", machine.room.refused_writes()), ("health", machine.health)
-    items += [(item, text) for item, text in texts if text]
+    refused = machine.room.refused_writes()
+    texts = {"refused_writes": refused, "refusal": refusal_text(refused), "health": machine.health}
+    items += [(item, text) for item, text in texts.items() if text]
     rows = [[machine.host.server_id, item, value] for item, value in items]
     return Reply(request.id, Status.DONE, body=_PACKER.pack(rows))

@@ -7,6 +7,10 @@ Three things hold memory that no data needs. The graph has garbage, which the st
 compacts (``graph/storage/compaction.py``). The log since the last snapshot is in memory, so a
 snapshot is taken when the log is large for the limit, or when large writes have ended. What is
 freed by either stays with the process until the pool returns it (``execution/memory_pool.py``).
+
+A compacted column is in memory until the next checkpoint, and the log is cut only by one. So large
+work is followed by a *last checkpoint*. Two checkpoints cannot have one log index, so where nobody
+writes any more, the leader is asked for an empty entry.
 """
 
 from __future__ import annotations
@@ -14,8 +18,9 @@ from __future__ import annotations
 from collections import deque
 from collections.abc import Callable
 from functools import partial
+from math import inf
 
-from rayft.actors import limits
+from rayft.actors import formats, limits
 from rayft.actors.addresses import Place
 from rayft.actors.config import host_key, is_loopback
 from rayft.actors.execution.database import Database
@@ -32,12 +37,14 @@ __all__ = ["Reclaimer", "servers_on_host"]
 _LOG_PARTS = 16
 # So may the strings and lists that were decoded from mapped files, and are kept for the next read.
 _DECODED_PARTS = 16
-# What stays of the log when writes have calmed down: one part in so many of the data, or this.
+# What stays of the log beside large writes: one part in so many of the data, or this.
 _CALM_LOG_PARTS = 8
 _CALM_LOG_BYTES_MIN = 16 * 2**20
-# Writes have calmed down when so many seconds have brought less than this.
+# Writes have calmed down when so many seconds have brought less than this. So much stays then.
 _CALM_SECONDS = 5.0
 _CALM_BYTES = 4 * 2**20
+# A last checkpoint waits so long for its entry, which a server without a leader never gets.
+_ENTRY_SECONDS_MAX = 5.0
 # A checkpoint is taken when data has grown by one part in so many of its room, and by this.
 _ROOM_PARTS = 4
 _GROWN_BYTES_MIN = 2 * 2**20
@@ -75,15 +82,19 @@ class Reclaimer:
         self._pool = thread.machine.executor.memory
         self._clock = clock
         self._busy_at, self._busy_bytes = clock(), 0  # when the log last grew much, and to what
-        self._least = (
-            -1,
-            0,
-        )  # the count of snapshots, and the least data measured since the last one
+        self._least = -1, 0  # the count of snapshots, and the least data since the last one
+        self._last_due = inf  # when large work will have ended for long enough
+        self._last_index = 0  # that the last checkpoint waits for; 0 if none is wanted
+        self._last_deadline = inf
         self._compacting = False
         self._fork_from = clock()  # when a column may be compacted on a fork
         self._asking: deque[Callable[[], None]] = deque()  # FREE MEMORY, not yet begun
         self._freeing: list[Callable[[], None]] = []
         self._freed = False  # all that FREE MEMORY can free has been let go of
+        self._limit_cache()
+
+    def _limit_cache(self) -> None:
+        DECODED.bytes_max = self._pool.limit_bytes // _DECODED_PARTS
 
     def free(self, done: Callable[[], None]) -> None:
         """Free all memory that can be freed, then call ``done``. Callers share the work."""
@@ -91,10 +102,12 @@ class Reclaimer:
 
     def sweep(self) -> None:
         """Measure the server's memory, and start the compaction or snapshot that is due."""
-        if self._freeing and not (self._compacting or self._thread.saving):
+        if self._freeing and not (self._compacting or self._last_index or self._thread.saving):
             self._finish_freeing()
-        DECODED.bytes_max = self._pool.limit_bytes // _DECODED_PARTS
+        self._limit_cache()
         self._pool.sweep(self._machine.replica.applied_index)
+        if self._last_index:
+            self._thread.worker.submit(self._take_last_checkpoint)
         if self._compacting or self._freeing:
             return
         self._freeing = [self._asking.popleft() for _ in range(len(self._asking))]
@@ -142,12 +155,35 @@ class Reclaimer:
                 self._machine.executor.runtime.run_reads(task)
                 return
             if has_freed := database.compact(is_thorough, goes_on):
-                self._pool.freed()
+                self._note_large_work()
             if has_freed or is_large or not goes_on():
                 waiting[database] = None
         self._limit_log(thorough)
-        self._thread.sweep(frees_memory=self._has_grown() or thorough)
+        self._thread.sweep(frees_memory=self._has_grown())
+        if thorough or self._clock() > self._last_due:
+            self._want_last_checkpoint()
         self._compacting = False
+
+    def _note_large_work(self) -> None:
+        self._pool.freed()
+        self._last_due = self._clock() + _CALM_SECONDS
+
+    def _want_last_checkpoint(self) -> None:
+        replica, self._last_due = self._machine.replica, inf
+        if replica.format >= formats.CHECKPOINTS:
+            self._last_index = replica.applied_index + 1
+            self._last_deadline = self._clock() + _ENTRY_SECONDS_MAX
+            self._machine.ask_for_entry(self._last_index)
+
+    def _take_last_checkpoint(self) -> None:
+        """Begin the last checkpoint once it can. In the state machine's thread."""
+        if self._machine.replica.applied_index < self._last_index:
+            self._machine.ask_for_entry(self._last_index)
+            if self._clock() < self._last_deadline:
+                return
+        if self._last_index and not self._thread.saving:
+            self._thread.sweep(frees_memory=True)
+            self._last_index = 0
 
     def _compact_fork(self, database: Database, start: Root, thorough: bool, frees: bool) -> None:
         """Compact a fork of a graph. It runs in a reader thread, while writes go on.
@@ -160,7 +196,7 @@ class Reclaimer:
         def adopt() -> None:
             if database.is_open:
                 database.adopt_columns(start, compacted)
-            self._pool.freed()
+            self._note_large_work()
             if database.is_open and takes_long(database.head):
                 self._fork_from = self._clock() + _FORK_AGAIN_SECONDS
             if not database.dropped:
@@ -184,11 +220,12 @@ class Reclaimer:
         pool, now = self._pool, self._clock()
         if pool.log_bytes - self._busy_bytes > _CALM_BYTES:
             self._busy_at, self._busy_bytes = now, pool.log_bytes
+            self._last_due = now + _CALM_SECONDS
         most = pool.limit_bytes // _LOG_PARTS
         calm = min(max(pool.measured.data_bytes // _CALM_LOG_PARTS, _CALM_LOG_BYTES_MIN), most)
         if thorough:
             self._thread.limit_log(limits.LOG_LEFT_BYTES_MAX, limits.LOG_LEFT_BYTES_MAX // 2)
         elif now - self._busy_at > _CALM_SECONDS:
-            self._thread.limit_log(calm, calm // 2)
+            self._thread.limit_log(calm, min(calm // 2, _CALM_BYTES))
         else:
             self._thread.limit_log(most, calm)

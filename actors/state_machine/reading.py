@@ -76,8 +76,7 @@ class Reading:
         if local:
             self._arrived.extend(local)
             self._host.submit(self._submit_local)
-            if self._applying_since is not None:
-                self.shed()
+            self.shed()
         if on_leader:
             self._confirm(on_leader)
 
@@ -120,6 +119,8 @@ class Reading:
 
     def shed(self) -> None:
         """Refuse the reads that wait behind a large entry, so that another server answers them."""
+        if self._applying_since is None:
+            return
         with self._mutex:  # so the state machine's thread goes on applying, and touches no list
             since = self._applying_since
             if since is None or self._clock() - since < limits.APPLY_WAIT_SECONDS_MAX:

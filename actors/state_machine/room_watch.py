@@ -12,6 +12,9 @@ leader would not help. Only writes that add data are refused. Large ones are ref
 (``execution/memory_pool.py`` has the parts), so that an import which does not fit leaves room for
 an application's small writes. A large write counts against each server until that server has
 measured its memory with the write in it.
+
+Large writes may still fill the memory for a while, until a checkpoint has moved them to files. So
+small writes have a *reserve* of their own, which only they use up, and only while memory is full.
 """
 
 from __future__ import annotations
@@ -36,6 +39,7 @@ from rayft.actors.state_machine.host import Host
 from rayft.actors.state_machine.log_commands import FRAGMENT_BYTES
 from rayft.actors.state_machine.replica import Replica
 from rayft.actors.statements.administration import MEMORY_NOTE
+from rayft.actors.statements.refused_writes import ADDING, ALL, LARGE
 from rayft.graph.storage.growth import growth_bytes
 from rayft.graph.storage.write_set import WriteSet
 
@@ -50,9 +54,12 @@ ROOM_PART = 1.25
 # A write is small if it adds no more than this; and surely so, if it has no more bytes in the log.
 SMALL_GROWTH_BYTES = 32 * 1024
 SMALL_ENCODED_BYTES = 1024
-# Small writes are refused when memory has been full for so long: applying a large entry, or loading
-# a snapshot, takes memory for a moment.
+# Memory counts as full when it has been so for this long: applying a large entry, or loading a
+# snapshot, takes memory for a moment.
 FULL_SECONDS = 1.5
+# Small writes may add this part of the limit to a full memory. Each also leaves a log entry.
+RESERVE_PART = 0.01
+_ENTRY_BYTES = 256
 # A server is shown as short of memory for so long after a write was refused because of it.
 REFUSED_SECONDS = 10.0
 # What a server needs for a moment to apply a deletion, for each of its bytes in the log.
@@ -69,6 +76,7 @@ class _Room:
     disk_full: bool = False
     memory: MemoryRoom | None = None  # witnesses and older versions report none
     memory_full_since: float = inf
+    reserve_used_bytes: int = 0  # by small writes, since memory became full
     refused_at: float = -inf
 
     def update(self, report: DiskRoom | MemoryRoom, now: float) -> None:
@@ -80,9 +88,17 @@ class _Room:
             full = report.data_bytes > SMALL_WRITES_PART * report.limit_bytes
             self.memory = report
             self.memory_full_since = min(self.memory_full_since, now) if full else inf
+            self.reserve_used_bytes = self.reserve_used_bytes if full else 0
 
     def is_memory_full(self, now: float) -> bool:
         return now - self.memory_full_since >= FULL_SECONDS
+
+    def refuses_small_writes(self, now: float) -> bool:
+        memory = self.memory
+        if memory is None or not self.is_memory_full(now):
+            return False
+        is_used_up = self.reserve_used_bytes >= RESERVE_PART * memory.limit_bytes
+        return is_used_up or memory.data_bytes > LAST_PART * memory.limit_bytes
 
     def disk_trouble(self) -> str:
         free = self.disk_free // _MIB
@@ -95,7 +111,7 @@ class _Room:
         short = memory.data_bytes > LARGE_WRITES_PART * memory.limit_bytes
         if not short and now - self.refused_at > REFUSED_SECONDS:
             return ""
-        writes = "writes" if self.is_memory_full(now) else "large writes"
+        writes = "writes" if self.refuses_small_writes(now) else "large writes"
         return f"{MEMORY_NOTE}: {_usage(memory)}, so {writes} that add data are refused"
 
 
@@ -189,12 +205,14 @@ class RoomWatch:
         }
 
     def refused_writes(self) -> str:
-        """Which writes this leader refuses now: "all", "adding", "large", or "" for none."""
-        if self.disk_refusal or self._pool.refusing:
-            return "all" if self.disk_refusal else "adding"
+        """Which writes this leader refuses now (``statements/refused_writes.py``); "" for none."""
+        if self.disk_refusal:
+            return ALL
         now = self._clock()
-        short = any(room.memory_trouble(now) for _, room in self._voters())
-        return "large" if short and self._replica.leading_term else ""
+        rooms = [room for _, room in self._voters()] if self._replica.leading_term else []
+        if any(room.refuses_small_writes(now) for room in rooms):
+            return ADDING
+        return LARGE if any(room.memory_trouble(now) for room in rooms) else ""
 
     # ----------------------------------------------------------------- writes
 
@@ -221,10 +239,15 @@ class RoomWatch:
     def reserve(self, size_bytes: int, encoded_bytes: int = 0) -> None:
         """Reserve memory on all voters for data about to be proposed, or raise ``GraphError``."""
         self.check_growth(size_bytes)
+        now = self._clock()
         if size_bytes > SMALL_GROWTH_BYTES:
             replica = self._replica
             entries = len(replica.pending) + 1 + encoded_bytes // FRAGMENT_BYTES
-            self._admitted.append((replica.applied_index + entries, size_bytes, self._clock()))
+            self._admitted.append((replica.applied_index + entries, size_bytes, now))
+        elif self._pool.refusing:
+            for _, room in self._voters():
+                if room.is_memory_full(now):
+                    room.reserve_used_bytes += size_bytes + _ENTRY_BYTES
 
     def check_growth(self, size_bytes: int, part: float = LARGE_WRITES_PART) -> None:
         """Raise ``GraphError`` if ``size_bytes`` more would exceed ``part`` of a voter's limit."""
@@ -237,7 +260,7 @@ class RoomWatch:
                 continue
             coming = sum(size for index, size, _ in self._admitted if index > memory.index)
             fits = memory.data_bytes + coming + size_bytes <= part * memory.limit_bytes
-            if room.is_memory_full(now) if small else not fits:
+            if room.refuses_small_writes(now) if small else not fits:
                 room.refused_at = now
                 raise no_room(_memory_text(server, memory, size_bytes))
 

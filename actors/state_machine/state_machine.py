@@ -22,6 +22,7 @@ from rayft.actors.raft.ready import RefusalReason, Role, SoftState
 from rayft.actors.rpc.peer_messages import (
     DigestFound,
     DiskRoom,
+    EntryWanted,
     FreshnessTold,
     ImageWanted,
     MemoryRoom,
@@ -269,6 +270,15 @@ class StateMachine:
             self.room.on_report(peer, note)
         elif isinstance(note, FreshnessTold):
             self.reading.on_leader_index(note)
+        elif isinstance(note, EntryWanted):
+            self.writer.extend_log(note.index)
+
+    def ask_for_entry(self, index: int) -> None:
+        """Ask the leader, which may be this server, to make the log reach ``index``."""
+        if self.replica.leading_term:
+            self.writer.extend_log(index)
+        else:
+            self._tell_leader(EntryWanted(index))
 
     def _look_at_room(self) -> None:
         reports = self.room.look(has_graph=True)

@@ -658,6 +658,13 @@ class Writer:
         """Whether a change of the directory is proposed, and not committed yet."""
         return bool(self._replica.pending) and self._replica.is_pending(self._directory_version)
 
+    def extend_log(self, index: int) -> None:
+        """Propose an empty entry if the log would otherwise end just before ``index``."""
+        replica = self._replica
+        is_needed = replica.applied_index + 1 == index and not replica.pending
+        if is_needed and self.has_room() and not self.room.disk_refusal:
+            self.propose(_Batch(replica.databases.system).encode())
+
     def propose_directory(
         self, payload: bytes, answers: Sequence[Answer], written: Iterable[Database] = ()
     ) -> None:

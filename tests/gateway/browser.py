@@ -10,6 +10,7 @@ from typing import Any
 import pytest
 
 from rayft.actors.gateway.http.answers import TYPED_JSON, Lines
+from rayft.actors.statements.refused_writes import ADDING, refusal_text
 
 __all__ = ["layout_faults", "memory_shortage", "opened_page", "run_query", "wait_for_rest"]
 
@@ -46,7 +47,7 @@ def memory_shortage(page: Any) -> Iterator[None]:
         "memory_usage": 950 << 20,
         "memory_limit": 1_000 << 20,
         "waiting_queries": 12,
-        "refused_writes": "adding",
+        "refusal": refusal_text(ADDING),
     }
     form = Lines(f"{TYPED_JSON}+jsonl")
     rows = [(server, item, value) for server in (1, 2, 3) for item, value in items.items()]

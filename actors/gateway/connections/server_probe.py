@@ -18,6 +18,7 @@ from rayft.actors.gateway.commands.servers import administer
 from rayft.actors.gateway.session.failures import RequestFailed
 from rayft.actors.rpc.requests import RaftInfo, StorageInfo
 from rayft.actors.statements.administration import obstacles
+from rayft.actors.statements.refused_writes import LARGE, refusal_text
 from rayft.graph.cypher.syntax.commands import ShowServers
 from rayft.graph.errors import GraphError
 
@@ -26,12 +27,6 @@ __all__ = ["ServerProbe"]
 # How long the server may take to receive what the leader had when it was first asked.
 CATCH_UP_SECONDS_MAX = 2.0
 POLL_SECONDS = 0.05
-
-# By the leader's item ``refused_writes``. While only large ones are refused, clients may come.
-_REFUSALS = {
-    "all": "The leader refuses writes: disks are nearly full.",
-    "adding": "The leader refuses writes that add data: memory is nearly full.",
-}
 
 Row = dict[str, Any]
 
@@ -59,7 +54,7 @@ class ServerProbe:
     async def why_writes_are_refused(self) -> str:
         """Check that the leader has room for writes. Concurrent callers share one check.
 
-        A leader that is too busy to answer passes.
+        A leader passes if it refuses only large writes, or is too busy to answer.
         """
         if self._asking is None or self._asking.done():
             self._asking = asyncio.create_task(self._ask_leader())
@@ -70,9 +65,8 @@ class ServerProbe:
             rows = await self._caller.ask(self._view.serving_leader, StorageInfo())
         except (GraphError, RayftError, ServerLost, TimeoutError):
             return ""
-        return "".join(
-            _REFUSALS.get(text, "") for _, item, text in rows if item == "refused_writes"
-        )
+        refused = "".join(value for _, item, value in rows if item == "refused_writes")
+        return "" if refused == LARGE else refusal_text(refused)
 
     async def why_not_caught_up(self) -> str:
         """Check that the home server has the leader's log. Concurrent callers share one check."""

@@ -7,14 +7,6 @@ import { tableCard } from "./table.js";
 import { bytes, duration, shorten } from "./values.js";
 
 const SECONDS = 3;
-// What the leader's item "refused_writes" of SHOW STORAGE INFO means.
-const REFUSALS = {
-  all: "Writes are refused: disks are nearly full. Make room on them.",
-  adding:
-    "Writes that add data are refused: memory is nearly full. Delete data, or raise --memory_limit.",
-  large:
-    "Large writes that add data are refused: memory is nearly full. Delete data, or raise --memory_limit.",
-};
 
 export class ClusterView {
   #timer = 0;
@@ -69,8 +61,7 @@ export class ClusterView {
     const state = leader
       ? `${nameOf(leader)} leads.`
       : "No server leads: writes wait until a majority is back.";
-    const refused = facts.get(`${leader?.id} refused_writes`);
-    const refusal = refused ? (REFUSALS[refused] ?? "Writes are refused.") : "";
+    const refusal = facts.get(`${leader?.id} refusal`) ?? "";
     // An alert is read aloud whenever its text is set.
     if (this.refusal.textContent !== refusal) {
       const whole = (word) => (word.startsWith("--") ? h("span", { class: "short" }, word) : word);

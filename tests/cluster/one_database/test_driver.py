@@ -418,7 +418,7 @@ def test_storage_info_of_all_servers(cluster: Cluster) -> None:
     assert len(records) == len(SERVERS) * len(items)
     assert all(r["value"] > 0 for r in records if r["item"] in ("memory_usage", "disk_usage"))
 
-    def is_shared() -> bool:  # from each server's first sweep on
+    def is_shared() -> bool:  # once a new cluster's log has the servers' addresses
         with cluster.driver() as driver:
             rows = driver.execute_query("SHOW STORAGE INFO").records
         return 0 < sum(r["value"] for r in rows if r["item"] == "memory_limit") < machine_bytes()

@@ -15,6 +15,7 @@ from rayft.actors.rpc.peer_messages import (
     Connected,
     DigestFound,
     DiskRoom,
+    EntryWanted,
     FreshnessAsked,
     FreshnessTold,
     ImageChunk,

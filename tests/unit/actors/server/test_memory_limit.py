@@ -23,6 +23,7 @@ from rayft.bolt.packer import Packer
 from rayft.bolt.packstream import unpack
 from rayft.bolt.status import MEMORY_POOL_OUT_OF_MEMORY
 from rayft.graph.errors import GraphError
+from rayft.graph.storage.stored.values import DECODED
 from tests.make_request import Autocommit
 
 MIB = 2**20
@@ -75,7 +76,7 @@ def storage(cluster: LittleCluster) -> dict[str, Any]:
 @pytest.mark.parametrize("of_leader", [True, False])
 @pytest.mark.parametrize(
     ("used_mib", "refused", "large", "small"),
-    [(60, None, False, False), (72, "large", True, False), (80, "adding", True, True)],
+    [(60, None, False, False), (72, "large", True, False), (96, "adding", True, True)],
 )
 def test_the_voter_with_the_least_room_decides(
     of_leader: bool, used_mib: int, refused: str | None, large: bool, small: bool
@@ -94,6 +95,28 @@ def test_the_voter_with_the_least_room_decides(
     assert leader.leads
 
 
+def use_up_reserve(cluster: LittleCluster) -> int:
+    """Write 10 kB at a time until that is refused, and return how many writes were taken."""
+    write = "CREATE (:Filler {text: apoc.text.repeat('x', 10000)})"
+    return next(count for count in range(200) if is_refused(cluster.write(write)))
+
+
+@pytest.mark.parametrize("of_leader", [True, False])
+def test_small_writes_have_a_reserve_each_time_that_memory_is_full(of_leader: bool) -> None:
+    cluster = limited_cluster()
+    memory = (cluster.leader() if of_leader else follower(cluster)).memory
+    for _ in range(2):
+        memory.used_mib = 80
+        cluster.pass_time(2.0)
+        assert is_refused(cluster.write(LARGE)) and storage(cluster)["refused_writes"] == "large"
+        assert 40 < use_up_reserve(cluster) < 60
+        cluster.pass_time(2.0)
+        assert is_refused(cluster.write(SMALL)) and storage(cluster)["refused_writes"] == "adding"
+        assert storage(cluster)["refusal"].startswith("Writes that add data are refused")
+        memory.used_mib = 60
+        cluster.pass_time(0.2)
+
+
 def test_what_frees_memory_works_when_it_is_full_and_then_writes_do() -> None:
     cluster = limited_cluster()
     cluster.write("CREATE INDEX by_i FOR (n:N) ON (n.i)")
@@ -102,6 +125,7 @@ def test_what_frees_memory_works_when_it_is_full_and_then_writes_do() -> None:
     leader = cluster.leader()
     leader.memory.used_mib = 80
     cluster.pass_time(2.0)
+    use_up_reserve(cluster)
     root = leader.machine.replica.database.head
     heap = root.node_columns[root.key_names.ids["text"]].heap
     values = heap.count
@@ -270,6 +294,36 @@ def test_free_memory_answers_when_even_a_little_garbage_is_gone(
     assert leader.view().node_columns[name].heap.count == 4501
 
 
+def names_in_memory(server: Server) -> int:
+    root = server.view()
+    heap = root.node_columns[root.key_names.ids["name"]].heap
+    return int(heap.count - heap.adopted.count)
+
+
+@pytest.mark.parametrize("by_command", [False, True])
+def test_what_is_compacted_after_the_last_write_goes_to_files(by_command: bool) -> None:
+    cluster = limited_cluster(log_size_snapshot_threshold=100_000)
+    cluster.write("UNWIND range(1, 9000) AS i CREATE (:Kept {i: i, name: 'name' + i})")
+    cluster.pass_time(0.2)
+    cluster.write(f"MATCH (n:Kept) WHERE n.i <= {500 if by_command else 4000} DELETE n")
+    server = follower(cluster)
+    server.assembly.machine_thread.save_now(cluster.leader().core.commit_index)
+    cluster.pass_time(1.0)
+    if by_command:
+        answers: list[bool] = []
+        server.assembly.free_memory(lambda: answers.append(True))
+        assert cluster.pass_time(1.0, lambda: bool(answers))
+        assert server.view().node_columns[server.view().key_names.ids["name"]].heap.count == 8501
+    else:
+        assert names_in_memory(server) == 5000
+        cluster.pass_time(6.0)
+    assert names_in_memory(server) == 0
+    cluster.pass_time(5.0)
+    last_index = server.core.commit_index
+    cluster.pass_time(6.0)
+    assert server.core.commit_index == last_index, "an idle cluster goes on writing"
+
+
 @pytest.mark.parametrize(
     ("log_format", "used_mib", "restarts"), [(3, 10, False), (3, 60, True), (4, 60, False)]
 )
@@ -326,6 +380,21 @@ def test_servers_of_one_machine_share_it(hosts: list[str], sharing: list[int]) -
     members.append(SimpleNamespace(address=addresses[0], witness=True))
     membership: Any = SimpleNamespace(members=members)
     assert [servers_on_host(membership, address) for address in addresses] == sharing
+
+
+def test_a_server_has_its_share_before_it_applies_its_log(monkeypatch: pytest.MonkeyPatch) -> None:
+    monkeypatch.setattr(reclaimer, "host_key", lambda host: "one machine")
+    cluster = LittleCluster()
+    cluster.leader()
+    cluster.pass_time(1.0)
+    server = follower(cluster)
+    server.die()
+    server.memory = Memory()
+    server.memory.machine_bytes = 4096 * MIB
+    server.start()
+    share = default_limit(server.memory, 3)
+    assert server.machine.executor.memory.limit_bytes == share
+    assert DECODED.bytes_max == share // 16
 
 
 @pytest.mark.parametrize(

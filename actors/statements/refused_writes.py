@@ -1,0 +1,24 @@
+"""Which writes a leader refuses for lack of room, and how operators are told.
+
+The leader reports the kind as the item ``refused_writes`` of SHOW STORAGE INFO. ``status``, the
+health paths and the page all show the same sentence for it.
+"""
+
+from __future__ import annotations
+
+__all__ = ["ADDING", "ALL", "LARGE", "refusal_text"]
+
+ALL, ADDING, LARGE = "all", "adding", "large"
+
+_MEMORY = "memory is nearly full. Delete data, or raise --memory_limit."
+_TEXTS = {
+    "": "",
+    ALL: "Writes are refused: disks are nearly full. Make room on them.",
+    ADDING: f"Writes that add data are refused: {_MEMORY}",
+    LARGE: f"Large writes that add data are refused: {_MEMORY}",
+}
+
+
+def refusal_text(refused: str) -> str:
+    """The cause and remedy for a value of ``refused_writes``, also of a newer version."""
+    return _TEXTS.get(refused, "Writes are refused.")
