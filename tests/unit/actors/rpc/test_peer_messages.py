@@ -33,6 +33,7 @@ NOTES = st.one_of(
     st.builds(ImageWanted, U64, U64, U64, U64),
     st.builds(ImageChunk, U64, U64, U64, U64, st.binary(max_size=40)),
     st.builds(DiskRoom, U64),
+    st.builds(EntryWanted, U64),
     st.builds(FreshnessAsked, U32, U32),
     st.builds(FreshnessTold, U32, U64, U32),
     st.builds(Connected, st.lists(st.tuples(U32, U64), max_size=5).map(tuple), U64),
