@@ -184,6 +184,7 @@ class MemoryPool:
         self.measured = Measurement(0, self.limit_bytes, 0)
         self._swept_stopped = 0
         self.stopped = 0  # transactions, for lack of memory
+        self.readers_bytes = 0  # that reader processes hold for this server's queries
         self.log_bytes = 0  # that the state machine has applied
         # The state machine's ``RoomWatch`` sets these two: whether even a small write needs to ask,
         # and what refuses so many more bytes of data.
@@ -305,7 +306,11 @@ class MemoryPool:
         if steps := [loan.reserved for loan in loans if loan.reserved[0]]:
             sizes, residents = zip(*steps, strict=True)
             promised = max(promised, min(residents) + sum(sizes))
-        return max(self.resident_bytes() + more_bytes, promised) - QUERIES_PART * self.limit_bytes
+        return max(self.resident_bytes() + more_bytes, promised) - self._queries_bytes_max()
+
+    def _queries_bytes_max(self) -> float:
+        """The resident memory of this process above which transactions are stopped."""
+        return QUERIES_PART * self.limit_bytes - self.readers_bytes
 
     def _holders(self) -> list[tuple[OpenTransaction, int]]:
         """Transactions that can be stopped, and their bytes: the largest first, then by age."""
@@ -388,8 +393,8 @@ class MemoryPool:
         resident = self.resident_bytes()
         self._swept = resident, log_bytes
         self.measured = Measurement(self._data_bytes(resident, log_bytes), self.limit_bytes, index)
-        if resident > QUERIES_PART * self.limit_bytes:
-            self._evict(resident - self._ending_bytes() - QUERIES_PART * self.limit_bytes)
+        if (excess := resident - self._queries_bytes_max()) > 0:
+            self._evict(excess - self._ending_bytes())
 
     def _choose_allocator(self, resident: int) -> None:
         is_calm = self._clock() - self._growing_at > _GROWING_SECONDS
