@@ -193,8 +193,8 @@ SNAPSHOT_LEASE_SECONDS = 60.0
 SNAPSHOT_LEASES_MAX = 2
 # What users register (``user_code.py``) is in the memory of all servers, and in snapshots' heads.
 FUNCTIONS_BYTES_MAX = 16 * 2**20
-# Databases of a cluster, unless the operator says otherwise (Neo4j: 100). Each checkpoint lists
-# them all, and SHOW DATABASES has a row for each database and server.
+# Databases of a cluster, unless the operator says otherwise (Neo4j: 100). A start reads the list
+# of them all, and SHOW DATABASES has a row for each database and server.
 DATABASES_MAX = 20_000
 # Even a tiny graph takes some 250 KB while it is open, and a few milliseconds to open. So beyond so
 # many, those are closed that no request has named for so long, if their data is so small.

@@ -2,8 +2,9 @@
 
     python benchmarks/databases.py [--databases 10000]
 
-starts three fresh servers on this machine, and measures them with the default database alone. It
-then creates the databases, gives each 10 nodes and 9 relationships, and measures the same again.
+starts two clusters of three fresh servers on this machine. One has the default database alone. The
+other gets many databases besides, each with 10 nodes and 9 relationships. The two are measured in
+turns, so that both meet the same noise, and for long enough to include checkpoints and digests.
 Linux only: it reads /proc.
 """
 
@@ -19,18 +20,27 @@ import time
 from collections.abc import Iterator
 from contextlib import suppress
 
-from bolt_client import BoltError, ClosedLoop, Connection, Statement, percentile, run_event_loop
+import psutil
+from bolt_client import (
+    BoltError,
+    ClosedLoop,
+    Connection,
+    Measurement,
+    Statement,
+    percentile,
+    run_event_loop,
+)
 from idle import family, kind_of
 from local_cluster import ClusterError, LocalCluster, kill_server, wait_until_healthy
 
 CLIENTS = 16
 ITEMS = 1_000  # in the busy database
 TIMED = 200  # statements that are timed one by one
-BUSY_SECONDS, IDLE_SECONDS = 3.0, 5.0
+ROUNDS, BUSY_SECONDS, IDLE_SECONDS = 5, 4.0, 10.0
 # Servers close idle databases after 10 s, and 500 of them in each half second.
 SETTLE_SECONDS, SETTLE_SECONDS_EACH = 13.0, 0.001
-# A minute after their start, and then daily, servers verify their files: 2,000 blocks a second.
-SCRUB_SECONDS_EACH = 0.007
+# A minute after their start, and then daily, servers verify their files: 8,000 blocks a second.
+SCRUB_SECONDS, SCRUB_SECONDS_EACH = 62.0, 0.002
 
 CREATE = Statement("CREATE DATABASE $name", ["name"], database="system")
 # Values differ between databases, because checkpoints store equal blocks once.
@@ -60,10 +70,14 @@ async def timed(connection: Connection, statement: Statement, *values: object) -
     return (time.perf_counter() - began) * 1000
 
 
-def server_seconds(cluster: LocalCluster) -> float:
-    """The processor time that servers and gateways have used."""
-    used = family(cluster.process_id)
-    return sum(used[one][0] for one in used if kind_of(one) in ("server", "gateway"))
+def processes(cluster: LocalCluster) -> list[psutil.Process]:
+    """The servers and gateways of a cluster."""
+    found = family(cluster.process_id)
+    return [psutil.Process(one) for one in found if kind_of(one) in ("server", "gateway")]
+
+
+def processor_seconds(group: list[psutil.Process]) -> float:
+    return sum(sum(process.cpu_times()[:2]) for process in group)
 
 
 async def sizes(cluster: LocalCluster) -> tuple[float, float]:
@@ -79,20 +93,38 @@ async def sizes(cluster: LocalCluster) -> tuple[float, float]:
     return memory, disk
 
 
-async def busy(cluster: LocalCluster, statement: Statement) -> str:
-    """The rate of a statement in the default database, and the processor time of each."""
+async def busy(cluster: LocalCluster, statement: Statement) -> Measurement:
+    """Run a statement in the default database as often as ``BUSY_SECONDS`` allow."""
     connections = await connect(cluster, CLIENTS)
     loop = ClosedLoop(connections, lambda: statement.request([random.randrange(ITEMS)]))
-    measuring = asyncio.create_task(loop.measure(BUSY_SECONDS, 0.5))
-    await asyncio.sleep(0.5)
-    before = await asyncio.to_thread(server_seconds, cluster)
-    measured = await measuring
-    used = server_seconds(cluster) - before
+    measured = await loop.measure(BUSY_SECONDS, 0.0)
     for connection in connections:
         connection.close()
     if measured.failures:
         raise ClusterError(f"statements have failed: {measured.failures}")
-    return f"{measured.rate:,.0f}/s, {used / len(measured.latencies) * 1e6:.0f} µs each"
+    return measured
+
+
+def compare_idle(clusters: list[LocalCluster]) -> list[str]:
+    """The processor time that each cluster uses while all are idle."""
+    groups = list(map(processes, clusters))
+    before = list(map(processor_seconds, groups))
+    time.sleep(IDLE_SECONDS)
+    used = (processor_seconds(group) - start for group, start in zip(groups, before, strict=True))
+    return [f"{seconds / IDLE_SECONDS:.1%} of a core" for seconds in used]
+
+
+def compare_busy(clusters: list[LocalCluster], statement: Statement) -> list[str]:
+    """Each cluster's rate of a statement, and its processor time for one, pauses included."""
+    groups = list(map(processes, clusters))
+    before = list(map(processor_seconds, groups))
+    rounds = [[run_event_loop(busy(one, statement)) for one in clusters] for _ in range(ROUNDS)]
+    figures = []
+    for group, start, windows in zip(groups, before, zip(*rounds, strict=True), strict=True):
+        rate = statistics.mean(window.rate for window in windows)
+        each = (processor_seconds(group) - start) / sum(len(one.latencies) for one in windows)
+        figures.append(f"{rate:,.0f}/s, {each * 1e6:.0f} µs each")
+    return figures
 
 
 async def failover(cluster: LocalCluster, database: str) -> float:
@@ -124,25 +156,29 @@ async def first_answer(cluster: LocalCluster, database: str) -> None:
             await asyncio.sleep(0.05)
 
 
-def measure(cluster: LocalCluster, databases: list[str]) -> dict[str, str]:
-    """The figures that should not depend on the number of databases."""
-    before = server_seconds(cluster)
-    time.sleep(IDLE_SECONDS)
-    figures = {
-        "idle: processor time of servers and gateways": (
-            f"{(server_seconds(cluster) - before) / IDLE_SECONDS:.1%} of a core"
-        ),
-        f"writes to one database, {CLIENTS} clients": run_event_loop(busy(cluster, WRITE)),
-        f"reads of one database, {CLIENTS} clients": run_event_loop(busy(cluster, READ)),
-    }
+def failovers(cluster: LocalCluster, databases: list[str]) -> str:
     pauses = [run_event_loop(failover(cluster, random.choice(databases))) for _ in range(3)]
-    figures["failover, median of 3"] = f"{statistics.median(pauses):.0f} ms"
+    return f"{statistics.median(pauses):.0f} ms"
+
+
+def restart(cluster: LocalCluster, databases: list[str]) -> str:
     cluster.stop()
     began = time.perf_counter()
     cluster.start(wait=False)
     run_event_loop(first_answer(cluster, databases[-1]))
-    figures["restart of all, until the first answer"] = f"{time.perf_counter() - began:.1f} s"
-    return figures
+    return f"{time.perf_counter() - began:.1f} s"
+
+
+def compare(one: LocalCluster, many: LocalCluster, names: list[str]) -> dict[str, list[str]]:
+    """The figures that should not depend on the number of databases."""
+    both, tenants = [one, many], [["neo4j"], names]
+    return {
+        "idle: processor time of servers and gateways": compare_idle(both),
+        f"writes to one database, {CLIENTS} clients": compare_busy(both, WRITE),
+        f"reads of one database, {CLIENTS} clients": compare_busy(both, READ),
+        "failover, median of 3": list(map(failovers, both, tenants)),
+        "restart of all, until the first answer": list(map(restart, both, tenants)),
+    }
 
 
 async def prepare(cluster: LocalCluster) -> None:
@@ -222,22 +258,24 @@ def main() -> int:
     parser = argparse.ArgumentParser(description="What many small databases cost.")
     parser.add_argument("--databases", type=int, default=10_000, help="how many (default 10000)")
     names = [name_of(number) for number in range(max(parser.parse_args().databases, TIMED))]
-    cluster = LocalCluster(keep=True)
+    one, many = LocalCluster(keep=True), LocalCluster(keep=True)
     try:
-        with cluster:
-            run_event_loop(prepare(cluster))
-            alone = measure(cluster, ["neo4j"])
-            costs = grow(cluster, names)
-            time.sleep(SCRUB_SECONDS_EACH * len(names))
-            many = costs | measure(cluster, names)
+        with one, many:
+            verified_at = time.monotonic() + SCRUB_SECONDS + SCRUB_SECONDS_EACH * len(names)
+            for cluster in (one, many):
+                run_event_loop(prepare(cluster))
+            figures = {what: ["", cost] for what, cost in grow(many, names).items()}
+            time.sleep(max(verified_at - time.monotonic(), SETTLE_SECONDS))
+            figures |= compare(one, many, names)
     except (ClusterError, BoltError) as error:
-        print(f"databases.py: {error}\n{cluster.tail()}", file=sys.stderr)
+        print(f"databases.py: {error}\n{one.tail()}\n{many.tail()}", file=sys.stderr)
         return 1
     finally:
-        shutil.rmtree(cluster.root, ignore_errors=True)
+        for cluster in (one, many):
+            shutil.rmtree(cluster.root, ignore_errors=True)
     print(f"| | one database | {len(names):,} more |\n|---|---:|---:|")
-    for what, figure in many.items():
-        print(f"| {what} | {alone.get(what, '')} | {figure} |")
+    for what, (alone, besides) in figures.items():
+        print(f"| {what} | {alone} | {besides} |")
     return 0
 
 

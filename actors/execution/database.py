@@ -20,7 +20,7 @@ from bisect import bisect
 from collections.abc import Callable, Collection, Iterable, Iterator, Mapping, Sequence
 from dataclasses import dataclass, replace
 from functools import cached_property
-from itertools import islice
+from itertools import chain, islice
 from math import inf
 
 from msgspec import structs
@@ -55,6 +55,8 @@ __all__ = ["READ_ONLY", "Database", "Databases", "View", "open_graph"]
 READ_ONLY = "Neo.ClientError.General.WriteOnReadOnlyAccessDatabase"
 # Databases in each comparison of digests besides those that were written.
 _IDLE_COMPARED = 15
+# Written databases in each comparison that have been closed, so that all servers must open them.
+_CLOSED_COMPARED = 4
 # Databases that one round of housekeeping looks at to close them.
 _CLOSED_AT_ONCE_MAX = 500
 
@@ -171,6 +173,7 @@ class Database:
         if data_bytes(self.head) > limits.CLOSED_DATABASE_BYTES_MAX:
             return False
         self.leader_view = self.ids = None
+        self.conflicts = Database.conflicts
         self.reset(self.record)
         return True
 
@@ -332,7 +335,9 @@ class Database:
         ids.skip_to(self.head.next_node_id, self.head.next_relationship_id)
         self._term_ids = ids
         if self.locks is Database.locks:
-            self.conflicts, self.locks = ConflictLog(), WriteLocks()
+            self.locks = WriteLocks()
+        if self.conflicts is Database.conflicts:
+            self.conflicts = ConflictLog()
         self.version += 1
         self.conflicts.forget(self.version)
         self.ids = ids
@@ -438,7 +443,11 @@ class Databases:
         start = bisect(others, self._last_compared)
         others = (others[start:] + others[:start])[:_IDLE_COMPARED]
         self._last_compared = others[-1] if others else 0
-        written = [database.record.number for database in islice(self.uncompared, count)]
+        waiting = (one for one in self.open if one in self.uncompared)
+        oldest = list(islice(self.uncompared, count))
+        closed = [one for one in oldest if not one.is_open][:_CLOSED_COMPARED]
+        chosen = dict.fromkeys(chain(closed, (one for one in oldest if one.is_open), waiting))
+        written = [database.record.number for database in islice(chosen, count)]
         return sorted({self.default.record.number, *written, *others} - {SYSTEM.number})
 
     def compared(self, number: int) -> None:

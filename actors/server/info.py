@@ -48,7 +48,8 @@ def _about_all_databases(request: Request, machine: StateMachine) -> list[tuple[
     No graph is opened for this, so one that was not used since the server started is not listed.
     """
     databases, guard = machine.replica.databases, machine.executor.guard
-    roots = ((one.recent_root(), one.record) for one in databases if one.is_open)
+    listed = (one for one in list(databases.open) if one.record.number >= 0)
+    roots = ((one.recent_root(), one.record) for one in listed)
     sizes = [(root.node_count, root.relationship_count, record) for root, record in roots]
     largest: list[list[Any]] = []
     for nodes, relationships, record in sorted(sizes, key=lambda size: -size[0] - size[1]):
@@ -57,10 +58,10 @@ def _about_all_databases(request: Request, machine: StateMachine) -> list[tuple[
         with suppress(GraphError):
             guard.check_access(request, record)
             largest.append([record.name, nodes, relationships])
-    directory = databases.directory.without_branches()
+    records = [record for record in databases.directory if record.parent is None]
     return [
-        ("database_count", len(directory)),
-        ("stopped_database_count", sum(not record.online for record in directory)),
+        ("database_count", len(records)),
+        ("stopped_database_count", sum(not record.online for record in records)),
         ("largest_databases", largest),
     ]
 

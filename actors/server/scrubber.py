@@ -19,7 +19,7 @@ FIRST_SECONDS = 60.0
 PASS_SECONDS = 24 * 3600.0
 # What is read in one step. Steps follow the server's sweeps, two a second.
 STEP_BYTES = 4 * 2**20
-STEP_BLOCKS = 1_000
+STEP_BLOCKS = 4_000
 
 
 class Scrubber:

@@ -15,7 +15,7 @@ from typing import Any
 
 import structlog
 
-from rayft.actors import formats
+from rayft.actors import formats, limits
 from rayft.actors.errors import DirectoryRefused, NoDiskRoom, Restart
 from rayft.actors.execution.database import Databases
 from rayft.actors.raft.errors import CodecError
@@ -345,8 +345,12 @@ class MachineThread:
         if compaction.incremental and not self._saving:
             is_time = self.is_short or self._clock() - self._applied_at >= IDLE_SECONDS
             # The files of a dropped database are freed by the next checkpoint.
-            dropped = self.machine.replica.databases.directory.dropped_count
-            is_due = compaction.leaves_much or dropped > self._dropped_count
+            databases = self.machine.replica.databases
+            is_due = (
+                compaction.leaves_much
+                or databases.directory.dropped_count > self._dropped_count
+                or len(databases.unsaved) > limits.OPEN_DATABASES_MIN  # so that they can be closed
+            )
             if frees_memory or self._has_image or (is_time and is_due):
                 self._wanted = max(self._wanted, self.machine.replica.applied_index)
         self._maybe_save()

@@ -140,6 +140,8 @@ class Generated:
         except (FallbackError, NeedsRootError, GraphError, OverflowError):
             self._balance = max(self._balance - run.steps, -_BALANCE_RUNS * steps_max)
             return None
+        finally:
+            run.end()
         saved = self._break_even - run.steps
         self._balance = min(self._balance + saved, _BALANCE_RUNS * steps_max)
         return columns

@@ -105,6 +105,10 @@ class Run:
         # Shared by all walks through nested values, so that large values end the run.
         self.work = Work(fall_back)
 
+    def end(self) -> None:
+        """Drop the context, which refers to this run. The cycle would keep ``graph`` in memory."""
+        self._context = None
+
     # limits
 
     def check_limits(self) -> None:

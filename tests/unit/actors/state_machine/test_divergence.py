@@ -335,7 +335,7 @@ def with_snapshots(size: int = 3) -> tuple[LittleCluster, Server, str]:
 def test_a_snapshot_with_a_damaged_body_is_replaced_by_another_servers() -> None:
     cluster, victim, path = with_snapshots()
     data = victim.disk.files[path]
-    victim.disk.overwrite(path, data[:-40] + b"x" + data[-39:])
+    victim.disk.overwrite(path, data[:-40] + bytes([data[-40] ^ 1]) + data[-39:])
     victim.start()
     assert "is damaged" in victim.machine.health
     heal(cluster, victim)
@@ -354,7 +354,7 @@ def test_a_snapshot_with_a_damaged_head_is_refused() -> None:
 def test_a_server_alone_refuses_a_damaged_snapshot() -> None:
     _, victim, path = with_snapshots(1)
     data = victim.disk.files[path]
-    victim.disk.overwrite(path, data[:-40] + b"x" + data[-39:])
+    victim.disk.overwrite(path, data[:-40] + bytes([data[-40] ^ 1]) + data[-39:])
     with pytest.raises(DirectoryRefused, match="damaged"):
         victim.start()
     assert path in victim.disk.files
