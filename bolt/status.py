@@ -52,6 +52,7 @@ __all__ = [
     "NOT_A_LEADER",
     "NO_THREADS_AVAILABLE",
     "OUTDATED",
+    "PAST_UNAVAILABLE",
     "PROCEDURE_NOT_FOUND",
     "REQUEST_INVALID",
     "REQUEST_INVALID_FORMAT",
@@ -94,6 +95,7 @@ DATABASE_LIMIT_REACHED = "Neo.DatabaseError.Database.DatabaseLimitReached"
 EXISTING_ALIAS = "Neo.ClientError.Database.ExistingAliasFound"
 EXISTING_DATABASE = "Neo.ClientError.Database.ExistingDatabaseFound"
 MERGE_CONFLICT = "Neo.ClientError.Database.MergeConflict"
+PAST_UNAVAILABLE = "Neo.ClientError.Database.PastUnavailable"
 
 # Transactions and bookmarks
 INVALID_BOOKMARK = "Neo.ClientError.Transaction.InvalidBookmark"

@@ -40,10 +40,12 @@ __all__ = [
     "DropAlias",
     "DropBranch",
     "DropDatabase",
+    "ErasePast",
     "IfTaken",
     "MergeBranch",
     "RenameDatabase",
     "ResetBranch",
+    "ResetDatabase",
     "check_room",
     "decide",
     "decode_change",
@@ -56,6 +58,14 @@ _NAME: Final = re.compile(r"[a-z0-9][a-z0-9._-]{1,61}[a-z0-9_]")
 _ALIAS_CHARS_MAX: Final = 255
 # Names and aliases together may be so many times the limit on databases.
 _NAMES_PER_DATABASE_MAX: Final = 4
+_ALTERED: Final = (
+    "online",
+    "read_only",
+    "language",
+    "memory_bytes_max",
+    "past_seconds",
+    "past_bytes_max",
+)
 _INHERITED: Final = (
     "This cluster has data from a release with one database. Some programs, such as LightRAG, keep "
     "their data in 'neo4j' only because CREATE DATABASE fails, and would now find an empty "
@@ -83,6 +93,8 @@ class CreateDatabase(_Change, frozen=True):
     memory_bytes_max: int = 0
     capture: str = "OFF"
     guarded: bool = False  # it was not sent to ``system``, so ``Directory.inherited`` refuses it
+    past_seconds: int = 0
+    past_bytes_max: int = 0
 
 
 class AlterDatabase(_Change, frozen=True):
@@ -93,6 +105,16 @@ class AlterDatabase(_Change, frozen=True):
     language: int | None = None
     memory_bytes_max: int | None = None
     fallback: bool | None = None  # of the default database: see ``Directory.inherited``
+    past_seconds: int | None = None
+    past_bytes_max: int | None = None
+
+
+class ResetDatabase(_Change, frozen=True):
+    to: str  # a position in its past (``positions.py``)
+
+
+class ErasePast(_Change, frozen=True):
+    pass
 
 
 class RenameDatabase(_Change, frozen=True):
@@ -129,6 +151,7 @@ class BranchChange(_Change, frozen=True):
 class CreateBranch(BranchChange, frozen=True):
     if_taken: IfTaken = IfTaken.FAIL
     lifetime_ms: int = 0  # 0 for no limit
+    as_of: str = ""  # a position in the parent's past, if it is to begin there
 
 
 class ResetBranch(BranchChange, frozen=True):
@@ -157,7 +180,14 @@ DatabaseChange: TypeAlias = (
     | DropAlias
 )
 Change: TypeAlias = (
-    DatabaseChange | CreateBranch | ResetBranch | DropBranch | MergeBranch | BranchConflicts
+    DatabaseChange
+    | ResetDatabase
+    | ErasePast
+    | CreateBranch
+    | ResetBranch
+    | DropBranch
+    | MergeBranch
+    | BranchConflicts
 )
 _DECODER: Final = json.Decoder(Change)
 
@@ -274,6 +304,8 @@ def _create(
         language=change.language,
         memory_bytes_max=change.memory_bytes_max,
         capture=change.capture,
+        past_seconds=change.past_seconds,
+        past_bytes_max=change.past_bytes_max,
     )
     return DirectoryChange((record,), () if found is None else (found.number,))
 
@@ -293,8 +325,7 @@ def _alter(
 ) -> DirectoryChange | None:
     if change.fallback is not None and found.name != DEFAULT_DATABASE:
         raise refused(f"Only the database '{DEFAULT_DATABASE}' has the option fallback")
-    fields = ("online", "read_only", "language", "memory_bytes_max")
-    values = {field: value for field in fields if (value := getattr(change, field)) is not None}
+    values = {field: value for field in _ALTERED if (value := getattr(change, field)) is not None}
     altered = structs.replace(found, **values)
     if altered == found and change.fallback in (None, directory.inherited):
         return None

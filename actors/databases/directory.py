@@ -57,6 +57,8 @@ class DatabaseRecord(Struct, frozen=True, array_like=True, gc=False):
     language: int = 5  # the default version of Cypher
     memory_bytes_max: int = 0  # 0 means no limit of its own
     capture: str = "OFF"  # the mode of change data capture (txLogEnrichment)
+    past_seconds: int = 0  # for how long its past is kept (pastRetention)
+    past_bytes_max: int = 0  # pastLimit; 0 for the default
     # The other fields are those of a branch.
     parent: int | None = None  # the number of the database that it was forked from
     parent_names: tuple[str, ...] = ()  # which say whose home database the parent is
@@ -85,6 +87,7 @@ class DirectoryChange(Struct, frozen=True, array_like=True, gc=False):
     stored: tuple[DatabaseRecord, ...] = ()  # new or altered
     dropped: tuple[int, ...] = ()
     inherited: bool | None = None  # a new value for ``Directory.inherited``
+    as_of: int = 0  # if a new branch begins in its parent's past, the log index of that state
 
     def encode(self) -> bytes:
         return json.encode(self)

@@ -7,6 +7,8 @@ from collections.abc import Iterable
 from dataclasses import dataclass, replace
 from typing import Any, Final
 
+from neo4j.time import Duration
+
 from rayft.bolt import status as codes
 from rayft.graph.errors import GraphError
 from rayft.graph.storage.cdc.change_log import MODES, OFF
@@ -18,6 +20,11 @@ _UNITS: Final = {None: 1, "k": 2**10, "m": 2**20, "g": 2**30, "t": 2**40}
 # A smaller limit is more likely a number of MiB without its unit than what was meant.
 _MEMORY_BYTES_MIN: Final = 64 * 2**10
 _MEMORY_BYTES_MAX: Final = 2**60
+_TIME: Final = re.compile(
+    r"\s*([0-9]{1,12}(?:\.[0-9]{1,6})?)\s*(s|m|h|d|w|(?:second|minute|hour|day|week)s?)?\s*"
+)
+_SECONDS: Final = {"s": 1, "m": 60, "h": 3_600, "d": 86_400, "w": 7 * 86_400}
+_PAST_SECONDS_MAX: Final = 100 * 365 * 86_400
 
 
 @dataclass(frozen=True, slots=True)
@@ -27,6 +34,8 @@ class Options:
     capture: str | None = None
     memory_bytes_max: int | None = None
     fallback: bool | None = None
+    past_seconds: int | None = None
+    past_bytes_max: int | None = None
 
 
 def read_options(given: Iterable[tuple[str, Any]]) -> Options:
@@ -37,7 +46,13 @@ def read_options(given: Iterable[tuple[str, Any]]) -> Options:
             case "txlogenrichment":
                 options = replace(options, capture=_capture(value))
             case "memorylimit":
-                options = replace(options, memory_bytes_max=_memory_bytes(value))
+                options = replace(options, memory_bytes_max=_bytes("memoryLimit", value))
+            case "pastretention":
+                options = replace(options, past_seconds=_past_seconds(value))
+            case "pastlimit":
+                if str(value).lower() == "unlimited":
+                    value = _MEMORY_BYTES_MAX
+                options = replace(options, past_bytes_max=_bytes("pastLimit", value))
             case "fallback":
                 if not isinstance(value, bool | None):
                     raise _wrong(f"The option fallback is true or false, not {value!r:.100}")
@@ -51,8 +66,8 @@ def read_options(given: Iterable[tuple[str, Any]]) -> Options:
                 )
             case _:
                 raise _wrong(
-                    f"There is no option {key[:100]}. A database has the options txLogEnrichment "
-                    "and memoryLimit"
+                    f"There is no option {key[:100]}. A database has the options txLogEnrichment, "
+                    "memoryLimit, pastRetention and pastLimit"
                 )
     return options
 
@@ -64,8 +79,25 @@ def _capture(value: Any) -> str:
     return mode
 
 
-def _memory_bytes(value: Any) -> int:
-    """The bytes that a value of ``memoryLimit`` stands for; 0 for no limit."""
+def _past_seconds(value: Any) -> int:
+    """The seconds that a value of ``pastRetention`` stands for; 0 to keep no past."""
+    seconds = 0.0
+    if value is None or str(value) == "0":
+        return 0
+    if isinstance(value, Duration) and not value.months:
+        seconds = value.days * _SECONDS["d"] + value.seconds
+    elif found := _TIME.fullmatch(str(value).lower()):
+        seconds = float(found[1]) * _SECONDS[(found[2] or "s")[0]]
+    if not 1 <= seconds <= _PAST_SECONDS_MAX:
+        raise _wrong(
+            "pastRetention is a time from a second to 100 years, such as '30 minutes', '12 hours', "
+            f"'7 days' or a number of seconds, not {value!r:.100}"
+        )
+    return round(seconds)
+
+
+def _bytes(option: str, value: Any) -> int:
+    """The bytes that a value of a limit stands for; 0 if it removes the limit."""
     text = str(value).lower()
     if value is None or text in ("0", "unlimited"):
         return 0
@@ -73,7 +105,7 @@ def _memory_bytes(value: Any) -> int:
     size = int(float(found[1]) * _UNITS[found[2]]) if found else 0
     if not _MEMORY_BYTES_MIN <= size <= _MEMORY_BYTES_MAX:
         raise _wrong(
-            "memoryLimit is a size of at least 64KB, such as '500MB', '2GB' or a number of bytes, "
+            f"{option} is a size of at least 64KB, such as '500MB', '2GB' or a number of bytes, "
             f"not {value!r:.100}"
         )
     return size

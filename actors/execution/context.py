@@ -8,6 +8,7 @@ from dataclasses import dataclass, field
 from enum import Enum
 from typing import Any, TypeVar
 
+from rayft.actors.databases.positions import Position
 from rayft.actors.execution.database import Database, View
 from rayft.actors.execution.needs import Demand
 from rayft.actors.execution.reader_pool import checkpoint
@@ -16,6 +17,7 @@ from rayft.actors.rpc.replies import Reply, Status
 from rayft.actors.rpc.requests import Request, Statement
 from rayft.graph.engine import Prepared, Result, Transaction
 from rayft.graph.errors import GraphError
+from rayft.graph.storage.store import Root
 
 __all__ = ["UNBOUND", "OpenTransaction", "RequestContext", "Stage"]
 
@@ -52,6 +54,8 @@ class OpenTransaction:
     # Makes the error for its client once it is aborted. Any thread may set it.
     aborted: Callable[[], GraphError] | None = None
     view: View | None = None  # the state that it reads
+    position: Position | None = None  # if it reads the past
+    present: Root | None = None  # then, the graph as it was when the transaction began
     work: Transaction | None = None  # runs its statements, and holds their writes
     recording: Recording | None = None  # if it is serializable
     statements: int = 0  # how many were answered
@@ -64,6 +68,12 @@ class OpenTransaction:
     parameters_loan: object = None  # of the memory that its last large request takes
     job: Any = None  # the algorithm or projection that it runs (``graph/gds/jobs.py``)
     mutex: threading.Lock = field(default_factory=threading.Lock)  # held while a statement runs
+
+    @property
+    def database_name(self) -> str:
+        """The name by which clients know the graph that the transaction uses."""
+        name = self.database.record.name
+        return name if self.position is None else self.position.in_database(name)
 
     def needs_log(self) -> bool:
         """Whether committing the transaction may take a log entry."""
@@ -111,6 +121,7 @@ class RequestContext:
     # The ``Executor.names_version`` in which ``database`` was found by its name, or UNBOUND.
     # None if the database is final, or the request names none.
     bound_in: int | None = None
+    position: Position | None = None  # if the request names a state of its database's past
     run_seconds: float = 0.0  # in the engine; the rest of a request's time is waiting
 
     def request_as(self, kind: type[Kind]) -> Kind:

@@ -36,6 +36,7 @@ from rayft.actors.databases.directory import (
 )
 from rayft.actors.execution.conflicts import ConflictLog
 from rayft.actors.execution.write_locks import WriteLocks
+from rayft.actors.past.pasts import Pasts
 from rayft.actors.storage.roots import ChangedRoots, Roots, StoredRoot, StoredRoots, opened
 from rayft.bolt import status as codes
 from rayft.graph.branches.sharing import borrowed_index, unfilled_index
@@ -365,6 +366,7 @@ class Databases:
         self.stored: Mapping[int, StoredRoot] = {}  # the graphs of the newest checkpoint
         # The databases whose graphs differ from those, by number; None for one that is dropped.
         self.unsaved: dict[int, Database | None] = {}
+        self.pasts = Pasts()
         self.open: dict[Database, None] = {}  # an ordered set
         self.branched: dict[Database, None] = {}  # likewise, those that have had branches
         # Ordered sets of the databases that were written, each emptied by one periodic job.
@@ -379,6 +381,11 @@ class Databases:
     @property
     def default(self) -> Database:
         return self.named(FIRST.name)
+
+    @property
+    def dropped_count(self) -> int:
+        """A number that rises whenever a database or a part of a past is dropped."""
+        return self.directory.dropped_count + self.pasts.shelf.removed_count
 
     def get(self, number: int) -> Database | None:
         """The database with a number, or the base of a branch."""
@@ -455,14 +462,14 @@ class Databases:
         if (database := self._by_number.get(number)) is not None:
             self.uncompared.pop(database, None)
 
-    def change(self, change: DirectoryChange) -> None:
-        """Apply a committed change of the directory."""
+    def change(self, change: DirectoryChange, origin: Root | None = None) -> None:
+        """Apply a committed change of the directory. ``origin`` is a new branch's past state."""
         stored = []
         for record in change.stored:
             database = self._by_number.get(record.number)
             if database is None:
                 database = self._add(record)
-                self._fork(database)
+                self._fork(database, origin)
             now = database.record  # a write may have been committed since the leader decided
             database.record = structs.replace(record, uuid=now.uuid, capture=now.capture)
             stored.append(database.record)
@@ -477,11 +484,11 @@ class Databases:
         return database
 
     @staticmethod
-    def _fork(branch: Database) -> None:
-        """Give a new branch and its base the committed graph of its parent, if it has a parent."""
+    def _fork(branch: Database, origin: Root | None) -> None:
+        """Give a new branch and its base ``origin``, or else its parent's committed graph."""
         if branch.parent is not None and branch.base is not None:
             for database in (branch, branch.base):
-                root = branch.parent.view().fork()
+                root = (origin or branch.parent.view()).fork()
                 root.changes = ChangeLog()  # those are the parent's
                 database.reset(database.record, root)
                 database.view()
@@ -498,13 +505,14 @@ class Databases:
     def roots(self) -> ChangedRoots:
         """The committed graphs by number. A database that was never written has none."""
         changes = {number: one and one.to_save() for number, one in self.unsaved.items()}
-        return ChangedRoots(self.stored, changes)
+        return ChangedRoots(self.stored, {**changes, **self.pasts.shelf.changes})
 
     def set_saved(self, roots: ChangedRoots, stored: StoredRoots) -> None:
         """Record that a checkpoint of ``roots`` was written, and has the graphs ``stored``."""
         if roots.stored is not self.stored:
             return  # a snapshot from the leader has been restored meanwhile
         self.stored = stored
+        self.pasts.shelf.set_saved(roots.changes, stored)
         for number, root in roots.changes.items():
             database = self.unsaved.get(number)
             if database is None and root is None:
@@ -524,6 +532,7 @@ class Databases:
         for number in gone:
             self._by_number[number].drop()  # while its graph is still stored
         self.stored, own = (roots, {}) if isinstance(roots, StoredRoots) else ({}, roots)
+        self.pasts.shelf.restore(self.stored, own)
         for record in directory:  # a parent comes before its branches
             database = self._by_number.get(record.number) or self._add(record)
             database.reset(record, own.get(record.number))

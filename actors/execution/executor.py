@@ -20,11 +20,12 @@ from typing import Any
 from rayft.actors import limits
 from rayft.actors.auth.users import Users
 from rayft.actors.databases.directory import Directory
+from rayft.actors.databases.positions import split_position
 from rayft.actors.errors import NotLeader
 from rayft.actors.execution.context import UNBOUND, OpenTransaction, RequestContext, Stage
 from rayft.actors.execution.database import Database, Databases, View
 from rayft.actors.execution.engine_factory import NewEngine, library_engine
-from rayft.actors.execution.failures import failure, for_client, rows_lost
+from rayft.actors.execution.failures import failure, for_client, past_is_read_only, rows_lost
 from rayft.actors.execution.memory_pool import MemoryPool
 from rayft.actors.execution.needs import rights_for
 from rayft.actors.execution.open_transactions import OpenTransactions
@@ -36,17 +37,21 @@ from rayft.actors.execution.results import Cursor
 from rayft.actors.execution.rights import Guard
 from rayft.actors.execution.runtime import Runtime, Task
 from rayft.actors.execution.scheduler import Replies, Scheduler, Trial
+from rayft.actors.past.states import Window
 from rayft.actors.rpc.dialects import DIALECTS
 from rayft.actors.rpc.replies import Reply, Status
 from rayft.actors.rpc.requests import (
     Backup,
     Begin,
+    ChangeLog,
     Commit,
     Discard,
     FindDatabase,
     Pull,
     ReadPart,
+    Restore,
     Rollback,
+    SetLanguage,
 )
 from rayft.bolt.records import decode_parameters
 from rayft.graph.cypher.runtime.budget import TERMINATED, Caller, QueryLimits
@@ -147,7 +152,12 @@ class Executor:
         again afterwards (``rebind``). Raises ``GraphError`` or ``NotLeader``.
         """
         request, version, context.bound_in = context.request, self.names_version, UNBOUND
-        database = self.databases.named(request.database or self.guard.home_database(request))
+        name = request.database
+        if ":" in name:
+            name, context.position = split_position(name)
+            if context.position and type(request) in (Backup, Restore, ChangeLog, SetLanguage):
+                raise past_is_read_only(name)
+        database = self.databases.named(name or self.guard.home_database(request))
         if database is not self.databases.system:
             self.guard.check_access(request, database.record)
         if not database.record.online and type(request) in (Begin, FindDatabase):
@@ -189,6 +199,9 @@ class Executor:
             if context.transaction is not None:
                 context.transaction.rights.add((need, name))
         if prepared.kind != "read":
+            writes = prepared.kind in ("write", "schema") and prepared.mode is not Mode.EXPLAIN
+            if writes and context.transaction is not None and context.transaction.position:
+                raise past_is_read_only(context.database.name)
             check_catalog_access(prepared, context)
         if context.request.size > limits.SHORT_REQUEST_BYTES_MAX:
             context.parameters = self.memory.decode(context, self.parameters)
@@ -447,7 +460,12 @@ class Executor:
         return self.guard.restrictions(transaction.request, transaction.database.record)
 
     def _caller(self, transaction: OpenTransaction) -> Caller:
-        return caller_of(transaction, self.guard)
+        return caller_of(transaction, self.guard, self.window(transaction.database))
+
+    def window(self, database: Database) -> Window | None:
+        """What can be read of a database's past now; None if it keeps none."""
+        past = self.databases.pasts.get(database.record.number)
+        return past and Window(database.record, past, int(self.runtime.time_of_day() * 1000))
 
     def _authorize(self, transaction: OpenTransaction, right: Right, name: str) -> None:
         self.guard.authorize(transaction.request, transaction.database.record, right, name)
@@ -520,8 +538,8 @@ class Executor:
                 continue
             self.query_log.record(context, reply, now)
             transaction = context.transaction
-            if type(context.request) is Begin and reply.status in _SUCCESSES:
-                reply.database = context.database.record.name
+            if type(context.request) is Begin and transaction and reply.status in _SUCCESSES:
+                reply.database = transaction.database_name
             if transaction is not None and _ends(transaction, context, reply):
                 self.transactions.close(transaction)
             elif transaction is not None:

@@ -7,6 +7,7 @@ import uuid
 
 import structlog
 
+from rayft.actors.execution.database import READ_ONLY
 from rayft.actors.rpc.replies import Reply, Status
 from rayft.actors.rpc.requests import Request
 from rayft.bolt import status as codes
@@ -17,6 +18,7 @@ __all__ = [
     "failure",
     "for_client",
     "no_room",
+    "past_is_read_only",
     "rows_lost",
     "terminated",
     "timed_out",
@@ -73,6 +75,15 @@ def transaction_gone() -> GraphError:
 def no_room(message: str) -> GraphError:
     """The error for a limit of the server that other clients have used up. Drivers retry it."""
     return GraphError(message, code="Neo.TransientError.General.MemoryPoolOutOfMemoryError")
+
+
+def past_is_read_only(name: str) -> GraphError:
+    """The error for a write to a state of the past."""
+    return GraphError(
+        f"This is a past state of '{name[:100]}', which cannot be changed. Write to the database "
+        "itself, or to a branch: CREATE BRANCH ... AS OF begins one in the past. Nothing was done.",
+        code=READ_ONLY,
+    )
 
 
 def rows_lost(reason: str) -> GraphError:

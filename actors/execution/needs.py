@@ -55,6 +55,7 @@ OPERATIONS: Final[Mapping[type[Request], Need]] = {
     requests.FindDatabase: OpenTo.USER,
     requests.ShowDatabases: OpenTo.USER,
     requests.ShowBranches: OpenTo.USER,
+    requests.ShowPast: OpenTo.USER,
     requests.ReadPart: Right.READ,  # as RUN
     # The leader checks these by what they ask for.
     requests.ChangeDatabases: Right.READ,
@@ -127,12 +128,14 @@ def database_need(request: Request) -> Need | None:
     return Right.READ
 
 
-def privileges_for_databases(change: changes.DatabaseChange) -> list[PrivilegeAction]:
+def privileges_for_databases(change: changes.Change) -> list[PrivilegeAction]:
     """The privileges that a statement about databases or aliases needs."""
     replaces = getattr(change, "if_taken", None) is changes.IfTaken.REPLACE
     match change:
         case changes.CreateDatabase():
             needed = {_P.CREATE_DATABASE: True, _P.DROP_DATABASE: replaces}
+        case changes.ResetDatabase():  # as a restore
+            needed = {_P.CREATE_DATABASE: True, _P.DROP_DATABASE: True}
         case changes.DropDatabase():
             needed = {_P.DROP_DATABASE: True, _P.DROP_ALIAS: change.with_aliases}
         case changes.AlterDatabase():

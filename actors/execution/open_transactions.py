@@ -52,7 +52,10 @@ class OpenTransactions:
         )
         if type(request) is Begin:
             transaction.autocommit = request.autocommit
-            transaction.may_write = not (request.autocommit or request.read_only)
+            transaction.may_write = not (
+                request.autocommit or request.read_only or context.position
+            )
+            transaction.position = context.position
             transaction.idempotency_key = request.idempotency_key
         key = context.gateway, request.id
         if earlier := self._open.get(key):  # its gateway has given up on it, and sends it again

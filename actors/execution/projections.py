@@ -11,6 +11,7 @@ from functools import partial
 
 from rayft.actors.execution.context import OpenTransaction, RequestContext
 from rayft.actors.execution.rights import Guard
+from rayft.actors.past.states import Window, listed_states
 from rayft.actors.rpc.requests import Begin
 from rayft.graph.cypher.runtime.budget import Caller
 from rayft.graph.cypher.syntax import Mode
@@ -28,8 +29,8 @@ _READ_MODE = (
 )
 
 
-def caller_of(transaction: OpenTransaction, guard: Guard) -> Caller:
-    """The user and the database of a transaction."""
+def caller_of(transaction: OpenTransaction, guard: Guard, window: Window | None) -> Caller:
+    """The user and the database of a transaction. ``window`` is that database's past."""
     request = transaction.request
     statement = getattr(transaction.running or request, "statement", None)
     base, record = transaction.database.base, transaction.database.record
@@ -41,6 +42,8 @@ def caller_of(transaction: OpenTransaction, guard: Guard) -> Caller:
         partial(setattr, transaction, "job"),
         None if base is None else base.recent_root,
         all(guard.may(request, action, record) for action in _SHOWING_SCHEMA),
+        transaction.present,
+        window and partial(listed_states, window),
     )
 
 

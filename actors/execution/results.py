@@ -88,7 +88,7 @@ class Cursor:
             self._failure = error  # it belongs to the PULL
             reply = Reply(self.id, Status.PARTIAL, self._index)
         milliseconds = int((clock() - self._started) * 1000)
-        database = self.transaction.database.name
+        database = self.transaction.database_name
         fields = tuple(self.result.fields)
         reply.head = _head(fields, statement.qid, milliseconds, database, statement.dialect)
         return reply
@@ -170,7 +170,7 @@ class Cursor:
         summary = _Summary(
             result.query_type,
             milliseconds,
-            self.transaction.database.name,
+            self.transaction.database_name,
             self._index if self.transaction.autocommit else None,
             None if result.counters is None else _counts(result.counters),
             rows,

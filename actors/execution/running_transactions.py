@@ -89,5 +89,5 @@ def _row(executor: Executor, transaction: OpenTransaction) -> list[Any]:
         transaction.idempotency_key.decode("utf-8", "replace"),
         executor.guard.name(request),
         None if (job := transaction.job) is None else job.shown(),
-        request.database if transaction.database.record is SYSTEM else transaction.database.name,
+        request.database if transaction.database.record is SYSTEM else transaction.database_name,
     ]

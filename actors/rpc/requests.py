@@ -47,6 +47,7 @@ __all__ = [
     "ShowDatabases",
     "ShowLanguage",
     "ShowMyself",
+    "ShowPast",
     "ShowTransactions",
     "ShowUsers",
     "StateRequest",
@@ -301,6 +302,16 @@ class ShowBranches(StateRequest, kw_only=True, tag=45):
     """
 
     parent: str = ""
+
+
+class ShowPast(StateRequest, kw_only=True, tag=50):
+    """List the databases that keep their past and that the user may see, or the one with ``name``.
+
+    The reply's value has a list for each: its name, its retention in seconds, its oldest moment in
+    milliseconds since 1970, and the bytes that its past takes and may take.
+    """
+
+    name: str = ""
 
 
 class ChangeDatabases(Request, kw_only=True, tag=39):

@@ -21,6 +21,8 @@ from contextlib import suppress
 from functools import partial
 from typing import Any
 
+from msgspec import structs
+
 from rayft.actors.databases.directory import SYSTEM, DatabaseRecord, encode_records, not_found
 from rayft.actors.errors import OLDER, NotLeader
 from rayft.actors.execution import running_transactions
@@ -28,6 +30,8 @@ from rayft.actors.execution.backup import Backups
 from rayft.actors.execution.context import UNBOUND, OpenTransaction, RequestContext
 from rayft.actors.execution.database import Database, View
 from rayft.actors.execution.failures import failure
+from rayft.actors.past.space import limit_of, used_bytes
+from rayft.actors.past.states import State
 from rayft.actors.raft.messages import PeerBusy
 from rayft.actors.rpc import requests
 from rayft.actors.rpc.replies import Reply, Status
@@ -115,6 +119,10 @@ class Dispatcher:
             request = context.request
             if isinstance(request, StateRequest) and request.staleness_ms_max != ANY_STALENESS:
                 request.staleness_ms_max = 0
+        if context.position and isinstance(request := context.request, _READS_A_GRAPH):
+            states = self._machine.commands.past_states
+            if not states.is_settled(context.database, context.position):
+                request.staleness_ms_max = 0  # a stale server could lack writes of that time
 
     def _bind_loosely(self, context: RequestContext) -> None:
         """Bind a request that is answered even without its database: it then has ``system``."""
@@ -162,7 +170,7 @@ class Dispatcher:
         """How a transaction goes on once it has a view; None if it goes to the writer instead."""
         request = context.request_as(requests.Begin)
         if not (request.autocommit and self._prepare_writes(context)):
-            return self._executor.begin
+            return self._begin_in_past if context.position else self._executor.begin
         if request.read_only:
             raise GraphError(_READ_ACCESS, code=ACCESS_MODE)
         if context.prepared is None or not context.prepared.in_transactions:
@@ -174,6 +182,25 @@ class Dispatcher:
                 code=codes.STATEMENT_ARGUMENT_ERROR,
             )
         return partial(BatchedRun, self._machine)
+
+    def _begin_in_past(self, context: RequestContext, view: View) -> None:
+        """Begin a transaction on the past state that its request names, in any thread."""
+
+        def begin(state: State) -> None:
+            assert context.transaction is not None, "it was opened"
+            context.transaction.present = view.root
+            # The index becomes the client's bookmark, which must not go back.
+            self._executor.begin(context, View(state.root, self._machine.replica.applied_index))
+
+        self._with_past(context, begin)
+
+    def _with_past(self, context: RequestContext, then: Callable[[State], None]) -> None:
+        """Have the state machine's thread call ``then`` with the state that a request names."""
+        assert context.position is not None, "it names one"
+        request = self._machine.commands.past_states.request
+        self._machine.host.submit(
+            partial(request, context, context.database, context.position, then)
+        )
 
     def _prepare_writes(self, context: RequestContext) -> bool:
         """Prepare a request's statement, and return whether it writes."""
@@ -293,7 +320,10 @@ class Dispatcher:
 
     def _find_database(self, context: RequestContext) -> None:
         def answer(context: RequestContext, view: View) -> None:
-            found = encode_records([context.database.record])
+            record = context.database.record
+            if context.position:
+                record = structs.replace(record, name=context.position.in_database(record.name))
+            found = encode_records([record])
             self._executor.reply(context, _packed(context, found, view.index))
 
         self._read(context, answer)
@@ -330,6 +360,27 @@ class Dispatcher:
 
         long = self._executor.scheduler.long
         self._read(context, lambda _, view: long(partial(answer, view.index), context))
+
+    def _show_past(self, context: RequestContext) -> None:
+        request, machine = context.request_as(requests.ShowPast), self._machine
+
+        def row(database: Database) -> list[Any]:
+            record, past, _ = window = machine.commands.past_states.window(database)
+            sizes = used_bytes(past), limit_of(record, past)
+            return [record.name, record.past_seconds, window.oldest_ms, *sizes]
+
+        def answer() -> None:
+            databases, guard = machine.replica.databases, self._executor.guard
+            try:
+                named = [databases.named(request.name)] if request.name else databases
+                kept = (one for one in named if one.record.past_seconds)
+                rows = [row(one) for one in kept if guard.may_see(request, one.record)]
+            except GraphError as error:
+                self._executor.fail(context, error)
+                return
+            self._executor.reply(context, _packed(context, rows, machine.replica.applied_index))
+
+        self._read(context, lambda *_: machine.host.submit(answer))
 
     def _show_language(self, context: RequestContext) -> Reply:
         self._bind_loosely(context)
@@ -395,6 +446,7 @@ def _own_bytes(branch: Database | None) -> int:
 
 
 _IN_TRANSACTION = (requests.Run, requests.Commit, requests.Rollback, requests.Release)
+_READS_A_GRAPH = (requests.Begin, requests.Backup)
 _IN_DATABASE = (
     requests.Begin,
     requests.FindDatabase,
@@ -441,6 +493,7 @@ _HANDLERS: dict[type[Request], Callable[[Dispatcher, RequestContext], Reply | No
     requests.FindDatabase: Dispatcher._find_database,
     requests.ShowDatabases: Dispatcher._show_databases,
     requests.ShowBranches: Dispatcher._show_branches,
+    requests.ShowPast: Dispatcher._show_past,
     requests.ChangeDatabases: Dispatcher._command,
     requests.Unknown: Dispatcher._unknown,
 }

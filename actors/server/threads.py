@@ -267,7 +267,7 @@ class MachineThread:
         self._long_seconds = 0.0  # of long writes, which are counted as work already
         self.is_short = False  # of memory: checkpoints come sooner, and do not pause
         self.saved_count = 0
-        self._dropped_count = machine.replica.databases.directory.dropped_count  # in the snapshot
+        self._dropped_count = machine.replica.databases.dropped_count  # in the snapshot
         self._paused_seconds = 0.0  # in the snapshot that is being written
         self.worker = new_worker("machine", on_failure, self._turn)
         databases = machine.replica.databases
@@ -348,7 +348,7 @@ class MachineThread:
             databases = self.machine.replica.databases
             is_due = (
                 compaction.leaves_much
-                or databases.directory.dropped_count > self._dropped_count
+                or databases.dropped_count > self._dropped_count
                 or len(databases.unsaved) > limits.OPEN_DATABASES_MIN  # so that they can be closed
             )
             if frees_memory or self._has_image or (is_time and is_due):
@@ -409,7 +409,7 @@ class MachineThread:
             return
         self._saving = True
         self._compaction.begin()
-        self._dropped_count = replica.databases.directory.dropped_count
+        self._dropped_count = replica.databases.dropped_count
         self._spawn("snapshot", partial(self._save, *captured))
 
     def _save(self, meta: SnapshotMeta, roots: Roots) -> None:

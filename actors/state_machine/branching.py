@@ -6,9 +6,12 @@ parent. One log entry has its write sets and the change of the directory that re
 
 from __future__ import annotations
 
+from collections.abc import Callable
+from functools import partial
 from typing import Any, Final
 
 import numpy as np
+from msgspec import structs
 
 from rayft.actors import formats
 from rayft.actors.databases.branches import decide_branch, expired, find_branch
@@ -23,14 +26,17 @@ from rayft.actors.databases.changes import (
     refused,
 )
 from rayft.actors.databases.directory import DatabaseRecord, DirectoryChange
+from rayft.actors.databases.positions import position_of
 from rayft.actors.execution.context import RequestContext
 from rayft.actors.execution.database import Database
 from rayft.actors.execution.executor import Executor
 from rayft.actors.execution.failures import no_room
+from rayft.actors.past.states import State
 from rayft.actors.rpc.replies import Status
 from rayft.actors.rpc.requests import Request
 from rayft.actors.state_machine import log_commands
-from rayft.actors.state_machine.log_commands import BranchMerged, DatabasesChanged, TransactionId
+from rayft.actors.state_machine.log_commands import NOBODY, BranchMerged, DatabasesChanged
+from rayft.actors.state_machine.past.requested_states import PastStates
 from rayft.actors.state_machine.replica import Replica
 from rayft.actors.state_machine.writer import Writer, done, transaction_id
 from rayft.bolt import status as codes
@@ -56,18 +62,31 @@ _SCHEMA_PRIVILEGES: Final = {
     w.CreateConstraint: _P.CREATE_CONSTRAINT,
     w.DropConstraint: _P.DROP_CONSTRAINT,
 }
-_NOBODY: Final = TransactionId(0, 0, 0)
 
 
 class Branching:
-    """Executes statements about branches, in the turn that the queue of commands gives them."""
+    """Executes statements about branches, in the turn that the queue of commands gives them.
 
-    def __init__(self, replica: Replica, executor: Executor, writer: Writer) -> None:
+    ``resume`` queues a statement again, with what a reader thread has worked out for it.
+    """
+
+    def __init__(
+        self,
+        replica: Replica,
+        executor: Executor,
+        writer: Writer,
+        states: PastStates,
+        resume: Callable[[RequestContext, object], None],
+    ) -> None:
+        self._states = states
+        self._resume = resume
         self._replica = replica
         self._executor = executor
         self._writer = writer
 
-    def execute(self, context: RequestContext, change: BranchChange, given: Circumstances) -> None:
+    def execute(
+        self, context: RequestContext, change: BranchChange, given: Circumstances, prepared: object
+    ) -> None:
         """Propose a statement's result, or answer it. Raises ``GraphError``."""
         replica, request = self._replica, context.request
         directory = replica.databases.directory
@@ -82,6 +101,13 @@ class Branching:
         self._writer.turn()  # or a stream of such statements would hold up writes for good
         if decided.stored:
             self._check_parent(parent)
+        if isinstance(change, CreateBranch) and change.as_of:
+            position = position_of(change.as_of)
+            if not isinstance(prepared, State):
+                self._states.request(context, parent, position, partial(self._resume, context))
+                return
+            self._states.confirm(parent, prepared, position)
+            decided = structs.replace(decided, as_of=prepared.last_index)
         if isinstance(change, MergeBranch):
             self._merge(context, parent, replica.databases.named(name), decided)
         elif isinstance(change, BranchConflicts):
@@ -95,7 +121,7 @@ class Branching:
         """Propose to drop the branches whose time is over by this leader's clock."""
         now_ms = int(self._executor.runtime.time_of_day() * 1000)
         if (change := expired(self._replica.databases.directory, now_ms)) is not None:
-            payload = log_commands.encode_databases(DatabasesChanged(change, _NOBODY))
+            payload = log_commands.encode_databases(DatabasesChanged(change, NOBODY))
             self._writer.propose_directory(payload, [])
 
     def _answer(self, context: RequestContext, value: Any) -> None:

@@ -3,7 +3,8 @@
 They concern databases, users, functions and restores.
 
 The leader decides on a command from the committed state. So commands are executed one at a time:
-the next one waits until what the last one has proposed is committed.
+the next one waits until what the last one has proposed is committed. A command that needs long
+work leaves the queue while a reader thread does that, and is then executed again with the result.
 """
 
 from __future__ import annotations
@@ -17,6 +18,8 @@ from rayft.actors.databases.changes import (
     BranchChange,
     Circumstances,
     DatabaseChange,
+    ErasePast,
+    ResetDatabase,
     decide,
     decode_change,
 )
@@ -31,6 +34,8 @@ from rayft.actors.state_machine.branching import Branching
 from rayft.actors.state_machine.engine_changes import engine_change
 from rayft.actors.state_machine.host import Host
 from rayft.actors.state_machine.log_commands import DatabasesChanged
+from rayft.actors.state_machine.past.commands import PastCommands
+from rayft.actors.state_machine.past.requested_states import PastStates
 from rayft.actors.state_machine.replica import Replica
 from rayft.actors.state_machine.restore import Restorer
 from rayft.actors.state_machine.user_registry import users_change
@@ -58,46 +63,54 @@ class CommandQueue:
         self._writer = writer
         self._restorer = restorer
         self._host = host
-        self._branching = Branching(replica, executor, writer)
-        self._waiting: deque[RequestContext] = deque()
+        self.past_states = states = PastStates(replica, executor, host)
+        self._branching = Branching(replica, executor, writer, states, self._resume)
+        self._past = PastCommands(replica, executor, writer, states, self._resume)
+        # Each with what a reader thread has worked out for it, or None.
+        self._waiting: deque[tuple[RequestContext, object]] = deque()
         self._proposed = 0  # the version that the last command has made
 
     def submit(self, context: RequestContext) -> None:
         if len(self._waiting) >= WAITING_MAX:
             self._executor.reply(context, context.reply(Status.OVERLOADED))
         else:
-            self._waiting.append(context)
+            self._waiting.append((context, None))
+
+    def _resume(self, context: RequestContext, prepared: object) -> None:
+        self._waiting.appendleft((context, prepared))
 
     def turn(self) -> None:
         """Execute or refuse the commands that need not wait any longer."""
         replica, executor = self._replica, self._executor
         while self._waiting:
-            context = self._waiting[0]
+            context, prepared = self._waiting.popleft()
             if not replica.leads_in(context.request.term):
                 executor.reply(context, context.reply(Status.NOT_LEADER, replica.soft_state.term))
             elif context.deadline < executor.runtime.clock():
                 executor.reply(context, context.reply(Status.OVERLOADED))
             elif replica.is_pending(self._proposed) or not self._writer.has_room():
+                self._resume(context, prepared)
                 return
             elif (refusal := executor.rebind(context)) is not None:
                 executor.reply(context, refusal)
             else:
                 try:
-                    self._execute(context)
+                    self._execute(context, prepared)
                 except Exception as error:
                     executor.fail(context, error)
                 self._proposed = replica.version
-            self._waiting.popleft()
 
     def sweep(self) -> None:
-        """As the leader, drop the branches that have expired, unless a command is on its way."""
-        replica = self._replica
-        if self._writer.has_room() and not replica.is_pending(self._proposed):
+        """Drop the branches and past states whose time is over, unless a command is on its way."""
+        replica, version = self._replica, self._replica.version
+        may_propose = self._writer.has_room() and not replica.is_pending(self._proposed)
+        if may_propose:
             self._branching.drop_expired()
-            if self._writer.changes_directory:
-                self._proposed = replica.version
+        self._past.sweep(may_propose=may_propose and replica.version == version)
+        if replica.version != version:
+            self._proposed = replica.version
 
-    def _execute(self, context: RequestContext) -> None:
+    def _execute(self, context: RequestContext, prepared: object) -> None:
         replica, executor, request = self._replica, self._executor, context.request
         executor.guard.check(request)  # again, since it may have waited for its user's removal
         if isinstance(request, Restore):
@@ -106,12 +119,17 @@ class CommandQueue:
         if isinstance(request, ChangeDatabases):
             change = decode_change(request.change)
             if isinstance(change, BranchChange):
-                self._branching.execute(context, change, self._circumstances(context))
+                self._branching.execute(context, change, self._circumstances(context), prepared)
                 return
             record = replica.databases.directory.named(change.name)
             for action in privileges_for_databases(change):
                 executor.guard.require(request, action, record)
-            self._change_databases(context, change)
+            if isinstance(change, ResetDatabase):
+                self._past.reset(context, change, prepared)
+            elif isinstance(change, ErasePast):
+                self._past.erase(context, change)
+            else:
+                self._change_databases(context, change)
             return
         if isinstance(request, SetLanguage) and context.database.record.number:
             self._change_databases(

@@ -30,6 +30,7 @@ A COMMAND entry's payload is, in a versioned binary form of our own::
     kind 18, backup ended in any database: as kind 7, then the database's number u32
     kind 19, branch merged:   length u32 | the payload of kind 16 that renews the branch; then write
                               sets for its parent as in kind 1, which are applied first
+    kind 20, past changed:    one transaction's id as in kind 1, JSON (``PastChange``)
 
 The other kinds that concern a graph are about the database with the number 0.
 
@@ -50,9 +51,12 @@ from dataclasses import dataclass, replace
 from itertools import starmap
 from typing import NamedTuple, TypeVar
 
+from msgspec import MsgspecError, Struct, json
+
 from rayft.actors import formats
 from rayft.actors.auth.users import UserChange
 from rayft.actors.databases.directory import DirectoryChange
+from rayft.actors.past.journal import Mark
 from rayft.actors.raft.messages import EntryKind
 from rayft.graph.errors import CorruptionError
 
@@ -60,6 +64,7 @@ __all__ = [
     "DIGEST_ASKED",
     "FIRST_FORMATS",
     "FRAGMENT_BYTES",
+    "NOBODY",
     "BranchMerged",
     "ClusterNamed",
     "Command",
@@ -71,6 +76,8 @@ __all__ = [
     "LanguageChanged",
     "LogArchived",
     "Named",
+    "PastChange",
+    "PastChanged",
     "RestoreDropped",
     "RestoreEnded",
     "RestorePart",
@@ -88,13 +95,16 @@ __all__ = [
     "encode_function",
     "encode_language",
     "encode_merge",
+    "encode_past",
     "encode_restore",
     "encode_transactions",
     "encode_users",
     "is_about_users",
+    "is_restore_end",
     "is_transactions",
     "join",
     "split",
+    "time_of",
 ]
 
 _Change = TypeVar("_Change")
@@ -122,6 +132,7 @@ _KIND_DATABASES = 16
 _KIND_DIGESTS_ASKED = 17
 _KIND_RESTORED_IN = 18
 _KIND_MERGED = 19
+_KIND_PAST = 20
 _TIMED = bytes((VERSION, _KIND_TIMED))  # how a payload with a time begins
 _ABOUT_USERS = bytes((VERSION, _KIND_USERS))
 _TRANSACTIONS = tuple(
@@ -139,6 +150,7 @@ FIRST_FORMATS = {
     _KIND_DIGESTS_ASKED: formats.DATABASES,
     _KIND_RESTORED_IN: formats.DATABASES,
     _KIND_MERGED: formats.DATABASES,
+    _KIND_PAST: formats.DATABASES,
 }
 _HEAD = struct.Struct("<BB")
 _COUNT = struct.Struct("<I")
@@ -161,6 +173,9 @@ class TransactionId(NamedTuple):
     gateway: int
     id: int
     acknowledged: int
+
+
+NOBODY = TransactionId(0, 0, 0)  # for what the leader does by itself
 
 
 @dataclass(frozen=True, slots=True)
@@ -275,6 +290,30 @@ class BranchMerged:
         return number
 
 
+class PastChange(Struct, frozen=True, omit_defaults=True):
+    """What happens to the pasts of databases, which are given by their numbers."""
+
+    forgotten: tuple[tuple[int, Mark], ...] = ()  # each with the oldest state that it keeps
+    erased: int | None = None
+    reset: tuple[int, int] | None = None  # with the log index of the state that it gets
+
+    @staticmethod
+    def decode(data: bytes) -> PastChange:
+        """Decode a change. Raises ``ValueError`` if it is damaged."""
+        try:
+            return json.decode(data, type=PastChange)
+        except MsgspecError as error:
+            raise ValueError(f"a change of the past is damaged: {error}") from error
+
+
+@dataclass(frozen=True, slots=True)
+class PastChanged:
+    """The log command that forgets or erases pasts, or resets a database to a past state."""
+
+    change: PastChange
+    transaction: TransactionId
+
+
 @dataclass(frozen=True, slots=True)
 class FormatRaised:
     """The log command that raises the log's format, once all members can read the new one."""
@@ -301,6 +340,7 @@ Command = (
     | LanguageChanged
     | DatabasesChanged
     | BranchMerged
+    | PastChanged
     | FormatRaised
     | LogArchived
     | RestoreCommand
@@ -357,6 +397,12 @@ def encode_merge(merged: BranchMerged) -> bytes:
     for part in (encode_databases(merged.renewal), *merged.write_sets):
         parts += _COUNT.pack(len(part)), part
     return b"".join(parts)
+
+
+def encode_past(changed: PastChanged) -> bytes:
+    """Encode the command that changes pasts, or resets a database."""
+    identity = _ID.pack(*changed.transaction)
+    return _HEAD.pack(VERSION, _KIND_PAST) + identity + json.encode(changed.change)
 
 
 def encode_format(format: int) -> bytes:
@@ -463,9 +509,19 @@ def join(pieces: Sequence[bytes]) -> tuple[bytes, int]:
     return (rest if len(pieces) == 1 else b"".join([rest, *pieces[1:]])), time_ms
 
 
+def time_of(data: bytes) -> int:
+    """The time that ``split`` has put on an entry, or on the first of several; 0 for none."""
+    return join([data[: _TIME.size]])[1]
+
+
 def is_about_users(data: bytes) -> bool:
     """Whether an entry, or the first of several, holds users and hashes of their passwords."""
     return data.startswith(_ABOUT_USERS, _TIME.size if data.startswith(_TIMED) else 0)
+
+
+def is_restore_end(payload: bytes) -> bool:
+    """Whether a payload replaces a graph by a backup."""
+    return payload[1] in (_KIND_RESTORE_ENDED, _KIND_RESTORED_IN)
 
 
 def is_transactions(data: bytes) -> bool:
@@ -659,4 +715,5 @@ _DECODERS: dict[int, Callable[[bytes], Command]] = {
     _KIND_DIGESTS_ASKED: _decode_digests_asked,
     _KIND_RESTORED_IN: _decode_restored_in,
     _KIND_MERGED: _decode_merge,
+    _KIND_PAST: lambda payload: PastChanged(*_decode_change(payload, PastChange.decode)),
 }

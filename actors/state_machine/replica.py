@@ -30,6 +30,7 @@ from rayft.actors.auth.users import Users
 from rayft.actors.databases.directory import FIRST, Directory, DirectoryChange
 from rayft.actors.errors import Outdated
 from rayft.actors.execution.database import Database, Databases, View
+from rayft.actors.past.past import reset_root
 from rayft.actors.raft.messages import Entry, EntryKind
 from rayft.actors.raft.ready import Role, SoftState
 from rayft.actors.state_machine import log_commands
@@ -45,6 +46,7 @@ from rayft.actors.state_machine.log_commands import (
     LanguageChanged,
     LogArchived,
     Named,
+    PastChanged,
     RestoreDropped,
     RestoreEnded,
     RestorePart,
@@ -90,6 +92,7 @@ class Replica:
         self.newest_format = newest_format
         self.format = formats.OLDEST  # in force: what the entries may be that come next
         self.databases = Databases()
+        self.pasts = self.databases.pasts
         self.applied_index = 0
         self.applied_term = 0
         self.cluster_id = ""
@@ -108,6 +111,7 @@ class Replica:
         self.archived = LogArchived(0, 0)
         self._led: dict[Database, None] = {}  # those that this leader has used in its term
         self._fragments: list[bytes] = []
+        self._time_ms = 0  # when the command that is being applied was proposed
 
     # ----------------------------------------------------------------- reading
 
@@ -158,12 +162,13 @@ class Replica:
         elif ours:
             return self._complete(entry)
         else:
-            payload, _ = log_commands.join([*self._fragments, entry.data])
+            payload, self._time_ms = log_commands.join([*self._fragments, entry.data])
             self._fragments.clear()
             self._apply_payload(payload, entry.index)
         return None
 
     def _complete(self, entry: Entry) -> Speculation:
+        self._time_ms = log_commands.time_of(self._fragments[0] if self._fragments else entry.data)
         self._fragments.clear()
         speculation = self.pending.popleft()
         for database, (root, version) in speculation.views.items():
@@ -175,6 +180,10 @@ class Replica:
         if not speculation.ids:  # it may be something else than transactions
             command = log_commands.decode(speculation.payload, self.newest_format)
             self._apply_command(command, entry.index, ours=True)
+        elif self.pasts and any(self.pasts.get(one.record.number) for one in speculation.views):
+            command = log_commands.decode(speculation.payload, self.newest_format)
+            assert isinstance(command, Transactions), "only a batch has ids"
+            self._record(command.write_sets, command.databases or repeat(0), ours=True)
         return speculation
 
     def _apply_payload(self, payload: bytes, index: int) -> None:
@@ -187,9 +196,24 @@ class Replica:
         ):
             if self.has_branches or self.databases.get(number) is not None:
                 self._apply_write_set(self._numbered(number), encoded)
+        if self.pasts:
+            self._record(command.write_sets, command.databases or repeat(0))
         self.outcomes.record(command.ids, index)
         for named in command.names:
             self.outcomes.names.record(named, index)
+
+    def _record(
+        self, write_sets: Sequence[bytes], numbers: Iterable[int], *, ours: bool = False
+    ) -> None:
+        """Enter an entry's applied write sets into the pasts of their databases."""
+        by_number: dict[int, list[bytes]] = {}
+        for encoded, number in zip(write_sets, numbers, strict=False):
+            by_number.setdefault(number, []).append(encoded)
+        for number, own in by_number.items():
+            if (past := self.pasts.to_change(number)) is not None:
+                database = self._numbered(number)
+                root = database.view() if ours else database.head  # a view would cost a fork
+                past.record(self.applied_index, self._time_ms, own, root)
 
     def _apply_write_set(self, database: Database, encoded: bytes) -> None:
         database.apply(decode_write_set(encoded), encoded)
@@ -212,6 +236,7 @@ class Replica:
                 database = self._numbered(command.database)
                 database.head = _adopted(self._restored(command), database)
                 self._show_head(database)
+            self._begin_past(command.database)  # the ids of the backup mean other things
             self.restore_parts.clear()
             self.outcomes.record([command.transaction], index)
         elif isinstance(command, FunctionChanged):
@@ -231,7 +256,10 @@ class Replica:
         elif isinstance(command, BranchMerged):
             for encoded in () if ours else command.write_sets:
                 self._apply_write_set(self._numbered(command.parent), encoded)
+            self._record(command.write_sets, repeat(command.parent), ours=ours)
             self._change_databases(command.renewal, index)
+        elif isinstance(command, PastChanged):
+            self._change_pasts(command, index, ours=ours)
         elif isinstance(command, RestoreDropped):
             self.restore_parts.clear()
         elif isinstance(command, LogArchived):
@@ -252,8 +280,48 @@ class Replica:
             change = structs.replace(change, stored=stored, dropped=dropped)
         for number in change.dropped:
             self._led.pop(self._numbered(number), None)
-        self.databases.change(change)
+            self.pasts.end(number)
+        origin = None
+        if change.as_of and change.stored and change.stored[0].parent is not None:
+            parent = self._numbered(change.stored[0].parent)
+            origin = self.pasts.root_at(parent.record, change.as_of, parent.view())
+        self.databases.change(change, origin)
+        for record in change.stored:
+            if bool(record.past_seconds) != (self.pasts.get(record.number) is not None):
+                self._begin_past(record.number)
         if command.transaction.gateway:  # otherwise branches have expired
+            self.outcomes.record([command.transaction], index)
+
+    def _begin_past(self, number: int) -> None:
+        """Erase a database's past. If it keeps one, that begins with its committed graph."""
+        self.pasts.end(number)
+        database = self.databases.get(number)
+        if database is not None and database.record.past_seconds:
+            self.pasts.begin(number, self.applied_index, self._time_ms, database.view())
+
+    def begin_pasts(self) -> None:
+        """Let all pasts begin at ``applied_index``, before a log is replayed on a backup."""
+        for record in self.databases.directory:
+            self._begin_past(record.number)
+
+    def _change_pasts(self, command: PastChanged, index: int, *, ours: bool) -> None:
+        change = command.change
+        for number, oldest in change.forgotten:
+            if (past := self.pasts.to_change(number)) is not None:
+                if oldest >= past.latest:
+                    past.end_period(self._numbered(number).view())
+                past.forget(oldest)
+        if change.erased is not None:
+            self._begin_past(change.erased)
+        if change.reset is not None and (self.has_branches or self.databases.get(change.reset[0])):
+            database = self._numbered(change.reset[0])
+            if not ours:
+                earlier = self.pasts.root_at(database.record, change.reset[1], database.view())
+                database.head = _adopted(reset_root(earlier, database.head), database)
+                self._show_head(database)
+            if (past := self.pasts.to_change(change.reset[0])) is not None:
+                past.retain(index, self._time_ms, database.view())
+        if command.transaction.gateway:  # otherwise their time is over
             self.outcomes.record([command.transaction], index)
 
     def _raise_format(self, format: int) -> None:
@@ -375,6 +443,7 @@ class Replica:
         """The contents of a snapshot of this moment; None amid a command or a restore."""
         if self._fragments or self.restore_parts.name:
             return None
+        self.pasts.save()
         default = self.database.record
         meta = SnapshotMeta(
             self.applied_index,
@@ -412,6 +481,7 @@ class Replica:
                 FIRST, uuid=meta.database, language=meta.language, capture=root.changes.mode
             )
             self.databases.restore(Directory((first,)), {0: root})
+        self.pasts.restore(self.databases.directory)
         self._fragments.clear()
         self.restore_parts.clear()
         self.applied_index = meta.index

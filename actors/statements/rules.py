@@ -135,6 +135,9 @@ RULES: Final[Mapping[type[c.Action], Rule]] = {
     c.MergeBranch: replace(_DEFERRED, need=Right.WRITE),
     c.ShowBranchConflicts: Rule(ExecutedBy.LEADER, Right.READ),
     c.ShowBranches: Rule(ExecutedBy.LEADER, OpenTo.USER),
+    c.ShowPast: Rule(ExecutedBy.LEADER, OpenTo.USER),
+    c.ErasePast: replace(_DEFERRED, need=_P.ALTER_DATABASE),
+    c.ResetDatabase: replace(_DEFERRED, need=_P.DROP_DATABASE),  # and CREATE DATABASE
     c.BackupDatabase: Rule(ExecutedBy.SESSION, _P.BACKUP, InTransaction.REFUSED, audited=True),
     c.BackupLog: _ALONE,
     c.RestoreDatabase: _RESTORES,

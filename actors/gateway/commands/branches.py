@@ -1,15 +1,15 @@
-"""Commands about branches. The gateway resolves parameters, and the leader decides."""
+"""Commands about branches and the past. The gateway resolves parameters, and the leader decides."""
 
 from __future__ import annotations
 
-from datetime import UTC, datetime
 from math import ceil
 from typing import Any, Final
 
-from neo4j.time import DateTime
+from neo4j.time import DateTime, Duration
 
 from rayft.actors.databases import changes
 from rayft.actors.databases.directory import SEPARATOR, decode_records
+from rayft.actors.databases.positions import datetime_of, position_of
 from rayft.actors.gateway.cluster.caller import value_of
 from rayft.actors.gateway.commands.context import Context
 from rayft.actors.gateway.commands.databases import apply_change, if_taken, name_of, request_for
@@ -22,6 +22,7 @@ __all__ = ["FUNCTIONS"]
 
 _COLUMNS: Final = ["name", "branch", "parent", "owner", "createdAt", "expiresAt", "memory"]
 _CONFLICT_COLUMNS: Final = ["entity", "id", "name", "reason"]
+_PAST_COLUMNS: Final = ["name", "retention", "oldest", "bytes", "limit"]
 _LIFETIME_SECONDS_MAX: Final = 100 * 365 * 86_400
 
 
@@ -57,7 +58,9 @@ async def _change(context: Context, action: c.BranchAction) -> Table | None:
     change: changes.Change
     match action:
         case c.CreateBranch():
-            change = changes.CreateBranch(*names, if_taken(action), _lifetime_ms(context, action))
+            as_of = "" if action.as_of is None else position_of(context.value(action.as_of)).text
+            lifetime_ms = _lifetime_ms(context, action)
+            change = changes.CreateBranch(*names, if_taken(action), lifetime_ms, as_of)
         case c.DropBranch():
             change = changes.DropBranch(*names, action.if_exists)
         case c.MergeBranch():
@@ -73,7 +76,7 @@ async def _show_conflicts(context: Context, action: c.ShowBranchConflicts) -> Ta
 
 
 def _time(time_ms: int) -> DateTime | None:
-    return DateTime.from_native(datetime.fromtimestamp(time_ms / 1000, UTC)) if time_ms else None
+    return datetime_of(time_ms) if time_ms else None
 
 
 async def _show(context: Context, action: c.ShowBranches) -> Table:
@@ -86,6 +89,26 @@ async def _show(context: Context, action: c.ShowBranches) -> Table:
     return _COLUMNS, sorted(rows, key=lambda row: str(row[0]))
 
 
+async def _show_past(context: Context, action: c.ShowPast) -> Table:
+    found = await context.caller.read(requests.ShowPast(name=_parent(context, action.name)))
+    rows = [
+        [name, Duration(days=seconds // 86_400, seconds=seconds % 86_400), _time(oldest), *sizes]
+        for name, seconds, oldest, *sizes in sorted(found)
+    ]
+    return _PAST_COLUMNS, rows
+
+
+async def _reset(context: Context, action: c.ResetDatabase) -> Table | None:
+    to = position_of(context.value(action.to)).text
+    change = changes.ResetDatabase(name_of(context, action.name), to)
+    return await apply_change(context, [request_for(change)])
+
+
+async def _erase(context: Context, action: c.ErasePast) -> Table | None:
+    change = changes.ErasePast(name_of(context, action.name))
+    return await apply_change(context, [request_for(change)])
+
+
 FUNCTIONS: Final[dict[type, Any]] = {
     c.CreateBranch: _change,
     c.ResetBranch: _change,
@@ -93,4 +116,7 @@ FUNCTIONS: Final[dict[type, Any]] = {
     c.MergeBranch: _change,
     c.ShowBranchConflicts: _show_conflicts,
     c.ShowBranches: _show,
+    c.ShowPast: _show_past,
+    c.ResetDatabase: _reset,
+    c.ErasePast: _erase,
 }

@@ -9,7 +9,6 @@ from __future__ import annotations
 from collections.abc import Sequence
 from contextlib import suppress
 from dataclasses import dataclass
-from datetime import UTC, datetime
 from typing import Any, Final
 
 from msgspec import structs
@@ -23,6 +22,7 @@ from rayft.actors.databases.directory import (
     DatabaseRecord,
     decode_records,
 )
+from rayft.actors.databases.positions import datetime_of
 from rayft.actors.gateway.cluster.caller import Caller
 from rayft.actors.gateway.cluster.steps import ServerLost
 from rayft.actors.gateway.cluster.view import ClusterView
@@ -126,15 +126,15 @@ def _place(view: ClusterView, server: int) -> list[Any]:
 
 
 def _created(record: DatabaseRecord) -> DateTime | None:
-    if not record.created_ms:
-        return None
-    return DateTime.from_native(datetime.fromtimestamp(record.created_ms / 1000, UTC))
+    return datetime_of(record.created_ms) if record.created_ms else None
 
 
 def _options(record: DatabaseRecord, listing: Listing) -> dict[str, Any]:
     options = {
         "txLogEnrichment": record.capture != OFF and record.capture,
         "memoryLimit": record.memory_bytes_max,
+        "pastRetention": record.past_seconds,
+        "pastLimit": record.past_bytes_max,
         "fallback": listing.inherited and record.name == DEFAULT_DATABASE,
     }
     return {key: value for key, value in options.items() if value}

@@ -95,6 +95,8 @@ async def _create(context: Context, action: c.CreateDatabase) -> Table | None:
         options.memory_bytes_max or 0,
         options.capture or OFF,
         guarded=context.step.database != SYSTEM_DATABASE,
+        past_seconds=options.past_seconds or 0,
+        past_bytes_max=options.past_bytes_max or 0,
     )
 
     def as_before_the_upgrade(error: GraphError) -> None:
@@ -116,6 +118,8 @@ async def _alter(context: Context, action: c.AlterDatabase) -> Table | None:
         read_only=action.read_only,
         memory_bytes_max=options.memory_bytes_max,
         fallback=options.fallback,
+        past_seconds=options.past_seconds,
+        past_bytes_max=options.past_bytes_max,
     )
     sent: list[requests.Request] = []
     if action.language is not None:

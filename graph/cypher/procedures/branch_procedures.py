@@ -1,11 +1,11 @@
-"""``rayft.branch.diff``: what a branch has changed, as rows.
+"""What a branch has changed, what has changed since a past state, and which states there are.
 
 Entities are given as maps, because a deleted one is in no graph that the query could read.
 """
 
 from __future__ import annotations
 
-from collections.abc import Iterator
+from collections.abc import Iterator, Sequence
 from itertools import islice
 from typing import Any, Final
 
@@ -15,6 +15,7 @@ from rayft.graph.cypher.runtime.references import objects
 from rayft.graph.errors import GraphError
 from rayft.graph.restricted.view import stored_root
 from rayft.graph.storage.schema import IndexInfo
+from rayft.graph.storage.store import Root
 from rayft.graph.values import Node, Relationship
 from rayft.graph.values.element_ids import node_element_id, relationship_element_id
 from rayft.graph.values.vector import Chunk
@@ -30,6 +31,17 @@ _OUTPUTS: Final = (
     ("before", "map"),
     ("after", "map"),
 )
+_STATE_OUTPUTS: Final = (
+    ("time", "any"),
+    ("bookmark", "string"),
+    ("previous", "string"),
+    ("nodes", "integer"),
+    ("relationships", "integer"),
+    ("nodeChange", "integer"),
+    ("relationshipChange", "integer"),
+)
+_COUNTS: Final = 4  # the last columns of a state
+_FAILED: Final = "Neo.ClientError.Procedure.ProcedureCallFailed"
 
 
 def _diff(call: Call, arguments: tuple[Any, ...]) -> Iterator[Chunk]:
@@ -38,15 +50,50 @@ def _diff(call: Call, arguments: tuple[Any, ...]) -> Iterator[Chunk]:
         raise GraphError(
             f"The database '{caller.database}' is not a branch. Call rayft.branch.diff() in a "
             f"session on a branch, or behind USE `{caller.database}@name`.",
-            code="Neo.ClientError.Procedure.ProcedureCallFailed",
+            code=_FAILED,
         )
-    root = stored_root(call.root)
-    changes = diff(caller.base(), root, call.budget.check).changes(call.root.restrictions)
-    shown = (each for each in changes if caller.sees_schema or not _is_schema(each))
-    while rows := [_row(change, root.database) for change in islice(shown, _ROWS)]:
+    return _changes(call, caller.base(), stored_root(call.root))
+
+
+def _diff_since(call: Call, arguments: tuple[Any, ...]) -> Iterator[Chunk]:
+    caller = call.budget.caller
+    if caller.present is None:
+        raise GraphError(
+            "This is no past state. Call rayft.past.diff() in a session on one, or behind USE "
+            f"`{caller.database}@2026-12-26T14:05:00Z`.",
+            code=_FAILED,
+        )
+    return _changes(call, stored_root(call.root), caller.present)
+
+
+def _changes(call: Call, old: Root, new: Root) -> Iterator[Chunk]:
+    sees_schema = call.budget.caller.sees_schema
+    changes = diff(old, new, call.budget.check).changes(call.root.restrictions)
+    rows = (_row(each, new.database) for each in changes if sees_schema or not _is_schema(each))
+    yield from _chunks(call, _OUTPUTS, rows)
+
+
+def _states(call: Call, arguments: tuple[Any, ...]) -> Iterator[Chunk]:
+    caller, restrictions = call.budget.caller, call.root.restrictions
+    if caller.states is None:
+        raise GraphError(
+            f"The database '{caller.database}' does not keep its past. The option pastRetention "
+            "of ALTER DATABASE has it do so.",
+            code=_FAILED,
+        )
+    rows = caller.states()
+    if restrictions is not None and restrictions.hides:
+        rows = ((*row[:-_COUNTS], *[None] * _COUNTS) for row in rows)
+    return _chunks(call, _STATE_OUTPUTS, rows)
+
+
+def _chunks(
+    call: Call, outputs: Sequence[tuple[str, str]], rows: Iterator[tuple[Any, ...]]
+) -> Iterator[Chunk]:
+    while page := list(islice(rows, _ROWS)):
         call.budget.check()
-        columns = zip(_OUTPUTS, zip(*rows, strict=True), strict=True)
-        yield Chunk({name: objects(list(values)) for (name, _), values in columns}, len(rows))
+        columns = zip(outputs, zip(*page, strict=True), strict=True)
+        yield Chunk({name: objects(list(values)) for (name, _), values in columns}, len(page))
 
 
 def _is_schema(change: Change) -> bool:
@@ -91,5 +138,19 @@ BRANCH_PROCEDURES: Final[Procedures] = {
         _OUTPUTS,
         compute=_diff,
         description="What this branch has changed since it was created, reset or merged.",
-    )
+    ),
+    "rayft.past.diff": Procedure(
+        "rayft.past.diff",
+        (),
+        _OUTPUTS,
+        compute=_diff_since,
+        description="What has changed in the database since this past state.",
+    ),
+    "rayft.past.states": Procedure(
+        "rayft.past.states",
+        (),
+        _STATE_OUTPUTS,
+        compute=_states,
+        description="The states of this database that can be read, the newest first.",
+    ),
 }

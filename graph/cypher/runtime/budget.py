@@ -73,6 +73,9 @@ class Caller(NamedTuple):
     show_job: Callable[[Any], None] = lambda job: None
     base: Callable[[], Any] | None = None  # in a branch, gives the root that it began with
     sees_schema: bool = True  # whether the user may list indexes and constraints
+    present: Any = None  # in a past state, the root that the database has now
+    # If the database keeps its past, gives the rows of ``rayft.past.states``.
+    states: Callable[[], Iterator[tuple[Any, ...]]] | None = None
 
 
 @dataclass(slots=True, eq=False)  # a frozen one takes five times as long to make

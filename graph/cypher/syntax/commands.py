@@ -446,6 +446,7 @@ class CreateBranch(BranchAction):
     if_not_exists: bool = False
     lifetime: Text | int | None = None  # the number behind EXPIRES IN
     unit_seconds: int = 1
+    as_of: Text | None = None  # a moment or a bookmark
 
 
 @dataclass(frozen=True, slots=True)
@@ -471,6 +472,22 @@ class ShowBranchConflicts(BranchAction):
 @dataclass(frozen=True, slots=True)
 class ShowBranches(Action):
     parent: Text | None = None
+
+
+@dataclass(frozen=True, slots=True)
+class ShowPast(Action):
+    name: Text | None = None
+
+
+@dataclass(frozen=True, slots=True)
+class ErasePast(Action):
+    name: Text
+
+
+@dataclass(frozen=True, slots=True)
+class ResetDatabase(Action):
+    name: Text
+    to: Text  # a moment or a bookmark
 
 
 @dataclass(frozen=True, slots=True)

@@ -1,13 +1,20 @@
-"""Commands about branches.
+"""Commands about branches, and about the past of a database.
 
 ::
 
-    CREATE [OR REPLACE] BRANCH name [IF NOT EXISTS] [FROM database] [EXPIRES IN n unit]
+    CREATE [OR REPLACE] BRANCH name [IF NOT EXISTS] [FROM database] [AS OF position]
+                               [EXPIRES IN n unit]
     RESET BRANCH name [FROM database]
     DROP BRANCH name [IF EXISTS] [FROM database]
     MERGE BRANCH name [INTO database]
     SHOW BRANCH CONFLICTS name [FROM database] [YIELD ... | WHERE ...]
     SHOW BRANCHES [FROM database] [YIELD ... | WHERE ...]
+
+    SHOW PAST [OF database] [YIELD ... | WHERE ...]
+    RESET DATABASE name TO position
+    ERASE PAST OF database
+
+A position is a moment or a bookmark, as a string or a parameter.
 """
 
 from __future__ import annotations
@@ -19,10 +26,13 @@ from rayft.graph.cypher.syntax.commands import (
     Action,
     CreateBranch,
     DropBranch,
+    ErasePast,
     MergeBranch,
     ResetBranch,
+    ResetDatabase,
     ShowBranchConflicts,
     ShowBranches,
+    ShowPast,
     Text,
 )
 
@@ -46,15 +56,28 @@ def _create(reader: Reader) -> Action:
     replaces = "REPLACE" in reader.keywords
     if replaces and if_not_exists:
         reader.error("OR REPLACE and IF NOT EXISTS exclude each other")
+    as_of = reader.text() if reader.accept("AS OF") else None
     if not reader.accept("EXPIRES IN"):
-        return CreateBranch(name, parent, replaces, if_not_exists)
+        return CreateBranch(name, parent, replaces, if_not_exists, as_of=as_of)
     count = reader.text() if reader.next_is("parameter") else reader.integer("a whole number")
     unit = reader.expect(*(f"{unit}S" for unit in _SECONDS), *_SECONDS).removesuffix("S")
-    return CreateBranch(name, parent, replaces, if_not_exists, count, _SECONDS[unit])
+    return CreateBranch(name, parent, replaces, if_not_exists, count, _SECONDS[unit], as_of)
+
+
+def _reset_database(reader: Reader) -> Action:
+    name = reader.dashed_name()
+    reader.expect("TO")
+    return ResetDatabase(name, reader.text())
+
+
+def _erase(reader: Reader) -> Action:
+    reader.expect("OF")
+    return ErasePast(reader.dashed_name())
 
 
 _CREATE: Final = (
-    "CREATE [OR REPLACE] BRANCH name [IF NOT EXISTS] [FROM database] [EXPIRES IN 2 HOURS]"
+    "CREATE [OR REPLACE] BRANCH name [IF NOT EXISTS] [FROM database] "
+    "[AS OF '2026-12-26T14:05:00Z'] [EXPIRES IN 2 HOURS]"
 )
 BRANCH_FORMS: Final = (
     Form("CREATE BRANCH", _create, _CREATE),
@@ -84,4 +107,11 @@ BRANCH_FORMS: Final = (
         lambda reader: ShowBranches(_parent(reader)),
         "SHOW BRANCHES [FROM database] [YIELD ...]",
     ),
+    Form(
+        "SHOW PAST",
+        lambda reader: ShowPast(_parent(reader, "OF")),
+        "SHOW PAST [OF database] [YIELD ...]",
+    ),
+    Form("RESET DATABASE", _reset_database, "RESET DATABASE name TO '2026-12-26T14:05:00Z'"),
+    Form("ERASE PAST", _erase, "ERASE PAST OF database"),
 )

@@ -45,6 +45,7 @@ SINCE_FORMAT_4 = (
     requests.FindDatabase,
     requests.ShowDatabases,
     requests.ShowBranches,
+    requests.ShowPast,
     requests.ChangeDatabases,
 )
 
@@ -112,4 +113,5 @@ def test_tags_on_the_wire_do_not_change():
         "30:Backup 31:BackupLog 32:Restore 33:ChangeLog 34:Register 35:SetLanguage "
         "36:ShowLanguage 37:FindDatabase 38:ShowDatabases 39:ChangeDatabases "
         "40:Identify 41:ShowUsers 42:ShowMyself 43:ChangeUsers 44:ChangeOwnPassword 45:ShowBranches"
+        " 50:ShowPast"
     )
