@@ -6,7 +6,8 @@ by relationship id. The tail is a small unsorted table of the newest entries. A 
 a run, and a run that is at least half as large as the one before it is merged with it, so there
 are O(log n) runs and each entry is rewritten O(log n) times (a log-structured merge; O'Neil et
 al. 1996): a hub with a million relationships is not rewritten for each new one. Entries that come
-one by one first gather in a small dictionary, so that a group is cheap to copy for each write.
+one by one first gather in a small dictionary, so that a group is cheap to copy for each write, and
+its copies share all other entries.
 
 A deleted relationship stays in its run and is masked by the relationships' liveness; the group
 counts its dead entries and is compacted when they outnumber half of it. A group without dead
@@ -22,6 +23,7 @@ of it. A group written afterwards is dirty and is read on its own until the next
 *Stored runs.* The arrays of a run may be read-only views of a block (``stored/groups.py``). Once an
 adjacency has been stored, its flat form is a page table that points at the runs where they lie
 (``stored/page_tables.py``). Only the lists of nodes that have other entries as well are copied.
+Forks share those copies, and each has its own lists of the few nodes that were written last.
 
 Whatever the history, entries come out in one order: by row, then by relationship id.
 """
@@ -49,9 +51,11 @@ from rayft.graph.storage.relationships import RelationshipTable
 from rayft.graph.storage.spare_memory import SPARE_MEMORY
 from rayft.graph.storage.stored.blocks import Block, Extent
 from rayft.graph.storage.stored.page_tables import ListPage, ListPages
+from rayft.graph.storage.stored.tails import NO_ENTRIES, ByNode, Tail, by_node_of
 from rayft.graph.values.vector import BoolArray, IntArray
 
 __all__ = [
+    "ALL_NODES",
     "Adjacency",
     "Alive",
     "Edges",
@@ -66,9 +70,10 @@ __all__ = [
 Alive = Callable[[IntArray], BoolArray]  # which relationship ids exist in the asking root
 Edges = tuple[IntArray, IntArray, IntArray]  # rows, relationship ids, neighbour ids
 Incident = tuple[Sequence[int], Sequence[int]]  # of one node: relationship ids, neighbour ids
-_ByNode = dict[int, tuple[tuple[int, int], ...]]  # relationship and neighbour of each entry
 
 _LATEST_MAX = 24
+# Up to so many new entries of one group are added one by one.
+_FEW_ENTRIES = 6
 _TAIL_MAX = 1_024
 _DEAD_SPARE = 256
 # Entries that a flat rebuild moves in the time that one group costs an expansion.
@@ -81,10 +86,13 @@ _ENTRIES_PER_READ = 128
 _LISTED_MAX = 256
 # So many nodes are expanded one by one in the time that one group costs an expansion.
 _NODES_PER_PIECE = 6
+# A group gets a whole page of its own if more of its nodes have dead entries, or if the lists that
+# differ from the shared page are longer. Each new page table copies those lists.
+_MARKED_NODES_MAX = 32
+_EXCEPTED_ENTRIES_MAX = 2_048
 _EMPTY: IntArray = np.empty(0, dtype=np.int64)
-_NO_TAIL: IntArray = np.empty((3, 0), dtype=np.int64)
 _NOT_INCIDENT: Incident = ((), ())
-_ALL_NODES = -1
+ALL_NODES = -1
 
 
 def spans(starts: IntArray, counts: IntArray, step: int = 1) -> IntArray:
@@ -181,30 +189,27 @@ class Group:
     ``scattered`` counts reads of nodes whose entries were in several places. While entries are
     dead, ``nodes_with_dead`` has a bit for each node that may have a dead entry.
 
-    The tail has ``tail_count`` entries in two parts. ``older`` is a table with rows of local nodes,
-    relationships and neighbours; the first read of a single node makes ``by_node`` of it. Copies of
-    a group share both, so they are replaced and never changed. ``latest`` is the group's own.
+    The tail has ``tail_count`` entries in two parts. Copies of a group share ``older``, and
+    ``latest`` is the group's own.
 
-    ``tail_block`` is where the tail was stored, and ``tail_extent`` where ``older`` lies if it is
-    not in the heap. ``page`` is kept for page tables until somebody writes.
+    ``latest_table`` and ``page`` are kept until somebody writes. ``patch`` is what the group was
+    opened from (``stored/groups.py``).
     """
 
     __slots__ = (
         "__weakref__",
-        "_tail",
-        "by_node",
         "dead",
         "epoch",
         "latest",
+        "latest_table",
         "nodes_with_dead",
         "older",
         "page",
+        "patch",
         "runs",
         "scattered",
         "size",
-        "tail_block",
         "tail_count",
-        "tail_extent",
     )
 
     def __init__(self, epoch: Epoch | None) -> None:
@@ -212,50 +217,60 @@ class Group:
         self.runs: tuple[Run, ...] = ()
         self.size = self.dead = self.nodes_with_dead = self.scattered = 0
         self.page: ListPage | None = None
-        self.tail_block: Block | None = None
-        self.tail_extent: Extent | None = None
-        self.set_tail(_NO_TAIL, {})
+        self.patch: bytes | None = None
+        self._set_tail(Tail(NO_ENTRIES))
 
-    def set_tail(self, table: IntArray, by_node: _ByNode | None) -> None:
-        self.older, self.by_node, self.tail_count = table, by_node, table.shape[1]
-        self.latest: _ByNode = {}
-        self._tail: IntArray | None = table
+    def _set_tail(self, older: Tail) -> None:
+        self.older, self.tail_count = older, older.count
+        self.latest: ByNode = {}
+        self.latest_table: IntArray | None = None
 
     def copy(self, epoch: Epoch) -> Group:
         twin = Group.__new__(Group)
         twin.epoch, twin.runs, twin.size = epoch, self.runs, self.size
         twin.dead, twin.nodes_with_dead, twin.scattered = self.dead, self.nodes_with_dead, 0
-        twin.older, twin.by_node, twin.latest = self.older, self.by_node, self.latest.copy()
-        twin.tail_count, twin._tail = self.tail_count, self._tail
-        twin.page = twin.tail_block = twin.tail_extent = None
+        twin.older, twin.latest, twin.tail_count = self.older, self.latest.copy(), self.tail_count
+        twin.page = twin.patch = twin.latest_table = None
         return twin
+
+    def latest_entries(self) -> IntArray:
+        """The entries of ``latest``, as rows of local nodes, relationships and neighbours."""
+        if not self.latest:
+            return NO_ENTRIES
+        rows = [(node, *pair) for node, pairs in self.latest.items() for pair in pairs]
+        return np.array(rows, dtype=np.int64).T
 
     @property
     def tail(self) -> IntArray:
         """The group's newest entries, ``older`` and ``latest``, as one table."""
-        table = self._tail
-        if table is None:
-            rows = [(node, *pair) for node, pairs in self.latest.items() for pair in pairs]
-            latest = np.array(rows, dtype=np.int64).T
-            table = self._tail = np.concatenate((self.older, latest), axis=1)
-        return table
+        older, latest = self.older, self.latest_table
+        if self.tail_count == older.count:
+            return older.table
+        if latest is None:
+            latest = self.latest_table = self.latest_entries()
+        return np.concatenate((older.table, latest), axis=1) if older.count else latest
 
     def append_one(self, local: int, relationship: int, neighbour: int, alive: Alive) -> None:
         if self.tail_count >= _TAIL_MAX:
             self._seal(_EMPTY, _EMPTY, _EMPTY, alive)
-        elif self.tail_count - self.older.shape[1] >= _LATEST_MAX:
-            by_node = self.by_node
+        elif self.tail_count - self.older.count >= _LATEST_MAX:
+            by_node = self.older.by_node
             if by_node is not None:
                 by_node = by_node | {node: self.in_tail(node) for node in self.latest}
-            self.set_tail(self.tail, by_node)
+            self._set_tail(Tail(self.tail, by_node))
         self.latest[local] = (*self.latest.get(local, ()), (relationship, neighbour))
-        self._tail = None
+        self.latest_table = None
         self.tail_count += 1
         self.size += 1
 
     def append(
         self, local: IntArray, relationships: IntArray, neighbours: IntArray, alive: Alive
     ) -> None:
+        if len(local) <= _FEW_ENTRIES:
+            entries = local.tolist(), relationships.tolist(), neighbours.tolist()
+            for node, relationship, neighbour in zip(*entries, strict=True):
+                self.append_one(node, relationship, neighbour, alive)
+            return
         self.size += len(local)
         count = self.tail_count
         if count + len(local) > _TAIL_MAX:
@@ -264,7 +279,7 @@ class Group:
         table = np.empty((3, count + len(local)), dtype=np.int64)
         table[:, :count] = self.tail
         table[0, count:], table[1, count:], table[2, count:] = local, relationships, neighbours
-        self.set_tail(table, None)
+        self._set_tail(Tail(table))
 
     def _tail_entries(self) -> Edges:
         local, relationships, neighbours = self.tail
@@ -278,7 +293,7 @@ class Group:
         added = (local, relationships, neighbours)
         parts = [_ordered(_concatenated([tail, added]))]
         size = len(parts[0][0])
-        self.set_tail(_NO_TAIL, {})
+        self._set_tail(Tail(NO_ENTRIES))
         runs = list(self.runs)
         while runs and size * 2 >= len(runs[-1]):
             parts.insert(0, runs.pop().entries())
@@ -319,14 +334,12 @@ class Group:
         return twin
 
     def count_deleted(self, count: int, nodes: int, alive: Alive) -> None:
-        """Count deleted entries of the nodes in the bit mask ``nodes``; compact
-        if many are dead.
-        """
+        """Count deleted entries of the nodes in the bit mask ``nodes``; compact if many are."""
         self.nodes_with_dead = self.nodes_with_dead | nodes if self.dead else nodes
         self.dead += count
         if 2 * self.dead > self.size + _DEAD_SPARE or self.dead == self.size:
             entries = self.entries(alive)
-            self.set_tail(_NO_TAIL, {})
+            self._set_tail(Tail(NO_ENTRIES))
             self.size, self.dead = len(entries[0]), 0
             self.runs = (Run.of(*entries),) if self.size else ()
 
@@ -360,12 +373,9 @@ class Group:
 
     def in_tail(self, local: int) -> tuple[tuple[int, int], ...]:
         """One node's (relationship, neighbour) pairs in the group's tail, dead ones included."""
-        by_node = self.by_node
+        by_node = self.older.by_node
         if by_node is None:
-            by_node = {}
-            for node, relationship, neighbour in zip(*self.older.tolist(), strict=True):
-                by_node[node] = (*by_node.get(node, ()), (relationship, neighbour))
-            self.by_node = by_node  # published when complete: other threads read this group too
+            by_node = self.older.by_node = by_node_of(self.older.table)
         if local in self.latest:
             return by_node.get(local, ()) + self.latest[local]
         return by_node.get(local, ())
@@ -397,10 +407,10 @@ class Group:
             found.append(_join_tail(self.tail, local))
         rows, relationships, neighbours = _concatenated(found)
         if self.dead and rows.size:
-            if self.nodes_with_dead == _ALL_NODES:
+            if self.nodes_with_dead == ALL_NODES:
                 mask = alive(relationships)
             else:  # the table is not read for the others
-                mask = ~self._marked_nodes()[local][rows]
+                mask = ~self.marked_nodes()[local][rows]
                 suspects = np.flatnonzero(~mask)
                 if not suspects.size:
                     return rows, relationships, neighbours
@@ -408,7 +418,7 @@ class Group:
             rows, relationships, neighbours = rows[mask], relationships[mask], neighbours[mask]
         return rows, relationships, neighbours
 
-    def _marked_nodes(self) -> BoolArray:
+    def marked_nodes(self) -> BoolArray:
         """For each node, whether ``nodes_with_dead`` has its bit."""
         bits = np.frombuffer(self.nodes_with_dead.to_bytes(CHUNK_IDS // 8, "little"), np.uint8)
         return np.unpackbits(bits, bitorder="little").view(np.bool_)
@@ -417,11 +427,46 @@ class Group:
         """Where the list of each node lies; None if there is no room for those to be copied."""
         if self.page is not None:
             return self.page
+        marks = self.nodes_with_dead if self.dead else 0
+        if marks == ALL_NODES or marks.bit_count() > _MARKED_NODES_MAX:
+            page = self._whole_page(alive)
+        elif not marks and not self.latest:
+            page = self._shared_page(alive)
+        else:
+            page = self._page_with_exceptions(alive)
+        self.page = page
+        return page
+
+    def _page_with_exceptions(self, alive: Alive) -> ListPage | None:
+        changed = self.marked_nodes() if self.dead else np.zeros(CHUNK_IDS, dtype=np.bool_)
+        changed[list(self.latest)] = True
+        nodes = np.flatnonzero(changed)
+        sizes = [(run.offsets[nodes + 1] - run.offsets[nodes]).sum() for run in self.runs]
+        if sum(sizes) > _EXCEPTED_ENTRIES_MAX:
+            return self._whole_page(alive)
+        shared = self._shared_page(alive)
+        return shared and shared.with_exceptions(nodes, *self._lists(nodes, alive))
+
+    def _shared_page(self, alive: Alive) -> ListPage | None:
+        """The page of the runs and of ``older``, dead entries included, for all who have them."""
+        runs, older = self.runs, self.older
+        kept: tuple[tuple[Run, ...], ListPage] | None = older.page
+        if kept is not None and kept[0] == runs:
+            return kept[1]
+        plain = Group(None)
+        plain._set_tail(older)
+        plain.runs, plain.size = runs, older.count + sum(map(len, runs))
+        page = plain._whole_page(alive)
+        if page is not None:
+            older.page = runs, page
+        return page
+
+    def _whole_page(self, alive: Alive) -> ListPage | None:
         runs = self.runs
         first = runs[0] if runs and runs[0].extent is not None else None
+        stored = None if first is None else ListPage.of_run(first.offsets, first.relationships)
         if first is not None and self.size == len(first) and not self.dead:
-            self.page = ListPage.of_run(first.offsets, first.relationships)
-            return self.page
+            return stored
         if not SPARE_MEMORY.has_room(16 * (CHUNK_IDS + self.size)):
             return None
         changed = np.zeros(CHUNK_IDS, dtype=np.bool_)
@@ -431,18 +476,18 @@ class Group:
         if first is not None and self.dead:
             changed[self._nodes_with_dead(first, alive)] = True
         nodes = np.flatnonzero(changed)
+        return ListPage.with_lists(stored, CHUNK_IDS, nodes, *self._lists(nodes, alive))
+
+    def _lists(self, nodes: IntArray, alive: Alive) -> tuple[IntArray, tuple[IntArray, IntArray]]:
+        """The lengths of some nodes' lists, and their relationships and neighbours end to end."""
         rows, relationships, neighbours = self.expand(nodes, alive)
         order = np.lexsort((relationships, rows))
-        stored = None if first is None else ListPage.of_run(first.offsets, first.relationships)
-        counts = np.bincount(rows, minlength=len(nodes))
-        lists = relationships[order], neighbours[order]
-        self.page = ListPage.with_lists(stored, CHUNK_IDS, nodes, counts, lists)
-        return self.page
+        return np.bincount(rows, minlength=len(nodes)), (relationships[order], neighbours[order])
 
     def _nodes_with_dead(self, run: Run, alive: Alive) -> IntArray:
         """At least those nodes that have a dead entry in ``run``."""
-        if self.nodes_with_dead != _ALL_NODES:
-            return np.flatnonzero(self._marked_nodes())
+        if self.nodes_with_dead != ALL_NODES:
+            return np.flatnonzero(self.marked_nodes())
         local, relationships, _ = run.entries()
         return local[~alive(relationships)]
 
@@ -522,11 +567,11 @@ class _Flat:
 class Adjacency:
     """The adjacency lists of one relationship type in one direction, copied on write by group."""
 
-    __slots__ = ("_debt", "_flat", "epoch", "groups", "is_stored")
+    __slots__ = ("__weakref__", "_debt", "_flat", "epoch", "groups", "is_stored")
 
     def __init__(self, epoch: Epoch) -> None:
         self.epoch = epoch
-        self.groups: dict[int, Group] = {}
+        self.groups: dict[int, Group] = {}  # or what stands for it: ``stored/parts.py``
         self._flat: _Flat | None = None
         self._debt = 0
         self.is_stored = False
@@ -569,7 +614,7 @@ class Adjacency:
     def remove(self, nodes: IntArray, alive: Alive) -> None:
         """Count one deleted entry for each element of ``nodes`` (repeats allowed)."""
         for number, _, _, count in pieces(nodes):
-            self._count_deleted(number, count, _ALL_NODES, alive)
+            self._count_deleted(number, count, ALL_NODES, alive)
 
     def remove_one(self, node: int, alive: Alive) -> None:
         """Count one deleted entry of a node."""

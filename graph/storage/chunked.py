@@ -35,7 +35,7 @@ call ``own`` immediately before it writes and must not gather in between.
 from __future__ import annotations
 
 import mmap
-from collections.abc import Callable
+from collections.abc import Callable, Hashable
 from itertools import pairwise
 from typing import Any, NamedTuple
 
@@ -102,11 +102,15 @@ class Piece(NamedTuple):
 
 
 class StoredChunk(NamedTuple):
-    """A chunk as a block of its arrays, and the encoded cells in which it differs from that."""
+    """A chunk as a block of its arrays, and the encoded cells in which it differs from that.
+
+    ``heap`` names the heap of an opened column, on which the meaning of its cells depends.
+    """
 
     base: Block
     patch: bytes
     layout: Layout
+    heap: Hashable = None
 
 
 def pieces(ids: IntArray) -> list[Piece]:
@@ -204,8 +208,8 @@ class CellChunk:
     A reader of one id takes its cells from ``edits``, by offset, or else from ``views``, which are
     memoryviews of the arrays. It must look in this order, since another reader may merge the two.
 
-    ``base`` is the block that this chunk or an ancestor was stored in. ``stored`` says how exactly
-    this chunk was stored, and ``extent`` where its arrays lie, if they are not in the heap.
+    ``stored`` says how this chunk was stored, and ``origin`` the same of this chunk or an ancestor.
+    ``extent`` is where the arrays lie, if they are not in the heap.
     """
 
     is_read = True  # False for a stored chunk whose block nobody has looked at
@@ -213,13 +217,13 @@ class CellChunk:
     __slots__ = (
         "__weakref__",
         "_arrays",
-        "base",
         "codes",
         "counts",
         "digest",
         "edits",
         "epoch",
         "extent",
+        "origin",
         "stored",
         "views",
     )
@@ -234,7 +238,7 @@ class CellChunk:
         self.digest = digest
         self.codes = codes
         self.counts: Any = None
-        self.base: Block | None = None
+        self.origin: StoredChunk | None = None
         self.stored: StoredChunk | None = None
         self.extent: Extent | None = None
 
@@ -268,7 +272,7 @@ class CellChunk:
     def with_arrays(self, arrays: Arrays) -> CellChunk:
         """An equal chunk that no epoch owns. ``arrays`` equal this one's with the edits applied."""
         twin = CellChunk(None, arrays, self.digest, self.codes)
-        twin.counts, twin.base, twin.stored = self.counts, self.base, self.stored
+        twin.counts, twin.origin, twin.stored = self.counts, self.origin, self.stored
         return twin
 
     def copied_arrays(self) -> Arrays:
@@ -282,7 +286,7 @@ class CellChunk:
         edits[offset] = cells
         twin.epoch, twin._arrays, twin.views = epoch, self._arrays, self.views
         twin.digest = twin.codes = twin.counts = twin.stored = None
-        twin.base, twin.extent = self.base, self.extent
+        twin.origin, twin.extent = self.origin, self.extent
         return twin
 
     def is_empty(self, offset: int) -> bool:
@@ -339,6 +343,7 @@ class Chunked:
     """
 
     __slots__ = (
+        "__weakref__",
         "_debt",
         "_flat",
         "_order",
@@ -352,7 +357,7 @@ class Chunked:
     def __init__(self, epoch: Epoch, layout: Layout) -> None:
         self.epoch = epoch
         self.layout = layout
-        self.chunks: dict[int, CellChunk] = {}
+        self.chunks: dict[int, CellChunk] = {}  # or what stands for it: ``stored/parts.py``
         self._flat: _Flat | None = None
         self._debt = 0
         self.is_stored = False
@@ -386,9 +391,9 @@ class Chunked:
             if self.on_new_chunk is not None:
                 self.on_new_chunk(number)
         elif chunk.epoch is not self.epoch or chunk.extent is not None:
-            edits, base = chunk.edits, chunk.base
+            edits, origin = chunk.edits, chunk.origin
             chunk = self.chunks[number] = CellChunk(self.epoch, chunk.copied_arrays())
-            chunk.base = base
+            chunk.origin = origin
             _enter(edits, chunk.views)
         else:
             chunk.digest = chunk.codes = chunk.counts = None

@@ -12,10 +12,19 @@ from __future__ import annotations
 
 import threading
 from bisect import bisect_left
+from functools import lru_cache
 
 from rayft.graph.storage.chunked import CHUNK_BITS
 
 __all__ = ["Occupancy"]
+
+
+@lru_cache(maxsize=256)  # most chunks have the same numbers, and then share one tuple
+def _with(numbers: tuple[int, ...], number: int) -> tuple[int, ...]:
+    place = bisect_left(numbers, number)
+    if numbers[place : place + 1] == (number,):
+        return numbers
+    return (*numbers[:place], number, *numbers[place:])
 
 
 class Occupancy:
@@ -30,10 +39,7 @@ class Occupancy:
     def note(self, number: int, chunk: int) -> None:
         """Record that the column or label with catalog number ``number`` occupies ``chunk``."""
         with self._lock:
-            numbers = self._by_chunk.get(chunk, ())
-            place = bisect_left(numbers, number)
-            if numbers[place : place + 1] != (number,):
-                self._by_chunk[chunk] = (*numbers[:place], number, *numbers[place:])
+            self._by_chunk[chunk] = _with(self._by_chunk.get(chunk, ()), number)
 
     def at(self, owner: int, count: int) -> tuple[int, ...]:
         """The ascending catalog numbers below ``count`` that may have a value for the id ``owner``.

@@ -99,14 +99,16 @@ def _found(source: Source, name: bytes) -> Extent:
 class Block:
     """A block that a piece of a root was written to or opened from.
 
-    ``extent`` is None from the time that it is written until ``locate`` has found it.
+    ``extent`` is None from the time that it is written until ``locate`` has found it. ``parsed`` is
+    for the readers of the block to share their views of it, and is cleared when the block moves.
     """
 
-    __slots__ = ("extent", "name")
+    __slots__ = ("__weakref__", "extent", "name", "parsed")
 
     def __init__(self, name: bytes, extent: Extent | None = None) -> None:
         self.name = name
         self.extent = extent
+        self.parsed: Any = None
 
     def locate(self, source: Source) -> bool:
         """Look for the block if it has no place yet or has moved. Returns whether it has one."""
@@ -115,6 +117,7 @@ class Block:
             found = source.find(self.name)
             if found is not None:
                 extent = self.extent = found
+                self.parsed = None
         return extent is not None
 
     def read(self) -> memoryview:
@@ -138,6 +141,13 @@ class Block:
 
 class Shared(WeakValueDictionary[Hashable, Any]):
     """The parts of opened roots, by their contents, for as long as a root has them."""
+
+    def part(self, key: Hashable, make: Callable[[], T]) -> T:
+        """The object that an opened root has under ``key``, or else a new one."""
+        known: T | None = self.get(key)
+        if known is None:
+            known = self[key] = make()
+        return known
 
 
 class Listing:
@@ -166,11 +176,11 @@ class Listing:
 class Directory:
     """A directory that is being read. All methods raise ``CorruptionError``."""
 
-    __slots__ = ("_block", "_data", "_position", "_shared", "directories", "leaves", "source")
+    __slots__ = ("_block", "_data", "_position", "directories", "leaves", "shared", "source")
 
     def __init__(self, source: Source, name: bytes, shared: Shared | None = None) -> None:
         self.source = source
-        self._shared = shared
+        self.shared = Shared() if shared is None else shared
         self._block = Block(name, _found(source, name))
         self._data = self._block.read().tobytes()
         self._position = 0
@@ -211,15 +221,18 @@ class Directory:
 
     def block(self, name: bytes) -> Block:
         """A leaf, which is found but not read."""
-        return Block(name, _found(self.source, name))
+        return self.shared.part(name, lambda: Block(name, _found(self.source, name)))
 
     def next_block(self) -> Block:
         return self.block(self.next_name())
 
+    def directory(self, name: bytes) -> Directory:
+        return Directory(self.source, name, self.shared)
+
     def next_directory(self) -> Directory:
         if not self.directories:
             raise self.malformed()
-        return Directory(self.source, self.directories.popleft(), self._shared)
+        return self.directory(self.directories.popleft())
 
     @property
     def name(self) -> bytes:
@@ -232,15 +245,6 @@ class Directory:
 
     def malformed(self) -> CorruptionError:
         return self._block.malformed()
-
-    def share(self, key: Hashable, make: Callable[[], T]) -> T:
-        """The object that another opened root has under ``key``, or else a new one."""
-        if self._shared is None:
-            return make()
-        known: T | None = self._shared.get(key)
-        if known is None:
-            known = self._shared[key] = make()
-        return known
 
 
 def blocks_of(top: bytes, source: Source, seen: set[bytes] | None = None) -> Iterator[bytes]:

@@ -1,8 +1,9 @@
 """Adjacency as blocks.
 
 Each run of a group is a block: its 4,097 offsets, and then the relationship and the neighbour of
-each entry side by side. The tail is a block too, unless it is short enough for the directory. So
-new relationships cost their groups' tails, and deleted ones a count.
+each entry side by side. The older part of the tail is a block too, unless the tail is short. The
+group's patch (``parts.py``) has its latest entries and what it knows of deleted ones. So a few new
+or deleted relationships add no block.
 
 Runs are merged when they are written, unless the first is far larger than the rest: a page table
 points into one run of each group, and copies the lists of nodes that have entries elsewhere.
@@ -10,26 +11,45 @@ points into one run of each group, and copies the lists of nodes that have entri
 
 from __future__ import annotations
 
+import struct
+import threading
+import weakref
 from functools import partial
 from typing import Any
 
 import numpy as np
 
-from rayft.graph.limits import ID_MAX
-from rayft.graph.storage.adjacency import Adjacency, Group, Run, merged
-from rayft.graph.storage.chunked import CHUNK_BITS, CHUNK_IDS
-from rayft.graph.storage.stored.blocks import Block, Directory, Listing, Sink, Source, Steps, put
-from rayft.graph.storage.stored.chunks import by_directory
-from rayft.graph.values.vector import IntArray
+from rayft.graph.errors import CorruptionError
+from rayft.graph.storage.adjacency import ALL_NODES, Adjacency, Group, Run, merged
+from rayft.graph.storage.chunked import CHUNK_IDS
+from rayft.graph.storage.stored.blocks import (
+    Block,
+    Directory,
+    Listing,
+    Shared,
+    Sink,
+    Source,
+    Steps,
+    put,
+)
+from rayft.graph.storage.stored.parts import Blocks, StoredPart, Unopened, open_parts, write_parts
+from rayft.graph.storage.stored.tails import NO_ENTRIES, Tail, by_node_of, table_of
 
 __all__ = ["adopt_groups", "open_groups", "write_groups"]
 
 # A run is written again with the later ones if it is at most so many times as large as they are.
 _MERGE_RATIO = 16
-# Entries of a tail that stands in the directory.
+# Entries of a tail that stands in the patch as a whole.
 _SHORT_TAIL_MAX = 16
-_NODE_BITS_END = 1 << CHUNK_IDS
 _OFFSETS_BYTES = 8 * (CHUNK_IDS + 1)
+# A patch: the numbers of dead and of latest entries, a table of the latter, and the nodes that have
+# dead ones. Those are listed in 16 bits each, or have a bit each if that is shorter.
+_PATCH_HEAD = struct.Struct("<qH")
+_MASK_BYTES = CHUNK_IDS // 8
+# A block's number of entries has this bit if the block is a tail.
+_TAIL_BIT = 1 << 62
+
+_loading = threading.Lock()
 
 
 class _UnreadRun(Run):
@@ -61,61 +81,89 @@ class _UnreadRun(Run):
         return getattr(self, name)
 
 
+def _run_in(block: Block, size: int) -> Run:
+    """The run in a block that has a place. It is one object for all groups that have it."""
+    run: Run | None = block.parsed and block.parsed()
+    if run is None or run.extent is not block.extent or run.size != size:
+        run = _UnreadRun(block, size)
+        block.parsed = weakref.ref(run)
+    return run
+
+
 class _UnreadGroup(Group):
-    """A stored group, which reads its tail and becomes a ``Group`` when that is first used."""
+    """A stored group, which decodes its patch and becomes a ``Group`` when that is first used."""
 
     __slots__ = ()
 
-    def __init__(self, like: Group, tail: Block, tail_count: int) -> None:
-        self.epoch = self.page = self.by_node = None
-        self.runs, self.size, self.scattered = like.runs, like.size, 0
-        self.dead, self.nodes_with_dead = like.dead, like.nodes_with_dead
-        self.tail_block, self.tail_extent, self.tail_count = tail, tail.extent, tail_count
-        self.latest = {}
+    def __init__(self, runs: tuple[Run, ...], older: Tail, patch: bytes) -> None:
+        self.epoch = self.page = self.latest_table = None
+        self.runs, self.older, self.patch, self.scattered = runs, older, patch, 0
+        self.dead, latest = _PATCH_HEAD.unpack_from(patch) if patch else (0, 0)
+        self.tail_count = older.count + latest
+        self.size = self.tail_count + sum([run.size for run in runs])
 
     def __getattr__(self, name: str) -> Any:
-        if name not in ("_tail", "older"):
+        if name not in ("latest", "nodes_with_dead"):
             raise AttributeError(name)
-        assert self.tail_block is not None and self.tail_extent is not None
-        table = _tail_of(self.tail_extent.read(), self.tail_count)
-        if table is None:
-            raise self.tail_block.malformed()
-        self.older = self._tail = table
-        self.__class__ = Group  # type: ignore[assignment]
-        return table
+        patch, count = self.patch or b"", self.tail_count - self.older.count
+        end = _PATCH_HEAD.size + 24 * count
+        table = table_of(patch[_PATCH_HEAD.size : end], count) if count else NO_ENTRIES
+        nodes = _nodes_of(patch[end:])
+        if table is None or nodes is None or bool(nodes) != bool(self.dead):
+            raise _malformed()
+        with _loading:
+            if type(self) is _UnreadGroup:  # or else another thread has decoded it
+                self.latest, self.nodes_with_dead = by_node_of(table), nodes
+                self.__class__ = Group  # type: ignore[assignment]
+        return getattr(self, name)
 
 
-def _tail_of(data: bytes | memoryview, count: int) -> IntArray | None:
-    """A view of a stored tail with ``count`` entries; None if it is malformed."""
-    if len(data) != 24 * count:
-        return None
-    table = np.frombuffer(data, np.int64).reshape(3, count)
-    return None if (table[0] >> CHUNK_BITS).any() else table
+def _malformed() -> CorruptionError:
+    return CorruptionError("the patch of an adjacency group of the stored graph is malformed")
+
+
+def _nodes_bytes(group: Group) -> bytes:
+    """The nodes that may have dead entries, as a patch has them."""
+    if not group.dead:
+        return b""
+    if group.nodes_with_dead == ALL_NODES:
+        return b"\xff"
+    nodes = np.flatnonzero(group.marked_nodes()).astype("<u2")
+    if nodes.nbytes < _MASK_BYTES:
+        return nodes.tobytes()
+    return group.nodes_with_dead.to_bytes(_MASK_BYTES, "little")
+
+
+def _nodes_of(data: bytes) -> int | None:
+    """The bit mask that ``_nodes_bytes`` has encoded; None if it is malformed."""
+    if len(data) == _MASK_BYTES:
+        return int.from_bytes(data, "little")
+    if len(data) % 2:
+        return ALL_NODES if data == b"\xff" else None
+    nodes = set(memoryview(data).cast("H"))
+    return sum([1 << node for node in nodes]) if max(nodes, default=0) < CHUNK_IDS else None
 
 
 def write_groups(adjacency: Adjacency, sink: Sink, top: Listing) -> Steps[None]:
     """Write an adjacency that nobody changes, and list its directories in ``top``."""
-    groups = adjacency.groups.copy()
-    parts = by_directory(sorted(groups))
-    top.numbers(len(parts))
-    for numbers in parts:
-        listing = Listing()
-        for number in numbers:
-            group = groups[number]
-            runs = _write_runs(group.runs, sink)
-            listing.numbers(number, group.dead, group.tail_count, len(runs))
-            listing.numbers(*[size for _, size in runs])
-            listing.leaves += [block.name for block, _ in runs]
-            nodes = group.nodes_with_dead if group.dead else 0
-            listing.data(nodes.to_bytes(nodes.bit_length() // 8 + 1, "little", signed=True))
-            if group.tail_count <= _SHORT_TAIL_MAX:
-                listing.data(group.tail.tobytes())
-            else:
-                if group.tail_block is None or not group.tail_block.keep(sink):
-                    group.tail_block = Block(put(sink, group.tail.tobytes()))
-                listing.leaves.append(group.tail_block.name)
-            yield
-        top.directories.append(listing.put(sink))
+    return write_parts(adjacency.groups, partial(_write_group, sink), sink, top)
+
+
+def _write_group(sink: Sink, group: Group) -> StoredPart:
+    blocks, older = _write_runs(group.runs, sink), group.older
+    has_block = older.block is not None or (older.count and group.tail_count > _SHORT_TAIL_MAX)
+    if has_block:
+        block = older.block
+        if block is None or not block.keep(sink):
+            block = older.block = Block(put(sink, older.table.tobytes()))
+        blocks.append((block, older.count | _TAIL_BIT))
+    if type(group) is _UnreadGroup and group.patch is not None:
+        return tuple(blocks), group.patch
+    table = group.latest_entries() if has_block else group.tail
+    if not table.size and not group.dead:
+        return tuple(blocks), b""
+    head = _PATCH_HEAD.pack(group.dead, table.shape[1])
+    return tuple(blocks), head + table.tobytes() + _nodes_bytes(group)
 
 
 def _write_runs(runs: tuple[Run, ...], sink: Sink) -> list[tuple[Block, int]]:
@@ -145,61 +193,46 @@ def _write_run(run: Run, sink: Sink) -> Block:
     return Block(put(sink, numbers.tobytes()))
 
 
+class _GroupForm:
+    kind = "group"
+
+    def make(self, blocks: Blocks, patch: bytes, shared: Shared) -> Group:
+        if 0 < len(patch) < _PATCH_HEAD.size:
+            raise _malformed()
+        runs = [_run_in(block, size) for block, size in blocks if size < _TAIL_BIT]
+        # A tail keeps the page of one combination of runs, so each combination has its own.
+        group = _UnreadGroup(tuple(runs), shared.part(blocks, partial(_tail, blocks)), patch)
+        if not 0 <= group.dead <= group.size:
+            raise _malformed()
+        return group
+
+    def fits(self, part: Group, patch: bytes) -> bool:
+        # Which of its entries are dead may differ between roots that store a group alike.
+        return part.patch == patch and not part.dead
+
+
+def _tail(blocks: Blocks) -> Tail:
+    if blocks and blocks[-1][1] >= _TAIL_BIT:
+        return Tail.in_block(blocks[-1][0], blocks[-1][1] - _TAIL_BIT)
+    return Tail(NO_ENTRIES)
+
+
 def open_groups(adjacency: Adjacency, top: Directory) -> None:
     """Give an empty adjacency the groups that ``top`` lists next."""
-    for _ in range(top.number()):
-        directory = top.next_directory()
-        while directory.has_more:
-            number, dead, tail_count, run_count = directory.numbers(4)
-            if number in adjacency.groups or number >= ID_MAX >> CHUNK_BITS:
-                raise directory.malformed()
-            runs = tuple([(directory.next_name(), size) for size in directory.numbers(run_count)])
-            nodes = int.from_bytes(directory.data(), "little", signed=True)
-            tail = directory.data() if tail_count <= _SHORT_TAIL_MAX else directory.next_name()
-            form = (runs, dead, nodes, tail_count, tail)
-            make = partial(_group, directory, *form)
-            # Which of its entries are dead may differ between roots that store a group alike.
-            adjacency.groups[number] = make() if dead else directory.share(form, make)
-            adjacency.is_stored = True
-
-
-def _group(
-    directory: Directory,
-    runs: tuple[tuple[bytes, int], ...],
-    dead: int,
-    nodes_with_dead: int,
-    tail_count: int,
-    tail: bytes,
-) -> Group:
-    group = Group(None)
-    group.runs = tuple([directory.share(run, partial(_run, directory, *run)) for run in runs])
-    group.size = tail_count + sum([size for _, size in runs])
-    group.dead, group.nodes_with_dead = dead, nodes_with_dead
-    if dead > group.size or not -1 <= nodes_with_dead < _NODE_BITS_END:
-        raise directory.malformed()
-    if tail_count > _SHORT_TAIL_MAX:
-        return _UnreadGroup(group, directory.block(tail), tail_count)
-    if tail_count:
-        table = _tail_of(tail, tail_count)
-        if table is None:
-            raise directory.malformed()
-        group.set_tail(table, None)
-    return group
-
-
-def _run(directory: Directory, name: bytes, size: int) -> Run:
-    return _UnreadRun(directory.block(name), size)
+    adjacency.is_stored = True
+    open_parts(adjacency, "groups", _GroupForm(), top)
 
 
 def adopt_groups(adjacency: Adjacency, source: Source) -> None:
     """Exchange the runs and tails that have been written for stored ones."""
-    for number, group in list(adjacency.groups.items()):
+    if isinstance(groups := adjacency.groups, Unopened):
+        groups.locate(source)
+        return
+    for group in list(groups.values()):
         runs = _stored_runs(group.runs, source)
         if runs != group.runs:
-            group.runs, group.page = runs, None
-        tail = group.tail_block
-        if tail is not None and tail.locate(source) and group.tail_extent is not tail.extent:
-            adjacency.groups[number] = _UnreadGroup(group, tail, group.tail_count)
+            group.runs, group.page, group.older.page = runs, None, None
+        group.older.adopt(source)
     if adjacency.is_stored:  # another root may have exchanged the runs of groups that it shares
         adjacency.exchanged()
 
@@ -208,11 +241,11 @@ def _stored_runs(runs: tuple[Run, ...], source: Source) -> tuple[Run, ...]:
     for count in range(len(runs), 1, -1):
         known = runs[count - 1].merged_into
         if known is not None and known[0] == runs[: count - 1] and known[1].locate(source):
-            runs = (_UnreadRun(known[1], sum(map(len, runs[:count]))), *runs[count:])
+            runs = (_run_in(known[1], sum(map(len, runs[:count]))), *runs[count:])
             break
     return tuple(
         [
-            _UnreadRun(run.block, len(run))
+            _run_in(run.block, len(run))
             if run.block is not None
             and run.block.locate(source)
             and run.extent is not run.block.extent

@@ -249,7 +249,7 @@ def _open_part(directory: Directory) -> Part:
     names = tuple([directory.next_name() for _ in range(0, size, 1 << bits)])
     first, lasts = directory.data(), tuple([directory.data() for _ in names])
     form = (size, width, bits, first, lasts, names)
-    run = directory.share(("entries", form), partial(_run, directory, *form))
+    run = directory.shared.part(("entries", form), partial(_run, directory, *form))
     packed = directory.data()
     if not packed:
         return run, None

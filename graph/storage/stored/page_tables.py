@@ -8,13 +8,14 @@ NumPy cannot check such positions, so this file must. It keeps two rules:
 
 * A table holds a reference to every array that it points at, and is never changed.
 * A position is an entry of a table plus an offset that lies in that entry's array: the low bits of
-  an id, or the offsets of a run, which ``groups.py`` has checked. An id that no chunk has is led to
-  an array of zeros.
+  an id, or the offsets of a run. An id that no chunk has is led to an array of zeros. The offsets
+  of a run are checked each time that they are read, since a file can rot after its verification.
 """
 
 from __future__ import annotations
 
 from collections.abc import Mapping, Sequence
+from copy import copy
 from functools import cache
 from types import SimpleNamespace
 from typing import Any
@@ -22,6 +23,7 @@ from typing import Any
 import numpy as np
 import numpy.typing as npt
 
+from rayft.graph.errors import CorruptionError
 from rayft.graph.values.vector import IntArray
 
 __all__ = ["CellPages", "ListPage", "ListPages"]
@@ -34,6 +36,7 @@ _ORIGIN = 8
 _ADDRESSES = 2**62
 # The filter for edited ids has so many places for each edit, or more.
 _FILTER_PLACES = 32
+_NONE: IntArray = np.empty(0, dtype=np.int64)
 
 
 class Memory:
@@ -76,10 +79,33 @@ def _table(positions: Mapping[int, int], absent: int) -> IntArray:
     return table
 
 
+class _Exceptions:
+    """Finds the few ids whose values are not where a page table points. ``ids`` ascend."""
+
+    __slots__ = ("_filter", "_ids")
+
+    def __init__(self, ids: IntArray) -> None:
+        self._ids = ids
+        self._filter = np.zeros(1 << (_FILTER_PLACES * len(ids)).bit_length(), dtype=np.bool_)
+        self._filter[ids & (len(self._filter) - 1)] = True
+
+    def among(self, ids: IntArray) -> tuple[IntArray, IntArray] | None:
+        """The rows of ``ids`` that are exceptions, and their places among all exceptions."""
+        if not len(self._ids):
+            return None
+        rows = self._filter.take(ids & (len(self._filter) - 1)).nonzero()[0]
+        if not len(rows):
+            return None
+        suspects = ids.take(rows)
+        places = self._ids.searchsorted(suspects)
+        hits = self._ids.take(places, mode="clip") == suspects
+        return rows[hits], places[hits]
+
+
 class CellPages:
     """The cells of a chunked array, whose chunks have ``2 ** bits`` ids each."""
 
-    __slots__ = ("_bits", "_edited", "_edits", "_fields", "_filter", "_held")
+    __slots__ = ("_bits", "_edited", "_edits", "_fields", "_held")
 
     def __init__(self, dtypes: Sequence[Any], chunks: Mapping[int, Layers], bits: int) -> None:
         self._bits = bits
@@ -99,10 +125,8 @@ class CellPages:
                 cells += edits.values()
         edited = np.array(ids, dtype=np.int64)
         order = np.argsort(edited)
-        self._edited = edited[order]
+        self._edited = _Exceptions(edited[order])
         self._edits = np.array(cells, dtype=np.int64).reshape(-1, len(dtypes))[order].T
-        self._filter = np.zeros(1 << (_FILTER_PLACES * len(ids)).bit_length(), dtype=np.bool_)
-        self._filter[edited & (len(self._filter) - 1)] = True
 
     def gather(self, ids: IntArray) -> tuple[Array, ...]:
         """Read the cells at ``ids`` into one new array for each field."""
@@ -114,19 +138,26 @@ class CellPages:
             positions = table.take(numbers, mode="clip")
             positions += offsets
             out.append(memory.take(positions))
-        if len(self._edited):
-            rows = np.flatnonzero(self._filter.take(ids & (len(self._filter) - 1)))
-            if len(rows):
-                suspects = ids.take(rows)
-                places = self._edited.searchsorted(suspects)
-                hits = self._edited.take(places, mode="clip") == suspects
-                rows, places = rows[hits], places[hits]
-                for target, cells in zip(out, self._edits, strict=True):
-                    target[rows] = cells[places]
+        if (edited := self._edited.among(ids)) is not None:
+            rows, places = edited
+            for target, cells in zip(out, self._edits, strict=True):
+                target[rows] = cells[places]
         return tuple(out)
 
 
 _INTEGERS = _memory(np.dtype(np.int64))
+
+
+def _check(starts: IntArray, stops: IntArray, limits: Any) -> None:
+    """Raise ``CorruptionError`` unless each start is at most its stop, and that at most its limit.
+
+    The numbers are compared without their signs, so a negative one is above any limit but -1.
+    """
+    ends = stops.view(np.uint64)
+    wrong = starts.view(np.uint64) > ends
+    wrong |= ends > limits.view(np.uint64)
+    if np.count_nonzero(wrong):
+        raise CorruptionError("a block of the stored graph has changed since it was verified")
 
 
 class ListPage:
@@ -134,24 +165,46 @@ class ListPage:
 
     An entry is a relationship and then a neighbour. A node's entries are those from ``starts`` to
     before ``stops``, counted from the position ``first``. ``parts`` has the arrays of relationships
-    and neighbours that they lie in, each with the number of its first entry.
+    and neighbours that they lie in, each with the number of its first entry. If ``stops`` lies in a
+    mapped file, none of them may be above ``limit``, which is -1 otherwise.
+
+    ``exceptions`` has a few nodes for which all that is out of date, the lengths of their lists,
+    and their entries.
     """
 
-    __slots__ = ("first", "longest", "parts", "positions", "starts", "stops")
+    __slots__ = ("exceptions", "first", "limit", "longest", "parts", "positions", "starts", "stops")
 
     def __init__(
-        self, starts: IntArray, stops: IntArray, first: int, parts: list[tuple[int, IntArray]]
+        self,
+        starts: IntArray,
+        stops: IntArray,
+        first: int,
+        parts: list[tuple[int, IntArray]],
+        limit: int = -1,
     ) -> None:
         self.starts, self.stops, self.first, self.parts = starts, stops, first, parts
+        self.limit = limit
         self.positions = _position(starts), _position(stops), first
         self.longest = int((stops - starts).max())
+        self.exceptions: tuple[list[int], list[int], IntArray] | None = None
 
     @staticmethod
     def of_run(offsets: IntArray, relationships: IntArray) -> ListPage:
         """The lists of a stored run, whose ``relationships`` are every second number of a block."""
         pairs = relationships.base
-        assert isinstance(pairs, np.ndarray) and len(pairs) == 2 * offsets.item(-1)
-        return ListPage(offsets[:-1], offsets[1:], _position(pairs), [(0, pairs)])
+        assert isinstance(pairs, np.ndarray) and len(pairs) == 2 * len(relationships)
+        parts = [(0, pairs)]
+        return ListPage(offsets[:-1], offsets[1:], _position(pairs), parts, len(relationships))
+
+    def with_exceptions(
+        self, nodes: IntArray, counts: IntArray, lists: tuple[IntArray, IntArray]
+    ) -> ListPage:
+        """The same as ``with_lists`` for a few nodes, but this page's arrays are not copied."""
+        page, pairs = copy(self), np.empty(2 * len(lists[0]), dtype=np.int64)
+        pairs[0::2], pairs[1::2] = lists
+        page.exceptions = nodes.tolist(), counts.tolist(), pairs
+        page.longest = max(self.longest, *page.exceptions[1])
+        return page
 
     @staticmethod
     def with_lists(
@@ -175,12 +228,18 @@ class ListPage:
             starts, stops = np.zeros(size, dtype=np.int64), np.zeros(size, dtype=np.int64)
         else:
             starts, stops = stored.starts.copy(), stored.stops.copy()
+            _check(starts, stops, np.int64(stored.limit))
         stops[nodes] = ends = np.cumsum(counts) + shift
         starts[nodes] = ends - counts
         return ListPage(starts, stops, first, [(shift, pairs), *(stored.parts if stored else ())])
 
     def list_of(self, node: int) -> tuple[IntArray, IntArray]:
         """Views of the relationships and neighbours of one node."""
+        if self.exceptions is not None and node in self.exceptions[0]:
+            nodes, counts, pairs = self.exceptions
+            place = nodes.index(node)
+            entries = pairs[2 * sum(counts[:place]) : 2 * sum(counts[: place + 1])]
+            return entries[0::2], entries[1::2]
         start, stop = self.starts.item(node), self.stops.item(node)
         for shift, pairs in self.parts:
             if 0 <= 2 * (start - shift) < len(pairs):
@@ -196,7 +255,7 @@ class ListPages:
     relationships = _INTEGERS
     neighbours = Memory(np.dtype(np.int64), _ORIGIN + 8)
 
-    __slots__ = ("_bits", "_held", "_tables", "longest")
+    __slots__ = ("_bits", "_excepted", "_exceptions", "_held", "_limits", "_tables", "longest")
 
     def __init__(self, pages: Mapping[int, ListPage], bits: int) -> None:
         self._bits = bits
@@ -207,17 +266,36 @@ class ListPages:
             _table({number: page.positions[place] for number, page in pages.items()}, nothing)
             for place in range(3)
         ]
+        self._limits = _table({number: page.limit for number, page in pages.items()}, 0)
         self.longest = max([page.longest for page in self._held], default=0)
+        ids: list[int] = []
+        lengths: list[int] = []
+        lists = [_NONE]
+        for number in sorted(pages):
+            if (exceptions := pages[number].exceptions) is not None:
+                ids += [(number << bits) + node for node in exceptions[0]]
+                lengths += exceptions[1]
+                lists.append(exceptions[2])
+        pairs, counts = np.concatenate(lists), np.array(lengths, dtype=np.int64)
+        self._excepted = _Exceptions(np.array(ids, dtype=np.int64))
+        self._exceptions = _position(pairs) + 2 * (np.cumsum(counts) - counts), counts, pairs
 
     def of(self, ids: IntArray) -> tuple[IntArray, IntArray]:
-        """The position of each node's first entry, and the number of its entries."""
+        """The position of each node's first entry, and the number of its entries.
+
+        Raises ``CorruptionError`` if they would lead out of a block.
+        """
         numbers = ids >> self._bits
         numbers += 1
         offsets = ids & ((1 << self._bits) - 1)
         of_starts, of_stops, firsts = self._tables
         starts = _INTEGERS.take(of_starts.take(numbers, mode="clip") + offsets)
         counts = _INTEGERS.take(of_stops.take(numbers, mode="clip") + offsets)
+        _check(starts, counts, self._limits.take(numbers, mode="clip"))
         counts -= starts
         starts += starts
         starts += firsts.take(numbers, mode="clip")
+        if (excepted := self._excepted.among(ids)) is not None:
+            rows, places = excepted
+            starts[rows], counts[rows] = self._exceptions[0][places], self._exceptions[1][places]
         return starts, counts

@@ -48,7 +48,7 @@ __all__ = ["Lender", "adopt", "blocks_of", "open_root", "write_root"]
 # Gives a root that is being opened an index that it then need not build, or else None.
 Lender = Callable[[Root, IndexInfo], Index | None]
 
-_VERSION = 1
+_VERSION = 2
 # The segments of the change log in one directory have their numbers in a range of this length.
 _TRANSACTIONS_PER_DIRECTORY = 16_384
 
@@ -153,14 +153,14 @@ def open_root(
         lend: is asked for each index that would have to be filled.
 
     Raises:
-        CorruptionError: a block is missing, or a directory is damaged or of a later version.
+        CorruptionError: a block is missing, or a directory is damaged or of another version.
     """
     directory = Directory(source, top, shared)
     version = directory.number()
     if version != _VERSION:
         raise CorruptionError(
             f"the graph is stored in version {version}, but this server reads version {_VERSION}; "
-            "upgrade it"
+            "use the release that wrote it"
         )
     try:
         return _open(directory, saved, lend)
@@ -205,19 +205,20 @@ def _index(root: Root, info: IndexInfo, saved: Saved | None, lend: Lender | None
 
 def _open_array(root: Root, place: int, array: Chunked, top: Directory) -> None:
     # What is kept with a chunk depends on the names of labels and types, or on the heap.
-    role: Hashable
+    kind: Hashable
+    heap_name = None
     if isinstance(array, Column):
         array.counts = [0, *top.numbers(TAGS - 1)]
         array.suspicion = top.number(), top.number()
-        role = place, "column"
+        kind = "column", place
         if _uses_heap(array):
             heap = top.next_directory()
-            array.heap, role = open_heap(heap), (place, heap.name)
+            array.heap, heap_name = open_heap(heap), heap.name
     elif isinstance(array, Bitmap):
-        role = "label", root.label_names.names[place - 1] if place else None
+        kind = "label", root.label_names.names[place - 1] if place else None
     else:
-        role = "relationships", "\0".join(map(repr, root.type_names.names))
-    open_chunks(array, top, role)
+        kind = "relationships", "\0".join(map(repr, root.type_names.names))
+    open_chunks(array, top, kind, heap_name)
 
 
 def _open_changes(top: Directory) -> ChangeLog:

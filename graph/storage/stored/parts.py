@@ -1,0 +1,238 @@
+"""The directories of a piece's *parts*: the chunks of an array, or the groups of an adjacency.
+
+A part is stored as blocks, which its forks mostly have too, and a short *patch* with what differs
+from them. The two are listed apart, so that a fork repeats only the patches::
+
+    top -> a directory for each 256 parts: their patches
+             -> a listing for each 16 parts: their blocks
+
+Opened roots share equal listings. A piece makes the objects for its parts at its first use
+(``Unopened``), and takes those that another opened root has already. So an opened fork costs what
+it has changed in the pieces that it uses.
+"""
+
+from __future__ import annotations
+
+import threading
+import weakref
+from collections.abc import Callable, Hashable, Iterable, Iterator, MutableMapping
+from functools import partial
+from itertools import groupby
+from typing import Any, NamedTuple, Protocol, TypeVar
+
+from rayft.graph.limits import ID_MAX
+from rayft.graph.storage.chunked import CHUNK_BITS
+from rayft.graph.storage.stored.blocks import (
+    Block,
+    Directory,
+    Listing,
+    Shared,
+    Sink,
+    Source,
+    Steps,
+)
+
+__all__ = ["Blocks", "Form", "StoredPart", "Unopened", "open_parts", "write_parts"]
+
+_DIRECTORY_BITS = 8
+_LISTING_BITS = 4
+
+T = TypeVar("T")
+# The blocks of one part, each with its number of entries.
+Blocks = tuple[tuple[Block, int], ...]
+StoredPart = tuple[Blocks, bytes]
+
+
+class Form(Protocol[T]):
+    """Makes the parts of one piece."""
+
+    # Parts of one kind with the same number and blocks may be equal.
+    @property
+    def kind(self) -> Hashable: ...
+
+    def make(self, blocks: Blocks, patch: bytes, shared: Shared) -> T:
+        """A part that has not been read. Raises ``CorruptionError``."""
+
+    def fits(self, part: T, patch: bytes) -> bool:
+        """Whether another root's part with the same blocks can stand for one with this patch."""
+
+
+class _Listed(dict[int, Blocks]):
+    """An opened listing: the blocks of each part that has any."""
+
+    __slots__ = ("__weakref__", "name")
+
+    def __init__(self, parent: Directory, name: bytes) -> None:
+        self.name = name
+        listing = parent.directory(name)
+        while listing.has_more:
+            number, count = listing.numbers(2)
+            if number >= ID_MAX >> CHUNK_BITS:
+                raise listing.malformed()
+            self[number] = tuple([(listing.next_block(), size) for size in listing.numbers(count)])
+
+    def blocks(self) -> list[Block]:
+        return [block for blocks in self.values() for block, _ in blocks]
+
+
+class _Opened(NamedTuple):
+    """An opened directory. ``places`` has the low bits of the numbers of the parts with patches."""
+
+    listings: tuple[_Listed, ...]
+    first: int
+    places: bytes
+    lengths: tuple[int, ...]
+    patches: bytes
+
+    def numbers(self) -> set[int]:
+        return {self.first + place for place in self.places}.union(*self.listings)
+
+    def parts(self) -> Iterator[tuple[int, StoredPart]]:
+        """Yield each part with its number, ascending."""
+        blocks: dict[int, Blocks] = {}
+        for listed in self.listings:
+            blocks.update(listed)
+        patches, start = {}, 0
+        for place, length in zip(self.places, self.lengths, strict=True):
+            patches[self.first + place] = self.patches[start : start + length]
+            start += length
+        for number in sorted(blocks.keys() | patches.keys()):
+            yield number, (blocks.get(number, ()), patches.get(number, b""))
+
+
+class Unopened(MutableMapping[int, T]):
+    """Stands for a stored piece's dictionary of parts until one of the parts is needed.
+
+    It then makes the dictionary, and puts that in its own place: the ``attribute`` of ``piece``.
+    """
+
+    def __init__(
+        self, piece: object, attribute: str, form: Form[T], opened: list[_Opened], shared: Shared
+    ) -> None:
+        self._piece, self._attribute = weakref.ref(piece), attribute
+        self._form, self._opened, self._shared = form, opened, shared
+        self._count = sum([len(directory.numbers()) for directory in opened])
+        self._parts: dict[int, T] | None = None
+        self._lock = threading.Lock()
+
+    def stored(self) -> Iterator[tuple[int, StoredPart]]:
+        """Yield each part as it was stored, with its number, ascending."""
+        for directory in self._opened:
+            yield from directory.parts()
+
+    def locate(self, source: Source) -> None:
+        """Find the blocks that have moved."""
+        for directory in self._opened:
+            for listed in directory.listings:
+                for block in listed.blocks():
+                    block.locate(source)
+
+    @property
+    def size_bytes(self) -> int:
+        """The bytes of the patches, which are all that other roots do not share."""
+        return sum([len(directory.patches) for directory in self._opened])
+
+    def _open(self) -> dict[int, T]:
+        with self._lock:
+            if self._parts is None:
+                self._parts = {number: self._part(number, *part) for number, part in self.stored()}
+                if (piece := self._piece()) is not None:
+                    setattr(piece, self._attribute, self._parts)
+            return self._parts
+
+    def _part(self, number: int, blocks: Blocks, patch: bytes) -> T:
+        # Of the parts with a patch only the first is offered to other roots. That is the parent's
+        # as a rule, and an entry for each fork's own would take as much memory as the part itself.
+        form, key = self._form, (self._form.kind, number, blocks, not patch)
+        known: T | None = self._shared.get(key)
+        if known is not None and form.fits(known, patch):
+            return known
+        part = form.make(blocks, patch, self._shared)
+        if known is None:
+            self._shared[key] = part
+        return part
+
+    def copy(self) -> dict[int, T]:
+        return self._open().copy()
+
+    def __getitem__(self, number: int) -> T:
+        return self._open()[number]
+
+    def __setitem__(self, number: int, part: T) -> None:
+        self._open()[number] = part
+
+    def __delitem__(self, number: int) -> None:
+        del self._open()[number]
+
+    def __iter__(self) -> Iterator[int]:
+        if self._parts is not None:
+            return iter(self._parts)
+        return (number for directory in self._opened for number in sorted(directory.numbers()))
+
+    def __len__(self) -> int:
+        return self._count if self._parts is None else len(self._parts)
+
+
+def write_parts(
+    parts: MutableMapping[int, T], write: Callable[[T], StoredPart], sink: Sink, top: Listing
+) -> Steps[None]:
+    """Write the parts of a piece that nobody changes, and list their directories in ``top``.
+
+    ``write`` gives the sink the blocks of one part.
+    """
+    stored: Iterable[tuple[int, StoredPart]]
+    if isinstance(parts, Unopened):
+        stored = ((number, _kept(part, sink)) for number, part in parts.stored())
+    else:
+        stored = ((number, write(parts[number])) for number in sorted(parts))
+    count = 0
+    for high, some in groupby(stored, lambda item: item[0] >> _DIRECTORY_BITS):
+        top.directories.append((yield from _write_directory(high << _DIRECTORY_BITS, some, sink)))
+        count += 1
+    top.numbers(count)
+
+
+def _kept(part: StoredPart, sink: Sink) -> StoredPart:
+    for block, _ in part[0]:
+        block.keep(sink)  # it has a place, so the sink has it afterwards
+    return part
+
+
+def _write_directory(
+    first: int, parts: Iterable[tuple[int, StoredPart]], sink: Sink
+) -> Steps[bytes]:
+    directory, patches = Listing(), {}
+    for _, some in groupby(parts, lambda item: item[0] >> _LISTING_BITS):
+        listing = Listing()
+        for number, (blocks, patch) in some:
+            if blocks:
+                listing.numbers(number, len(blocks), *[size for _, size in blocks])
+                listing.leaves += [block.name for block, _ in blocks]
+            if patch or not blocks:
+                patches[number - first] = patch
+            yield
+        if listing.leaves:
+            directory.directories.append(listing.put(sink))
+    directory.numbers(first)
+    directory.data(bytes(patches.keys()))
+    directory.numbers(*map(len, patches.values()))
+    directory.data(b"".join(patches.values()))
+    return directory.put(sink)
+
+
+def open_parts(piece: Any, attribute: str, form: Form[Any], top: Directory) -> None:
+    """Set a piece's dictionary, its ``attribute``, to the parts that ``top`` lists next."""
+    opened = [_open_directory(top.next_directory()) for _ in range(top.number())]
+    setattr(piece, attribute, Unopened(piece, attribute, form, opened, top.shared))
+
+
+def _open_directory(directory: Directory) -> _Opened:
+    first, places = directory.number(), directory.data()
+    lengths, patches = directory.numbers(len(places)), directory.data()
+    if first >= ID_MAX >> CHUNK_BITS or sum(lengths) != len(patches):
+        raise directory.malformed()
+    listings = [
+        directory.shared.part(("listing", name), partial(_Listed, directory, name))
+        for name in directory.directories
+    ]
+    return _Opened(tuple(listings), first, places, lengths, patches)
