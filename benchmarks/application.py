@@ -22,7 +22,7 @@ from bolt_client import Connection, Statement
 from bolt_peers import Figures, compare, parser_for_peers, take_turns
 
 BATCH = 5_000
-MIX = "mix: a fifth are writes"
+READS, WRITES, MIX = "all reads", "all writes", "mix: a fifth are writes"
 WRITE_FRACTION = 0.2
 
 
@@ -40,16 +40,22 @@ async def fill(address: str, size: int) -> None:
         connection.close()
 
 
-def requests_of(name: str, size: int) -> Callable[[], bytes]:
-    """A function that makes BEGIN, RUN and PULL for one statement, or for the mix."""
+def requests_of(name: str, size: int, database: str = "") -> Callable[[], bytes]:
+    """A function that makes BEGIN, RUN and PULL for one statement, or for one of several."""
     rng = Random()
     if name == MIX:
-        reads, writes = ([requests_of(n, size) for n in part] for part in (shop.READS, shop.WRITES))
-        return lambda: rng.choice(writes if rng.random() < WRITE_FRACTION else reads)()
+        reads, writes = (requests_of(part, size, database) for part in (READS, WRITES))
+        return lambda: (writes if rng.random() < WRITE_FRACTION else reads)()
+    if name in (READS, WRITES):
+        part = shop.READS if name == READS else shop.WRITES
+        makers = [requests_of(each, size, database) for each in part]
+        return lambda: rng.choice(makers)()
     query, draw = (shop.READS | shop.WRITES)[name]
     names = list(draw(rng, size))
     modes = (False, True) if name in shop.READS else (False,)
-    statements = [Statement(query, names, read=read, managed=True) for read in modes]
+    statements = [
+        Statement(query, names, read=read, managed=True, database=database) for read in modes
+    ]
     return lambda: rng.choice(statements).request(list(draw(rng, size).values()))
 
 

@@ -34,6 +34,7 @@ TINY: dict[str, tuple[list[str], dict[str, Any], int]] = {
 WITH_SERVERS = {
     "application",
     "bolt_peers",
+    "branch_speed",
     "branches",
     "bulk_import",
     "databases",
