@@ -22,16 +22,11 @@ from collections.abc import Iterator
 from contextlib import suppress
 from pathlib import Path
 
-__all__ = ["ProcessMemory", "RealMemory", "machine_bytes"]
+__all__ = ["ProcessMemory", "RealMemory", "cgroup_folders", "machine_bytes"]
 
 _M_ARENA_MAX = -8  # malloc.h of glibc
 _RAW, _MEM, _OBJ = range(3)  # PyMemAllocatorDomain of Python's C API
-# The file with a cgroup's limit, and where its hierarchy is mounted, by the controllers that
-# /proc/self/cgroup names: none in version 2.
-_CGROUP_FILES = {
-    "": ("sys/fs/cgroup", "memory.max"),
-    "memory": ("sys/fs/cgroup/memory", "memory.limit_in_bytes"),
-}
+_CGROUP_FILES = {1: "memory.limit_in_bytes", 2: "memory.max"}  # with the limit, by version
 
 
 class ProcessMemory:
@@ -134,7 +129,13 @@ def machine_bytes(root: Path = Path("/")) -> int:
 
 
 def _cgroup_limits(root: Path) -> Iterator[int]:
-    """The limits of this process's cgroups and of those above them (cgroups(7)).
+    for version, folder in cgroup_folders("memory", root):
+        with suppress(OSError, ValueError):  # "max" is no limit
+            yield int((folder / _CGROUP_FILES[version]).read_text())
+
+
+def cgroup_folders(controller: str, root: Path) -> Iterator[tuple[int, Path]]:
+    """The version and the folder of this process's cgroups, and of those above them (cgroups(7)).
 
     A container may see its own cgroup at the top, under a path that does not exist for it.
     """
@@ -143,10 +144,8 @@ def _cgroup_limits(root: Path) -> Iterator[int]:
     except OSError:
         return
     for line in lines:
-        _, controllers, path = line.split(":", 2)
-        for controller in _CGROUP_FILES.keys() & controllers.split(","):
-            mount, name = _CGROUP_FILES[controller]
-            own = Path(path.lstrip("/"))
+        _, controllers, path = line.split(":", 2)  # version 2 names no controllers
+        if not controllers or controller in controllers.split(","):
+            mount, own = root / "sys/fs/cgroup", Path(path.lstrip("/"))
             for group in (own, *own.parents):
-                with suppress(OSError, ValueError):  # "max" is no limit
-                    yield int((root / mount / group / name).read_text())
+                yield (1, mount / controller / group) if controllers else (2, mount / group)

@@ -33,11 +33,15 @@ from ray.exceptions import RayError
 from ray.util.scheduling_strategies import NodeAffinitySchedulingStrategy
 
 from rayft.actors import limits
+from rayft.actors.execution.engine_factory import NewEngine
 from rayft.graph.algorithms.catalogue import Job, run_here
+from rayft.graph.algorithms.procedures import algorithm_procedures
 from rayft.graph.cypher.runtime.budget import Budget, QueryLimits
+from rayft.graph.engine import Engine
 from rayft.graph.errors import GraphError, LimitError
+from rayft.graph.gds.procedures import gds_procedures
 
-__all__ = ["TaskRunner"]
+__all__ = ["TaskRunner", "engine_with_tasks"]
 
 log = structlog.get_logger()
 
@@ -108,6 +112,13 @@ class TaskRunner:
         columns, used_bytes = outcome
         budget.charge(used_bytes)
         return dict(columns)
+
+
+def engine_with_tasks() -> NewEngine:
+    """Make a factory of engines whose graph algorithms share one ``TaskRunner``."""
+    runner = TaskRunner()
+    algorithms = {**algorithm_procedures(runner), **gds_procedures(runner)}
+    return lambda own, functions, load: Engine({**algorithms, **own}, functions, load)
 
 
 @contextmanager

@@ -15,6 +15,7 @@ from rayft.actors.execution.reader_pool import checkpoint
 from rayft.actors.execution.recording import Recording
 from rayft.actors.rpc.replies import Reply, Status
 from rayft.actors.rpc.requests import Request, Statement
+from rayft.graph.cypher.temporal.values import Moment
 from rayft.graph.engine import Prepared, Result, Transaction
 from rayft.graph.errors import GraphError
 from rayft.graph.storage.store import Root
@@ -67,6 +68,9 @@ class OpenTransaction:
     peak_bytes: int = 0  # the greatest loan of memory since the query log has looked
     parameters_loan: object = None  # of the memory that its last large request takes
     job: Any = None  # the algorithm or projection that it runs (``graph/gds/jobs.py``)
+    began: Moment | None = None  # its time of day, once it has started on a view
+    # Is called when it is aborted or closed, while a reader has a part in it (``readers/``).
+    on_end: Callable[[OpenTransaction], None] | None = None
     mutex: threading.Lock = field(default_factory=threading.Lock)  # held while a statement runs
 
     @property

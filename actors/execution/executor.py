@@ -2,7 +2,8 @@
 
 A transaction reads one view of its database. Its writes stay its own until COMMIT hands them to the
 state machine's writer. Every statement takes the same way (``_run``): it is tried in the short
-lane, and moves to a reader thread if the engine finds that it is not small.
+lane, and moves to a reader thread if the engine finds that it is not small. A server that may have
+reader actors offers it to those first (``hand_over``).
 
 The client has seen nothing of a transaction before its first statement is answered. So that
 statement runs on the newest view, and may run again: if another open transaction has written the
@@ -33,7 +34,7 @@ from rayft.actors.execution.projections import caller_of, check_catalog_access
 from rayft.actors.execution.query_log import QueryLog
 from rayft.actors.execution.query_settings import DEFAULT_QUERIES, QuerySettings
 from rayft.actors.execution.recording import Recording
-from rayft.actors.execution.results import Cursor
+from rayft.actors.execution.results import Cursor, ReaderCursor
 from rayft.actors.execution.rights import Guard
 from rayft.actors.execution.runtime import Runtime, Task
 from rayft.actors.execution.scheduler import Replies, Scheduler, Trial
@@ -56,6 +57,7 @@ from rayft.actors.rpc.requests import (
 from rayft.bolt.records import decode_parameters
 from rayft.graph.cypher.runtime.budget import TERMINATED, Caller, QueryLimits
 from rayft.graph.cypher.syntax import Mode
+from rayft.graph.cypher.temporal.values import Moment
 from rayft.graph.engine import BatchOutcome, Engine, Prepared, Result, Transaction, run_batch
 from rayft.graph.errors import GraphError
 from rayft.graph.privileges import Restrictions
@@ -81,6 +83,8 @@ class Executor:
     """
 
     databases: Databases  # ``set_functions`` sets it
+    # Has a reader actor run a request as of a log index, or else calls the task (``readers/``).
+    hand_over: Callable[[RequestContext, int, Task], None] | None = None
 
     def __init__(
         self,
@@ -240,8 +244,30 @@ class Executor:
                 return reply
         if type(request) is Begin and request.only_if_small:
             return context.reply(Status.DECLINED)
-        self.scheduler.long(self._run, context)
+        if self.hand_over is None:
+            self.scheduler.long(self._run, context)
+        elif request.size <= limits.SHORT_REQUEST_BYTES_MAX:
+            self._offer(context)
+        else:
+            self.scheduler.long(self._run_large, context)
         return None
+
+    def _run_large(self, context: RequestContext) -> Reply | None:
+        """Try a large request as a small statement, in a reader thread, and then offer it."""
+        reply = self._run(context, short=True)
+        if reply is None or reply.status is not Status.DECLINED:
+            return reply
+        self._offer(context)
+        return None
+
+    def _offer(self, context: RequestContext) -> None:
+        view = context.transaction and context.transaction.view
+        assert self.hand_over is not None and view is not None, "the statement was tried"
+        self.hand_over(context, view.index, partial(self.scheduler.long, self._run, context))
+
+    def run_here(self, context: RequestContext) -> Reply | None:
+        """Run a statement in the calling reader thread, and return its reply, as a ``Step``."""
+        return self._run(context)
 
     def _run(self, context: RequestContext, *, short: bool = False) -> Reply | None:
         """Run a statement and return its reply, or None if it must run again.
@@ -281,10 +307,9 @@ class Executor:
         assert view is not None, "the transaction has begun"
         query_limits = self.limits_of(transaction)
         if not transaction.may_write:
-            work = self.reader(
-                database, view.root, query_limits, explicit=not transaction.autocommit
-            )
-            transaction.work = work
+            explicit, began = not transaction.autocommit, transaction.began or runtime.now()
+            work = self.reader(database, view.root, query_limits, explicit=explicit, now=began)
+            transaction.work, transaction.began = work, began
             return work
         newest = database.leader_view
         if newest is not None and newest.term == view.term and newest.index >= view.index:
@@ -294,11 +319,12 @@ class Executor:
             recording = Recording(database.engine, view.ids, query_limits, runtime.now, runtime.rng)
             transaction.recording, work = recording, recording.begin(view.root.fork())
         else:
+            transaction.began = runtime.now()
             work = Transaction(
                 database.engine,
                 view.root,
                 view.ids,
-                now=runtime.now(),
+                now=transaction.began,
                 random=runtime.rng,
                 limits=query_limits,
                 explicit=True,
@@ -309,7 +335,13 @@ class Executor:
         return work
 
     def reader(
-        self, database: Database, root: Root, query_limits: QueryLimits, *, explicit: bool = False
+        self,
+        database: Database,
+        root: Root,
+        query_limits: QueryLimits,
+        *,
+        explicit: bool = False,
+        now: Moment | None = None,
     ) -> Transaction:
         """Make a read-only transaction of the engine on ``root``."""
         runtime = self.runtime
@@ -317,7 +349,7 @@ class Executor:
             database.engine,
             root,
             None,
-            now=runtime.now(),
+            now=now or runtime.now(),
             random=runtime.rng,
             read_only=True,
             limits=query_limits,
@@ -496,8 +528,11 @@ class Executor:
         reply.committed = reply.status is not Status.DONE
         return reply
 
-    def pull(self, context: RequestContext, cursor: Cursor) -> None:
+    def pull(self, context: RequestContext, cursor: Cursor | ReaderCursor) -> None:
         """Schedule the reply to a Pull or Discard request on an open cursor."""
+        if isinstance(cursor, ReaderCursor):
+            cursor.pull(context)
+            return
         at_hand = cursor.result.held is not None or type(context.request) is Discard
         lane = self.scheduler.short if at_hand else self.scheduler.long
         lane(partial(self._pull, cursor), context)

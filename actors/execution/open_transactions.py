@@ -15,7 +15,7 @@ from rayft.actors import limits
 from rayft.actors.execution.context import OpenTransaction, RequestContext, Stage
 from rayft.actors.execution.database import Database
 from rayft.actors.execution.failures import no_room, terminated, timed_out, transaction_gone
-from rayft.actors.execution.results import Cursor
+from rayft.actors.execution.results import Cursor, ReaderCursor
 from rayft.actors.rpc.replies import Reply, Status
 from rayft.actors.rpc.requests import Begin
 from rayft.bolt import status as codes
@@ -40,7 +40,7 @@ class OpenTransactions:
         self._mutex = threading.Lock()
         self._open: dict[tuple[int, int], OpenTransaction] = {}
         self._explicit = 0
-        self._cursors: dict[tuple[int, int], Cursor] = {}
+        self._cursors: dict[tuple[int, int], Cursor | ReaderCursor] = {}
         # Why the last transactions and cursors were closed whose time was up, or that were evicted.
         self._reasons: deque[tuple[tuple[int, int], Reason]] = deque(maxlen=limits.TRANSACTIONS_MAX)
 
@@ -110,7 +110,7 @@ class OpenTransactions:
 
     # ----------------------------------------------------------------- cursors
 
-    def add_cursor(self, cursor: Cursor) -> None:
+    def add_cursor(self, cursor: Cursor | ReaderCursor) -> None:
         """Keep a cursor until its transaction closes. Raises ``GraphError`` at the cursor limit."""
         transaction = cursor.transaction
         with self._mutex:
@@ -123,7 +123,7 @@ class OpenTransactions:
                 self._cursors[transaction.gateway, cursor.id] = cursor
                 transaction.cursors.add(cursor.id)
 
-    def cursor(self, gateway: int, identity: int) -> Cursor:
+    def cursor(self, gateway: int, identity: int) -> Cursor | ReaderCursor:
         """Look up an open cursor. Raises ``GraphError`` if there is none."""
         cursor = self._cursors.get((gateway, identity))
         if cursor is None:
@@ -136,7 +136,7 @@ class OpenTransactions:
             )
         return cursor
 
-    def remove_cursor(self, cursor: Cursor) -> None:
+    def remove_cursor(self, cursor: Cursor | ReaderCursor) -> None:
         with self._mutex:
             self._cursors.pop((cursor.transaction.gateway, cursor.id), None)
             cursor.transaction.cursors.discard(cursor.id)
@@ -155,6 +155,8 @@ class OpenTransactions:
             transaction.database.locks.release(transaction)
         if transaction.unwritten:  # or its gateway would answer COMMIT by itself
             self._send(transaction.gateway, [Reply(transaction.request.id, Status.ABORTED)])
+        if (on_end := transaction.on_end) is not None:
+            on_end(transaction)
 
     def evict(self, transaction: OpenTransaction, reason: Reason) -> None:
         """Abort a transaction, and release what it holds before its client's next request."""
@@ -182,6 +184,8 @@ class OpenTransactions:
         transaction.work = transaction.recording = transaction.parameters_loan = None
         if transaction.may_write:
             transaction.database.locks.release(transaction)
+        if (on_end := transaction.on_end) is not None:
+            on_end(transaction)
 
     def close_clients(self, gateway: int, connection: int | None = None) -> None:
         """Close the transactions of a connection that is gone, or those of a whole gateway."""

@@ -58,6 +58,8 @@ class QuerySettings:
     edition: str = EDITIONS[0]
     # The number of databases from which on CREATE DATABASE is refused.
     databases_max: int = limits.DATABASES_MAX
+    # The reader actors of each server (``readers/``); None: as its cores and its load demand.
+    readers: int | None = None
 
     def seconds(self, timeout_ms: int) -> float:
         """The time limit of a transaction whose client asked for ``timeout_ms`` (0: for none)."""

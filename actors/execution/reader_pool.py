@@ -29,8 +29,11 @@ from rayft.actors.execution.runtime import Load, Task
 from rayft.bolt import status as codes
 from rayft.graph.errors import LimitError
 
-__all__ = ["ReaderPool", "checkpoint", "seconds_waited"]
+__all__ = ["SWITCH_INTERVAL_SECONDS", "ReaderPool", "checkpoint", "seconds_waited"]
 
+# A thread that wants the interpreter waits no longer than this for another one that computes
+# (Python's default is 5 ms): heartbeats must not wait for queries.
+SWITCH_INTERVAL_SECONDS = 0.001
 # A task that has run for so long counts as long, even if it has mostly slept.
 LONG_SECONDS = 1.0
 # A task that has waited so long for a turn goes on without one.

@@ -14,7 +14,7 @@ from typing import Any, NamedTuple
 
 from rayft.actors import limits
 from rayft.actors.bookmarks import bookmark_of
-from rayft.actors.execution.context import RequestContext
+from rayft.actors.execution.context import OpenTransaction, RequestContext
 from rayft.actors.rpc.dialects import DIALECTS
 from rayft.actors.rpc.replies import Reply, Status
 from rayft.bolt.columns import encode_columns
@@ -29,7 +29,7 @@ from rayft.graph.result import statistics_map
 from rayft.graph.storage.write_set import Counters
 from rayft.graph.values.vector import Vector
 
-__all__ = ["Cursor", "reply_without_rows"]
+__all__ = ["Cursor", "ReaderCursor", "reply_without_rows"]
 
 # Errors that a query meets at some row: the rows before it are results.
 _ROW_ERRORS = (CypherTypeError, CypherArgumentError)
@@ -180,6 +180,14 @@ class Cursor:
         if plan is None:
             return _cached_summary(summary)
         return _encode_summary(summary, {"profile" if result.profiled else "plan": plan})
+
+
+class ReaderCursor(NamedTuple):
+    """A result that a reader has (``readers/``). ``pull`` passes a Pull or Discard on to it."""
+
+    id: int
+    transaction: OpenTransaction
+    pull: Callable[[RequestContext], None]
 
 
 def reply_without_rows(context: RequestContext, index: int, **marks: bool) -> Reply:

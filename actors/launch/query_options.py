@@ -28,6 +28,7 @@ __all__ = ["check_import_directory", "query_options", "read_query_options"]
 SECONDS_MAX = 86_400
 MEBIBYTES_MAX = 1 << 20
 DATABASES_MAX = 100_000
+READERS_MAX = 256
 # An empty server takes about 160 MiB, and data may take 70% of the limit.
 SERVER_MEBIBYTES_MIN, SERVER_MEBIBYTES_MAX = 256, 1 << 26
 
@@ -55,6 +56,14 @@ query_options = flags(
         show_default=True,
         help="Maximum memory of one query for sorting, grouping, collecting and the rows of a "
         "write, in MiB.",
+    ),
+    click.option(
+        "--readers",
+        metavar="COUNT",
+        default="auto",
+        show_default=True,
+        help="Reader processes of each server, which run long reads on further cores. With auto, "
+        "their number follows the machine's cores and the load; on two cores there is none.",
     ),
     click.option(
         "--slow_query_threshold_ms",
@@ -138,6 +147,7 @@ def read_query_options(
     query_execution_timeout_sec: str,
     memory_limit: str,
     query_memory_limit: str,
+    readers: str,
     slow_query_threshold_ms: str,
     read_level: str,
     isolation_level: str,
@@ -172,6 +182,7 @@ def read_query_options(
         download_bytes_max=download << 20,
         edition=edition,
         databases_max=read_number("--max_databases", max_databases, DATABASES_MAX),
+        readers=None if readers == "auto" else read_number("--readers", readers, READERS_MAX, 0),
     )
 
 

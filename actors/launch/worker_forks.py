@@ -37,6 +37,7 @@ PREPARED = (
     "ray._private.workers.default_worker",
     "rayft.actors.server.server_actor",
     "rayft.actors.server.server_process",
+    "rayft.actors.server.reader_actor",
     "rayft.actors.gateway.gateway_actor",
     "rayft.actors.gateway.gateway",
 )

@@ -50,7 +50,7 @@ from rayft.actors.rpc.message_order import Unacknowledged
 from rayft.actors.rpc.receiver_threads import receive_all
 from rayft.actors.rpc.replies import Reply, lost_replies
 
-__all__ = ["Channels", "Mailbox"]
+__all__ = ["Channels", "Mailbox", "receive_frames"]
 
 log = structlog.get_logger()
 
@@ -147,6 +147,8 @@ class Channels:
         self.secret = secrets.token_bytes(SECRET_BYTES)
         # Takes connections from other Ray clusters, and what proves that they may call.
         self.switchboard: tuple[Callable[[Connection], None], bytes] | None = None
+        # Takes the connection of the reader with a number, and must release it.
+        self.serve_reader: Callable[[int, Connection], None] = lambda _, one: one.release()
         self.endpoints: tuple[str, ...] = ()
         self._peers: dict[int, Connection] = {}  # channels that this server has opened
         self._wanted: dict[int, bytes] = {}  # secrets of the servers to which there should be one
@@ -324,7 +326,9 @@ class Channels:
                 if stranger in self._strangers:
                     self._strangers.remove(stranger)
         if greeting.caller is Caller.SERVER:
-            _receive_frames(connection, self._take_from_server)
+            receive_frames(connection, self._take_from_server)
+        elif greeting.caller is Caller.READER:
+            self.serve_reader(greeting.sender, connection)
         elif self.switchboard is not None and greeting.caller is Caller.BRIDGE:
             try:
                 self.switchboard[0](connection)
@@ -376,10 +380,10 @@ class Channels:
             for replies in channel.broke():
                 self._mailbox.reply(key, replies)
 
-        _receive_frames(connection, take, ended)
+        receive_frames(connection, take, ended)
 
 
-def _receive_frames(
+def receive_frames(
     connection: Connection, take: Callable[[Frame], None], ended: Callable[[], None] = lambda: None
 ) -> None:
     """Pass a connection's frames to ``take`` until it ends or is malformed, then release it."""

@@ -65,6 +65,7 @@ class Caller(IntEnum):
     SERVER = 1
     GATEWAY = 2
     BRIDGE = 3  # an actor of another Ray cluster: see ``bridge.py``, also for its secret
+    READER = 4  # of the server that listens; the sender is the number that this has given it
 
 
 class FrameKind(IntEnum):
@@ -76,6 +77,7 @@ class FrameKind(IntEnum):
     ACKNOWLEDGEMENT = 4  # nothing but the numbers in its head
     CALL = 5  # to an actor of another Ray cluster; the number is the call's
     RESULT = 6  # of that call
+    READER = 7  # between a server and its reader, in either direction (``readers/messages.py``)
 
 
 @dataclass(frozen=True, slots=True)

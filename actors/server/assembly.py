@@ -31,6 +31,8 @@ from rayft.actors.raft.core import RaftCore
 from rayft.actors.raft.membership import Membership
 from rayft.actors.raft.messages import Applied
 from rayft.actors.raft.ready import Restored, Role, SnapshotMark
+from rayft.actors.readers.fleet import Fleet
+from rayft.actors.readers.link import NewReader
 from rayft.actors.rpc.envelope import Sender
 from rayft.actors.rpc.peer_messages import Connected, ImageWanted, SendNote
 from rayft.actors.rpc.replies import Reply
@@ -120,6 +122,8 @@ class Surroundings(Runtime):
     new_engine: NewEngine = Engine
     core: Mapping[str, Any] = field(default_factory=dict)  # further fields of ``CoreConfig``
     neighbours: NeighbourFiles | None = None  # saved graphs of vector indexes
+    new_reader: NewReader | None = None  # None: this server can have no reader actors
+    cores: int = 1  # that the servers of this machine may use together
 
 
 class Inbox:
@@ -367,11 +371,16 @@ class Assembly:
             may_note=lambda: self.replica.format >= formats.COMMITTED_RECORDS,
         )
         self._build_loop(identity)
+        has_files = self.machine.has_graph and settings.log_size_snapshot_threshold >= 0
+        new_reader = around.new_reader if has_files else None
+        self.fleet = Fleet(self.machine, self.snapshots, new_reader, around.cores)
         self.dispatcher = Dispatcher(self.machine, inform)
 
-    def _share_machine(self) -> None:
+    def _share_machine(self) -> int:
+        """Set the default memory limit, and return how many servers share the machine."""
         servers = servers_on_host(self.core.membership, self.settings.address)
         self.executor.memory.share_machine(servers)
+        return servers
 
     def _flush_replies(self) -> float:
         return self.executor.scheduler.flush()
@@ -481,6 +490,7 @@ class Assembly:
 
     def stop(self) -> None:
         """Stop the threads after their queued tasks. What was acknowledged is durable already."""
+        self.fleet.stop()
         self.short_lane.stop()
         self.machine_thread.stop()
         self.log_thread.stop()
@@ -516,7 +526,7 @@ class Assembly:
 
     def sweep(self) -> None:
         """Do the periodic work: drop requests that waited too long, and report connections."""
-        self._share_machine()
+        self.fleet.sweep(self._share_machine())
         self.machine.reading.shed()
         self.reclaimer.sweep()
         self.machine_thread.worker.submit(self._scrubber.sweep)

@@ -307,8 +307,15 @@ class Dispatcher:
             place = LogPlace(replica.command_index, replica.applied_term, replica.cluster_id)
             self._backups.begin(context, place, replica.format)
 
+        def offer(context: RequestContext, view: View) -> None:
+            here = partial(self._machine.host.submit, begin)
+            if (hand_over := self._executor.hand_over) is None:
+                here()
+            else:
+                hand_over(context, view.index, here)
+
         self._transactions.open(context)
-        self._read(context, lambda *_: self._machine.host.submit(begin))
+        self._read(context, offer)
 
     def _command(self, context: RequestContext) -> None:
         self._require_graph()

@@ -8,6 +8,7 @@ from typing import Any
 from rayft.actors.databases.directory import SYSTEM_DATABASE
 from rayft.actors.raft.core import RaftCore
 from rayft.actors.raft.ready import Role
+from rayft.actors.readers.fleet import Fleet
 from rayft.actors.rpc.replies import Reply, Status
 from rayft.actors.rpc.requests import Request
 from rayft.actors.state_machine.log_only import LogOnlyReplica
@@ -66,7 +67,9 @@ def _about_all_databases(request: Request, machine: StateMachine) -> list[tuple[
     ]
 
 
-def storage_info(request: Request, machine: StateMachine, directory: DataDirectory) -> Reply:
+def storage_info(
+    request: Request, machine: StateMachine, directory: DataDirectory, fleet: Fleet
+) -> Reply:
     """The reply to SHOW STORAGE INFO: rows of (server id, item, value) as PackStream.
 
     ``health``, ``refused_writes`` and its ``refusal`` in words have rows if they are not empty. A
@@ -96,6 +99,7 @@ def storage_info(request: Request, machine: StateMachine, directory: DataDirecto
         ("long_queries", scheduler.long_running),
         ("waiting_queries", scheduler.waiting),
         ("waiting_writes", machine.writer.waiting_count),
+        *fleet.storage_items(),
     ]
     refused = machine.room.refused_writes()
     texts = {"refused_writes": refused, "refusal": refusal_text(refused), "health": machine.health}

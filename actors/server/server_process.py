@@ -23,15 +23,15 @@ import structlog
 from rayft.actors import driver_without_pandas  # noqa: F401  # before neo4j
 from rayft.actors.addresses import Place
 from rayft.actors.errors import DirectoryRefused, DiskFailure, Outdated, Restart, ServerRemoved
-from rayft.actors.execution.algorithms import TaskRunner
-from rayft.actors.execution.engine_factory import NewEngine
-from rayft.actors.execution.reader_pool import ReaderPool
+from rayft.actors.execution.algorithms import engine_with_tasks
+from rayft.actors.execution.reader_pool import SWITCH_INTERVAL_SECONDS, ReaderPool
 from rayft.actors.formats import installed_version, outdated_text
 from rayft.actors.logs import configure_logs, event_file
 from rayft.actors.oom_score import take_oom_score_of_parent
 from rayft.actors.process_memory import RealMemory
 from rayft.actors.raft.messages import PeerDown, TransferLeadership, Unreachable
 from rayft.actors.raft.ready import Role
+from rayft.actors.readers.sizing import usable_cores
 from rayft.actors.rpc import requests
 from rayft.actors.rpc.bridge import Switchboard, bridge_secret
 from rayft.actors.rpc.channels import Channels
@@ -45,25 +45,20 @@ from rayft.actors.server.administration_server import GatewayGone, GatewayMet, P
 from rayft.actors.server.assembly import Assembly, Inbox, Surroundings
 from rayft.actors.server.info import raft_info, restarting, storage_info
 from rayft.actors.server.mailbox import ServerMailbox
+from rayft.actors.server.reader_launcher import ReaderLauncher
 from rayft.actors.server.server_loop import ServerLoop
 from rayft.actors.server.server_settings import ServerSettings
 from rayft.actors.server.timer import Timer
 from rayft.actors.state_machine.events import NOBODYS_TOKEN
 from rayft.actors.storage.data_directory import DataDirectory, removed_text
 from rayft.actors.storage.neighbour_files import NeighbourFiles
-from rayft.graph.algorithms.procedures import algorithm_procedures
-from rayft.graph.engine import Engine
 from rayft.graph.errors import CorruptionError
-from rayft.graph.gds.procedures import gds_procedures
 from rayft.graph.storage.spare_memory import SPARE_MEMORY
 
 __all__ = ["ServerProcess"]
 
 log = structlog.get_logger()
 
-# A thread that wants the interpreter waits no longer than this for another one that computes
-# (Python's default is 5 ms): heartbeats must not wait for queries.
-SWITCH_INTERVAL_SECONDS = 0.001
 EXIT_STATUS_FAILURE = 70  # sysexits.h: internal software error
 EXIT_STATUS_RESTART = 75  # sysexits.h: temporary, try again
 HANDOVER_POLL_SECONDS = 0.005
@@ -135,8 +130,12 @@ class ServerProcess:
             tell_readers=self._transport.announce_readers,
             removed=self._removed,
             dismiss=lambda peer: self._transport.dismiss(peer, _left_text(peer)),
-            new_engine=_engine_with_tasks(TaskRunner()),
+            new_engine=engine_with_tasks(),
             neighbours=NeighbourFiles(self._directory.path / "neighbours"),
+            new_reader=ReaderLauncher(
+                settings.server_id, self._directory.path, settings.queries, self._channels
+            ),
+            cores=usable_cores(),
         )
         self._assembly = Assembly(
             settings, self._directory, self._transport, self._inbox, surroundings, self._inform
@@ -379,13 +378,7 @@ class ServerProcess:
             log.info("an operator wants a restart")
             self._restart_wanted.set()
             return restarting(request, server_id)
-        return storage_info(request, machine, self._directory)
-
-
-def _engine_with_tasks(runner: TaskRunner) -> NewEngine:
-    """Make a factory of engines whose graph algorithms are run by ``runner``."""
-    algorithms = {**algorithm_procedures(runner), **gds_procedures(runner)}
-    return lambda own, functions, load: Engine({**algorithms, **own}, functions, load)
+        return storage_info(request, machine, self._directory, self._assembly.fleet)
 
 
 def _left_text(server_id: int) -> str:

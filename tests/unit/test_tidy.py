@@ -60,6 +60,7 @@ RAY_FILES = {
     "actors/server/server_actor.py",
     "actors/server/server_process.py",
     "actors/launch/supervisor.py",
+    "actors/server/reader_launcher.py",
     "actors/rpc/bridge.py",
     "actors/rpc/transport.py",
 }

@@ -59,6 +59,14 @@ _STORAGE = {
     "long_queries": ("rayft_long_queries", "Long queries that share the processor"),
     "waiting_queries": ("rayft_waiting_queries", "Queries that wait for their turn"),
     "waiting_writes": ("rayft_waiting_writes", "Writes that wait to be executed"),
+    "readers": ("rayft_readers", "Reader processes that take reads"),
+    "reader_memory": ("rayft_reader_memory_bytes", "Memory of the server's readers"),
+    "reader_queries": ("rayft_reader_queries", "Queries that run in readers"),
+    "queries_run_by_readers": (
+        "rayft_queries_run_by_readers",
+        "Queries that readers have run since the server started",
+    ),
+    "readers_lost": ("rayft_readers_lost", "Readers that have died since the server started"),
 }
 
 

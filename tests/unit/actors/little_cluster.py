@@ -138,6 +138,7 @@ class Server:
                 spawn=lambda name, task: task(),
                 neighbours=self.neighbours,
                 process_memory=self.memory,
+                **cluster.further_surroundings(self),
             ),
             self.inform,
         )
@@ -229,7 +230,7 @@ class Server:
     def inform(self, request: Request) -> Reply:
         if isinstance(request, RaftInfo):
             return raft_info(request, self.core, self.machine.replica)
-        return storage_info(request, self.machine, self.directory)
+        return storage_info(request, self.machine, self.directory, self.assembly.fleet)
 
     def view(self) -> Any:
         return self.machine.replica.database.view()
@@ -266,6 +267,10 @@ class LittleCluster:
             "address": f"10.0.0.{server_id}:7000",
         }
         return ServerSettings(**{**fields, **self._settings})
+
+    def further_surroundings(self, server: Server) -> dict[str, Any]:
+        """Fields of ``Surroundings`` that a subclass gives a server."""
+        return {}
 
     def join(self) -> Server:
         """Start a server that waits to be added."""
