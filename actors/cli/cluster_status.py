@@ -39,6 +39,7 @@ class ServerStatus:
     disk_mib: int | None
     clients: int | None  # Bolt connections
     waiting: int | None  # statements that wait for their turn
+    readers: int | None  # reader processes that take reads
     may_be_stopped: bool  # writes go on without it
     bolt_address: str
     note: str
@@ -136,6 +137,7 @@ def status_of(
             disk_mib=_mebibytes(used.get((row["id"], "disk_usage"))),
             clients=clients.get(row["id"]),
             waiting=_waiting(used, row["id"]),
+            readers=used.get((row["id"], "readers")),
             may_be_stopped=leader is not None and spare >= (row["id"] in current),
             bolt_address=row["bolt_address"] or "",
             note=row["note"] or "",

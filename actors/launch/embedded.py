@@ -40,11 +40,16 @@ class EmbeddedDatabase:
     """
 
     def __init__(
-        self, directory: str | Path, port: int = 7687, allow_user_functions: bool = False
+        self,
+        directory: str | Path,
+        port: int = 7687,
+        allow_user_functions: bool = False,
+        readers: int | None = None,
     ) -> None:
         root = Path(directory).absolute()
         flags = [f"--durability_directory={root}", f"--port={port}"]
         flags += ["--allow_user_functions"] if allow_user_functions else []
+        flags += [] if readers is None else [f"--readers={readers}"]
         _check_free(plan_launch(parse(flags)))
         root.mkdir(mode=0o700, parents=True, exist_ok=True)
         self.name = database_name(root)

@@ -71,10 +71,8 @@ class Fleet:
         self._start_from = 0.0
 
     def storage_items(self) -> list[tuple[str, int]]:
-        """The rows of SHOW STORAGE INFO about readers; none where there can be none."""
+        """The rows of SHOW STORAGE INFO about readers."""
         links, now = self.handover.links, self._clock()
-        if self._executor.hand_over is None:
-            return []
         return [
             ("readers", sum(link.is_ready(now) for link in links)),
             ("reader_memory", sum(link.memory_bytes for link in links)),

@@ -43,6 +43,7 @@ WITH_SERVERS = {
     "idle",
     "load",
     "mapped_files",
+    "readers",
     "retrieval",
     "snapshot_latency",
     "streaming",

@@ -412,6 +412,13 @@ def test_storage_info_of_all_servers(cluster: Cluster) -> None:
     items = {"vertex_count", "edge_count", "average_degree", "memory_usage", "disk_usage"}
     items |= {"memory_limit", "data_memory", "query_memory", "transactions_stopped_for_memory"}
     items |= {"long_queries", "waiting_queries", "waiting_writes", "database_memory"}
+    items |= {
+        "readers",
+        "reader_memory",
+        "reader_queries",
+        "queries_run_by_readers",
+        "readers_lost",
+    }
     assert {(r["server id"], r["item"]) for r in records} == {
         (s, i) for s in SERVERS for i in items
     }

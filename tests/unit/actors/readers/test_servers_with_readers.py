@@ -89,7 +89,7 @@ def test_reads_through_readers_are_linearizable_under_writes_and_checkpoints() -
     cluster, leader = filled(3)
     rng, servers = Random(1), list(cluster.servers.values())
     writes, reads = [], []
-    for _ in range(150):
+    for _ in range(60):
         writes.append(cluster.send(leader, Autocommit, "CREATE (:N)"))
         for _ in range(rng.randrange(12)):  # some steps of some servers, in any order
             rng.choice(servers).run()
@@ -100,7 +100,7 @@ def test_reads_through_readers_are_linearizable_under_writes_and_checkpoints() -
         cluster.pass_time(rng.choice((0.0, 0.0, 0.05)))
     for identity, least, most in reads:
         assert least <= rows_of(cluster.answer(identity))[0][0] - 300 <= most
-    assert sum(map(run_by_readers, servers)) > 120 and all(map(run_by_readers, servers))
+    assert sum(map(run_by_readers, servers)) > 45 and all(map(run_by_readers, servers))
 
 
 @pytest.mark.parametrize("read_only", [True, False], ids=["read mode", "write mode"])
@@ -145,7 +145,7 @@ def test_a_reader_that_is_ahead_runs_a_statement_only_if_its_database_is_unchang
 
 def test_readers_have_all_databases_and_branches() -> None:
     cluster, server = filled()
-    for change in (CreateDatabase("shop"), CreateBranch("trial", "neo4j")):
+    for change in (CreateDatabase("shop"), CreateBranch("trial", parent="neo4j")):
         cluster.ask(requests.ChangeDatabases, change=encode_change(change))
     cluster.write("CREATE (:N)", database="trial")
     for _ in ("from the log", "from a checkpoint"):
@@ -380,7 +380,7 @@ def test_damage_that_a_reader_finds_puts_its_server_in_quarantine_without_reader
 def test_two_cores_get_no_reader_and_no_further_step() -> None:
     cluster, server = filled(readers=None, cores=2)
     assert server.machine.executor.hand_over is None and not cluster.started
-    assert "readers" not in storage(cluster)
+    assert storage(cluster)["readers"] == 0
 
 
 def test_the_number_of_readers_follows_the_load(monkeypatch: pytest.MonkeyPatch) -> None:

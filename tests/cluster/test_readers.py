@@ -1,0 +1,131 @@
+"""Real reader actors, through the official driver."""
+
+from __future__ import annotations
+
+import os
+import signal
+import sys
+from collections.abc import Iterator
+from concurrent.futures import ThreadPoolExecutor
+from typing import Any
+
+import neo4j
+import psutil
+import pytest
+from neo4j.exceptions import ClientError, DatabaseError
+from running import PATIENCE_SECONDS, SERVERS, Cluster, eventually, new_place, values
+
+pytestmark = [pytest.mark.cluster, pytest.mark.slow]
+
+REGISTER = """
+import os, time, rayft
+
+def process():
+    time.sleep(0.01)  # a cheap statement would stay on the server
+    return os.getpid()
+
+def crash():
+    os._exit(1)
+
+def wait_for(path):
+    while not os.path.exists(path):
+        time.sleep(0.01)
+    return os.getpid()
+
+with rayft.connect() as database:
+    for function in (process, crash, wait_for):
+        database.register(function)
+"""
+FOREVER = "UNWIND range(1, 100000) AS a UNWIND range(1, 100000) AS b RETURN sum(a % b)"
+
+
+@pytest.fixture(scope="module")
+def cluster() -> Iterator[Cluster]:
+    with new_place() as place:
+        cluster = Cluster(place, "--allow_user_functions", "--readers=1")
+        cluster.start()
+        registering = place.run_program([sys.executable, "-c", REGISTER])
+        assert registering.wait() == 0, registering.output
+        yield cluster
+
+
+@pytest.fixture
+def driver(cluster: Cluster) -> Iterator[neo4j.Driver]:
+    """A driver on the leader's gateway, once every server has its reader."""
+    with cluster.driver(cluster.wait_until_whole()) as driver:
+        eventually(lambda: item(driver, "readers") == len(SERVERS), "each server has a reader")
+        yield driver
+
+
+def rows(driver: neo4j.Driver, query: str, **parameters: Any) -> list[Any]:
+    """The rows of a managed transaction in write mode, which is the driver's default."""
+    return [record.values() for record in driver.execute_query(query, parameters).records]
+
+
+def item(driver: neo4j.Driver, name: str) -> int:
+    """The sum of an item of SHOW STORAGE INFO over all servers."""
+    with driver.session() as session:
+        return sum(value for _, one, value in values(session, "SHOW STORAGE INFO") if one == name)
+
+
+def reader_of(driver: neo4j.Driver) -> int:
+    ((process,),) = rows(driver, "RETURN process()")
+    assert "ReaderActor" in psutil.Process(process).cmdline()[0]
+    return process
+
+
+def test_reads_see_each_write_and_algorithms_run(cluster: Cluster, driver: neo4j.Driver) -> None:
+    pids = {cluster.pid(server) for server in SERVERS}
+    count = "MATCH (n:N) WITH count(n) AS count RETURN count, process()"
+    for round_number, server in enumerate(SERVERS * 2, 1):
+        rows(driver, "UNWIND range(1, 1500) AS i CREATE (:N {i: i})-[:R]->()")
+        with cluster.driver(server) as other, other.session(default_access_mode="READ") as session:
+            ((found, process),) = values(session, count)
+        assert found == 1500 * round_number and process not in pids
+    assert len(rows(driver, "MATCH (n:N) RETURN n.i")) == 9000
+    rows(driver, "CALL gds.graph.project('all', '*', 'R')")
+    before = item(driver, "queries_run_by_readers")
+    components = "CALL gds.wcc.stream('all') YIELD componentId RETURN count(DISTINCT componentId)"
+    assert rows(driver, components) == [[9000]]
+    assert item(driver, "queries_run_by_readers") == before + 1
+
+
+def test_a_read_in_a_reader_is_terminated(driver: neo4j.Driver) -> None:
+    with ThreadPoolExecutor(1) as pool, driver.session() as session:
+        timed = neo4j.Query(FOREVER, timeout=PATIENCE_SECONDS)
+        running = pool.submit(rows, driver, timed)
+        eventually(lambda: item(driver, "reader_queries"), "a reader runs the query")
+        shown = values(session, "SHOW TRANSACTIONS YIELD transactionId, currentQuery")
+        values(session, "TERMINATE TRANSACTIONS $id", id=dict(map(reversed, shown))[FOREVER])
+        with pytest.raises(ClientError, match="terminated"):
+            running.result(PATIENCE_SECONDS)
+
+
+def test_a_managed_transaction_outlives_its_reader(cluster: Cluster, driver: neo4j.Driver) -> None:
+    killed, path = reader_of(driver), cluster.place.path / "go on"
+    with ThreadPoolExecutor(1) as pool:
+        running = pool.submit(rows, driver, "RETURN wait_for($path)", path=str(path))
+        try:
+            eventually(lambda: item(driver, "reader_queries"), "a reader runs the query")
+            os.kill(killed, signal.SIGKILL)
+        finally:
+            path.touch()
+        assert running.result(PATIENCE_SECONDS) == [[reader_of(driver)]] != [[killed]]
+
+
+def test_a_function_that_ends_its_process_ends_no_server(
+    cluster: Cluster, driver: neo4j.Driver
+) -> None:
+    servers = [cluster.pid(server) for server in SERVERS]
+    with pytest.raises(DatabaseError, match="Two reader processes"):
+        rows(driver, "RETURN crash()")
+    assert [cluster.pid(server) for server in SERVERS] == servers
+
+
+def test_a_reader_ends_with_its_server(cluster: Cluster, driver: neo4j.Driver) -> None:
+    process = psutil.Process(reader_of(driver))
+    cluster.kill(cluster.leader())
+    eventually(lambda: not process.is_running(), "the reader has ended")
+    cluster.wait_until_whole()
+    eventually(lambda: item(driver, "readers") == len(SERVERS), "each server has a reader again")
+    assert reader_of(driver) != process.pid
