@@ -147,9 +147,11 @@ def test_readers_have_all_databases_and_branches() -> None:
     cluster, server = filled()
     for change in (CreateDatabase("shop"), CreateBranch("trial", parent="neo4j")):
         cluster.ask(requests.ChangeDatabases, change=encode_change(change))
-    cluster.write("CREATE (:N)", database="trial")
+    cluster.write("CREATE (:N)", database="neo4j@trial")
     for _ in ("from the log", "from a checkpoint"):
-        counts = [in_reader(cluster, server, COUNT, database=d) for d in ("", "shop", "trial")]
+        counts = [
+            in_reader(cluster, server, COUNT, database=d) for d in ("", "shop", "neo4j@trial")
+        ]
         assert counts == [[[300]], [[0]], [[301]]]
         cluster.checkpoint(server)
         cluster.pass_time(0.2)
