@@ -108,6 +108,8 @@ class Handover:
 
     def _is_movable(self, context: RequestContext, transaction: OpenTransaction) -> bool:
         """Whether a reader can have all that a request needs."""
+        if context.position or transaction.position:  # a past state has the present's index
+            return False
         if type(context.request) is Backup:
             return True
         prepared, work, database = context.prepared, transaction.work, context.database

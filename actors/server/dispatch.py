@@ -249,7 +249,7 @@ class Dispatcher:
         request = context.request_as(requests.ReadPart)
         whole = self._transactions.find(request.gateway, request.transaction)
         context.database = self._machine.replica.database if whole is None else whole.database
-        self._transactions.open(context)
+        transaction = self._transactions.open(context)
         self._executor.guard.check_access(request, context.database.record)
         if self._prepare_writes(context):
             raise GraphError(_READ_ACCESS, code=ACCESS_MODE)
@@ -264,7 +264,7 @@ class Dispatcher:
             or whole.may_write
         ):
             raise GraphError(_STATE_GONE, code=codes.TRANSACTION_TERMINATED)
-        whole.used_at = context.received
+        whole.used_at, transaction.position = context.received, whole.position
         self._executor.begin(context, whole.view)
 
     def _outcome(self, context: RequestContext) -> None:

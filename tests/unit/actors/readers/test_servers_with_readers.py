@@ -12,7 +12,14 @@ from little_cluster import GATEWAY, Server
 from reader_cluster import ReaderCluster, rows_of, run_by_readers
 
 from rayft.actors import limits
-from rayft.actors.databases.changes import CreateBranch, CreateDatabase, DropDatabase, encode_change
+from rayft.actors.bookmarks import bookmark_of
+from rayft.actors.databases.changes import (
+    AlterDatabase,
+    CreateBranch,
+    CreateDatabase,
+    DropDatabase,
+    encode_change,
+)
 from rayft.actors.readers import handover, sizing
 from rayft.actors.rpc import requests
 from rayft.actors.rpc.replies import Reply, Status
@@ -158,6 +165,20 @@ def test_readers_have_all_databases_and_branches() -> None:
     identity = held(cluster, server, COUNT, database="shop")
     cluster.ask(requests.ChangeDatabases, change=encode_change(DropDatabase("shop")))
     assert code_of(cluster.answer(identity)) == codes.DATABASE_UNAVAILABLE
+
+
+def test_reads_of_the_past_stay_on_the_server() -> None:
+    cluster, server = filled()
+    keeping = AlterDatabase("neo4j", past_seconds=3600)
+    cluster.ask(requests.ChangeDatabases, change=encode_change(keeping))
+    earlier = f"neo4j@{bookmark_of(cluster.write('CREATE (:N)').index)}"
+    cluster.write("CREATE (:N)")
+    assert in_server(cluster, server, COUNT, kind=Begin, database=earlier, read_only=True) == [
+        [301]
+    ]
+    part = {"gateway": GATEWAY, "transaction": cluster._ids, "part": 0, "parts": 1}
+    assert in_server(cluster, server, COUNT, kind=requests.ReadPart, **part) == [[301]]
+    assert in_reader(cluster, server, COUNT) == [[302]]
 
 
 def test_a_large_request_and_a_part_of_a_result_go_to_a_reader() -> None:
