@@ -183,7 +183,7 @@ class LocalCluster:
 
     ``keep`` leaves the directory for inspection. ``constants`` are put in place of those of
     ``raft.json``. ``program`` is the ``memgraph_ha`` of another installation, and ``flags`` are
-    given to it.
+    given to it. ``root`` is the directory, which may hold the data of an earlier cluster.
     """
 
     def __init__(
@@ -193,8 +193,9 @@ class LocalCluster:
         servers: int = SERVERS,
         program: str = "",
         flags: Sequence[str] = (),
+        root: Path | None = None,
     ) -> None:
-        self.root = Path(tempfile.mkdtemp(prefix="rayft-"))
+        self.root = root or Path(tempfile.mkdtemp(prefix="rayft-"))
         self.directory = self.root / "data"
         self.log = self.root / "memgraph_ha.log"
         self.addresses = gateways(f"127.0.0.1:{free_ports(servers)}", servers)
