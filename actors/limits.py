@@ -224,11 +224,11 @@ LISTING_SECONDS_MAX = 2.0
 METADATA_BYTES_MAX = 4 * 2**10
 # Backups being fetched from one server at once: each holds a root, and a core while it is made.
 BACKUPS_MAX = 2
-# A backup that is being restored is in the log, and in the memory of every server, before it
+# An image that is being restored is in the log, and in the memory of every server, before it
 # becomes the graph; a graph takes some ten times as much. So a file that is larger than the memory
 # cannot become a graph there.
 RESTORE_BYTES_MAX = os.sysconf("SC_PAGE_SIZE") * os.sysconf("SC_PHYS_PAGES")
 # One request of a restore, in PackStream bytes.
 RESTORE_PART_BYTES_MAX = 1 * 2**20
-# A restore that is not gone on with for so long is given up; while it lasts no snapshots are taken.
+# A restore whose client is silent for so long is given up.
 RESTORE_IDLE_SECONDS_MAX = 60.0

@@ -6,8 +6,10 @@ A file gets its name only when it is whole, and a backup only after it was read 
 from __future__ import annotations
 
 import os
+import posixpath
+import stat
 from collections.abc import Iterable, Iterator
-from contextlib import AbstractContextManager, contextmanager, nullcontext
+from contextlib import AbstractContextManager, contextmanager, nullcontext, suppress
 from pathlib import Path
 from typing import Protocol
 
@@ -15,7 +17,7 @@ from rayft.actors.backup.file_names import backup_names, log_names
 from rayft.actors.backup.files import FILE_MODE, BackupRefused, ShowProgress, receive_backup
 from rayft.actors.backup.remote import RemoteFolder
 from rayft.actors.storage.backup_file import BackupHead
-from rayft.actors.storage.disk import sync, sync_directory
+from rayft.actors.storage.disk import make_directories, sync, sync_directory
 
 __all__ = ["Location", "location_of", "resolve"]
 
@@ -32,6 +34,9 @@ class Location(Protocol):
     def log_names(self) -> list[str]:
         """The names of the log files, the oldest first."""
 
+    def sizes(self, folder: str = "") -> dict[str, int]:
+        """The size of each file here or in a subfolder, by its name relative to this folder."""
+
     def exists(self, name: str) -> bool:
         """Whether there is a file of that name."""
 
@@ -42,13 +47,13 @@ class Location(Protocol):
         """Provide a backup as a file on this machine for the length of a ``with`` block."""
 
     def write(self, name: str, data: bytes) -> None:
-        """Write a log file whole, or not at all; it may replace one."""
+        """Write a file whole, or not at all. It may replace one, or be in a new subfolder."""
 
-    def read(self, name: str, size: int | None = None) -> bytes:
-        """Read a file, or its first ``size`` bytes."""
+    def read(self, name: str, size: int | None = None, offset: int = 0) -> bytes:
+        """Read a file, or at most ``size`` bytes of it from ``offset`` on."""
 
     def remove(self, name: str) -> None:
-        """Delete a file."""
+        """Delete a file, if it is there."""
 
 
 def location_of(text: str) -> Location:
@@ -89,6 +94,15 @@ class _Directory:
             self._path.mkdir(mode=0o700, parents=True, exist_ok=True)
             return os.listdir(self._path)
 
+    def sizes(self, folder: str = "") -> dict[str, int]:
+        found = {}
+        with _refusing(self._path / folder), suppress(FileNotFoundError):
+            for path in (self._path / folder).iterdir():
+                with suppress(FileNotFoundError):  # another program has just removed it
+                    if stat.S_ISREG((status := path.stat()).st_mode):
+                        found[posixpath.join(folder, path.name)] = status.st_size
+        return found
+
     def exists(self, name: str) -> bool:
         with _refusing(self._path / name):
             return (self._path / name).exists()
@@ -101,8 +115,9 @@ class _Directory:
 
     def write(self, name: str, data: bytes) -> None:
         path = self._path / name
-        temporary = path.with_name(f"{name}.part")
+        temporary = path.with_name(f"{path.name}.part")
         with _refusing(path):
+            make_directories(path.parent)
             try:
                 flags = os.O_WRONLY | os.O_CREAT | os.O_TRUNC
                 with open(os.open(temporary, flags, FILE_MODE), "wb") as file:
@@ -110,12 +125,13 @@ class _Directory:
                     file.flush()
                     sync(file.fileno())
                 os.replace(temporary, path)
-                sync_directory(self._path)
+                sync_directory(path.parent)
             finally:
                 temporary.unlink(missing_ok=True)
 
-    def read(self, name: str, size: int | None = None) -> bytes:
+    def read(self, name: str, size: int | None = None, offset: int = 0) -> bytes:
         with _refusing(self._path / name), (self._path / name).open("rb") as file:
+            file.seek(offset)
             return file.read(-1 if size is None else size)
 
     def remove(self, name: str) -> None:

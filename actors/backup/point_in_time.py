@@ -12,7 +12,7 @@ behind it are not.
 from __future__ import annotations
 
 import re
-from collections.abc import Iterable, Iterator, Mapping, Sequence
+from collections.abc import Iterable, Iterator, Sequence
 from dataclasses import dataclass, field
 from datetime import UTC, datetime
 from itertools import takewhile
@@ -25,13 +25,14 @@ from rayft.actors import formats
 from rayft.actors.backup.catalog import log_heads
 from rayft.actors.backup.files import BackupRefused
 from rayft.actors.backup.locations import Location
+from rayft.actors.backup.saved import SavedBackup
+from rayft.actors.backup.scratch import Scratch
 from rayft.actors.databases.directory import FIRST, DatabaseRecord, Directory
 from rayft.actors.raft.messages import Entry
 from rayft.actors.state_machine.committed_entries import CommandAssembler
 from rayft.actors.state_machine.replica import Replica
 from rayft.actors.storage.backup_file import (
     BackupHead,
-    Contents,
     DatabasesHead,
     LogPlace,
     write_databases,
@@ -178,9 +179,10 @@ def cut_of(commands: Iterable[tuple[int, int]], moment: datetime, after: int) ->
 
 
 def replay(
-    location: Location, plan: Plan, contents: Contents, roots: Mapping[int, Root], moment: datetime
+    location: Location, plan: Plan, backup: SavedBackup, moment: datetime, scratch: Scratch
 ) -> Replica:
     """Apply the archived log to a backup's graphs up to ``moment``. Raises ``BackupRefused``."""
+    contents, roots = backup.contents, backup.load(scratch)
     cut = _cut(location, plan, moment)
     replica = Replica()
     replica.has_branches = False
@@ -193,12 +195,15 @@ def replay(
             [structs.replace(FIRST, uuid=root.database, capture=root.changes.mode)]
         )
     replica.databases.restore(directory, roots)
+    scratch.graphs = {}
     replica.applied_index = plan.after
     try:
         for entry in _entries(location, plan.files, plan.after):
             if entry.index > cut:
                 break
             replica.apply(entry)
+            if scratch.is_due(len(entry.data)):
+                scratch.store({one.record.number: one.head for one in replica.databases.open})
     except GraphError as error:
         raise BackupRefused(f"the archived log cannot be applied: {error.message}") from error
     return replica

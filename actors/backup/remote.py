@@ -12,10 +12,12 @@ from __future__ import annotations
 
 import copy
 import logging
+import posixpath
 import re
 import threading
 from collections.abc import Callable, Iterable, Iterator
 from contextlib import contextmanager, suppress
+from functools import partial
 from pathlib import Path
 from typing import Any, TypeVar
 from urllib.parse import unquote
@@ -80,15 +82,23 @@ class RemoteFolder:
         return f"{self._shown}/{name}" if name else self._shown
 
     def names(self) -> list[str]:
-        return backup_names(self._call("", self._list))
+        return backup_names(self.sizes())
 
     def log_names(self) -> list[str]:
-        return log_names(self._call("", self._list))
+        return log_names(self.sizes())
 
-    def _list(self, files: Any) -> list[str]:
+    def sizes(self, folder: str = "") -> dict[str, int]:
+        path = f"{self._path}/{folder}" if folder else self._path or "/"
+        return {
+            posixpath.join(folder, entry["name"].rpartition("/")[2]): int(entry["size"] or 0)
+            for entry in self._call(folder, partial(self._list, path))
+            if entry["type"] != "directory"
+        }
+
+    def _list(self, path: str, files: Any) -> list[dict[str, Any]]:
         files.invalidate_cache()
         try:
-            return [path.rpartition("/")[2] for path in files.ls(self._path or "/", detail=False)]
+            return list(files.ls(path, detail=True))
         except FileNotFoundError as error:
             if (
                 getattr(error.__cause__, "response", {}).get("Error", {}).get("Code")
@@ -131,12 +141,16 @@ class RemoteFolder:
 
         self._call(name, upload)
 
-    def read(self, name: str, size: int | None = None) -> bytes:
-        path = f"{self._path}/{name}"
-        return bytes(self._call(name, lambda files: files.cat_file(path, start=0, end=size)))
+    def read(self, name: str, size: int | None = None, offset: int = 0) -> bytes:
+        path, end = f"{self._path}/{name}", None if size is None else offset + size
+        return bytes(self._call(name, lambda files: files.cat_file(path, start=offset, end=end)))
 
     def remove(self, name: str) -> None:
-        self._call(name, lambda files: files.rm_file(f"{self._path}/{name}"))
+        def delete(files: Any) -> None:
+            with suppress(FileNotFoundError):
+                files.rm_file(f"{self._path}/{name}")
+
+        self._call(name, delete)
 
     @contextmanager
     def _staged(self, files: Any, name: str) -> Iterator[str]:
@@ -144,7 +158,7 @@ class RemoteFolder:
         final = f"{self._path}/{name}"
         part = f"{final}.part"
         if not _is_object_store(files):
-            files.makedirs(self._path or "/", exist_ok=True)
+            files.makedirs(final.rpartition("/")[0] or "/", exist_ok=True)
         try:
             if self._connections.is_sftp:  # only the owner may read it, as on this machine
                 with files.ftp.open(part, "wb") as file, suppress(OSError):  # some know no modes

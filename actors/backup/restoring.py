@@ -12,19 +12,11 @@ from __future__ import annotations
 from collections.abc import Iterator, Mapping
 from dataclasses import dataclass
 from functools import partial
-from pathlib import Path
 from typing import Any
 
 from msgspec import structs
 
-from rayft.actors.backup.files import (
-    BackupRefused,
-    ShowProgress,
-    backup_contents,
-    backup_graphs,
-    check_restorable,
-    send_graph,
-)
+from rayft.actors.backup.files import BackupRefused, ShowProgress
 from rayft.actors.backup.remote_directory import (
     SET_FALLBACK,
     Run,
@@ -33,6 +25,8 @@ from rayft.actors.backup.remote_directory import (
     read_directory,
     setting_statements,
 )
+from rayft.actors.backup.saved import SavedBackup, SavedGraph
+from rayft.actors.backup.upload import Uploader
 from rayft.actors.databases.directory import (
     DEFAULT_ALIAS,
     DEFAULT_DATABASE,
@@ -68,18 +62,19 @@ class Restored:
 
 
 def restore_backup(
-    path: Path, run: Run, choice: Choice, progress: ShowProgress = lambda done, size: None
+    backup: SavedBackup, run: Run, choice: Choice, progress: ShowProgress = lambda done, size: None
 ) -> Restored:
-    """Restore a backup file.
+    """Restore a backup.
 
     Raises ``PartlyRestored``; or else ``BackupRefused`` or what ``run`` raises, and then no
     database has changed, unless the outcome of the last statement is unknown.
     """
-    contents = backup_contents(path)
-    restore = _Restore(contents, run, choice)
+    contents = backup.contents
+    restore = _Restore(contents, run, choice, progress)
+    graphs = backup.graphs({record.number for record in restore.targets})
     restore.check()
     try:
-        restore.send(backup_graphs(path), progress)
+        restore.send(graphs)
         restore.finish()
     except Exception as error:
         if not restore.done and not restore.created:
@@ -94,7 +89,10 @@ def restore_backup(
 class _Restore:
     """One restore, and how far it has come."""
 
-    def __init__(self, contents: Contents, run: Run, choice: Choice) -> None:
+    def __init__(
+        self, contents: Contents, run: Run, choice: Choice, progress: ShowProgress
+    ) -> None:
+        self._uploader = Uploader(replace=choice.replace, progress=progress)
         self._contents = contents
         self._run = run
         self._choice = choice
@@ -125,28 +123,18 @@ class _Restore:
                         "backup. Rename that database first"
                     )
             if holder and len(self.targets) > 1:
-                size = self._contents.sizes[record.number]
-                check_restorable(size, partial(self._run, name), replace=self._choice.replace)
+                self._uploader.check(partial(self._run, name))
 
-    def send(self, graphs: Iterator[tuple[int, Iterator[bytes]]], progress: ShowProgress) -> None:
+    def send(self, graphs: Iterator[tuple[int, SavedGraph]]) -> None:
         """Create the missing databases, and replace the graphs."""
-        records = {record.number: record for record in self.targets}
-        total, sent = sum(self._contents.sizes[number] for number in records), 0
-
-        def show(done: int, size: int) -> None:
-            progress(sent + done, total)
-
-        for number, pieces in graphs:
-            if number not in records:
-                continue
-            name, size = self.targets[records[number]], self._contents.sizes[number]
+        names = {record.number: name for record, name in self.targets.items()}
+        for number, graph in graphs:
+            name = names[number]
             if name not in self.existing:
                 self._command("CREATE DATABASE $name", name=name)
                 self.created.append(name)
-            run = partial(self._run, name)
-            send_graph(pieces, size, run, replace=self._choice.replace, progress=show)
+            self._uploader.send(graph, partial(self._run, name))
             self.done.append(name)
-            sent += size
 
     def finish(self) -> None:
         """Give the databases their settings and aliases."""

@@ -3,6 +3,7 @@
 The schedule follows the names of the backups that are there. So a command that is started anew goes
 on where the last one was, and one that starts again and again does not push the old ones out. Old
 backups are deleted only after a new one was checked, and never another cluster's (``catalog.py``).
+Then the blocks go that only those needed (``pruning.py``).
 """
 
 from __future__ import annotations
@@ -15,10 +16,12 @@ from prometheus_client import CollectorRegistry, Counter, Gauge, start_http_serv
 
 from rayft.actors.addresses import parse_address
 from rayft.actors.backup.catalog import backup_heads, clusters_of, expired_files, log_heads
-from rayft.actors.backup.file_names import made_at, name_at
+from rayft.actors.backup.file_names import made_at
 from rayft.actors.backup.files import BackupRefused
+from rayft.actors.backup.leases import Lease
 from rayft.actors.backup.locations import Location
 from rayft.actors.backup.log_archive import LogArchiver
+from rayft.actors.backup.pruning import prune
 from rayft.actors.storage.backup_file import BackupHead
 
 __all__ = ["BackupMetrics", "Schedule"]
@@ -26,8 +29,8 @@ __all__ = ["BackupMetrics", "Schedule"]
 # After a failure, if the next backup is not due before.
 RETRY = timedelta(minutes=5)
 
-# Makes a backup of that name in the location, or raises ``BackupRefused``.
-Make = Callable[[str], BackupHead]
+# Makes a backup of that name under a lease on the location, or raises ``BackupRefused``.
+Make = Callable[[str, Lease], BackupHead]
 
 
 class BackupMetrics:
@@ -101,21 +104,28 @@ class Schedule:
 
     def once(self) -> BackupHead:
         """Make a backup, and delete those that are too many. Raises as ``make`` does."""
-        taken = self._location.names()  # a wrong location is noticed before anything is sent
-        if self._archiver is not None:
-            self._archiver.before_backup()
-        name = name_at(self._now())
-        while name in taken:
-            name = name_at(made_at(name) + timedelta(seconds=1))
-        head = self._make(name)
-        self._metrics.newest(name)
-        log_cluster_id = "" if self._archiver is None else self._archiver.backup_made(name, head)
-        if self._keep:
-            try:
-                self._delete_expired(name, head, log_cluster_id)
-            except BackupRefused as error:
-                self._report(f"old backups could not be deleted: {error}")
+        self._location.names()  # a wrong location is noticed before anything is sent
+        archiver = self._archiver
+        if archiver is not None:
+            archiver.before_backup()
+        with Lease(self._location) as lease:
+            name = lease.claim_name(self._now())
+            head = self._make(name, lease)
+            self._metrics.newest(name)
+            log_cluster_id = "" if archiver is None else archiver.backup_made(name, head)
+            if self._keep:
+                self._free_space(lease, name, head, log_cluster_id)
         return head
+
+    def _free_space(self, lease: Lease, newest: str, made: BackupHead, log_cluster_id: str) -> None:
+        what = "old backups could not be deleted"
+        try:
+            self._delete_expired(newest, made, log_cluster_id)
+            what = "the space of deleted backups was not freed"
+            if not prune(lease):
+                self._report(f"{what} yet, because another backup is being made or has crashed")
+        except BackupRefused as error:
+            self._report(f"{what}: {error}")
 
     def _delete_expired(self, newest: str, made: BackupHead, log_cluster_id: str) -> None:
         heads = backup_heads(self._location)

@@ -28,7 +28,9 @@ from typing import Any, Final, TypeVar
 import neo4j
 from neo4j.exceptions import DriverError, Neo4jError
 
-from rayft.actors.backup.files import receive_backup, send_backup, temporary_file
+from rayft.actors.backup.files import receive_backup, temporary_file
+from rayft.actors.backup.saved import SavedBackup
+from rayft.actors.backup.upload import Uploader
 from rayft.actors.databases.directory import DEFAULT_DATABASE, SYSTEM_DATABASE
 from rayft.actors.storage.backup_file import BackupHead
 from rayft.bolt import status as codes
@@ -134,7 +136,8 @@ class Standby:
                 def step(statement: str, values: dict[str, Any]) -> list[list[Any]]:
                     return [record.values() for record in session.run(statement, values)]
 
-                send_backup(file, step, replace=True)
+                for _, graph in SavedBackup(file).graphs():
+                    Uploader(replace=True).send(graph, step)
         report(f"copied {head.nodes:,} nodes and {head.relationships:,} relationships")
 
     def followed(self) -> str:

@@ -14,6 +14,7 @@ import signal
 import sys
 from collections.abc import Callable, Iterator, Sequence
 from contextlib import ExitStack, contextmanager, suppress
+from dataclasses import dataclass
 from datetime import datetime, timedelta
 from functools import partial
 from pathlib import Path
@@ -26,17 +27,13 @@ from rich.console import Console
 from rich.progress import BarColumn, DownloadColumn, Progress, TransferSpeedColumn
 
 from rayft.actors.backup.catalog import Heads, backup_heads, clusters_of
-from rayft.actors.backup.files import (
-    BackupRefused,
-    ShowProgress,
-    inspect_backup,
-    load_graphs,
-    temporary_file,
-    verify_backup,
-)
+from rayft.actors.backup.files import BackupRefused, ShowProgress, temporary_file
+from rayft.actors.backup.incremental import IncrementalBackup
+from rayft.actors.backup.leases import Lease
 from rayft.actors.backup.locations import Location, location_of, resolve
 from rayft.actors.backup.log_archive import AnswerOfLog, LogArchiver
 from rayft.actors.backup.point_in_time import (
+    Plan,
     moment_of,
     plan_restore,
     read_chains,
@@ -46,12 +43,14 @@ from rayft.actors.backup.point_in_time import (
 )
 from rayft.actors.backup.remote_directory import listed
 from rayft.actors.backup.restoring import Choice, PartlyRestored, Restored, restore_backup
+from rayft.actors.backup.saved import SavedBackup
 from rayft.actors.backup.schedule import BackupMetrics, Schedule
+from rayft.actors.backup.scratch import Scratch
 from rayft.actors.bookmarks import bookmark_of
 from rayft.actors.cli.command_client import Failed, HostPort, Unknown, address_option, connected
 from rayft.actors.cli.subcommand import NOT_DONE_STATUS, run_subcommand
 from rayft.actors.databases.directory import SYSTEM_DATABASE
-from rayft.actors.storage.backup_file import BackupHead, DatabasesHead
+from rayft.actors.storage.backup_file import BackupHead, BlocksHead, DatabasesHead
 from rayft.bolt import status as codes
 
 __all__ = ["backup", "restore"]
@@ -95,6 +94,19 @@ def _group() -> None:
     help="Do not make a backup, but check the one in TARGET: load it and compare its digest.",
 )
 @click.option(
+    "--from",
+    "source",
+    metavar="SOURCE",
+    help="Do not ask a cluster, but copy the backup SOURCE, or the newest in that folder, to a "
+    "file that stands alone.",
+)
+@click.option(
+    "--self_contained",
+    "--self-contained",
+    is_flag=True,
+    help="In a folder: make each backup one file with all its data, which shares nothing.",
+)
+@click.option(
     "--every",
     type=Duration(),
     metavar="TIME",
@@ -125,6 +137,8 @@ def _backup(
     database: str | None,
     force: bool,
     verify: bool,
+    source: str | None,
+    self_contained: bool,
     every: timedelta | None,
     keep: int | None,
     no_log: bool,
@@ -136,7 +150,8 @@ def _backup(
     make it, not only the leader.
 
     TARGET is a file, or a URL that ends with .backup. Or it is a folder for several backups, each
-    named after its time: a directory, or a URL such as s3://bucket/folder.
+    named after its time: a directory, or a URL such as s3://bucket/folder. The backups in a folder
+    share their data in its subfolder `blocks`, so each one stores only what has changed.
 
     With --every, all transactions between the backups are archived, too. Then `memgraph_ha restore
     TARGET --until MOMENT` restores them as they were at any moment. --verify says which moments.
@@ -152,20 +167,43 @@ def _backup(
         raise click.UsageError(
             "the archived log holds all databases. Leave --database out, or add --no_log"
         )
-    database = database or SYSTEM_DATABASE
     location, name = (location_of(target), "") if every or keep else resolve(target)
+    if source is not None and (database or not name):
+        raise click.UsageError("--from copies a whole backup to a single file")
+    database = database or SYSTEM_DATABASE
     if not name:
         if force:
             raise click.UsageError("--force is for a single file")
-        _into_folder(location, address, database, every, keep or 0, metrics_address, log=not no_log)
+        maker = _FolderBackups([address], database, self_contained, repeats=bool(every))
+        _into_folder(location, maker, every, keep or 0, metrics_address, log=not no_log)
         return
     if not force and location.exists(name):
         raise Failed(
             f"{location.describe(name)} exists already; choose another name, or add --force"
         )
-    with _rows([address], database) as (rows, show):
+    with _rows([address], database) if source is None else _copied(source) as (rows, show):
         head = location.receive(name, rows, show)
     click.echo(f"{location.describe(name)}: {_described(head)}")
+
+
+@contextmanager
+def _copied(source: str) -> Iterator[tuple[Iterator[bytes], ShowProgress]]:
+    """The parts of a file that stands alone, with the graphs of a backup; and a progress bar."""
+    location, name = resolve(source)
+    newest = [name] if name else [names[-1] for names in _candidates(location, None).values()]
+    if len(newest) > 1:
+        raise Failed(
+            f"{location.describe()} holds backups of several clusters:\n"
+            f"{_overview(backup_heads(location))}\nName one of the files. Nothing was done."
+        )
+    with _saved(location, newest[0]) as saved, Scratch() as scratch, _bar() as show:
+        yield saved.self_contained(scratch), show
+
+
+@contextmanager
+def _saved(location: Location, name: str) -> Iterator[SavedBackup]:
+    with location.local_copy(name) as file:
+        yield SavedBackup(file, location.describe(name), location)
 
 
 def _verify(target: str) -> None:
@@ -182,9 +220,9 @@ def _verify(target: str) -> None:
 
 
 def _verify_file(location: Location, name: str) -> None:
-    with location.local_copy(name) as file:
-        head = verify_backup(file, location.describe(name))
-    click.echo(f"{location.describe(name)} is valid: {_described(head)}")
+    with _saved(location, name) as saved:
+        saved.verify()
+    click.echo(f"{saved.name} is valid: {_described(saved.contents.head)}")
 
 
 def _candidates(location: Location, cluster: str | None) -> dict[str, list[str]]:
@@ -230,10 +268,47 @@ def _overview(heads: Heads[BackupHead]) -> str:
     return "\n".join(lines)
 
 
+@dataclass(slots=True)
+class _FolderBackups:
+    """Makes the backups of a schedule, at the first of ``addresses`` that answers."""
+
+    addresses: list[str]
+    database: str
+    self_contained: bool
+    repeats: bool
+    archiver: LogArchiver | None = None
+
+    def make(self, name: str, lease: Lease) -> BackupHead:
+        location, archived = lease.location, self.archiver.archived if self.archiver else 0
+        shared = None if self.self_contained else IncrementalBackup(lease, _warn)
+        known = None if shared is None else shared.known
+        try:
+            with _rows(self.addresses, self.database, archived, known) as (rows, show):
+                head = (shared or location).receive(name, rows, show)
+        except click.ClickException as error:
+            if not self.repeats:
+                raise
+            raise BackupRefused(error.message) from None
+        text = f"{location.describe(name)}: {_described(head)}"
+        if shared is not None and isinstance(head, BlocksHead):
+            text += f", {shared.new_bytes / 2**20:,.1f} MiB of new blocks"
+        _say(text)
+        if self.repeats:
+            self.addresses[1:] = _other_addresses(self.addresses[0])
+        return head
+
+
+def _say(text: str, *, err: bool = False) -> None:
+    with suppress(OSError):  # a schedule goes on when the disk with its output is full
+        click.echo(text, err=err)
+
+
+_warn = partial(_say, err=True)
+
+
 def _into_folder(
     location: Location,
-    address: str,
-    database: str,
+    maker: _FolderBackups,
     every: timedelta | None,
     keep: int,
     metrics_address: str | None,
@@ -241,31 +316,13 @@ def _into_folder(
     log: bool,
 ) -> None:
     """Make one backup in a folder, or with ``every`` go on making them until stopped."""
-    addresses = [address]
-
-    def make(name: str) -> BackupHead:
-        archived = archiver.archived if archiver is not None else 0
-        try:
-            with _rows(addresses, database, archived) as (rows, show):
-                head = location.receive(name, rows, show)
-        except click.ClickException as error:
-            if not every:
-                raise
-            raise BackupRefused(error.message) from None
-        say(f"{location.describe(name)}: {_described(head)}")
-        if every:
-            addresses[1:] = _other_addresses(address)
-        return head
-
-    def say(text: str, *, err: bool = False) -> None:
-        with suppress(OSError):  # a schedule goes on when the disk with its output is full
-            click.echo(text, err=err)
-
-    report = partial(say, err=True)
     metrics = BackupMetrics(metrics_address)
-    source = _LogSource(addresses)
-    archiver = LogArchiver(location, source.ask, report=report) if log and every else None
-    schedule = Schedule(location, make, keep, report=report, metrics=metrics, archiver=archiver)
+    if log and every:
+        maker.archiver = LogArchiver(location, _LogSource(maker.addresses).ask, report=_warn)
+    archiver = maker.archiver
+    schedule = Schedule(
+        location, maker.make, keep, report=_warn, metrics=metrics, archiver=archiver
+    )
     if every is None:
         schedule.once()
         return
@@ -339,19 +396,19 @@ def _first_that_answers(addresses: Sequence[str]) -> str:
 
 @contextmanager
 def _rows(
-    addresses: Sequence[str], database: str, archived: int = 0
+    addresses: Sequence[str], database: str, archived: int = 0, known: bytes | None = None
 ) -> Iterator[tuple[Iterator[bytes], ShowProgress]]:
     """The parts of a new backup, from the first server that answers; and a progress bar.
 
     The backup of ``system`` is that of all databases. The server must have applied the log up to
-    the index ``archived``.
+    the index ``archived``. With ``known`` it is asked for blocks, but not for those named there.
     """
     address = _first_that_answers(addresses)
     bookmarks = neo4j.Bookmarks.from_raw_values([bookmark_of(archived)]) if archived else None
     access = {"default_access_mode": neo4j.READ_ACCESS, "bookmarks": bookmarks}
     with _session(address, database, **access) as session:
         with _bar() as show:
-            yield (record["part"] for record in session.run("BACKUP DATABASE")), show
+            yield (record["part"] for record in session.run("BACKUP DATABASE", known=known)), show
         if database == SYSTEM_DATABASE:
             _note_branches(session)
 
@@ -430,8 +487,8 @@ def _restore(
     if moment is not None:
         _restore_moment(location, names, address, choice, moment)
         return
-    with location.local_copy(names[-1]) as file:
-        _send(file, location.describe(names[-1]), address, choice)
+    with _saved(location, names[-1]) as saved:
+        _send(saved, address, choice)
 
 
 def _restore_moment(
@@ -439,25 +496,30 @@ def _restore_moment(
 ) -> None:
     """Restore ``moment`` from the newest usable backup before it, and the archived log."""
     plans = plan_restore(read_chains(location), names, moment)
-    for number, plan in enumerate(plans, 1):
-        try:
-            with location.local_copy(plan.backup) as backup:
-                contents, roots = load_graphs(backup, location.describe(plan.backup))
-            replica = replay(location, plan, contents, roots, moment)
-            break
-        except BackupRefused as error:
-            if number == len(plans):
-                raise
-            click.echo(f"{error}. An older backup is used", err=True)
     with temporary_file() as file:
+        for number, plan in enumerate(plans, 1):
+            try:
+                index = _write_moment(location, plan, moment, file)
+                break
+            except BackupRefused as error:
+                if number == len(plans):
+                    raise
+                click.echo(f"{error}. An older backup is used", err=True)
+        click.echo(f"used {plan.backup} and the log from there to index {index}")
+        _send(SavedBackup(file, f"the state of {moment:%Y-%m-%d %H:%M:%S %Z}"), address, choice)
+
+
+def _write_moment(location: Location, plan: Plan, moment: datetime, file: Path) -> int:
+    """Write the databases of a moment as a backup file, and return their log index."""
+    with _saved(location, plan.backup) as saved, Scratch(for_writes=True) as scratch:
+        replica = replay(location, plan, saved, moment, scratch)
         with file.open("wb") as opened:
-            write_replayed(opened, replica, contents.head, moment)
-        click.echo(f"used {plan.backup} and the log from there to index {replica.applied_index}")
-        _send(file, f"the state of {moment:%Y-%m-%d %H:%M:%S %Z}", address, choice)
+            write_replayed(opened, replica, saved.contents.head, moment)
+    return replica.applied_index
 
 
-def _send(file: Path, name: str, address: str, choice: Choice) -> None:
-    click.echo(f"{name}: {_described(inspect_backup(file, name))}")
+def _send(saved: SavedBackup, address: str, choice: Choice) -> None:
+    click.echo(f"{saved.name}: {_described(saved.contents.head)}")
     with connected(address) as driver, _bar() as show:
 
         def run(database: str, statement: str, parameters: dict[str, Any]) -> list[Any]:
@@ -466,7 +528,7 @@ def _send(file: Path, name: str, address: str, choice: Choice) -> None:
                 return list(session.run(statement, parameters))
 
         try:
-            restored = restore_backup(file, run, choice, show)
+            restored = restore_backup(saved, run, choice, show)
         except PartlyRestored as error:
             raise Unknown(f"{error}.") from None
     with suppress(OSError):  # the exit status must say that it was done

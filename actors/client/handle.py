@@ -31,6 +31,7 @@ from typing import TYPE_CHECKING, Any, Concatenate, Literal, ParamSpec, TypeVar,
 
 from rayft.actors.backup.files import receive_backup
 from rayft.actors.backup.restoring import Choice, restore_backup
+from rayft.actors.backup.saved import SavedBackup
 from rayft.actors.client import embedded_registry
 from rayft.actors.client.asynchronous import Aside
 from rayft.actors.client.batch_writer import write_frame
@@ -492,8 +493,9 @@ class Database:
         def run(database: str, statement: str, parameters: dict[str, Any]) -> list[Record]:
             return self.use(database).query(statement, parameters).all()
 
+        saved = SavedBackup(Path(path))
         target = "" if self.name in (None, SYSTEM_DATABASE) else str(self.name)
-        return restore_backup(Path(path), run, Choice(source or "", target, replace)).head
+        return restore_backup(saved, run, Choice(source or "", target, replace)).head
 
     def register(
         self,

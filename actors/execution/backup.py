@@ -5,6 +5,10 @@ rows of bytes; one after another they are a backup file (``storage/backup_file.p
 database of its session. On ``system``, or if the session names no database, it holds all of them,
 but no branches: each would be a whole copy of its parent.
 
+With the parameter ``$known``, the joined names of the blocks that the client has, the file lists
+the graphs' blocks, and only the others are sent. While the log has an older format, and on a server
+of an older release, the parameter has no effect.
+
 Graphs are roots, so nobody waits for a backup and a backup waits for nobody: it shows one moment,
 at which its bookmark had been applied, however long the client takes to fetch it. The rows are made
 as they are fetched. A backup lacks what belongs to the cluster: users, members, and the outcomes of
@@ -29,7 +33,15 @@ from rayft.actors.execution.executor import Executor
 from rayft.actors.execution.failures import failure, no_room
 from rayft.actors.execution.results import Cursor
 from rayft.actors.rpc.replies import Reply
-from rayft.actors.storage.backup_file import LogPlace, in_pieces, write_databases, write_graph
+from rayft.actors.storage.backup_file import (
+    LogPlace,
+    in_pieces,
+    write_blocks,
+    write_databases,
+    write_graph,
+)
+from rayft.actors.storage.packed_blocks import split_names
+from rayft.graph.branches.sharing import unfilled_index
 from rayft.graph.cypher.syntax.privileges import PrivilegeAction
 from rayft.graph.cypher.temporal.values import date_time_of
 from rayft.graph.result import Batch, Result
@@ -75,7 +87,8 @@ class Backups:
 
         def graph_of(record: DatabaseRecord) -> Root:
             stored = graphs[record.number]
-            root = open_graph(record, stored.fork() if isinstance(stored, Root) else stored)
+            own = stored.fork() if isinstance(stored, Root) else stored
+            root = open_graph(record, own, unfilled_index)
             root.changes = root.changes.without_transactions()
             return root
 
@@ -83,6 +96,10 @@ class Backups:
         is_one_graph = first is not None and len(directory) == 1 and not context.request.database
 
         def file(created: str) -> Iterator[bytes]:
+            known = self._executor.parameters(context).get("known")
+            if isinstance(known, bytes | bytearray) and log_format >= formats.CHECKPOINTS:
+                names = set(split_names(bytes(known)))
+                return write_blocks(directory, graph_of, place, created, only, names)
             if is_one_graph or log_format < formats.DATABASES:
                 return write_graph(graph_of(directory.default), place, created)
             return write_databases(directory, graph_of, place, created, only)

@@ -390,6 +390,8 @@ class MachineThread:
             and self.machine.has_graph
             and compaction.is_enabled
         )
+        if replica.restore_parts.wants_checkpoint:
+            self._wanted = max(self._wanted, replica.applied_index)
         wanted = self._wanted <= replica.applied_index and compaction.lacks(self._wanted)
         if self._saving or not (wanted or self._compaction.due):
             return
@@ -465,6 +467,7 @@ class MachineThread:
     def _saved(self, meta: SnapshotMeta) -> None:
         self._saving, self._has_image = False, not meta.is_checkpoint
         self.saved_count += 1
+        self.machine.replica.restore_parts.adopt(self._snapshots.blocks.base)
         self.machine.executor.memory.freed()
         newest = self._snapshots.newest()
         self._compaction.at(meta.index, self._snapshots.size(newest) if newest is not None else 0)

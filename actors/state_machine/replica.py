@@ -56,7 +56,6 @@ from rayft.actors.state_machine.log_commands import (
 )
 from rayft.actors.state_machine.outcomes import OutcomeTable
 from rayft.actors.state_machine.restore_parts import RestoreParts
-from rayft.actors.storage.backup_file import load_backup
 from rayft.actors.storage.roots import Roots, opened
 from rayft.actors.storage.snapshots import FORMATS, SnapshotMeta
 from rayft.graph.errors import CorruptionError, GraphError
@@ -349,7 +348,7 @@ class Replica:
         restore_parts = self.restore_parts
         if (ended.restore, ended.size) != (restore_parts.name, restore_parts.size):
             raise CorruptionError("a log entry is damaged: it ends a backup that is not here")
-        return load_backup(restore_parts.parts)
+        return restore_parts.graph()
 
     # ----------------------------------------------------------------- leading
 
@@ -440,8 +439,8 @@ class Replica:
     # ----------------------------------------------------------------- snapshots
 
     def capture(self) -> tuple[SnapshotMeta, Roots] | None:
-        """The contents of a snapshot of this moment; None amid a command or a restore."""
-        if self._fragments or self.restore_parts.name:
+        """The contents of a snapshot of this moment; None amid a command or an image's upload."""
+        if self._fragments or self.restore_parts.parts:
             return None
         self.pasts.save()
         default = self.database.record
@@ -461,7 +460,9 @@ class Replica:
             language=default.language,
             databases=self._directory_pages(),
         )
-        return meta, self.databases.roots() if meta.databases else {0: self.database.view()}
+        if not meta.databases:
+            return meta, {0: self.database.view()}
+        return meta, self.restore_parts.added_to(self.databases.roots())
 
     def _directory_pages(self) -> Sequence[Mapping[Any, Any]]:
         """The ids that branches have used, and then the pages of the directory, for a snapshot."""
@@ -483,7 +484,7 @@ class Replica:
             self.databases.restore(Directory((first,)), {0: root})
         self.pasts.restore(self.databases.directory)
         self._fragments.clear()
-        self.restore_parts.clear()
+        self.restore_parts.restore(roots)
         self.applied_index = meta.index
         self.applied_term = meta.term
         self.cluster_id = meta.cluster_id

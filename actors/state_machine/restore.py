@@ -1,12 +1,14 @@
 """Restoring a backup: through the log, all or nothing.
 
-A client uploads a backup file to the leader in parts (``RESTORE DATABASE ...``, see
+A client uploads a graph to the leader in parts (``RESTORE DATABASE ...``, see
 ``restore_statements.py``). Each part becomes entries of the log, and every server gathers them in
-its ``RestoreParts``; the graph is untouched. The last entry, ``RestoreEnded``, makes the gathered
-file the graph, on every server at the same log index. Before the leader proposes it, it has loaded
-the file and compared its digest, so what is in the log can be loaded everywhere. While parts are
-gathered no snapshot is taken (it would have to hold them); that is bounded by
-``limits.RESTORE_BYTES_MAX`` and by time.
+its ``RestoreParts``; the database is untouched. The last entry, ``RestoreEnded``, makes what was
+gathered the graph, on every server at the same log index. Before the leader proposes it, it has
+opened that graph, so what is in the log can be opened everywhere.
+
+The graph comes as blocks, which the leader verifies one by one and checkpoints move to the disk.
+The client is told to wait while they fall behind. Where the client or a server is of an earlier
+release, the graph comes as an image instead, which must fit in memory.
 
 A restore belongs to one leadership: the first entry of another leader drops the parts, so that a
 leader's death half-way leaves the old graph. So does ``RestoreDropped``, which a leader proposes
@@ -21,18 +23,17 @@ explicit transaction that was open before conflicts afterwards.
 from __future__ import annotations
 
 from collections.abc import Callable
-from dataclasses import dataclass
+from dataclasses import dataclass, field
 from functools import partial
 
 import structlog
 
-from rayft.actors import limits
+from rayft.actors import formats, limits
 from rayft.actors.execution.context import RequestContext
 from rayft.actors.execution.database import Database
 from rayft.actors.execution.executor import Executor
 from rayft.actors.execution.failures import no_room
 from rayft.actors.execution.memory_pool import QUERIES_PART
-from rayft.actors.formats import CHANGE_LOG, DATABASES, PROJECTIONS, SEARCHED_INDEXES, require
 from rayft.actors.rpc.replies import Status
 from rayft.actors.rpc.requests import Restore
 from rayft.actors.state_machine import log_commands
@@ -43,6 +44,7 @@ from rayft.actors.state_machine.log_commands import (
     RestorePart,
 )
 from rayft.actors.state_machine.replica import Replica
+from rayft.actors.state_machine.restore_parts import BLOCKS_MAGIC, CHECKPOINT_BYTES
 from rayft.actors.state_machine.writer import Writer, done, transaction_id
 from rayft.actors.statements.restore_statements import (
     BeginRestore,
@@ -51,7 +53,8 @@ from rayft.actors.statements.restore_statements import (
     PartOfRestore,
     parse_restore,
 )
-from rayft.actors.storage.backup_file import MAGIC, DatabasesHead, read_backup
+from rayft.actors.storage.backup_file import MAGIC, DatabasesHead, read_backup_head
+from rayft.actors.storage.packed_blocks import RecordSplitter
 from rayft.actors.storage.snapshot_file import FileReader, read_parts
 from rayft.bolt import status as codes
 from rayft.bolt.packer import Packer
@@ -70,6 +73,8 @@ _PACKER = Packer()
 ENTRY_BYTES = log_commands.FRAGMENT_BYTES - 256
 # A backup is in memory as parts and as a graph, which is larger than the file.
 _COPIES = 2
+# No further blocks are taken while so many bytes of them wait for a checkpoint.
+_HELD_BYTES_MAX = 3 * CHECKPOINT_BYTES
 
 
 @dataclass(slots=True)
@@ -81,7 +86,10 @@ class _Upload:
     size: int
     replace: bool
     used_at: float
+    blocks: str | None  # the UUID of a graph that comes as blocks
+    splitter: RecordSplitter = field(default_factory=RecordSplitter)
     received: int = 0
+    proposed: int = 0
     loading: bool = False
 
 
@@ -139,8 +147,10 @@ class Restorer:
         if upload.loading:
             raise _refused("This restore is being completed", codes.REQUEST_INVALID)
         match statement:
-            case PartOfRestore():
+            case PartOfRestore() if upload.blocks is None:
                 self._part(context, upload, statement)
+            case PartOfRestore():
+                self._blocks(context, upload, statement)
             case EndRestore():
                 self._end(context, upload)
             case CancelRestore():
@@ -150,40 +160,69 @@ class Restorer:
         if self._upload is not None:
             raise _refused("Another restore is in progress", codes.DATABASE_UNAVAILABLE)
         _check_target(context.database, statement.replace)
-        self._writer.room.check_growth(_COPIES * statement.size)
-        upload = _Upload(
-            self._host.new_id(), context.database, statement.size, statement.replace, self._clock()
+        blocks = statement.blocks if self._replica.format >= formats.CHECKPOINTS else None
+        if blocks is None:
+            self._writer.room.check_growth(_COPIES * statement.size)
+        upload = self._upload = _Upload(
+            name=self._host.new_id(),
+            database=context.database,
+            size=statement.size,
+            replace=statement.replace,
+            used_at=self._clock(),
+            blocks=blocks,
         )
-        self._upload = upload
-        log.info("restore begun", name=upload.name, size=upload.size, replace=upload.replace)
-        body = _PACKER.pack([["restore"], [[upload.name]]])
-        self._executor.reply(context, context.reply(body=body))
+        log.info("restore begun", name=upload.name, replace=upload.replace)
+        more = {} if blocks is None else {"blocks": True}
+        self._answer(context, restore=upload.name, **more)
 
     def _part(self, context: RequestContext, upload: _Upload, part: PartOfRestore) -> None:
-        """Propose an uploaded part in entries, and answer when the last one commits."""
-        end = part.offset + len(part.data)
-        if part.offset != upload.received or end > upload.size:
-            raise _refused(
-                f"Bytes {part.offset} to {end} do not follow the {upload.received} of "
-                f"{upload.size} that are here",
-                codes.STATEMENT_ARGUMENT_ERROR,
-            )
+        """Propose a part of an image in entries, and answer when the last one commits."""
+        _check_order(upload, part)
+        if not part.offset and part.data.startswith(BLOCKS_MAGIC):
+            raise _damaged("it does not begin as such a file does")
         self._writer.room.reserve(len(part.data))
         for start in range(0, len(part.data), ENTRY_BYTES):
-            data = part.data[start : start + ENTRY_BYTES]
-            command = RestorePart(upload.name, part.offset + start, memoryview(data))
-            last = start + len(data) == len(part.data)
-            answers = [done(context)] if last else []
-            self._writer.propose(log_commands.encode_restore(command), answers)
-        upload.received = end
+            is_last = start + ENTRY_BYTES >= len(part.data)
+            self._propose(upload, part.data[start : start + ENTRY_BYTES], context, is_last=is_last)
+        upload.received += len(part.data)
+
+    def _blocks(self, context: RequestContext, upload: _Upload, part: PartOfRestore) -> None:
+        """Verify and propose the blocks that a part completes, or have the client wait."""
+        _check_order(upload, part)
+        room = self._writer.room
+        try:
+            if self._replica.restore_parts.held_bytes > _HELD_BYTES_MAX:
+                raise no_room("The leader has not written the blocks to its disk yet.")
+            room.check_growth(_COPIES * (len(upload.splitter.rest) + len(part.data)))
+        except GraphError as error:
+            self._answer(context, result=error.message)
+            return
+        upload.received += len(part.data)
+        blocks = upload.splitter.feed(part.data)
+        try:
+            for block in blocks:
+                room.check_growth(block.size, QUERIES_PART)
+                block.unpack()
+        except GraphError as error:
+            self._upload = None  # ``sweep`` drops what is in the log
+            raise _damaged(error.message) if isinstance(error, CorruptionError) else error from None
+        if not blocks:
+            self._executor.reply(context, context.reply())
+            return
+        if not upload.proposed:
+            self._propose(upload, BLOCKS_MAGIC + str(upload.blocks).encode(), context)
+        self._propose(upload, b"".join(block.record for block in blocks), context, is_last=True)
 
     def _end(self, context: RequestContext, upload: _Upload) -> None:
-        if upload.received != upload.size:
+        if upload.blocks is None and upload.received != upload.size:
             raise _refused(
                 f"{upload.received} of {upload.size} bytes are here", codes.STATEMENT_ARGUMENT_ERROR
             )
+        if upload.splitter.rest or not upload.proposed:
+            raise _refused("The last block is not complete", codes.STATEMENT_ARGUMENT_ERROR)
         upload.loading = True
-        parts = self._replica.restore_parts.parts
+        gathered = self._replica.restore_parts
+        parts = gathered.parts
 
         def load() -> None:
             pool, room = self._executor.memory, self._writer.room
@@ -196,10 +235,10 @@ class Restorer:
                 loan.resize(grown)
 
             try:
-                head, root = read_backup(FileReader(*read_parts(parts), MAGIC), check)
+                head = read_backup_head(FileReader(*read_parts(parts), MAGIC)) if parts else None
                 if isinstance(head, DatabasesHead):  # clients of this version send its graph alone
-                    require(DATABASES, self._replica.format, "A backup of named databases")
-                found: Root | Exception = root
+                    self._require(formats.DATABASES, "A backup of named databases")
+                found: Root | Exception = gathered.graph(check)
             except Exception as error:
                 found = error
             self._loaded.append(partial(self._exchange, context, upload, found))
@@ -216,31 +255,31 @@ class Restorer:
         self._upload = None
         try:
             if isinstance(found, CorruptionError):
-                raise _refused(f"The backup is damaged: {found.message}", codes.REQUEST_INVALID)
+                raise _damaged(found.message)
             if isinstance(found, Exception):
                 raise found
             _check_target(upload.database, upload.replace)
             upload.database.check_size(found)
             if any(index.kind in SEARCHED for index in found.indexes()):
-                require(SEARCHED_INDEXES, self._replica.format, "Vector and full-text indexes")
+                self._require(formats.SEARCHED_INDEXES, "Vector and full-text indexes")
             if found.changes != ChangeLog():
-                require(CHANGE_LOG, self._replica.format, "A backup with a change log")
+                self._require(formats.CHANGE_LOG, "A backup with a change log")
             if found.projections.entries:
-                require(PROJECTIONS, self._replica.format, "A backup with projections")
+                self._require(formats.PROJECTIONS, "A backup with projections")
         except Exception as error:
             self._drop(upload.name)
             self._executor.fail(context, error)
             return
         database = upload.database
         ended = RestoreEnded(
-            upload.name, upload.size, transaction_id(context), database.record.number
+            upload.name, upload.proposed, transaction_id(context), database.record.number
         )
         self._replica.exchange(database, found)
         self._writer.long_writes.restart(database)
         self._writer.propose(
             log_commands.encode_restore(ended), [done(context)], written=[database]
         )
-        log.info("restore proposed", name=upload.name, size=upload.size)
+        log.info("restore proposed", name=upload.name, size=upload.proposed)
 
     def _cancel(self, context: RequestContext, upload: _Upload) -> None:
         self._upload = None
@@ -249,8 +288,35 @@ class Restorer:
 
     # ----------------------------------------------------------------- helpers
 
+    def _propose(
+        self, upload: _Upload, data: bytes, context: RequestContext, *, is_last: bool = False
+    ) -> None:
+        """Propose the next bytes of an upload. A request is answered when its last ones commit."""
+        command = RestorePart(upload.name, upload.proposed, memoryview(data))
+        upload.proposed += len(data)
+        self._writer.propose(
+            log_commands.encode_restore(command), [done(context)] if is_last else []
+        )
+
+    def _answer(self, context: RequestContext, **row: str | bool) -> None:
+        body = _PACKER.pack([list(row), [list(row.values())]])
+        self._executor.reply(context, context.reply(body=body))
+
+    def _require(self, format: int, what: str) -> None:
+        formats.require(format, self._replica.format, what)
+
     def _drop(self, name: str) -> None:
         self._writer.propose(log_commands.encode_restore(RestoreDropped(name)))
+
+
+def _check_order(upload: _Upload, part: PartOfRestore) -> None:
+    end = part.offset + len(part.data)
+    if part.offset != upload.received or (upload.blocks is None and end > upload.size):
+        raise _refused(
+            f"Bytes {part.offset} to {end} do not follow the {upload.received} of "
+            f"{upload.size} that are here",
+            codes.STATEMENT_ARGUMENT_ERROR,
+        )
 
 
 def _check_target(database: Database, replace: bool) -> None:
@@ -268,6 +334,10 @@ def _check_target(database: Database, replace: bool) -> None:
         "and constraints) and would be overwritten. To allow that, restore with --replace",
         codes.REQUEST_INVALID,
     )
+
+
+def _damaged(what: str) -> GraphError:
+    return _refused(f"The backup is damaged: {what}", codes.REQUEST_INVALID)
 
 
 def _refused(what: str, code: str) -> GraphError:

@@ -3,14 +3,18 @@
 ::
 
     BACKUP DATABASE            rows of one column, ``part``: the bytes of a backup file, with the
-                               session's database, or with all if that is ``system`` or unnamed
+                               session's database, or with all if that is ``system`` or unnamed.
+                               $known, if given, has the names of blocks to leave out
     BACKUP LOG                 $after, $archived, $archived_ms: one row: the cluster's id, the log
                                index at which a new archive begins, and as ``log_file.py`` has them
                                some committed entries behind $after (-1: none), or null if they are
                                gone. The last one that is archived for good has the index $archived
                                (0: none) and the time $archived_ms
-    RESTORE DATABASE BEGIN     $size, $replace: one row, ``restore``: the name of this restore
-    RESTORE DATABASE PART      $restore, $offset, $data: the next bytes of the file
+    RESTORE DATABASE BEGIN     $size, $replace: one row, ``restore``: the name of this restore.
+                               With $blocks, a graph's UUID, a second column says that the parts
+                               are to be that graph's blocks. Older servers ignore $blocks
+    RESTORE DATABASE PART      $restore, $offset, $data: the next bytes of the file or the blocks.
+                               One row: "done", or why these blocks must be sent again later
     RESTORE DATABASE END       $restore: the file becomes the graph of the session's database
     RESTORE DATABASE CANCEL    $restore
 
@@ -23,6 +27,7 @@ from __future__ import annotations
 from collections.abc import Mapping
 from dataclasses import dataclass
 from typing import Any, TypeAlias
+from uuid import UUID
 
 from rayft.actors import limits
 from rayft.bolt import status as codes
@@ -44,6 +49,7 @@ __all__ = [
 class BeginRestore:
     size: int  # of the whole file
     replace: bool  # whether there may be a graph already
+    blocks: str | None = None  # the UUID of a graph that is offered as blocks, or empty for none
 
 
 @dataclass(frozen=True, slots=True)
@@ -82,7 +88,7 @@ def parse_restore(text: str, parameters: Mapping[str, Any]) -> RestoreStatement:
             )
         if size < 1:
             raise _wrong(f"$size must be at least 1, not {size}")
-        return BeginRestore(size, _value(parameters, "replace", bool))
+        return BeginRestore(size, _value(parameters, "replace", bool), _uuid(parameters))
     restore = _value(parameters, "restore", str)
     if verb == "END":
         return EndRestore(restore)
@@ -92,6 +98,16 @@ def parse_restore(text: str, parameters: Mapping[str, Any]) -> RestoreStatement:
     if not 1 <= len(data) <= limits.RESTORE_PART_BYTES_MAX:
         raise _wrong(f"$data must have from 1 to {limits.RESTORE_PART_BYTES_MAX} bytes")
     return PartOfRestore(restore, _value(parameters, "offset", int), data)
+
+
+def _uuid(parameters: Mapping[str, Any]) -> str | None:
+    if parameters.get("blocks") is None:
+        return None
+    text = _value(parameters, "blocks", str)
+    try:
+        return str(UUID(text)) if text else ""
+    except ValueError:
+        raise _wrong("$blocks must be a UUID, or empty") from None
 
 
 def _value(parameters: Mapping[str, Any], name: str, kind: type) -> Any:

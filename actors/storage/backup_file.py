@@ -1,4 +1,4 @@
-"""Writes and reads backup files. Both formats are containers (``snapshot_file.py``).
+"""Writes and reads backup files. All formats are containers (``snapshot_file.py``).
 
 Format 1 holds one graph without a name. Releases with one database write it, and a restore sends
 it through the log::
@@ -13,6 +13,15 @@ Format 2 holds one database or all of them, as of one log index::
              databases, then each database's number and its graph as a whole file of format 1
 
 So a client can restore any of the databases without loading a graph.
+
+Format 3 holds no graphs, but lists their blocks, which lie beside it (``backup/packs.py``)::
+
+    head     ``BlocksHead``
+    stream   sections as in format 2, but each database has a ``BlockList``: the graph's digest and
+             UUID, 16 bytes each, and the names of its blocks, the top one last
+
+On the way from a server, sections with the number -2 come between those. They hold the blocks that
+the client lacks (``packed_blocks.py``).
 """
 
 from __future__ import annotations
@@ -20,40 +29,49 @@ from __future__ import annotations
 import hashlib
 import struct
 from collections.abc import Callable, Iterable, Iterator, Mapping, Sequence
-from dataclasses import asdict, dataclass
+from dataclasses import asdict, dataclass, field
 from itertools import groupby
-from typing import Final
+from typing import Any, Final
 from uuid import UUID
 
 from rayft.actors.databases.directory import FIRST, DatabaseRecord, Directory
+from rayft.actors.storage.packed_blocks import BlockPacker, PackedBlock, RecordSplitter, split_names
 from rayft.actors.storage.snapshot_file import FileReader, file_pieces, read_parts, typed_head
 from rayft.graph.errors import CorruptionError
-from rayft.graph.storage.digest import digest
+from rayft.graph.storage.digest import DIGEST_BYTES, digest, quick_digest
 from rayft.graph.storage.snapshot import read_snapshot, write_snapshot
 from rayft.graph.storage.store import Root
 
 __all__ = [
     "MAGIC",
     "BackupHead",
+    "BlockList",
+    "BlocksHead",
     "Contents",
     "DatabasesHead",
     "LogPlace",
+    "check_digest",
     "graph_files",
     "in_pieces",
     "load_backup",
     "read_backup",
     "read_backup_head",
     "read_contents",
-    "read_graphs",
+    "read_graph_file",
+    "read_in_order",
+    "take_blocks",
+    "uuid_of",
+    "write_blocks",
     "write_databases",
     "write_graph",
 ]
 
 MAGIC: Final = b"RFTBACK1"
-ONE_GRAPH, DATABASES = 1, 2  # the formats
+ONE_GRAPH, DATABASES, BLOCKS = 1, 2, 3  # the formats
 
 _NUMBER: Final = struct.Struct("<q")
-_DIRECTORY: Final = -1
+_DIRECTORY, _BLOCKS = -1, -2
+_GRAPH: Final = struct.Struct(f"<{DIGEST_BYTES}s16s")
 _SECTION_BYTES: Final = 2**20
 
 
@@ -105,12 +123,34 @@ class DatabasesHead(BackupHead):
 
 
 @dataclass(frozen=True, slots=True)
+class BlocksHead(DatabasesHead):
+    """The description of a backup that shares its blocks with the others in its folder."""
+
+    format: int = BLOCKS
+
+
+@dataclass(frozen=True, slots=True)
+class BlockList:
+    """A graph in a file of format 3."""
+
+    digest: str
+    uuid: str
+    joined_names: bytes
+
+    @property
+    def names(self) -> list[bytes]:
+        """The names of the graph's blocks, the top one last."""
+        return split_names(self.joined_names)
+
+
+@dataclass(frozen=True, slots=True)
 class Contents:
     """What a backup holds. A graph without a name counts as the default database."""
 
     head: BackupHead
     directory: Directory
     sizes: Mapping[int, int]  # of each graph's file of format 1, by the number of its database
+    lists: Mapping[int, BlockList] = field(default_factory=dict)  # in place of such files
 
 
 # --- writing --------------------------------------------------------------------------------------
@@ -122,10 +162,13 @@ def write_graph(root: Root, place: LogPlace, created: str) -> Iterator[bytes]:
 
 
 def _graph_file(root: Root, place: LogPlace, created: str, hashed: str) -> Iterator[bytes]:
-    origin = root.database.replace("-", "") or place.cluster_id
     counts = root.node_count, root.relationship_count
-    head = BackupHead(origin, place.index, place.term, hashed, *counts, created)
+    head = BackupHead(_origin(root, place), place.index, place.term, hashed, *counts, created)
     return file_pieces(MAGIC, asdict(head), write_snapshot(root))
+
+
+def _origin(root: Root, place: LogPlace) -> str:
+    return root.database.replace("-", "") or place.cluster_id
 
 
 def write_databases(
@@ -136,32 +179,59 @@ def write_databases(
     only: str = "",
 ) -> Iterator[bytes]:
     """Yield the bytes of a file of format 2. No two graphs are asked for at a time."""
-    listed, nodes, relationships = directory.encode().encode(), 0, 0
+    fields = _head_fields(directory, graph_of, place, digest)
+    head = DatabasesHead(**fields, created=created, only=only)
+
+    def stream() -> Iterator[bytes]:
+        yield from _numbered(_DIRECTORY, [directory.encode().encode()])
+        for record in directory:
+            root = graph_of(record)
+            hashed = head.digest if len(directory) == 1 else digest(root).hex()
+            yield from _numbered(record.number, _graph_file(root, place, created, hashed))
+
+    yield from file_pieces(MAGIC, asdict(head), stream())
+
+
+def write_blocks(
+    directory: Directory,
+    graph_of: Callable[[DatabaseRecord], Root],
+    place: LogPlace,
+    created: str,
+    only: str,
+    known: set[bytes],
+) -> Iterator[bytes]:
+    """Yield the bytes of a file of format 3, with the blocks that are not ``known``."""
+    fields = _head_fields(directory, graph_of, place, quick_digest)
+    head = BlocksHead(**fields, created=created, only=only)
+
+    def stream() -> Iterator[bytes]:
+        yield from _numbered(_DIRECTORY, [directory.encode().encode()])
+        packer = BlockPacker(known)
+        for record in directory:
+            root = graph_of(record)
+            yield from _numbered(_BLOCKS, (block.record for block in packer.pack(root)))
+            hashed = bytes.fromhex(head.digest) if len(directory) == 1 else quick_digest(root)
+            graph = _GRAPH.pack(hashed, bytes.fromhex(_origin(root, place)))
+            yield from _numbered(record.number, [graph, *packer.names])
+
+    yield from file_pieces(MAGIC, asdict(head), stream())
+
+
+def _head_fields(
+    directory: Directory,
+    graph_of: Callable[[DatabaseRecord], Root],
+    place: LogPlace,
+    digest_of: Callable[[Root], bytes],
+) -> dict[str, Any]:
+    """The fields of a ``DatabasesHead`` that its graphs and their place in the log determine."""
+    nodes = relationships = 0
     for record in directory:
         root = graph_of(record)
         nodes, relationships = nodes + root.node_count, relationships + root.relationship_count
-    alone = len(directory) == 1
-    hashed = (digest(root) if alone else hashlib.sha256(listed).digest()).hex()
-
-    def stream() -> Iterator[bytes]:
-        yield from _numbered(_DIRECTORY, [listed])
-        for record in directory:
-            root = graph_of(record)
-            file = _graph_file(root, place, created, hashed if alone else digest(root).hex())
-            yield from _numbered(record.number, file)
-
-    head = DatabasesHead(
-        cluster_id=place.cluster_id,
-        index=place.index,
-        term=place.term,
-        digest=hashed,
-        nodes=nodes,
-        relationships=relationships,
-        created=created,
-        databases=len(directory),
-        only=only,
-    )
-    yield from file_pieces(MAGIC, asdict(head), stream())
+    listed = directory.encode().encode()
+    hashed = digest_of(root) if len(directory) == 1 else hashlib.sha256(listed).digest()
+    counts = {"nodes": nodes, "relationships": relationships, "databases": len(directory)}
+    return {**asdict(place), **counts, "digest": hashed.hex()}
 
 
 def _numbered(number: int, pieces: Iterable[bytes]) -> Iterator[bytes]:
@@ -186,9 +256,12 @@ def in_pieces(pieces: Iterable[bytes], size: int) -> Iterator[bytes]:
 
 def read_backup_head(reader: FileReader) -> BackupHead:
     """Read a backup's head, which must have a known format."""
-    if reader.head().get("format") == ONE_GRAPH:
+    found = reader.head().get("format")
+    if found == ONE_GRAPH:
         return typed_head(reader, BackupHead, ONE_GRAPH)
-    return typed_head(reader, DatabasesHead, DATABASES)
+    if found == DATABASES:
+        return typed_head(reader, DatabasesHead, DATABASES)
+    return typed_head(reader, BlocksHead, BLOCKS)
 
 
 def read_contents(reader: FileReader) -> Contents:
@@ -203,10 +276,36 @@ def read_contents(reader: FileReader) -> Contents:
         directory = Directory.decode(b"".join(pieces).decode() if number == _DIRECTORY else "")
     except ValueError as error:
         raise CorruptionError("its directory of databases cannot be read") from error
-    sizes = [(number, sum(map(len, pieces))) for number, pieces in sections]
+    sizes, lists = [], {}
+    for number, pieces in sections:
+        if isinstance(head, BlocksHead):
+            lists[number] = _block_list(b"".join(pieces))
+        sizes.append((number, sum(map(len, pieces))))
     if not sizes or [number for number, _ in sizes] != [record.number for record in directory]:
         raise CorruptionError("its graphs are not those that its directory lists")
-    return Contents(head, directory, dict(sizes))
+    return Contents(head, directory, dict(sizes), lists)
+
+
+def _block_list(data: bytes) -> BlockList:
+    if len(data) <= _GRAPH.size:
+        raise CorruptionError("one of its graphs has no blocks")
+    hashed, origin = _GRAPH.unpack_from(data)
+    return BlockList(hashed.hex(), uuid_of(origin.hex()), data[_GRAPH.size :])
+
+
+def take_blocks(reader: FileReader, take: Callable[[PackedBlock], None]) -> Iterator[bytes]:
+    """Call ``take`` with each block that a server sends, and yield the file without them."""
+
+    def stream() -> Iterator[bytes]:
+        splitter = RecordSplitter()
+        for section in reader.stream():
+            if section.startswith(_NUMBER.pack(_BLOCKS)):
+                for block in splitter.feed(section[_NUMBER.size :]):
+                    take(block)
+            else:
+                yield section
+
+    return file_pieces(MAGIC, reader.head(), stream())
 
 
 def graph_files(reader: FileReader) -> Iterator[tuple[int, Iterator[bytes]]]:
@@ -226,27 +325,38 @@ def _sections(reader: FileReader) -> Iterator[tuple[int, Iterator[bytes]]]:
         yield int.from_bytes(prefix, "little", signed=True), (one[size:] for one in sections)
 
 
-def read_graphs(
-    reader: FileReader, contents: Contents, check: Callable[[], None] = lambda: None
-) -> Iterator[tuple[int, Root]]:
-    """Load one graph after the other, verify its digest, and yield it with its number."""
-    for number, pieces in graph_files(reader):
-        inner = FileReader(_in_order(pieces), contents.sizes[number], MAGIC)
-        yield number, _read_graph(inner, check)
+def read_graph_file(
+    pieces: Iterable[bytes], load: Callable[[Iterable[bytes]], Root] = read_snapshot
+) -> Root:
+    """Read a file of format 1 and verify its graph's digest. ``load`` makes a root of an image."""
+    reader = read_in_order(pieces)
+    head = typed_head(reader, BackupHead, ONE_GRAPH)
+    root = load(reader.stream())
+    check_digest(root, head.digest)
+    root.database = uuid_of(head.cluster_id)
+    return root
 
 
-def _in_order(pieces: Iterator[bytes]) -> Callable[[int, int], bytes]:
-    """The ``read`` function for a ``FileReader`` that reads its file once, from the beginning."""
-    rest = bytearray()
+def check_digest(root: Root, hashed: str) -> None:
+    """Read a whole graph, and compare its digest with the one that a backup states."""
+    if digest(root).hex() != hashed:
+        raise CorruptionError(
+            "its graph differs from the one that was backed up (the digests differ)"
+        )
+
+
+def read_in_order(pieces: Iterable[bytes]) -> FileReader:
+    """A reader for a backup that comes in pieces. Its head and its stream can each be read once."""
+    rest, more = bytearray(), iter(pieces)
 
     def read(offset: int, size: int) -> bytes:
-        while len(rest) < size and (piece := next(pieces, b"")):
+        while len(rest) < size and (piece := next(more, None)) is not None:
             rest.extend(piece)
         found = bytes(rest[:size])
         del rest[:size]
         return found
 
-    return read
+    return FileReader(read, None, MAGIC)
 
 
 def read_backup(
@@ -256,30 +366,18 @@ def read_backup(
 
     ``check`` is called after each piece of the file, and may raise.
     """
-    head = read_backup_head(reader)
-    if not isinstance(head, DatabasesHead):
-        return head, _read_graph(reader, check)
-    contents = read_contents(reader)
-    if len(contents.sizes) > 1:
-        raise CorruptionError("it holds several databases, which `memgraph_ha restore` takes apart")
-    ((_, root),) = read_graphs(reader, contents, check)
-    return head, root
 
-
-def _read_graph(reader: FileReader, check: Callable[[], None]) -> Root:
-    def pieces() -> Iterator[bytes]:
-        for piece in reader.stream():
+    def checked(pieces: Iterable[bytes]) -> Iterator[bytes]:
+        for piece in pieces:
             yield piece
             check()
 
-    head = typed_head(reader, BackupHead, ONE_GRAPH)
-    root = read_snapshot(pieces())
-    if digest(root).hex() != head.digest:
-        raise CorruptionError(
-            "its graph differs from the one that was backed up (the digests differ)"
-        )
-    root.database = _uuid(head.cluster_id)
-    return root
+    contents = read_contents(reader)
+    if len(contents.sizes) > 1 or contents.lists:
+        what = "only a list of blocks" if contents.lists else "several databases"
+        raise CorruptionError(f"it holds {what}, and needs `memgraph_ha restore`")
+    (root,) = (read_graph_file(checked(pieces)) for _, pieces in graph_files(reader))
+    return contents.head, root
 
 
 def load_backup(
@@ -290,8 +388,8 @@ def load_backup(
     return read_backup(FileReader(read, size, MAGIC), check)[1]
 
 
-def _uuid(cluster_id: str) -> str:
-    """Format a cluster id as a UUID."""
+def uuid_of(cluster_id: str) -> str:
+    """Format a cluster id as a UUID; empty for none."""
     try:
         return str(UUID(cluster_id)) if cluster_id else ""
     except ValueError:

@@ -26,9 +26,10 @@ from rayft.actors.storage.checkpoint import (
 )
 from rayft.actors.storage.merging import blocks_to_move
 from rayft.actors.storage.roots import ChangedRoots, Changes, Roots, StoredRoot, opened
+from rayft.actors.storage.uploaded_blocks import UploadedBlocks
 from rayft.graph.errors import CorruptionError
 from rayft.graph.storage.store import Root
-from rayft.graph.storage.stored.blocks import Directory
+from rayft.graph.storage.stored.blocks import Directory, Steps
 from rayft.graph.storage.stored.roots import write_root
 
 __all__ = ["CheckpointWriter", "Written"]
@@ -130,6 +131,8 @@ class CheckpointWriter:
 
     def _top_of(self, root: Root | StoredRoot) -> bytes:
         """Write the blocks of a graph that the base lacks, and return the name of its top."""
+        if isinstance(root, UploadedBlocks):
+            return self._finish(root.write(self))
         if not isinstance(root, StoredGraph):
             return self._write_graph(opened(root))
         row = self._base.table.get(root.top)
@@ -139,7 +142,9 @@ class CheckpointWriter:
         return top
 
     def _write_graph(self, root: Root) -> bytes:
-        steps = write_root(root, self)
+        return self._finish(write_root(root, self))
+
+    def _finish(self, steps: Steps[bytes]) -> bytes:
         try:
             while True:
                 next(steps)

@@ -64,13 +64,13 @@ class FileReader:
 
     Args:
         read: (offset, size) to bytes; fewer at the end.
-        size: bytes in the file.
+        size: bytes in the file; None if that is not known beforehand.
         magic: what it must begin with.
 
     All methods raise ``CorruptionError`` that says where the file is damaged.
     """
 
-    def __init__(self, read: Callable[[int, int], bytes], size: int, magic: bytes) -> None:
+    def __init__(self, read: Callable[[int, int], bytes], size: int | None, magic: bytes) -> None:
         self._read = read
         self._size = size
         self._magic = magic
@@ -108,7 +108,7 @@ class FileReader:
             if length == 0:
                 if crc != total:
                     raise CorruptionError("its checksum does not match")
-                if self._size != offset:
+                if self._read(offset, 1) if self._size is None else self._size != offset:
                     raise CorruptionError("it goes on after its end")
                 return
             data = self._read(offset, min(length, SECTION_BYTES_MAX))

@@ -34,7 +34,7 @@ from __future__ import annotations
 
 import struct
 import zlib
-from collections.abc import Iterable, Iterator, Sequence
+from collections.abc import Callable, Iterable, Iterator, Sequence
 from enum import IntEnum
 from typing import Any
 
@@ -49,6 +49,7 @@ from rayft.graph.storage.cdc.change_log import ChangeLog, log_parts, with_part
 from rayft.graph.storage.chunked import CHUNK_BITS, CHUNK_IDS, Chunked
 from rayft.graph.storage.columns import NULL, OBJECT, STRING, TAGS, Column
 from rayft.graph.storage.distinct import distinct
+from rayft.graph.storage.index.entries import Index
 from rayft.graph.storage.index.upkeep import Saved, build_index, range_entries
 from rayft.graph.storage.projections import catalog_parts, with_catalog_part
 from rayft.graph.storage.relationships import DEAD
@@ -240,10 +241,18 @@ def _put_texts(out: bytearray, texts: Sequence[str]) -> None:
 # reading
 
 
-def read_snapshot(image: Iterable[bytes], saved: Saved | None = None) -> Root:
+def read_snapshot(
+    image: Iterable[bytes],
+    saved: Saved | None = None,
+    *,
+    grown: Callable[[Root, int], None] = lambda root, size_bytes: None,
+    fills_indexes: bool = True,
+) -> Root:
     """Read a root from an image, which may come in pieces of any size.
 
-    ``saved`` finds saved HNSW graphs for vector indexes (``index/neighbours.py``).
+    ``saved`` finds saved HNSW graphs for vector indexes (``index/neighbours.py``). ``grown`` is
+    called after each section with the unfinished root and the section's size, and may store the
+    root in blocks. Without ``fills_indexes``, only range indexes get their entries.
 
     Raises ``CorruptionError`` that names the section, for an unknown version, damage, a missing
     section or bytes after the end.
@@ -271,11 +280,12 @@ def read_snapshot(image: Iterable[bytes], saved: Saved | None = None) -> Root:
             place = f"snapshot section {count} ({tag.name})"
             raise CorruptionError(f"{place}: {error.message}") from error
         count += 1
+        grown(loader.root, len(raw))
     if len(raw) != 8 or struct.unpack("<Q", raw)[0] != count:
         raise CorruptionError(f"snapshot section {count} (END): sections are missing")
     if source.more():
         raise CorruptionError("bytes after the end of a snapshot image")
-    return loader.finish(saved)
+    return loader.finish(saved, fills_indexes)
 
 
 def described(description: bytes) -> tuple[Root, list[IndexInfo], list[ConstraintInfo]]:
@@ -503,12 +513,17 @@ class _Loader:
             root.outgoing[number].add(sources[rows], ids[rows], targets[rows], table.mask)
             root.incoming[number].add(targets[rows], ids[rows], sources[rows], table.mask)
 
-    def finish(self, saved: Saved | None) -> Root:
+    def finish(self, saved: Saved | None, fills_indexes: bool) -> Root:
         """Build the indexes and return the root, after all sections have been read."""
         if not self.begun:
             raise CorruptionError("a snapshot image without a META section")
         root = self.root
-        indexes = {info.name: build_index(root, info, saved) for info in self.indexes}
+        indexes = {
+            info.name: build_index(root, info, saved)
+            if fills_indexes or info.kind in (RANGE, UNIQUE)
+            else Index(info)
+            for info in self.indexes
+        }
         root.schema = Schema(indexes, {rule.name: rule for rule in self.constraints})
         root.ranges = range_entries(root, root.schema, {})
         return root

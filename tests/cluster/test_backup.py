@@ -25,9 +25,9 @@ from rayft.actors import limits
 from rayft.actors.backup.files import (
     inspect_backup,
     receive_backup,
-    send_backup,
-    verify_backup,
 )
+from rayft.actors.backup.saved import SavedBackup
+from rayft.actors.backup.upload import Uploader
 from rayft.actors.storage.backup_file import BackupHead
 
 pytestmark = [pytest.mark.cluster, pytest.mark.extended]
@@ -170,7 +170,8 @@ def restore(cluster: Cluster, file: Path, *flags: str, server: int = 1) -> tuple
 
 
 def test_a_backup_shows_one_moment(saved: Saved) -> None:
-    head = verify_backup(saved.file)
+    SavedBackup(saved.file).verify()
+    head = inspect_backup(saved.file)
     assert head == saved.head
     assert NODES + saved.acknowledged_before < head.nodes <= NODES + 1 + saved.attempted
     assert head.relationships == NODES // 2
@@ -211,7 +212,7 @@ def test_into_a_directory_and_back(saved: Saved, cluster: Cluster) -> None:
     for _ in range(2):
         status, output = run_command(cluster, "backup", f"{place}/", "--keep=1", address)
         assert status == 0, output
-    (file,) = place.iterdir()
+    (file,) = place.glob("*.backup")
     assert [inspect_backup(file).digest] * 3 == before
     status, output = run_command(cluster, "restore", str(place), "--replace", address)
     assert status == 0, output
@@ -285,15 +286,20 @@ def steps(session: neo4j.Session, after: int, do: Any) -> Any:
     return run
 
 
+def send_backup(file: Path, run: Any) -> None:
+    for _, graph in SavedBackup(file).graphs():
+        Uploader(replace=True).send(graph, run)
+
+
 def test_the_leader_dies_half_way(saved: Saved, cluster: Cluster) -> None:
     leader = cluster.wait_until_whole()
     follower = next(server for server in SERVERS if server != leader)
     before = digests(cluster, saved.folder)
     assert saved.file.stat().st_size > 3 * limits.RESTORE_PART_BYTES_MAX
     with cluster.driver(follower) as driver, driver.session() as session:
-        run = steps(session, 3, lambda: cluster.kill(leader))
+        run = steps(session, 5, lambda: cluster.kill(leader))
         with pytest.raises(TransientError, match=r"Nothing (of it )?was"):
-            send_backup(saved.file, run, replace=True)
+            send_backup(saved.file, run)
     cluster.wait_until_whole()
     assert digests(cluster, saved.folder) == before
     status, output = restore(cluster, saved.file, "--replace")
@@ -318,7 +324,7 @@ def test_one_at_a_time_and_who_gives_up_makes_room(saved: Saved, cluster: Cluste
         driver.session() as session,
         pytest.raises(Interrupted),
     ):
-        send_backup(saved.file, steps(session, 2, interrupt), replace=True)
+        send_backup(saved.file, steps(session, 4, interrupt))
     assert digests(cluster, saved.folder) == before
     status, output = restore(cluster, saved.file, "--replace")
     assert status == 0, output

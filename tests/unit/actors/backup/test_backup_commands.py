@@ -38,7 +38,7 @@ def test_a_folder_with_several_clusters(address: str, tmp_path: Path, capsys: Ca
         for _ in range(2):
             assert backup([folder, "--keep=1", *there]) == 0
         assert f"another cluster, {lost}" in capsys.readouterr().err
-        assert len(list(tmp_path.iterdir())) == 2
+        assert len(list(tmp_path.glob("*.backup"))) == 2
         assert backup([folder, "--verify"]) == 0
         assert re.findall(r"is valid: (\d+) nodes", capsys.readouterr().out) == ["2000", "0"]
         for flags in ([], ["--until=2026-12-24 06:00"], ["--cluster=none"]):
@@ -50,6 +50,20 @@ def test_a_folder_with_several_clusters(address: str, tmp_path: Path, capsys: Ca
         (tmp_path / "rayft-99990101T000000Z.backup").write_text("the newest one is damaged")
         assert restore([folder, "--replace", "--cluster", lost, *there]) == 1
         assert "99990101T000000Z.backup is not a valid backup" in capsys.readouterr().err
+
+
+def test_a_folder_stores_blocks_once(address: str, tmp_path: Path, capsys: Capture) -> None:
+    def files() -> list[str]:
+        return sorted(path.suffix for path in tmp_path.rglob("*.*"))
+
+    for _ in range(2):
+        assert backup([str(tmp_path), "-a", address]) == 0
+    assert capsys.readouterr().out.endswith(", 0.0 MiB of new blocks\n")
+    assert files() == [".backup", ".backup", ".index", ".pack"]
+    assert backup([str(tmp_path), "--from", str(tmp_path)]) == 2
+    assert backup([str(tmp_path), "--self_contained", "--keep=1", "-a", address]) == 0
+    assert files() == [".backup"]
+    assert backup([str(tmp_path), "--verify"]) == 0
 
 
 # No file may grow beyond 2,000 bytes. Each line of standard input is a command.
@@ -69,7 +83,7 @@ def test_a_full_disk_prints_no_traceback(address: str, tmp_path: Path) -> None:
     query = ["--query", "MATCH (a) RETURN a"]
     commands = [
         ["backup", "one.backup"],
-        ["backup", "memory://folder"],
+        ["backup", "memory://folder/one.backup"],
         *(["export", f"graph.{form}"] for form in ("jsonl", "cypher", "graphml")),
         *(["export", "graph", "--format", form] for form in ("csv", "parquet")),
         *(["export", f"rows.{form}", *query] for form in ("csv", "jsonl", "parquet")),

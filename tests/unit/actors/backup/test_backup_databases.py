@@ -12,10 +12,13 @@ import pytest
 from bolt_cluster import BoltCluster
 
 import rayft
-from rayft.actors.backup.files import BackupRefused, verify_backup
+from rayft.actors.backup.files import BackupRefused, inspect_backup
+from rayft.actors.backup.incremental import IncrementalBackup
+from rayft.actors.backup.leases import Lease
 from rayft.actors.backup.locations import location_of
 from rayft.actors.backup.log_archive import AnswerOfLog, LogArchiver
 from rayft.actors.backup.restoring import Choice, PartlyRestored, restore_backup
+from rayft.actors.backup.saved import SavedBackup
 from rayft.actors.backup.schedule import Schedule
 from rayft.actors.cli.backup_commands import backup, restore
 from rayft.actors.cli.export_command import export
@@ -82,9 +85,16 @@ def shown(db: rayft.Database) -> list[Any]:
     return [row.values() for row in db.query(SHOWN)]
 
 
+@pytest.mark.parametrize("kept", ["in a file", "in a folder", "in a copy from a folder"])
 def test_all_databases_come_back_with_their_settings(
-    source: str, whole: str, db: rayft.Database, address: str, capsys: Capture
+    source: str, whole: str, db: Any, address: str, capsys: Capture, tmp_path: Path, kept: str
 ) -> None:
+    if "folder" in kept:
+        assert backup([whole := f"{tmp_path}/folder/", "-a", source]) == 0
+    if "copy" in kept:
+        assert backup([f"{tmp_path}/copy.backup", "--from", whole]) == 0
+        whole = f"{tmp_path}/copy.backup"
+    capsys.readouterr()
     assert backup([whole, "--verify"]) == 0
     assert "all 4 databases, with 3 nodes" in capsys.readouterr().out
     assert restore([whole, "-a", address]) == 0
@@ -117,7 +127,7 @@ def test_a_restore_that_breaks_off_says_how_far_it_came(whole: str, db: rayft.Da
         return db.use(database).query(statement, parameters).all()
 
     with pytest.raises(PartlyRestored, match=r"2 of 4 databases \(neo4j, sales\), and 'archive'"):
-        restore_backup(Path(whole), run, Choice())
+        restore_backup(SavedBackup(Path(whole)), run, Choice())
     db.restore(whole, replace=True)
     assert values(db, "archive") == ["archive"]
 
@@ -131,7 +141,7 @@ def test_one_database_under_another_name(
     with pytest.raises(BackupRefused, match="several databases"):
         db.use("third").restore(whole)
     with rayft.connect(source, database="sales") as sales:
-        assert sales.backup(tmp_path / "sales.backup") == verify_backup(tmp_path / "sales.backup")
+        assert sales.backup(tmp_path / "sales.backup") == inspect_backup(tmp_path / "sales.backup")
     db.restore(tmp_path / "sales.backup")
     assert [row[:2] for row in shown(db)] == [
         ["copy", []],
@@ -161,7 +171,8 @@ def test_backups_of_one_database_do_not_push_out_those_of_all(
     for flags in ([], ["--database=neo4j"], ["--database=neo4j"]):
         assert backup([str(tmp_path), "--keep=1", *flags, "-a", source]) == 0
     assert "only the database neo4j" in capsys.readouterr().out
-    assert [verify_backup(file).nodes for file in sorted(tmp_path.iterdir())] == [3, 1]
+    assert [inspect_backup(file).nodes for file in sorted(tmp_path.glob("*.backup"))] == [3, 1]
+    assert backup([str(tmp_path), "--verify"]) == 0
 
 
 @pytest.mark.parametrize(
@@ -189,7 +200,11 @@ def test_export_and_import_have_one_database(
     assert values(db, "copy", "neo4j") == ["sales", "archive"]
 
 
-def test_a_moment_of_all_databases(db: rayft.Database, address: str, tmp_path: Path) -> None:
+def test_a_moment_of_all_databases(
+    db: rayft.Database, address: str, tmp_path: Path, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    monkeypatch.setattr("rayft.actors.backup.scratch.GROWN_BYTES", 300)
+
     def ask(after: int, archived: int, archived_ms: int) -> AnswerOfLog:
         row = db.query("BACKUP LOG", after=after, archived=archived, archived_ms=archived_ms)
         return AnswerOfLog(*row.single())
@@ -201,8 +216,10 @@ def test_a_moment_of_all_databases(db: rayft.Database, address: str, tmp_path: P
         time.sleep(0.002)  # the log has times in milliseconds
         return moment.isoformat()
 
-    def make(name: str) -> BackupHead:
-        return db.backup(tmp_path / name)
+    def make(name: str, lease: Lease) -> BackupHead:
+        shared = IncrementalBackup(lease, print)
+        rows = db.use("system").query("BACKUP DATABASE", known=shared.known)
+        return shared.receive(name, (row["part"] for row in rows), lambda *_: None)
 
     moment_after("CREATE DATABASE sales", "USE sales CREATE ({x: 1})")
     place = location_of(str(tmp_path))

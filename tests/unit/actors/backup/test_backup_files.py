@@ -13,14 +13,16 @@ from rayft.actors.backup.files import (
     BackupRefused,
     inspect_backup,
     receive_backup,
-    send_backup,
-    verify_backup,
 )
+from rayft.actors.backup.saved import SavedBackup
+from rayft.actors.backup.upload import Uploader
 from rayft.actors.cli.backup_commands import backup as backup_command
 from rayft.actors.cli.backup_commands import restore as restore_command
 from rayft.actors.storage.backup_file import LogPlace, write_graph
 from rayft.graph.storage.digest import digest
 from rayft.graph.storage.store import Root
+
+CHECK = ["BEGIN", "CANCEL"]  # which tells the client what the servers take
 
 
 def rows() -> list[bytes]:
@@ -38,7 +40,8 @@ def test_what_was_received_is_there(tmp_path: Path) -> None:
     seen: list[tuple[int, int]] = []
     head = receive_backup(path, pieces(50), lambda done, size: seen.append((done, size)))
     assert path.read_bytes() == b"".join(rows())
-    assert head == inspect_backup(path) == verify_backup(path)
+    assert head == inspect_backup(path) == SavedBackup(path).contents.head
+    SavedBackup(path).verify()
     assert head.digest == digest(Root.empty()).hex()
     assert seen[-1] == (path.stat().st_size, 0)
     assert [p.name for p in tmp_path.iterdir()] == ["b"]
@@ -77,7 +80,7 @@ def test_every_flipped_bit_is_noticed(tmp_path: Path) -> None:
         damaged[place] ^= 0x20
         path.write_bytes(damaged)
         with pytest.raises(BackupRefused):
-            verify_backup(path)
+            SavedBackup(path).verify()
     for end in range(0, len(data), 7):
         path.write_bytes(data[:end])
         with pytest.raises(BackupRefused):
@@ -85,7 +88,7 @@ def test_every_flipped_bit_is_noticed(tmp_path: Path) -> None:
 
 
 class Server:
-    """Takes the steps of a restore; ``fail_at`` one of them."""
+    """Takes the steps of a restore as an earlier release does; ``fail_at`` one of them."""
 
     def __init__(self, fail_at: str = "") -> None:
         self.data = b""
@@ -103,15 +106,19 @@ class Server:
         return [["name"]] if verb == "BEGIN" else [["done"]]
 
 
+def send_backup(path: Path, run: Any, **options: Any) -> None:
+    for _, graph in SavedBackup(path).graphs():
+        Uploader(**options).send(graph, run)
+
+
 def test_a_file_is_sent_in_parts(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
     monkeypatch.setattr(limits, "RESTORE_PART_BYTES_MAX", 100)
     path, server = tmp_path / "b", Server()
     receive_backup(path, rows())
     seen: list[tuple[int, int]] = []
-    head = send_backup(path, server.run, replace=False, progress=lambda *s: seen.append(s))
-    assert head.digest == digest(Root.empty()).hex()
+    send_backup(path, server.run, replace=False, progress=lambda *s: seen.append(s))
     assert server.data == path.read_bytes()
-    assert server.steps == ["BEGIN", *["PART"] * -(-len(server.data) // 100), "END"]
+    assert server.steps == [*CHECK, "BEGIN", *["PART"] * -(-len(server.data) // 100), "END"]
     assert seen[-1] == (len(server.data), len(server.data))
 
 
@@ -119,8 +126,8 @@ def test_a_file_is_sent_in_parts(tmp_path: Path, monkeypatch: pytest.MonkeyPatch
     ("fail_at", "steps"),
     [
         ("BEGIN", ["BEGIN"]),
-        ("PART", ["BEGIN", "PART", "CANCEL"]),
-        ("END", ["BEGIN", "PART", "END"]),  # it may have been done
+        ("PART", [*CHECK, "BEGIN", "PART", "CANCEL"]),
+        ("END", [*CHECK, "BEGIN", "PART", "END"]),  # it may have been done
     ],
 )
 def test_what_fails_is_cancelled_if_it_was_not_ended(

@@ -6,13 +6,13 @@ import socket
 import sys
 import urllib.request
 from datetime import UTC, datetime, timedelta
-from functools import partial
 from pathlib import Path
 from typing import Any
 
 import pytest
 
 from rayft.actors.backup.files import BackupRefused, inspect_backup
+from rayft.actors.backup.leases import Lease
 from rayft.actors.backup.locations import location_of, resolve
 from rayft.actors.backup.schedule import BackupMetrics, Schedule
 from rayft.actors.storage.backup_file import BackupHead, LogPlace, write_graph
@@ -48,7 +48,7 @@ def run(place: str, hours: float, keep: int = 0, failing: tuple[int, ...] = ()) 
     clock, said, attempts = Clock(hours), [], []
     kept = location_of(place)
 
-    def make(name: str) -> BackupHead:
+    def make(name: str, lease: Lease) -> BackupHead:
         attempts.append(clock.now)
         if len(attempts) in failing:
             raise BackupRefused("no server answers")
@@ -109,7 +109,10 @@ def test_only_backups_of_this_cluster_are_deleted(tmp_path: Path) -> None:
 def test_a_backup_of_the_same_second_is_not_replaced(tmp_path: Path) -> None:
     location = location_of(str(tmp_path))
     for cluster_id in ("ab" * 16, "cd" * 16):
-        make = partial(location.receive, rows=rows(9, cluster_id), progress=lambda *_: None)
+
+        def make(name: str, lease: Lease, cluster_id: str = cluster_id) -> BackupHead:
+            return location.receive(name, rows(9, cluster_id), lambda *_: None)
+
         Schedule(location, make, 1, report=print, now=lambda: START).once()
     assert len(location.names()) == 2
 

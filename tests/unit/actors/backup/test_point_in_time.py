@@ -17,7 +17,8 @@ from rayft.actors.auth.users import User, UserChange
 from rayft.actors.backup import log_archive
 from rayft.actors.backup.catalog import backup_heads, expired_files, log_heads
 from rayft.actors.backup.file_names import name_at
-from rayft.actors.backup.files import BackupRefused, load_graphs
+from rayft.actors.backup.files import BackupRefused, inspect_backup
+from rayft.actors.backup.leases import Lease
 from rayft.actors.backup.locations import Location, location_of
 from rayft.actors.backup.log_archive import AnswerOfLog, LogArchiver
 from rayft.actors.backup.point_in_time import (
@@ -29,7 +30,9 @@ from rayft.actors.backup.point_in_time import (
     spans_text,
     write_replayed,
 )
+from rayft.actors.backup.saved import SavedBackup
 from rayft.actors.backup.schedule import Schedule
+from rayft.actors.backup.scratch import Scratch
 from rayft.actors.raft.log import RaftLog
 from rayft.actors.raft.messages import EntryKind
 from rayft.actors.raft.ready import HardState, Restored, SnapshotMark
@@ -98,7 +101,7 @@ class World:
         self.time += timedelta(seconds=1)
         names = []
 
-        def make(name: str) -> BackupHead:
+        def make(name: str, lease: Lease) -> BackupHead:
             replica = self.machines.servers[2].machine.replica
             index, term = replica.command_index, replica.applied_term
             created = self.time.replace(tzinfo=None).isoformat()
@@ -115,12 +118,14 @@ class World:
         """The backup that was used, and the graph."""
         (plan, *_) = plan_restore(read_chains(self.place), self.place.names(), moment)
         folder = Path(str(self.place._path))  # type: ignore[attr-defined]
-        contents, roots = load_graphs(folder / plan.backup)
-        replica = replay(self.place, plan, contents, roots, moment)
+        saved = SavedBackup(folder / plan.backup)
+        with Scratch(for_writes=True) as scratch:
+            replica = replay(self.place, plan, saved, moment, scratch)
         file = folder / "restored"
         with file.open("wb") as opened:
-            write_replayed(opened, replica, contents.head, moment)
-        assert load_graphs(file)[0].head.digest == digest(replica.database.view()).hex()
+            write_replayed(opened, replica, saved.contents.head, moment)
+        SavedBackup(file).verify()
+        assert inspect_backup(file).digest == digest(replica.database.view()).hex()
         return plan.backup, replica.database.view()
 
 

@@ -1,0 +1,117 @@
+"""Compressed blocks, as they travel in backups and restores and lie in a folder of backups.
+
+Each block is one *record*::
+
+    name 24 bytes | size of the block u32 | length of the frame u32 | a Zstandard frame
+
+The name is a hash of the block (``graph/storage/stored/blocks.py``), so a record needs no checksum.
+"""
+
+from __future__ import annotations
+
+import struct
+from collections.abc import Iterator
+from typing import NamedTuple
+
+import zstandard
+
+from rayft.graph.errors import CorruptionError
+from rayft.graph.storage.store import Root
+from rayft.graph.storage.stored.blocks import NAME_BYTES, block_name
+from rayft.graph.storage.stored.roots import write_root
+
+__all__ = ["BlockPacker", "PackedBlock", "RecordSplitter", "split_names", "split_records"]
+
+_HEAD = struct.Struct(f"<{NAME_BYTES}sII")
+_LEVEL = 1
+
+
+class PackedBlock(NamedTuple):
+    """A block's name, its size before compression, and its whole record."""
+
+    name: bytes
+    size: int
+    record: bytes
+
+    @classmethod
+    def of(cls, name: bytes, data: bytes) -> PackedBlock:
+        frame = zstandard.ZstdCompressor(level=_LEVEL).compress(data)
+        return cls(name, len(data), _HEAD.pack(name, len(data), len(frame)) + frame)
+
+    def unpack(self) -> bytes:
+        """Decompress the block and verify it. Raises ``CorruptionError``."""
+        frame = memoryview(self.record)[_HEAD.size :]
+        try:
+            if zstandard.frame_content_size(frame) == self.size:
+                data = zstandard.ZstdDecompressor().decompress(frame)
+                if block_name(data) == self.name:
+                    return data
+        except zstandard.ZstdError:
+            pass
+        raise CorruptionError(f"block {self.name.hex()} has a wrong checksum")
+
+
+class RecordSplitter:
+    """Finds the records in bytes that come in pieces of any size."""
+
+    def __init__(self) -> None:
+        self.rest = bytearray()  # the beginning of the next record
+
+    def feed(self, data: bytes | memoryview) -> list[PackedBlock]:
+        """Return the blocks whose records are complete by now. They are not verified."""
+        rest, blocks, start = self.rest, [], 0
+        rest += data
+        while start + _HEAD.size <= len(rest):
+            name, size, length = _HEAD.unpack_from(rest, start)
+            end = start + _HEAD.size + length
+            if end > len(rest):
+                break
+            blocks.append(PackedBlock(name, size, bytes(rest[start:end])))
+            start = end
+        del rest[:start]
+        return blocks
+
+
+def split_records(data: bytes | memoryview) -> list[PackedBlock]:
+    """The blocks in whole records, unverified. Raises ``CorruptionError``."""
+    splitter = RecordSplitter()
+    blocks = splitter.feed(data)
+    if splitter.rest:
+        raise CorruptionError("it ends in the middle of a block")
+    return blocks
+
+
+def split_names(data: bytes) -> list[bytes]:
+    """Cut joined names of blocks apart."""
+    return [data[start : start + NAME_BYTES] for start in range(0, len(data), NAME_BYTES)]
+
+
+class BlockPacker:
+    """Packs those blocks of roots that are not ``known``, each once. It is the roots' ``Sink``."""
+
+    def __init__(self, known: set[bytes]) -> None:
+        self._known = known
+        self._used: dict[bytes, None] = {}
+        self._ready: list[PackedBlock] = []
+        self.names: list[bytes] = []  # of all blocks of the last root, the top one last
+
+    def pack(self, root: Root) -> Iterator[PackedBlock]:
+        """Yield the new blocks of a root that nobody changes, and then set ``names``."""
+        self._used = {}
+        for _ in write_root(root, self):
+            yield from self._take()
+        yield from self._take()
+        self.names = list(self._used)
+
+    def _take(self) -> list[PackedBlock]:
+        ready, self._ready = self._ready, []
+        return ready
+
+    def keep(self, name: bytes) -> bool:
+        self._used[name] = None
+        return name in self._known
+
+    def put(self, name: bytes, data: bytes) -> None:
+        if not self.keep(name):
+            self._known.add(name)
+            self._ready.append(PackedBlock.of(name, data))
