@@ -11,6 +11,7 @@ many are open, small ones that are not in use are closed again once a checkpoint
 
 A branch begins as a fork of its parent's view. It keeps a second fork as its *base*, for diffs and
 merges. The base is a ``Database`` that no directory lists, so checkpoints treat it like any other.
+Idle branches and bases are closed at any size, since they share with others what is slow to open.
 """
 
 from __future__ import annotations
@@ -111,6 +112,7 @@ class Database:
     _view: Root | None = None
     _term_ids: IdAllocator | None = None  # ``ids``, which branches go on using after ``close``
     _own: StoredRoot | None = None  # the graph to open, if it is not that in ``Databases.stored``
+    _indexes: Mapping[str, Index] | None = None  # those that the graph had when it was closed
 
     def __init__(self, record: DatabaseRecord, databases: Databases) -> None:
         self.record = record
@@ -129,7 +131,7 @@ class Database:
     def head(self) -> Root:
         """The graph with all writes so far. Its first use opens or creates the graph."""
         root = open_graph(self.record, self._stored(), self._borrow_index)
-        self._databases.open[self] = None
+        self._databases.open[self], self._indexes = None, None
         return root
 
     def _stored(self) -> StoredRoot | None:
@@ -137,7 +139,9 @@ class Database:
         return self._own or self._databases.stored.get(self.record.number)
 
     def _borrow_index(self, root: Root, info: IndexInfo) -> Index | None:
-        """Let a branch that is being opened share an index with its parent again."""
+        """Let a branch that is being opened have its index again, or share its parent's."""
+        if self._indexes is not None and (kept := self._indexes.get(info.name)) is not None:
+            return kept
         return None if self.parent is None else borrowed_index(self.parent.head, root, info)
 
     @property
@@ -165,17 +169,19 @@ class Database:
             self._databases.unsaved[self.record.number] = self
 
     def close(self) -> bool:
-        """Let go of a small graph that a checkpoint has; return whether that was possible.
+        """Let go of a branch or a small graph that a checkpoint has; return whether it could.
 
         A transaction that has begun with it just now will conflict at its COMMIT.
         """
         if self.record.number in self._databases.unsaved or self.version != self.view_version:
             return False
-        if data_bytes(self.head) > limits.CLOSED_DATABASE_BYTES_MAX:
+        if not self.record.is_branch and data_bytes(self.head) > limits.CLOSED_DATABASE_BYTES_MAX:
             return False
+        indexes = None if self.parent is None else self.head.schema.indexes
         self.leader_view = self.ids = None
         self.conflicts = Database.conflicts
         self.reset(self.record)
+        self._indexes = indexes  # no checkpoint has their contents
         return True
 
     def committed(self) -> Root | StoredRoot | None:
@@ -194,6 +200,7 @@ class Database:
     def reset(self, record: DatabaseRecord, root: Root | StoredRoot | None = None) -> None:
         """Begin anew with ``root``, or else with the graph that ``Databases.stored`` has."""
         self.record, self._view, self.newest_file = record, None, inf
+        self._indexes = None
         self.set_saved()
         self.__dict__.pop("head", None)
         self._databases.open.pop(self, None)
@@ -440,6 +447,16 @@ class Databases:
                 self.open[database] = self.open.pop(database)  # to the end
         return closed
 
+    def close_branches(self, now: float, in_use: Collection[Database], idle_seconds: float) -> int:
+        """Close the branches and bases that have been idle for so long, and return how many."""
+        closed = 0
+        for database in [one for one in self.open if one.record.is_branch]:
+            if database.record.number in self.unsaved:  # on a follower, no request shows its use
+                database.used_at = now
+            elif now - database.used_at >= idle_seconds and database not in in_use:
+                closed += database.close()
+        return closed
+
     def to_compare(self, count: int) -> list[int]:
         """The numbers of the databases for the next comparison of digests.
 
@@ -487,7 +504,8 @@ class Databases:
     def _fork(branch: Database, origin: Root | None) -> None:
         """Give a new branch and its base ``origin``, or else its parent's committed graph."""
         if branch.parent is not None and branch.base is not None:
-            for database in (branch, branch.base):
+            # The base is stored first, so that its heaps are a beginning of the branch's.
+            for database in (branch.base, branch):
                 root = (origin or branch.parent.view()).fork()
                 root.changes = ChangeLog()  # those are the parent's
                 database.reset(database.record, root)

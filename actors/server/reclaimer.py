@@ -116,13 +116,18 @@ class Reclaimer:
 
     def _finish_freeing(self) -> None:
         if not self._freed:  # the server loop cuts the log meanwhile
-            self._freed = True
+            self._freed = self._compacting = True
+            self._thread.worker.submit(self._close_branches)
             return
         DECODED.clear()
         self._pool.release()
         answers, self._freeing, self._freed = self._freeing, [], False
         for done in answers:
             done()
+
+    def _close_branches(self) -> None:
+        self._machine.close_idle(self._clock(), all_branches=True)
+        self._compacting = False
 
     def _compact(self, *, thorough: bool) -> None:
         """Compact written graphs in turn, for a limited time. In the state machine's thread."""

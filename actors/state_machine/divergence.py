@@ -35,6 +35,7 @@ from rayft.actors import limits
 from rayft.actors.rpc.peer_messages import DigestFound
 from rayft.actors.state_machine.log_commands import DigestAgreed
 from rayft.actors.storage.roots import StoredRoot, opened
+from rayft.graph.branches.sharing import unfilled_index
 from rayft.graph.storage.digest import DIGEST_BYTES, quick_digest
 from rayft.graph.storage.store import Root
 
@@ -143,7 +144,7 @@ class DigestWatch:
                 self._turn += 1
                 turn = self._turn
             began = self._clock()
-            found = _joined([quick_digest(opened(root), turn) for root in roots])
+            found = _joined([quick_digest(opened(root, unfilled_index), turn) for root in roots])
             del roots
             with self._lock:
                 self._stretch = min(max(1.0, (self._clock() - began) / CHEAP_SECONDS), STRETCH_MAX)

@@ -9,6 +9,7 @@ and ``archiving``.
 from __future__ import annotations
 
 from collections.abc import Mapping, Sequence
+from math import inf
 from typing import NoReturn
 
 import structlog
@@ -251,9 +252,15 @@ class StateMachine:
             database.locks.sweep(now)
         databases = self.replica.databases
         databases.forget_conflicts(oldest)
-        if len(databases.open) > limits.OPEN_DATABASES_MIN:
+        self.close_idle(now)
+
+    def close_idle(self, now: float, *, all_branches: bool = False) -> None:
+        """Close the graphs of idle databases; with ``all_branches``, of any branch not in use."""
+        databases = self.replica.databases
+        if databases.branched or len(databases.open) > limits.OPEN_DATABASES_MIN:
             in_use = {transaction.database for transaction in self.executor.transactions.all()}
-            if databases.close_idle(now, in_use):
+            seconds = -inf if all_branches else limits.DATABASE_IDLE_SECONDS
+            if databases.close_branches(now, in_use, seconds) + databases.close_idle(now, in_use):
                 self.executor.memory.freed()
 
     # ----------------------------------------------------------------- other servers

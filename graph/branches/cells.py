@@ -7,6 +7,7 @@ identity. Only this module of the folder knows how a root keeps its arrays.
 from __future__ import annotations
 
 from collections.abc import Callable
+from itertools import takewhile
 
 import numpy as np
 
@@ -31,40 +32,41 @@ def changed_cells(old: Chunked | None, new: Chunked | None, check: Check) -> Int
         return found[0]
     before, after = ({} if array is None else array.chunks.copy() for array in (old, new))
     # The cell of a string or an object is its number in a heap, and means nothing in another.
-    one_heap = True
+    diverged = None
     if isinstance(old, Column) and isinstance(new, Column):
-        one_heap = _one_continues_other(old.heap, new.heap)
+        diverged = _first_difference(old.heap, new.heap)
     for number in sorted(before.keys() | after.keys()):
         first, second = before.get(number), after.get(number)
         if first is second:
             continue
         if first is None or second is None:
             offsets = np.flatnonzero((first or after[number]).arrays[0])
-        elif _are_known_equal(first, second, one_heap):
+        elif _are_known_equal(first, second, diverged is None):
             continue
         else:
-            offsets = _changed_offsets(first, second, one_heap)
+            offsets = _changed_offsets(first, second, diverged)
         check()
         found.append(offsets + (number << CHUNK_BITS))
     return np.concatenate(found)
 
 
-def _one_continues_other(first: Heap, second: Heap) -> bool:
-    """Whether two heaps surely agree on the numbers that both have.
+def _first_difference(first: Heap, second: Heap) -> int | None:
+    """The number from which two heaps may have different values; None if one continues the other.
 
     Roots that shared a heap have one each after a restart, made of mostly the same blocks.
     """
     if first is second:
-        return True
+        return None
     start, stop = 1, min(first.filled(), second.filled())
     for one, other in zip(first.written.pages, second.written.pages, strict=False):
         if one.block.name != other.block.name:
             break
         start = one.first + one.count
-    if stop - start > _COMPARED_VALUES_MAX:
-        return False
-    numbers = np.arange(start, stop)
-    return all(map(_is_same, first.peek(numbers).tolist(), second.peek(numbers).tolist()))
+    end = min(stop, start + _COMPARED_VALUES_MAX)
+    numbers = np.arange(start, end)
+    same = map(_is_same, first.peek(numbers).tolist(), second.peek(numbers).tolist())
+    agreed = start + sum(takewhile(bool, same))
+    return None if agreed >= stop else agreed
 
 
 def _are_known_equal(first: CellChunk, second: CellChunk, one_heap: bool) -> bool:
@@ -77,13 +79,15 @@ def _are_known_equal(first: CellChunk, second: CellChunk, one_heap: bool) -> boo
     return (one.base.name, one.patch) == (other.base.name, other.patch)
 
 
-def _changed_offsets(first: CellChunk, second: CellChunk, one_heap: bool) -> IntArray:
+def _changed_offsets(first: CellChunk, second: CellChunk, diverged: int | None) -> IntArray:
     (edits, arrays), (other_edits, other_arrays) = first.layers(), second.layers()
-    if arrays is other_arrays and one_heap:
+    if arrays is other_arrays and diverged is None:
         return np.array(sorted(edits.keys() | other_edits.keys()), dtype=np.int64)
     arrays, other_arrays = first.arrays, second.arrays
     differs = np.logical_or.reduce([a != b for a, b in zip(arrays, other_arrays, strict=True)])
-    return np.flatnonzero(differs if one_heap else differs | (arrays[0] >= STRING))
+    if diverged is not None:
+        differs |= (arrays[0] >= STRING) & (arrays[1] >= diverged)
+    return np.flatnonzero(differs)
 
 
 def same_values(first: Vector, second: Vector) -> BoolArray:
@@ -106,4 +110,6 @@ def same_values(first: Vector, second: Vector) -> BoolArray:
 def _is_same(one: object, other: object) -> bool:
     if one is other or one is None or other is None:
         return one is other
+    if type(one) is str:
+        return one == other
     return encode_value(one) == encode_value(other)

@@ -2,7 +2,9 @@
 
 from __future__ import annotations
 
+from collections.abc import Mapping
 from itertools import zip_longest
+from typing import TypeVar
 
 import numpy as np
 
@@ -13,8 +15,11 @@ from rayft.graph.storage.distinct import distinct
 from rayft.graph.storage.index.entries import GARBAGE_SPARE, Index
 from rayft.graph.storage.schema import NODE, IndexInfo
 from rayft.graph.storage.store import Root
+from rayft.graph.storage.stored.parts import Unopened
 
 __all__ = ["borrowed_index", "own_bytes", "unfilled_index"]
+
+T = TypeVar("T")
 
 # Python's objects for a chunk or group, for one of its edits, and for its place in a dictionary.
 _PIECE_BYTES = 400
@@ -66,13 +71,22 @@ def own_bytes(base: Root, root: Root) -> int:
     return size
 
 
+def _own_parts(old: Mapping[int, T], new: dict[int, T]) -> tuple[int, list[tuple[T | None, T]]]:
+    """The bytes of a dictionary of parts, and each part that ``old`` lacks, after its older one."""
+    if isinstance(new, Unopened):
+        return new.size_bytes, []
+    # Another thread may write to either.
+    before = {} if isinstance(old, Unopened) else dict(old)
+    pairs = [(before.get(n), part) for n, part in new.copy().items() if before.get(n) is not part]
+    return _SLOT_BYTES * len(new), pairs
+
+
 def _array_bytes(old: Chunked | None, new: Chunked) -> int:
     if old is new:
         return 0
-    before, size = {} if old is None else old.chunks, _SLOT_BYTES * len(new.chunks)
-    for number, chunk in new.chunks.copy().items():
-        other = before.get(number)
-        if chunk is other or not chunk.is_read:
+    size, pairs = _own_parts({} if old is None else old.chunks, new.chunks)
+    for other, chunk in pairs:
+        if not chunk.is_read:
             continue
         edits, arrays = chunk.layers()
         size += _PIECE_BYTES + _EDIT_BYTES * len(edits)
@@ -90,15 +104,12 @@ def _is_copy(array: object) -> bool:
 def _adjacency_bytes(old: Adjacency | None, new: Adjacency) -> int:
     if old is new:
         return 0
-    before, size = {} if old is None else old.groups, _SLOT_BYTES * len(new.groups)
-    for number, group in new.groups.copy().items():
-        other = before.get(number)
-        if group is other:
-            continue
-        shared = set(map(id, other.runs)) if other is not None else set()
-        added = group.tail_count - (0 if other is None else other.tail_count)
-        size += _PIECE_BYTES + _TAIL_ENTRY_BYTES * max(added, 0)
+    size, pairs = _own_parts({} if old is None else old.groups, new.groups)
+    for other, group in pairs:
+        size += _PIECE_BYTES + _EDIT_BYTES * (group.tail_count - group.older.count)
+        if group.older.block is None and (other is None or other.older is not group.older):
+            size += _TAIL_ENTRY_BYTES * group.older.count
         for run in group.runs:
-            if id(run) not in shared and run.is_read and run.extent is None:
+            if run.extent is None and (other is None or run not in other.runs):
                 size += run.offsets.nbytes + 2 * run.size * run.neighbours.itemsize
     return size
