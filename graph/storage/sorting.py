@@ -1,20 +1,27 @@
 """A sort of Python objects that lets other threads run.
 
 ``sorted`` holds the interpreter lock until it is done: 1.7 s for half a million strings in tuples.
-A server that sends no heartbeat for so long is voted out. This is a sample sort, which never gives
-``sorted`` much more than ``_RUN_ITEMS`` at a time: it sorts runs of the input, cuts all runs at the
-same keys, and merges the pieces between two cuts.
+So do the growth of a set of a million keys, and the freeing of a million objects. This is a sample
+sort in which no call, and no container that is freed at once, has much more than ``_RUN_ITEMS``: it
+sorts runs of the input, cuts all runs at the same keys, and merges the pieces between two cuts.
 """
 
 from __future__ import annotations
 
-from bisect import bisect_left, bisect_right
+from bisect import bisect_right
 from collections.abc import Callable, Sequence
+from itertools import chain
 from typing import Any, TypeVar
 
-__all__ = ["sorted_in_pieces"]
+import numpy as np
+
+from rayft.graph.values.vector import IntArray
+
+__all__ = ["ranks_in_pieces", "sorted_in_pieces"]
 
 Item = TypeVar("Item")
+Key = Callable[[Any], Any] | None
+Check = Callable[[], None]
 
 # Sorting so many lists of a few numbers takes about 30 ms.
 _RUN_ITEMS = 8_192
@@ -22,42 +29,61 @@ _RUN_ITEMS = 8_192
 _SAMPLES = 32
 
 
-def sorted_in_pieces(
-    items: Sequence[Item],
-    key: Callable[[Item], Any] | None = None,
-    check: Callable[[], None] = lambda: None,
-) -> list[Item]:
-    """Sort as ``sorted`` does, but let other threads run. The keys must be totally ordered.
-
-    ``check`` is called between the pieces. It may raise, or wait for the statement's next turn.
-    """
+def sorted_in_pieces(items: Sequence[Item], key: Key = None) -> list[Item]:
+    """Sort as ``sorted`` does, but let other threads run. Keys: as for ``ranks_in_pieces``."""
     if len(items) <= _RUN_ITEMS:
         return sorted(items, key=key)  # type: ignore[type-var, arg-type]
-    keys = items if key is None else [key(item) for item in items]
-    return [items[row] for row in _order(len(items), keys.__getitem__, check)]
+    order = np.argsort(ranks_in_pieces(items, key), kind="stable")
+    return [items[row] for row in order.data]
 
 
-def _order(count: int, key_of: Callable[[int], Any], check: Callable[[], None]) -> list[int]:
-    """The rows in the order of their keys; rows with equal keys keep their order."""
-    runs = []
-    for start in range(0, count, _RUN_ITEMS):
+def ranks_in_pieces(items: Sequence[Any], key: Key = None, check: Check = lambda: None) -> IntArray:
+    """For each item, the number of distinct keys that are smaller than its own.
+
+    The keys must be hashable and totally ordered. ``check`` is called between the pieces. It may
+    raise, or wait for the statement's next turn.
+    """
+    if len(items) <= _RUN_ITEMS:
+        return _ranked(items if key is None else list(map(key, items)))[1]
+    runs: list[list[Any]] = []  # each has the distinct keys of its items, ascending
+    places = []
+    try:
+        for start in range(0, len(items), _RUN_ITEMS):
+            check()
+            some = items[start : start + _RUN_ITEMS]
+            run, places_in_run = _ranked(some if key is None else list(map(key, some)))
+            runs.append(run)
+            places.append(places_in_run)
+        return np.concatenate(list(map(np.take, _merged(runs, check), places)))
+    finally:
+        while runs:
+            runs.pop()
+
+
+def _ranked(keys: Sequence[Any]) -> tuple[list[Any], IntArray]:
+    """The distinct keys in ascending order, and the place of each key among them."""
+    distinct = sorted(dict.fromkeys(keys))
+    place = dict(zip(distinct, range(len(distinct)), strict=True))
+    return distinct, np.fromiter(map(place.__getitem__, keys), np.int64, len(keys))
+
+
+def _merged(runs: list[list[Any]], check: Check) -> list[IntArray]:
+    """For the keys of each run, their ranks among those of all runs."""
+    samples = [key for run in runs for key in run[:: _RUN_ITEMS // _SAMPLES]]
+    cuts = sorted_in_pieces(samples)[_SAMPLES::_SAMPLES]
+    ranks = [np.empty(len(run), np.int64) for run in runs]
+    starts, smaller = [0] * len(runs), 0
+    for number in range(len(cuts) + 1):
         check()
-        runs.append(sorted(range(start, min(start + _RUN_ITEMS, count)), key=key_of))
-    samples = [row for run in runs for row in run[:: _RUN_ITEMS // _SAMPLES]]
-    cuts = sorted_in_pieces(samples, key_of)[_SAMPLES::_SAMPLES]
-    taken = [0] * len(runs)
-    order: list[int] = []
-    for cut in map(key_of, cuts):
-        check()
-        below: list[int] = []
-        equal: list[int] = []  # any number of rows, which need no sorting
-        for number, run in enumerate(runs):
-            first = bisect_left(run, cut, taken[number], key=key_of)
-            end = bisect_right(run, cut, first, key=key_of)
-            below += run[taken[number] : first]
-            equal += run[first:end]
-            taken[number] = end
-        order += sorted(below, key=key_of)
-        order += equal
-    rest = [row for run, start in zip(runs, taken, strict=True) for row in run[start:]]
-    return order + sorted(rest, key=key_of)
+        ends = [
+            bisect_right(run, cuts[number], start) if number < len(cuts) else len(run)
+            for run, start in zip(runs, starts, strict=True)
+        ]
+        pieces = list(map(slice, starts, ends))
+        distinct, places = _ranked(list(chain.from_iterable(map(list.__getitem__, runs, pieces))))
+        places += smaller
+        for of_run, piece in zip(ranks, pieces, strict=True):
+            count = piece.stop - piece.start
+            of_run[piece], places = places[:count], places[count:]
+        starts, smaller = ends, smaller + len(distinct)
+    return ranks

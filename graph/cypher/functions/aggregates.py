@@ -72,6 +72,8 @@ sum(input :: INTEGER | FLOAT | DURATION) :: INTEGER | FLOAT | DURATION
 
 # A value held by collect or a percentile: pointer, list growth, a small object.
 VALUE_BYTES = 48
+# Freeing so many maps holds the interpreter's lock for about 5 ms.
+_FREED_AT_ONCE = 32_768
 
 
 class CountAggregate(Aggregate):
@@ -206,6 +208,23 @@ class ExtremeAggregate(Aggregate):
         return (max if self.greatest else min)(values, key=order_key, default=None)
 
 
+class _Lists(list[list[Any]]):
+    """Lists whose values are freed in pieces, between which other threads run.
+
+    That works for those of the lists that nothing else refers to any more.
+    """
+
+    __slots__ = ()
+
+    def __del__(self) -> None:
+        while self:
+            values = self.pop()
+            if len(values) > _FREED_AT_ONCE:
+                starts = range(0, len(values), _FREED_AT_ONCE)
+                self += [values[start : start + _FREED_AT_ONCE] for start in starts]
+            del values
+
+
 class ListsState(AggregateState):
     """The values of each group, in the order they came."""
 
@@ -213,7 +232,7 @@ class ListsState(AggregateState):
 
     def __init__(self, budget: Budget | None) -> None:
         super().__init__(budget)
-        self.lists: list[list[Any]] = []
+        self.lists = _Lists()
         self.fractions: dict[int, float] = {}
 
     def extend(self, groups: IntArray, group_count: int, values: list[Any]) -> None:
@@ -244,6 +263,8 @@ class CollectAggregate(Aggregate):
     def finish(self, state: AggregateState, group_count: int) -> Vector:
         assert isinstance(state, ListsState)
         lists = state.lists
+        if state.budget is not None and state.charged > VALUE_BYTES * _FREED_AT_ONCE:
+            state.budget.free_last(lists)
         return Vector.objects(
             [lists[group] if group < len(lists) else [] for group in range(group_count)]
         )

@@ -258,8 +258,8 @@ def concat_vectors(vectors: Sequence[Vector]) -> Vector:
     """Concatenate vectors. Ids that are mixed with other kinds become references."""
     if len(vectors) == 1:
         return vectors[0]
-    kind = vectors[0].kind
-    if all(v.kind is kind for v in vectors):
+    kinds = {vector.kind for vector in vectors}
+    if len(kinds) == 1 or kinds.isdisjoint((Kind.NODE, Kind.RELATIONSHIP)):
         return Vector.concat(vectors)
     values: list[Any] = []
     for vector in vectors:

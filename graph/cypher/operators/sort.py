@@ -10,6 +10,9 @@ from __future__ import annotations
 
 from collections.abc import Iterator
 from dataclasses import replace
+from itertools import repeat
+from operator import is_not
+from types import NoneType
 from typing import Any
 
 import numpy as np
@@ -29,7 +32,7 @@ from rayft.graph.cypher.runtime.evaluation import LARGE_VALUE, Compiled, one_row
 from rayft.graph.cypher.runtime.references import Work, boxed
 from rayft.graph.cypher.runtime.semantics import order_key
 from rayft.graph.errors import CypherArgumentError
-from rayft.graph.storage.sorting import sorted_in_pieces
+from rayft.graph.storage.sorting import ranks_in_pieces
 from rayft.graph.values.vector import BoolArray, Chunk, IntArray, Kind, Vector
 
 __all__ = ["LimitOperator", "SortOperator", "TopOperator", "permutation"]
@@ -42,8 +45,6 @@ _TOP_ROWS_HELD = 8192
 _KEY_BYTES = 64
 # What sorting takes for each row: for a key in NumPy, and to rank strings or other objects first.
 _SORTED_BYTES, _RANKED_BYTES = 24, 220
-# Keys that are hashed in one call, during which no other thread runs.
-_HASHED_KEYS = 16_384
 
 
 def permutation(chunk: Chunk, items: SortItems, partition: str | None, budget: Budget) -> IntArray:
@@ -72,34 +73,18 @@ def _keys(vector: Vector, descending: bool, budget: Budget) -> Keys:
         absent = vector.valid if descending else ~vector.valid
         return [absent, np.where(vector.valid, key, np.zeros_like(key))]
     values = boxed(vector)
-    if kind is Kind.STRING and None not in values:
-        ranks = _ranks(values, budget)
-    elif any(type(value) is list or type(value) is dict for value in values):
+    types = set(map(type, values))
+    if types == {str}:
+        ranks = ranks_in_pieces(values, check=budget.check)
+    elif types == {str, NoneType}:
+        present = np.fromiter(map(is_not, values, repeat(None)), np.bool_, len(values))
+        ranks = np.full(len(values), len(values), dtype=np.int64)
+        ranks[present] = ranks_in_pieces(data[present].tolist(), check=budget.check)
+    elif list in types or dict in types:
         ranks = _nested_ranks(values, budget)
     else:
-        ranks = _ranks([order_key(value) for value in values], budget)
+        ranks = ranks_in_pieces(values, order_key, budget.check)
     return [-ranks if descending else ranks]
-
-
-def _ranks(keys: list[Any], budget: Budget) -> IntArray:
-    different: set[Any] = set()
-    for some in _slices(keys, budget):
-        different.update(some)
-    place: dict[Any, int] = {}
-    for some in _slices(sorted_in_pieces(list(different), check=budget.check), budget):
-        place.update(zip(some, range(len(place), len(place) + len(some)), strict=True))
-    ranks: list[int] = []
-    for some in _slices(keys, budget):
-        ranks += map(place.__getitem__, some)
-    return np.array(ranks, dtype=np.int64)
-
-
-def _slices(keys: list[Any], budget: Budget) -> Iterator[list[Any]]:
-    """The keys in slices, between which the statement may be stopped, or wait for its turn."""
-    for start in range(0, len(keys), _HASHED_KEYS):
-        if start:
-            budget.check()
-        yield keys[start : start + _HASHED_KEYS]
 
 
 def _nested_ranks(values: list[Any], budget: Budget) -> IntArray:
@@ -122,7 +107,7 @@ def _nested_ranks(values: list[Any], budget: Budget) -> IntArray:
                 charged += _KEY_BYTES * work.elements
                 budget.check()
         rows.append(number)
-    ranks = _ranks(keys, budget)[np.array(rows, dtype=np.int64)]
+    ranks = ranks_in_pieces(keys, check=budget.check)[np.array(rows, dtype=np.int64)]
     budget.release(charged)
     return ranks
 
@@ -138,6 +123,13 @@ class SortOperator(Operator):
 
     def run(self, execution: Execution) -> Iterator[Chunk]:
         chunks: list[Chunk] = []
+        try:
+            yield from self._sorted(chunks, execution)
+        finally:
+            while chunks:  # one by one, because freeing their values holds the interpreter's lock
+                chunks.pop()
+
+    def _sorted(self, chunks: list[Chunk], execution: Execution) -> Iterator[Chunk]:
         charged = 0
         for chunk in self.input.stream(execution.limited(0)):
             execution.budget.check()

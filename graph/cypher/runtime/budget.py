@@ -125,6 +125,7 @@ class Budget:
         "_checks",
         "_clock",
         "_deadline",
+        "_freed_last",
         "_max",
         "_memory",
         "_owner",
@@ -273,6 +274,13 @@ class Budget:
             )
         if self.used_bytes - self._reported > _REPORT_BYTES:
             self._report()
+
+    def free_last(self, values: object, /) -> None:
+        """Keep ``values`` until the statement's rows are gone, or until the next call.
+
+        So ``values`` can free what it shares with the rows in its own way.
+        """
+        self._freed_last = values
 
     def lift(self) -> None:
         """Remove all limits, because the statement has done its work and must not fail now."""

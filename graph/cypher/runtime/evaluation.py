@@ -117,6 +117,9 @@ class Budget(Protocol):
     def release(self, size_bytes: int, /) -> None:
         """Count memory as given back."""
 
+    def free_last(self, values: object, /) -> None:
+        """Keep ``values`` until the statement's rows are gone, or until the next call."""
+
     def require(self, right: Right, name: str, /) -> None:
         """Raises GraphError if the user lacks the right that the function ``name`` requires."""
 
@@ -135,6 +138,9 @@ class _NoBudget:
 
     def release(self, size_bytes: int, /) -> None:
         """Count nothing."""
+
+    def free_last(self, values: object, /) -> None:
+        """Keep nothing."""
 
     def require(self, right: Right, name: str, /) -> None:
         """Allow every right."""

@@ -3,14 +3,17 @@
 from __future__ import annotations
 
 import builtins
+import sys
+from collections import Counter
 from random import Random
 from typing import Any
 
 import pytest
 from engine_support import Graph
 
+from rayft.graph.cypher.functions import aggregates
 from rayft.graph.storage import sorting
-from rayft.graph.storage.sorting import sorted_in_pieces
+from rayft.graph.storage.sorting import ranks_in_pieces, sorted_in_pieces
 
 RUN_ITEMS = 64
 ROWS = 3_000
@@ -34,6 +37,21 @@ def sizes(monkeypatch: pytest.MonkeyPatch) -> list[int]:
     return found
 
 
+def test_a_collected_list_is_freed_in_pieces(monkeypatch: pytest.MonkeyPatch) -> None:
+    freed_in: list[str] = []
+
+    class Text(str):
+        __slots__ = ()
+
+        def __del__(self) -> None:
+            freed_in.append(sys._getframe(1).f_code.co_qualname)
+
+    monkeypatch.setattr(aggregates, "_FREED_AT_ONCE", RUN_ITEMS)
+    monkeypatch.setattr(aggregates, "boxed", lambda vector: [Text() for _ in range(len(vector))])
+    assert Graph().value(NUMBERS + "WITH collect(n) AS all RETURN size(all)") == ROWS
+    assert Counter(freed_in) == {"_Lists.__del__": ROWS}
+
+
 @pytest.mark.parametrize("different", [1, 3, 200, 10**9])
 @pytest.mark.parametrize("count", [0, RUN_ITEMS, RUN_ITEMS + 1, ROWS])
 def test_sorting_in_pieces_is_a_stable_sort(sizes: list[int], count: int, different: int) -> None:
@@ -43,12 +61,19 @@ def test_sorting_in_pieces_is_a_stable_sort(sizes: list[int], count: int, differ
     assert max(sizes) <= 4 * RUN_ITEMS
     assert by_key == sorted(items, key=lambda item: item[0])
     assert whole == sorted(items)
+    distinct = sorted({first for first, _ in items})
+    ranks = ranks_in_pieces(items, lambda item: item[0])
+    assert [distinct[rank] for rank in ranks] == [first for first, _ in items]
 
 
 @pytest.mark.parametrize(
     ("statement", "expected"),
     [
         ("WITH n ORDER BY toString(n) RETURN collect(n)[..3]", [0, 1, 10]),
+        (
+            "WITH n ORDER BY CASE WHEN n > 1 THEN toString(n) END DESC, n RETURN collect(n)[..3]",
+            [0, 1, 999],
+        ),
         ("WITH n ORDER BY [n % 2, n] DESC RETURN collect(n)[..2]", [2999, 2997]),
         ("RETURN percentileDisc(n, 0.5)", 1499),
         ("RETURN apoc.agg.median(n)", 1499.5),
