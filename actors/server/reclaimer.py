@@ -94,7 +94,14 @@ class Reclaimer:
         self._limit_cache()
 
     def _limit_cache(self) -> None:
-        DECODED.bytes_max = self._pool.limit_bytes // _DECODED_PARTS
+        """Set the limit of the cache of decoded values, which gives way when memory is short."""
+        limit, data = self._pool.limit_bytes, self._pool.measured.data_bytes
+        cached, most = DECODED.size_bytes, limit // _DECODED_PARTS
+        room = int(_SHORT_PART * limit) - data + cached
+        DECODED.bytes_max = min(max(room, most // _DECODED_PARTS), most)
+        if cached > DECODED.bytes_max + most // _DECODED_PARTS:
+            DECODED.clear()
+            self._pool.freed()
 
     def free(self, done: Callable[[], None]) -> None:
         """Free all memory that can be freed, then call ``done``. Callers share the work."""

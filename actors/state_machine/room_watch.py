@@ -54,9 +54,6 @@ ROOM_PART = 1.25
 # A write is small if it adds no more than this; and surely so, if it has no more bytes in the log.
 SMALL_GROWTH_BYTES = 32 * 1024
 SMALL_ENCODED_BYTES = 1024
-# Memory counts as full when it has been so for this long: applying a large entry, or loading a
-# snapshot, takes memory for a moment.
-FULL_SECONDS = 1.5
 # Small writes may add this part of the limit to a full memory. Each also leaves a log entry.
 RESERVE_PART = 0.01
 _ENTRY_BYTES = 256
@@ -75,7 +72,7 @@ class _Room:
     disk_free: int = 0
     disk_full: bool = False
     memory: MemoryRoom | None = None  # witnesses and older versions report none
-    memory_full_since: float = inf
+    memory_full: bool = False
     reserve_used_bytes: int = 0  # by small writes, since memory became full
     refused_at: float = -inf
 
@@ -85,17 +82,13 @@ class _Room:
             least = limits.DISK_FREE_BYTES_MIN * (ROOM_PART if self.disk_full else 1)
             self.disk_free, self.disk_full = report.free_bytes, report.free_bytes < least
         else:
-            full = report.data_bytes > SMALL_WRITES_PART * report.limit_bytes
             self.memory = report
-            self.memory_full_since = min(self.memory_full_since, now) if full else inf
-            self.reserve_used_bytes = self.reserve_used_bytes if full else 0
+            self.memory_full = report.data_bytes > SMALL_WRITES_PART * report.limit_bytes
+            self.reserve_used_bytes = self.reserve_used_bytes if self.memory_full else 0
 
-    def is_memory_full(self, now: float) -> bool:
-        return now - self.memory_full_since >= FULL_SECONDS
-
-    def refuses_small_writes(self, now: float) -> bool:
-        memory = self.memory
-        if memory is None or not self.is_memory_full(now):
+    @property
+    def refuses_small_writes(self) -> bool:
+        if (memory := self.memory) is None:
             return False
         is_used_up = self.reserve_used_bytes >= RESERVE_PART * memory.limit_bytes
         return is_used_up or memory.data_bytes > LAST_PART * memory.limit_bytes
@@ -111,7 +104,7 @@ class _Room:
         short = memory.data_bytes > LARGE_WRITES_PART * memory.limit_bytes
         if not short and now - self.refused_at > REFUSED_SECONDS:
             return ""
-        writes = "writes" if self.refuses_small_writes(now) else "large writes"
+        writes = "writes" if self.refuses_small_writes else "large writes"
         return f"{MEMORY_NOTE}: {_usage(memory)}, so {writes} that add data are refused"
 
 
@@ -160,7 +153,7 @@ class RoomWatch:
         self._log_memory(now)
         leads = bool(self._replica.leading_term)
         self.disk_refusal = self._disk_refusal() if leads else ""
-        self._pool.refusing = leads and any(r.is_memory_full(now) for _, r in self._voters())
+        self._pool.refusing = leads and any(room.memory_full for _, room in self._voters())
         understood = has_graph and self._replica.format >= formats.MEMORY_REPORTS
         return [disk, memory] if understood else [disk]
 
@@ -210,7 +203,7 @@ class RoomWatch:
             return ALL
         now = self._clock()
         rooms = [room for _, room in self._voters()] if self._replica.leading_term else []
-        if any(room.refuses_small_writes(now) for room in rooms):
+        if any(room.refuses_small_writes for room in rooms):
             return ADDING
         return LARGE if any(room.memory_trouble(now) for room in rooms) else ""
 
@@ -239,14 +232,13 @@ class RoomWatch:
     def reserve(self, size_bytes: int, encoded_bytes: int = 0) -> None:
         """Reserve memory on all voters for data about to be proposed, or raise ``GraphError``."""
         self.check_growth(size_bytes)
-        now = self._clock()
         if size_bytes > SMALL_GROWTH_BYTES:
             replica = self._replica
             entries = len(replica.pending) + 1 + encoded_bytes // FRAGMENT_BYTES
-            self._admitted.append((replica.applied_index + entries, size_bytes, now))
+            self._admitted.append((replica.applied_index + entries, size_bytes, self._clock()))
         elif self._pool.refusing:
             for _, room in self._voters():
-                if room.is_memory_full(now):
+                if room.memory_full:
                     room.reserve_used_bytes += size_bytes + _ENTRY_BYTES
 
     def check_growth(self, size_bytes: int, part: float = LARGE_WRITES_PART) -> None:
@@ -260,7 +252,7 @@ class RoomWatch:
                 continue
             coming = sum(size for index, size, _ in self._admitted if index > memory.index)
             fits = memory.data_bytes + coming + size_bytes <= part * memory.limit_bytes
-            if room.refuses_small_writes(now) if small else not fits:
+            if room.refuses_small_writes if small else not fits:
                 room.refused_at = now
                 raise no_room(_memory_text(server, memory, size_bytes))
 

@@ -15,6 +15,8 @@ import numpy as np
 
 from rayft.graph.storage.chunked import CHUNK_BITS, CHUNK_IDS, Chunked
 from rayft.graph.storage.columns import OBJECT, STRING
+from rayft.graph.storage.index.entries import Index
+from rayft.graph.storage.index.words import FulltextIndex
 from rayft.graph.storage.schema import (
     EXISTS,
     FULLTEXT,
@@ -58,12 +60,16 @@ _STORED_CELL_BYTES = 9  # without the log
 _HEAP_ENTRY_BYTES = 80
 # An entry of an index, with what building it takes.
 _INDEX_ENTRY_BYTES = 64
+# A word counts so much in the estimate of its text, and takes so much in a full-text index.
+_WORD_BYTES, _POSTING_BYTES, _TERM_BYTES = 16, 8, 120
 _SAMPLE_ROWS = 256
 
 
 def growth_bytes(root: RootState, write_set: WriteSet) -> int:
     """Bytes that ``root`` and the log grow by; 0 if and only if the write set adds nothing."""
     size = sum([_step_bytes(root, step) for step in write_set.steps])
+    for index in root.schema.shared:
+        size += sum([_upkeep_bytes(index, step) for step in write_set.steps])
     for change in write_set.projections:
         size += 2 * change.size_bytes
     return size
@@ -124,6 +130,38 @@ def _step_bytes(root: RootState, step: Step) -> int:
         case CreateIndex() | CreateConstraint():
             return _index_bytes(root, step.spec)
     return 0
+
+
+def _upkeep_bytes(index: Index, step: Step) -> int:
+    """What a step adds to an index that stays in memory. A value that is set may be indexed."""
+    info = index.info
+    values: dict[str, Any] = {}
+    match step:
+        case NewNode() | CreateNodes():
+            values = step.properties if any(map(info.labels.__contains__, step.labels)) else {}
+        case NewRelationship() | CreateRelationships():
+            values = step.properties if step.type in info.labels else {}
+        case NodeValue() | RelationshipValue():
+            values = {step.key: step.value}
+        case SetNodeProperty() | SetRelationshipProperty():
+            values = {step.key: step.values}
+        case LabelAdded() | AddLabel() if step.label in info.labels:
+            rows = len(step.ids) if isinstance(step, AddLabel) else 1
+            return rows * index.memory_bytes // max(index.size, 1)
+    size = sum(
+        _column_bytes(value) if type(value) is Vector else _values_bytes([value])
+        for key, value in values.items()
+        if info.whole or key in info.properties
+    )
+    return size + _words_bytes(index, size) if isinstance(index, FulltextIndex) else size // 2
+
+
+def _words_bytes(index: FulltextIndex, values_bytes: int) -> int:
+    """The postings of texts, of whose words as many are taken to be new as have been so far."""
+    words = sum([field.total for field in index.fields.values()])
+    new = sum([len(field.terms) for field in index.fields.values()])
+    each = _POSTING_BYTES + _TERM_BYTES * (new + 1) // (words + 1)
+    return values_bytes // _WORD_BYTES * each
 
 
 def _values_bytes(values: Iterable[Any]) -> int:

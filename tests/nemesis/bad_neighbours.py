@@ -162,7 +162,7 @@ class SmallClient(threading.Thread):
 
 
 class Neighbours:
-    """Each public method is one bad neighbour. It returns a remark, and asserts what it is owed."""
+    """Each method in ``TURNS`` is a bad neighbour. It asserts its due, and returns a remark."""
 
     def __init__(self, cluster: Cluster, driver: Any, cap: Cap, sizes: Sizes) -> None:
         self._cluster = cluster
@@ -175,7 +175,7 @@ class Neighbours:
             rows = session.run(neo4j.Query(text, timeout=timeout), parameters)
             return [record.values() for record in rows]
 
-    def _outcome(self, text: str, timeout: float | None = None, /, **parameters: Any) -> str:
+    def outcome(self, text: str, timeout: float | None = None, /, **parameters: Any) -> str:
         """Run a statement that may be refused, or be stopped at its timeout."""
         try:
             self.run(text, timeout, **parameters)
@@ -189,12 +189,12 @@ class Neighbours:
 
     def _at_once(self, texts: Sequence[str], timeout: float | None = None) -> str:
         with ThreadPoolExecutor(len(texts)) as threads:
-            outcomes = Counter(threads.map(lambda text: self._outcome(text, timeout), texts))
+            outcomes = Counter(threads.map(lambda text: self.outcome(text, timeout), texts))
         return ", ".join(f"{count} {outcome}" for outcome, count in outcomes.most_common())
 
     def _whole_or_in_batches(self, rows: str, names: str, change: str) -> str:
         """A bulk write as one statement. If that is refused, the advice of the error must work."""
-        if self._outcome(f"{rows} {change}") == "done":
+        if self.outcome(f"{rows} {change}") == "done":
             return "as one statement"
         self.run(f"{rows} CALL ({names}) {{ {change} }} IN TRANSACTIONS OF {BATCH_ROWS} ROWS")
         return "refused, then in batches"
@@ -206,7 +206,7 @@ class Neighbours:
         rows = self.run("SHOW STORAGE INFO")
         return int(max(value for _, item, value in rows if item == "data_memory") // MIB)
 
-    def _command(self, *words: str) -> tuple[int, str]:
+    def command(self, *words: str) -> tuple[int, str]:
         address = f"--address={self._cluster.address(1)}"
         command = self._cluster.place.run_program(
             [sys.executable, "-m", "rayft.actors.cli", *words, address]
@@ -223,7 +223,7 @@ class Neighbours:
             parameters = {"first": batch * BATCH_ROWS, "rows": BATCH_ROWS, "pad": "x" * PAD_BYTES}
             for refusals in range(200):
                 assert not self._cap.deaths, "a server has died"
-                if self._outcome(load, None, **parameters) == "done":
+                if self.outcome(load, None, **parameters) == "done":
                     return refusals
                 time.sleep(0.3)
             raise AssertionError(f"batch {batch} of {batches} is refused for good")
@@ -234,9 +234,9 @@ class Neighbours:
         return f"{batches * BATCH_ROWS:,} nodes, {refused} refusals"
 
     def backup_and_restart_at_the_limit(self) -> str:
-        status, said = self._command("backup", str(self._cluster.place.path / "full.backup"))
+        status, said = self.command("backup", str(self._cluster.place.path / "full.backup"))
         assert status == 0, said
-        status, said = self._command("export", str(self._cluster.place.path / "full.jsonl"))
+        status, said = self.command("export", str(self._cluster.place.path / "full.jsonl"))
         assert status == 0, said
         leader = self._cluster.leader()
         follower = next(server for server in reversed(SERVERS) if server != leader)
@@ -258,7 +258,7 @@ class Neighbours:
     def restore_beyond_the_cap(self) -> str:
         backup = str(self._cluster.place.path / "full.backup")
         time.sleep(self._sizes.settle_seconds)
-        status, said = self._command("restore", backup, "--replace")
+        status, said = self.command("restore", backup, "--replace")
         assert status != 0 and "memory" in said, said
         assert self._count("(:Load)") == 0
         return "refused"
@@ -284,7 +284,7 @@ class Neighbours:
         return how
 
     def create_index(self) -> str:
-        outcome = self._outcome("CREATE INDEX by_name FOR (p:Person) ON (p.name)")
+        outcome = self.outcome("CREATE INDEX by_name FOR (p:Person) ON (p.name)")
         self.run("DROP INDEX by_name IF EXISTS")
         return outcome
 
@@ -332,7 +332,7 @@ class Neighbours:
         program = [sys.executable, "-c", REGISTER]
         registering = self._cluster.place.run_program(program)
         assert registering.wait() == 0, registering.output
-        return self._outcome(f"RETURN bad.hold({HOLD_SECONDS})")
+        return self.outcome(f"RETURN bad.hold({HOLD_SECONDS})")
 
     def bulk_delete(self) -> str:
         how = self._whole_or_in_batches("MATCH (p:Person)", "p", "DETACH DELETE p")
@@ -395,7 +395,7 @@ _HEAD = (
 )
 
 
-def _term(cluster: Cluster) -> int:
+def highest_term(cluster: Cluster) -> int:
     return max(info[1] if (info := raft_info(address)) else 0 for address in cluster.addresses)
 
 
@@ -415,7 +415,7 @@ def _turn(
     cluster: Cluster, cap: Cap, clients: list[SmallClient], work: Callable[[], str], allowed: float
 ) -> list[str]:
     """Let one neighbour work, and print its row. Returns what went wrong."""
-    term, deaths, started = _term(cluster), cap.deaths, time.monotonic()
+    term, deaths, started = highest_term(cluster), cap.deaths, time.monotonic()
     cap.peak_mib = 0.0
     for client in clients:
         client.begin_turn()
@@ -442,7 +442,7 @@ def _turn(
     take_pauses()
     read, write = (max(pauses[c].seconds for c in clients if c.writes is w) for w in (False, True))
     cluster.wait_until_whole()
-    elections, deaths = _term(cluster) - term, cap.deaths - deaths
+    elections, deaths = highest_term(cluster) - term, cap.deaths - deaths
     errors = sum((client.errors for client in clients), Counter[str]())
     remark += "".join(f"; small: {count} {code}" for code, count in errors.items())
     figures = f"{seconds:.1f}", f"{read:.2f}", f"{write:.2f}", elections, deaths

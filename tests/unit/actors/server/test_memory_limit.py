@@ -265,6 +265,23 @@ def test_all_servers_drop_deleted_strings_without_another_write() -> None:
         assert root.node_columns[root.key_names.ids["name"]].heap.count == 1
 
 
+def test_the_cache_of_decoded_values_gives_way_when_memory_is_short() -> None:
+    cluster = LittleCluster(
+        1, queries=QuerySettings(server_bytes_max=LIMIT), log_size_snapshot_threshold=100_000
+    )
+    server = cluster.servers[1]
+    server.memory = Memory()
+    server.start()
+    cluster.write("UNWIND range(1, 2000) AS i CREATE (:N {text: apoc.text.repeat('x', 1000) + i})")
+    assert cluster.ask(FreeMemory).status is Status.DONE
+    for used_mib, is_cached in (50, True), (75, False):
+        server.memory.used_mib = used_mib
+        for _ in range(2):
+            cluster.ask(Autocommit, "MATCH (n:N) RETURN max(n.text)", rows=-1)
+            cluster.pass_time(0.2)
+        assert (DECODED.size_bytes > MIB) == is_cached
+
+
 def test_the_log_stays_within_its_part_of_the_limit() -> None:
     cluster = limited_cluster(log_size_snapshot_threshold=100_000)
     leader = cluster.leader()

@@ -183,6 +183,27 @@ def test_the_estimate_of_growth_is_near_what_is_allocated(created: str, traced: 
     assert 0.8 < estimate / (held_bytes() - before) < 8
 
 
+@pytest.mark.parametrize("word", ["'w' + i + 'x' + w", "'word' + (i + w) % 50"])
+@pytest.mark.parametrize(
+    "write",
+    [
+        "CREATE (:T {text: text})",
+        "CREATE (n:T) WITH * SET n.text = text",
+        "CREATE (n {text: text}) WITH * SET n:T",
+    ],
+)
+def test_the_estimate_includes_a_full_text_index(write: str, word: str, traced: None) -> None:
+    text = f"apoc.text.join([w IN range(1, 40) | {word}], ' ') + ' ' + i"
+    statement = f"UNWIND range($first, $first + 99) AS i WITH {text} AS text {write}"
+    graph = Graph()
+    graph.run("CREATE FULLTEXT INDEX words FOR (n:T) ON EACH [n.text]")
+    graph.run(statement, first=100)
+    before = held_bytes()
+    graph.run(statement, first=200)
+    estimate, graph.written = growth_bytes(graph.root, graph.written), WriteSet()
+    assert 0.7 < estimate / (held_bytes() - before) < 4
+
+
 def test_a_column_that_was_written_meanwhile_is_not_replaced_by_its_compacted_form() -> None:
     def write(root: Root, key: str, value: str) -> None:
         root.apply(WriteSet([NodeValue(0, key, value)]))
