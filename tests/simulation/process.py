@@ -18,6 +18,7 @@ from neo4j.time import DateTime
 
 from rayft.actors.addresses import Place
 from rayft.actors.errors import DiskFailure, Diverged, Restart
+from rayft.actors.execution.query_settings import QuerySettings
 from rayft.actors.raft.messages import PeerDown, Tick
 from rayft.actors.rpc.codec import encode_replies
 from rayft.actors.rpc.peer_messages import FreshnessAsked, FreshnessTold, SendNote
@@ -36,6 +37,7 @@ from rayft.graph.cypher.functions.definition import Functions
 from rayft.graph.cypher.procedures.procedures import Procedure, Procedures
 from rayft.graph.engine import Engine
 from tests.simulation.disk import PowerCut, Trap
+from tests.simulation.readers import SimulatedReader
 from tests.simulation.world import US, SimulationFailure
 
 if TYPE_CHECKING:
@@ -279,6 +281,7 @@ class Process:
             digest_seconds=0.05,
             newest_format=host.newest_format,
             read_lease_ms=swarm.read_lease_ms,
+            queries=QuerySettings(readers=swarm.readers),
         )
 
     def _surroundings(self) -> Surroundings:
@@ -307,6 +310,7 @@ class Process:
                 random.randint(0, 20 * swarm.disk_us), partial(self._run_spawned, name, task)
             ),
             new_engine=partial(_engine, self.host.id),
+            new_reader=partial(SimulatedReader, self),
             core={
                 "append_entries_max": swarm.append_entries_max,
                 "append_bytes_max": swarm.append_bytes_max,

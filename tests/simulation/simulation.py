@@ -24,6 +24,7 @@ import structlog
 
 from rayft.actors import formats, limits
 from rayft.actors.raft.membership import MemberRole, Membership
+from rayft.actors.readers import handover, reader
 from rayft.actors.server import scrubber
 from rayft.actors.state_machine import log_commands
 from rayft.actors.storage import block_table, merging
@@ -322,6 +323,8 @@ def _tuned(swarm: Swarm) -> Any:
         (limits, "DATABASE_IDLE_SECONDS", 0.02),
         (limits, "SNAPSHOT_LEASE_SECONDS", 0.3),
         (block_table, "REPEATED_ROWS_MIN", 100),
+        (handover, "CHEAP_SECONDS", 0.0),
+        (reader, "LAG_SECONDS", 0.005),
         (merging, "SMALL_FILES_MAX", 3),
         (merging, "LIVE_PART_MIN", 0.1),  # or the few cold blocks would move each time
         (scrubber, "FIRST_SECONDS", 0.6),
@@ -393,6 +396,11 @@ def run_with_branches(seed: int) -> Result:
 def run_with_checkpoints(seed: int) -> Result:
     """Run a seed with servers that take many checkpoints."""
     return run_seed(seed, Options(swarm=Swarm.with_checkpoints(seed)))
+
+
+def run_with_readers(seed: int) -> Result:
+    """Run a seed with servers that hand their reads to readers."""
+    return run_seed(seed, Options(swarm=Swarm.with_readers(seed)))
 
 
 def run_with_damage(seed: int) -> Result:

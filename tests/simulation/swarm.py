@@ -102,6 +102,7 @@ class Swarm:
     # Further clients create, use, replace and drop other databases (``tenants.py``).
     databases: bool = False
     branches: bool = False  # and yet others use, merge and drop branches (``branching.py``)
+    readers: int = 0  # of each server (``readers.py``)
 
     @classmethod
     def draw(cls, random: Random) -> Swarm:
@@ -180,6 +181,12 @@ class Swarm:
         """With several databases and branches, and for every other seed with many checkpoints."""
         swarm = cls.with_checkpoints(seed) if seed % 2 else cls.draw(Random(seed))
         return replace(swarm, upgrades=False, databases=True, branches=True)
+
+    @classmethod
+    def with_readers(cls, seed: int) -> Swarm:
+        """With a reader for each server, many checkpoints, and for every other seed branches."""
+        swarm = cls.with_branches(seed) if seed % 2 else cls.with_checkpoints(seed)
+        return replace(swarm, readers=1)
 
     @classmethod
     def with_databases(cls, seed: int) -> Swarm:

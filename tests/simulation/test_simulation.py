@@ -23,6 +23,7 @@ from tests.simulation.simulation import (
     run_seed,
     run_with_branches,
     run_with_checkpoints,
+    run_with_readers,
     run_with_witness,
 )
 from tests.simulation.swarm import FAULTS, Swarm
@@ -70,6 +71,14 @@ def test_seeds_with_branches(processes: Any) -> None:
     for result in results:
         assert result.failure is None, report(result)
     assert any(result.count.get("databases: merge ok") for result in results)
+
+
+@pytest.mark.extended
+def test_seeds_with_readers(processes: Any) -> None:
+    results = list(processes.imap(run_with_readers, range(4)))
+    for result in results:
+        assert result.failure is None, report(result)
+    assert any(result.count.get("readers: done") for result in results)
 
 
 def test_seeds_with_a_witness(processes: Any) -> None:
