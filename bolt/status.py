@@ -172,6 +172,7 @@ GQL_STATUSES: dict[str, tuple[str, str]] = {
     DATABASE_NOT_FOUND: ("22N51", "graph reference not found"),
     EXISTING_ALIAS: ("42N87", "database or alias with similar name exists"),
     MERGE_CONFLICT: ("25N11", "conflicting transaction state"),
+    PAST_UNAVAILABLE: ("22N51", "graph reference not found"),
     EXISTING_DATABASE: ("42N87", "database or alias with similar name exists"),
     DATABASE_LIMIT_REACHED: ("51N55", "cannot create additional database"),
     INVALID_BOOKMARK: ("08N12", "failed to parse bookmark"),

@@ -197,13 +197,16 @@ def replay(
     replica.databases.restore(directory, roots)
     scratch.graphs = {}
     replica.applied_index = plan.after
+    replica.begin_pasts()  # a reset in the log names an earlier state
     try:
         for entry in _entries(location, plan.files, plan.after):
             if entry.index > cut:
                 break
             replica.apply(entry)
             if scratch.is_due(len(entry.data)):
-                scratch.store({one.record.number: one.head for one in replica.databases.open})
+                heads = {one.record.number: one.head for one in replica.databases.open}
+                kept = replica.pasts.shelf.changes.items()
+                scratch.store(heads | {n: root for n, root in kept if isinstance(root, Root)})
     except GraphError as error:
         raise BackupRefused(f"the archived log cannot be applied: {error.message}") from error
     return replica

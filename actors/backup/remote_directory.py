@@ -44,6 +44,8 @@ def read_directory(run: Run) -> Directory:
             read_only=row["access"] == "read-only",
             language=25 if row.get("defaultLanguage") == "CYPHER 25" else 5,
             memory_bytes_max=options.get("memoryLimit", 0),
+            past_seconds=options.get("pastRetention", 0),
+            past_bytes_max=options.get("pastLimit", 0),
             capture=options.get("txLogEnrichment", OFF),
         )
         records.append(record)
@@ -54,9 +56,14 @@ def setting_statements(present: DatabaseRecord, wanted: DatabaseRecord) -> Itera
     """The statements that give the database ``$name`` other settings, apart from its aliases."""
     if wanted.language != present.language:
         yield f"ALTER DATABASE $name SET DEFAULT LANGUAGE CYPHER {wanted.language:d}"
-    if (limit := wanted.memory_bytes_max) != present.memory_bytes_max:
-        change = f"SET OPTION memoryLimit {limit:d}" if limit else "REMOVE OPTION memoryLimit"
-        yield f"ALTER DATABASE $name {change}"
+    for option, has, wants in (
+        ("memoryLimit", present.memory_bytes_max, wanted.memory_bytes_max),
+        ("pastRetention", present.past_seconds, wanted.past_seconds),
+        ("pastLimit", present.past_bytes_max, wanted.past_bytes_max),
+    ):
+        if wants != has:
+            change = f"SET OPTION {option} {wants:d}" if wants else f"REMOVE OPTION {option}"
+            yield f"ALTER DATABASE $name {change}"
     if present.capture == OFF and wanted.capture in set(MODES) - {OFF}:  # a consumer may need it
         yield f"ALTER DATABASE $name SET OPTION txLogEnrichment '{wanted.capture}'"
     if wanted.read_only != present.read_only:

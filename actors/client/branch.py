@@ -12,6 +12,7 @@ from rayft.actors.client.handle import RETRY_SECONDS_MAX, Database
 from rayft.actors.client.handle_result import Record, Result
 from rayft.actors.client.query_runner import retry_pauses
 from rayft.actors.databases.directory import SYSTEM_DATABASE
+from rayft.actors.databases.positions import split_position
 from rayft.actors.errors import RayftError
 from rayft.bolt import status as codes
 
@@ -131,14 +132,17 @@ def create_branch(
         name = f"tmp-{secrets.token_hex(8)}"
     if not isinstance(name, str):
         raise TypeError(f"{name!r} is not the name of a branch; None makes a unique one")
-    parent = _real_name(handle)
+    database, position = split_position(handle.name or "")
+    parent = _real_name(handle.use(database or None))
     branch = handle._sharing(Branch, f"{parent}@{name.lower()}")
     branch._parent, branch._branch = parent, name
     statement = f"CREATE {'OR REPLACE ' if replace else ''}BRANCH $branch FROM $parent"
+    if position is not None:
+        statement += " AS OF $position"
     if expires_in is not None:
         statement += " EXPIRES IN $seconds SECONDS"
     seconds = expires_in.total_seconds() if isinstance(expires_in, timedelta) else expires_in
-    branch._command(statement, seconds=seconds)
+    branch._command(statement, seconds=seconds, position=position and position.text)
     return branch
 
 

@@ -24,7 +24,7 @@ import inspect
 import operator
 import time
 from collections.abc import Callable, Coroutine, Mapping, Sequence
-from datetime import timedelta
+from datetime import datetime, timedelta
 from functools import partial
 from pathlib import Path
 from typing import TYPE_CHECKING, Any, Concatenate, Literal, ParamSpec, TypeVar, overload
@@ -46,6 +46,7 @@ from rayft.actors.client.query_runner import Options, QueryRunner, retry_pauses
 from rayft.actors.client.transaction import Transaction
 from rayft.actors.data_frames.frame import Frame
 from rayft.actors.databases.directory import SYSTEM_DATABASE
+from rayft.actors.databases.positions import past_name
 from rayft.actors.storage.backup_file import BackupHead
 from rayft.graph.cypher.syntax.commands import (
     AddServer,
@@ -125,6 +126,15 @@ class Database:
         other._pool, other._aside, other._origin = self._pool, self._aside, self._origin or self
         other._runner = QueryRunner(self._pool, self._aside, _checked_name(name))
         return other
+
+    def as_of(self, position: datetime | int | str) -> Database:
+        """Return a read-only handle to this handle's database as it was at an earlier time.
+
+        ``position`` is a moment with a time zone, an earlier value of ``bookmark``, or either as a
+        string. The database must keep its past (the option ``pastRetention``). As with ``use``, no
+        server is asked yet. ``branch`` of the new handle makes a branch that begins in that state.
+        """
+        return self.use(past_name(self.name, position))
 
     def branch(
         self,

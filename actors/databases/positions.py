@@ -17,7 +17,7 @@ from rayft.actors.databases.directory import SEPARATOR
 from rayft.bolt import status as codes
 from rayft.graph.errors import GraphError
 
-__all__ = ["Position", "datetime_of", "position_of", "split_position"]
+__all__ = ["Position", "datetime_of", "past_name", "position_of", "split_position"]
 
 _EPOCH: Final = datetime(1970, 1, 1, tzinfo=UTC)
 _MILLISECOND: Final = timedelta(milliseconds=1)
@@ -71,6 +71,15 @@ def split_position(name: str) -> tuple[str, Position | None]:
     if not separator or ":" not in text:
         return name, None
     return database, position_of(text, codes.DATABASE_NOT_FOUND)
+
+
+def past_name(name: str | None, position: object) -> str:
+    """The name of a state of a database, or of the home database. Raises ``ValueError``."""
+    try:
+        found = position_of(bookmark_of(position) if type(position) is int else position)
+        return found.in_database(split_position(name or "")[0])
+    except GraphError as error:
+        raise ValueError(error.message) from None
 
 
 def datetime_of(time_ms: int) -> DateTime:

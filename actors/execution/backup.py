@@ -67,8 +67,10 @@ class Backups:
         self._lock = threading.Lock()
         self._open: weakref.WeakSet[Iterator[Batch]] = weakref.WeakSet()
 
-    def begin(self, context: RequestContext, place: LogPlace, log_format: int) -> None:
-        """Take the committed graphs, and have a reader thread answer with the first rows.
+    def begin(
+        self, context: RequestContext, place: LogPlace, log_format: int, past: Root | None = None
+    ) -> None:
+        """Take the committed graphs, or one's ``past`` state, and have a reader thread answer.
 
         This runs in the state machine's thread, at the log position ``place``.
         """
@@ -80,7 +82,7 @@ class Backups:
             chosen = structs.replace(context.database.record, parent=None, parent_names=())
             directory = Directory((chosen,), inherited=directory.inherited)
         found = (databases.get(record.number) for record in directory)
-        graphs = {one.record.number: one.committed() for one in found if one is not None}
+        graphs = {one.record.number: past or one.committed() for one in found if one is not None}
         first = databases.directory.numbered(FIRST.number)
         if first is not None and first.uuid:  # this id survives a restore into another cluster
             place = replace(place, cluster_id=first.uuid.replace("-", ""))

@@ -159,7 +159,7 @@ class Executor:
         name = request.database
         if ":" in name:
             name, context.position = split_position(name)
-            if context.position and type(request) in (Backup, Restore, ChangeLog, SetLanguage):
+            if context.position and type(request) in (Restore, ChangeLog, SetLanguage):
                 raise past_is_read_only(name)
         database = self.databases.named(name or self.guard.home_database(request))
         if database is not self.databases.system:

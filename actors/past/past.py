@@ -66,8 +66,7 @@ def retained(root: Root) -> Root:
 def reset_root(earlier: Root, present: Root) -> Root:
     """The graph that a reset leaves: an earlier one, which gives out no id for a second time."""
     root = earlier.fork()
-    root.next_node_id = max(root.next_node_id, present.next_node_id)
-    root.next_relationship_id = max(root.next_relationship_id, present.next_relationship_id)
+    root.skip_ids_of(present)
     root.projections = present.projections
     return root
 
@@ -83,7 +82,7 @@ class Past:
         self.oldest = Mark(0, 0)
         self.periods: tuple[Period, ...] = ()
         self.sizes: dict[int, int] = {}  # the bytes of periods by their serials (``space.py``)
-        self._measured = b""  # the name of the stored list of periods that ``sizes`` are for
+        self.measured = b""  # the ``stored_name`` that those are for
         self._shelf = shelf
         self._open = 0, ChangeLog()  # the serial and the journal of the last period
 
@@ -208,13 +207,15 @@ class Past:
         listed = msgpack.encode(_Stored(self.oldest, self.periods))
         self._shelf.put(self._numbers(0)[0], as_root(ChangeLog().appended(listed)))
 
-    def to_measure(self) -> dict[int, list[Root | StoredRoot | None]] | None:
-        """The stored roots of each period by its serial; None if they are as at the last call."""
+    @property
+    def stored_name(self) -> bytes:
+        """A hash that changes when a checkpoint stores another past; empty if none has one."""
+        listed = self._shelf.stored.get(self._numbers(0)[0])
+        return listed.top if isinstance(listed, StoredGraph) else b""
+
+    def stored_roots(self) -> dict[int, list[Root | StoredRoot | None]]:
+        """What the newest checkpoint has of each period, by its serial."""
         stored = self._shelf.stored
-        listed = stored.get(self._numbers(0)[0])
-        if not isinstance(listed, StoredGraph) or listed.top == self._measured:
-            return None
-        self._measured = listed.top
         return {p.serial: list(map(stored.get, self._numbers(p.serial))) for p in self.periods}
 
     def load(self) -> bool:

@@ -307,9 +307,15 @@ class Dispatcher:
             place = LogPlace(replica.command_index, replica.applied_term, replica.cluster_id)
             self._backups.begin(context, place, replica.format)
 
+        def begin_in_past(state: State) -> None:
+            place = LogPlace(state.last_index, replica.applied_term, replica.cluster_id)
+            self._backups.begin(context, place, replica.format, state.root)
+
         def offer(context: RequestContext, view: View) -> None:
             here = partial(self._machine.host.submit, begin)
-            if (hand_over := self._executor.hand_over) is None:
+            if context.position:
+                self._with_past(context, begin_in_past)
+            elif (hand_over := self._executor.hand_over) is None:
                 here()
             else:
                 hand_over(context, view.index, here)

@@ -30,12 +30,12 @@ from rayft.actors.execution.needs import privileges_for_databases
 from rayft.actors.rpc.replies import Status
 from rayft.actors.rpc.requests import ChangeDatabases, Register, Restore, SetLanguage
 from rayft.actors.state_machine import log_commands
-from rayft.actors.state_machine.branching import Branching
 from rayft.actors.state_machine.engine_changes import engine_change
+from rayft.actors.state_machine.forks.branching import Branching
+from rayft.actors.state_machine.forks.past_commands import PastCommands
+from rayft.actors.state_machine.forks.past_states import PastStates
 from rayft.actors.state_machine.host import Host
 from rayft.actors.state_machine.log_commands import DatabasesChanged
-from rayft.actors.state_machine.past.commands import PastCommands
-from rayft.actors.state_machine.past.requested_states import PastStates
 from rayft.actors.state_machine.replica import Replica
 from rayft.actors.state_machine.restore import Restorer
 from rayft.actors.state_machine.user_registry import users_change
@@ -64,7 +64,7 @@ class CommandQueue:
         self._restorer = restorer
         self._host = host
         self.past_states = states = PastStates(replica, executor, host)
-        self._branching = Branching(replica, executor, writer, states, self._resume)
+        self._branching = Branching(replica, executor, writer, host, states, self._resume)
         self._past = PastCommands(replica, executor, writer, states, self._resume)
         # Each with what a reader thread has worked out for it, or None.
         self._waiting: deque[tuple[RequestContext, object]] = deque()

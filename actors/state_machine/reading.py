@@ -321,7 +321,8 @@ def _bookmark(context: RequestContext) -> int:
 def _staleness_ms_max(context: RequestContext) -> int:
     request = context.request_as(StateRequest)
     # A backup says of which log index it is, and is wanted most when a majority is lost.
-    return ANY_STALENESS if type(request) is Backup else request.staleness_ms_max
+    is_any = type(request) is Backup and context.position is None
+    return ANY_STALENESS if is_any else request.staleness_ms_max
 
 
 def _is_linearizable(context: RequestContext) -> bool:

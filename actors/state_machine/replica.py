@@ -101,6 +101,7 @@ class Replica:
         self.leading_term = 0  # the term in which this server may execute writes; 0: it may not
         self.pending: deque[Speculation] = deque()
         self.version = 0  # of the newest speculation
+        self.exchange_count = 0  # how often a head was replaced by a graph of another descent
         # What the entry applied last says about digests of the graph.
         self.check: DigestAsked | DigestAgreed | None = None
         self.restore_parts = RestoreParts()
@@ -422,6 +423,7 @@ class Replica:
         """Replace the leader's head of a database by another graph, for later writes."""
         self.take_lead(database)
         assert database.ids is not None
+        self.exchange_count += 1
         database.head = _adopted(root, database)
         database.conflicts.forget(database.version + 1)
         # Ids that open transactions have are not given out again, should this be taken back.

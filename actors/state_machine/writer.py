@@ -47,6 +47,7 @@ from rayft.actors.state_machine.host import Host
 from rayft.actors.state_machine.log_commands import Named, TransactionId
 from rayft.actors.state_machine.replica import Replica, Speculation
 from rayft.actors.state_machine.room_watch import RoomWatch
+from rayft.graph.branches.prepared_merge import PreparedMerge
 from rayft.graph.errors import (
     ConflictError,
     ConnectedNodeError,
@@ -554,27 +555,31 @@ class Writer:
         self,
         context: RequestContext,
         parent: Database,
-        write_sets: Sequence[WriteSet],
+        merge: PreparedMerge,
         restrictions: Restrictions | None,
     ) -> list[bytes]:
         """Apply a merge to the parent's head, all or nothing, and return its bytes for the log.
 
         The caller must propose them at once. Raises ``GraphError``.
         """
-        root, encoded = parent.head.fork(), []
-        for write_set in write_sets:
-            if self._changes.captures(parent):
+        captures, encoded = self._changes.captures(parent), []
+        merged = None if captures else merge.merged
+        root = merged or parent.head.fork()
+        for place, write_set in enumerate(merge.write_sets):
+            if captures:
                 self._changes.capture_for(root, write_set, context.request, context.received)
-            encoded.append(self._admit(parent, write_set))
+            encoded.append(self._admit(parent, write_set, merge.encoded[place] if merged else b""))
             _check_size(sum(map(len, encoded)))
-            restricted(root, restrictions, writes=True).apply(write_set)
-            root.changes = root.changes.applied(write_set, encoded[-1])
-        if any(growth_bytes(root, write_set) for write_set in write_sets):
+            if merged is None:
+                restricted(root, restrictions, writes=True).apply(write_set)
+                root.changes = root.changes.applied(write_set, encoded[-1])
+        limit = parent.record.memory_bytes_max
+        if limit and any(growth_bytes(root, write_set) for write_set in merge.write_sets):
             parent.check_size(root)
         parent.head = root
         self.long_writes.note_unseen(parent)
-        for write_set in write_sets:
-            parent.conflicts.record(parent.version + 1, conflict_keys(write_set))
+        for keys in merge.keys:
+            parent.conflicts.record(parent.version + 1, keys)
         return encoded
 
     def _enter(self, batch: _Batch, write_set: WriteSet, data: bytes, keys: ConflictKeys) -> None:

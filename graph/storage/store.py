@@ -97,6 +97,11 @@ class Root(SingleReads):
         self.projections = projections
         return counters
 
+    def skip_ids_of(self, other: Root) -> None:
+        """Count the ids that a related root has used as used in this one, too."""
+        self.next_node_id = max(self.next_node_id, other.next_node_id)
+        self.next_relationship_id = max(self.next_relationship_id, other.next_relationship_id)
+
     def check(self, write_set: WriteSet) -> None:
         """Run the deferred checks of a transaction whose steps were applied as ``partial``.
 

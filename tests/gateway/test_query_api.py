@@ -219,6 +219,16 @@ def test_the_path_names_a_branch(gateway: GatewayProcess) -> None:
     assert counts == [[[1]], [[0]]]
 
 
+def test_the_path_names_a_past_state(gateway: GatewayProcess) -> None:
+    run(gateway, "ALTER DATABASE neo4j SET OPTION pastRetention 3600")
+    (bookmark,) = send(gateway, {"statement": "CREATE (:Gone)"})[1]["bookmarks"]
+    run(gateway, "MATCH (n:Gone) DELETE n")
+    count, path = {"statement": "MATCH (n:Gone) RETURN count(n)"}, f"/db/neo4j@{bookmark}/query/v2"
+    assert send(gateway, count, path)[1]["data"]["values"] == [[1]]
+    run(gateway, "ALTER DATABASE neo4j REMOVE OPTION pastRetention")
+    assert failure(send(gateway, count, path))[1] == "Database.PastUnavailable"
+
+
 def test_an_implicit_transaction_may_begin_with_batches(gateway: GatewayProcess) -> None:
     batches = "UNWIND [1, 2] AS x CALL (x) { CREATE (:Batch) } IN TRANSACTIONS OF 1 ROW RETURN x"
     assert send(gateway, {"statement": batches}, f"{QUERY}/tx")[0] == 500

@@ -45,8 +45,8 @@ COMMANDS: Final = {
     ":param clear forgets all",
     ":params": "show the parameters",
     ":source": ":source FILE runs a script",
-    ":use": ":use NAME changes the database, and :use neo4j@trial goes to a branch; "
-    "without a name, to your home database",
+    ":use": ":use NAME changes the database, :use neo4j@trial goes to a branch, and "
+    ":use neo4j@2026-12-26T14:05:00Z to the past; without a name, to your home database",
     ":help": "show this list",
     ":exit": "leave; so do :quit and Ctrl-D",
 }

@@ -22,8 +22,8 @@ export const databaseList = h("select", {
 let listed = [];
 let branches = [];
 
-/** Whether this is the name of a branch, such as neo4j@trial. No other name has that sign. */
-export const isBranch = (name) => name.includes("@");
+/** Whether this is the name of a branch, such as neo4j@trial. That of a past state has a colon. */
+export const isBranch = (name) => /@[^:]*$/.test(name);
 
 /** Chooses the database in the page's address if the user has it, and else one that they have. */
 export async function chooseAtFirst() {
@@ -38,6 +38,11 @@ export async function chooseAtFirst() {
 
 /** The name of the database that is called `name`, or of the home database for "". */
 export async function findDatabase(name, signal) {
+  const [, database, position] = name.match(/^(.*)(@[^@]*:[^@]*)$/) ?? [];
+  if (position) {
+    const found = await findDatabase(database, signal);
+    return found && found + position;
+  }
   const statement = `SHOW ${name ? "DATABASE $name" : "HOME DATABASE"} YIELD name`;
   const [row] = await ask(statement, { name }, { ...ON_SYSTEM, signal });
   return row?.name;

@@ -7,12 +7,15 @@ from typing import Any
 
 import pytest
 
+from rayft.actors.bookmarks import bookmark_of
 from rayft.actors.databases import branches
 from rayft.actors.databases import changes as c
+from rayft.actors.past import past
 from rayft.actors.raft.ready import RefusalReason
 from rayft.actors.rpc import requests
 from rayft.actors.rpc.dialects import DIALECTS
 from rayft.actors.rpc.replies import Reply
+from rayft.actors.state_machine.forks import branching
 from rayft.actors.state_machine.replica import Replica
 from rayft.bolt.limits import RESULTS
 from rayft.bolt.packer import Packer
@@ -178,6 +181,45 @@ def test_a_merge_that_raft_refuses_is_undone(bench: Branches) -> None:
     assert (bench.names("one"), bench.names(TRIAL)) == (["a", "b", "d"], ["a", "b", "c"])
 
 
+@pytest.mark.parametrize(
+    ("database", "meanwhile", "attempts", "outcome"),
+    [
+        ("one", ["CREATE (:P {name: 'd'})-[:R]->(:P)", "MATCH (n {name: 'b'}) SET n.x = 2"], 1, ""),
+        ("one", ["CREATE (:P {name: 'd'})", "MATCH (n {name: 'd'}) DELETE n"], 1, ""),
+        ("one", ["CREATE (:Novel {key: 1})"], 1, ""),
+        ("one", ["MATCH (n {name: 'a'}) SET n.y = 2"], 2, ""),
+        ("one", ["CREATE INDEX j FOR (n:P) ON (n.x)"], 2, ""),
+        ("one", ["MATCH (n {name: 'a'}) SET n.x = 2"], 2, "MergeConflict"),
+        ("one", ["CREATE (:P {name: 'c'})"], 1, "ConstraintCreationFailed"),
+        (TRIAL, ["CREATE (:P {name: 'late'})"], 2, ""),
+    ],
+)
+def test_writes_go_on_while_a_large_merge_is_worked_out(
+    bench: Branches,
+    monkeypatch: pytest.MonkeyPatch,
+    database: str,
+    meanwhile: list[str],
+    attempts: int,
+    outcome: str,
+) -> None:
+    monkeypatch.setattr(branching, "_is_large", lambda *_: True)
+    bench.do(TRIAL, "MATCH (n {name: 'a'}) SET n.x = 1", "CREATE (:P {name: 'c'})")
+    bench.do(TRIAL, "CREATE CONSTRAINT FOR (n:P) REQUIRE n.name IS UNIQUE")
+    tasks = bench.leader.for_readers = []
+    bench.submit(request := bench.changing(c.MergeBranch(TRIAL)))
+    bench.settle()
+    bench.leader.for_readers = None
+    bench.do(database, *meanwhile)
+    expected = {*bench.names("one"), *([] if outcome else bench.names(TRIAL))}
+    bench.leader.for_readers = tasks
+    for _ in range(attempts):
+        tasks.pop()()
+        bench.settle()
+    bench.leader.for_readers = None
+    assert not tasks and code(bench.leader.take()[request.id]) == outcome
+    assert set(bench.names("one")) == expected
+
+
 def test_a_merge_is_in_the_change_log_of_the_parent(bench: Branches) -> None:
     change = Packer().pack({"mode": "FULL", "branch": 1})
     assert (
@@ -305,6 +347,19 @@ def run_history(seed: int, steps: int) -> None:
     made: dict[str, list[str]] = {"one": ["CREATE INDEX FOR (n:A) ON (n.v)"]}
     inherited: dict[str, int] = {}
     bench.do("one", *made["one"])
+    bench.change(c.AlterDatabase("one", past_seconds=10**6))
+    dumps: list[tuple[str, list[str], Any]] = []  # of "one", with a bookmark and its statements
+
+    def use_the_past() -> None:
+        dumps.append((bookmark_of(len(bench.log)), made["one"].copy(), contents(bench, "one")))
+        bookmark, statements, _ = random.choice(dumps)
+        if random.random() < 0.5:
+            bench.branch("old", if_taken=c.IfTaken.REPLACE, as_of=bookmark)
+            name = "one@old"
+        else:
+            assert code(bench.change(c.ResetDatabase("one", bookmark))) == ""
+            name = "one"
+        made[name], inherited[name] = statements.copy(), len(statements)
 
     def check(name: str) -> None:
         alone.change(c.CreateDatabase("two", c.IfTaken.REPLACE))
@@ -320,6 +375,8 @@ def run_history(seed: int, steps: int) -> None:
             bench.do(name, made[name][-1])
         elif chance < 0.75:
             bench.restart()
+        elif chance > 0.93:
+            use_the_past()
         elif name == "one":
             name = f"one@b{random.randrange(3)}"
             bench.branch(name, if_taken=c.IfTaken.REPLACE)
@@ -335,14 +392,18 @@ def run_history(seed: int, steps: int) -> None:
             assert outcome == "MergeConflict"
     for name in made:
         check(name)
+    for bookmark, _, dump in dumps:
+        assert contents(bench, f"one@{bookmark}") == dump, (seed, bookmark)
 
 
 @pytest.mark.parametrize("seed", range(2))
-def test_each_branch_equals_a_database_that_was_built_alone(seed: int) -> None:
+def test_branches_equal_databases_built_alone_and_past_states_their_dumps(seed: int) -> None:
     run_history(seed, 80)
 
 
 @pytest.mark.slow
-def test_many_random_histories() -> None:
+def test_many_random_histories(monkeypatch: pytest.MonkeyPatch) -> None:
     for seed in range(2, 12):
+        monkeypatch.setattr(past, "WORK_MAX", 100 * seed)
+        monkeypatch.setattr(branching, "_is_large", lambda *_, seed=seed: seed % 2)
         run_history(seed, 120)

@@ -15,9 +15,9 @@ from rayft.actors.databases.positions import Position
 from rayft.actors.execution.context import RequestContext
 from rayft.actors.execution.database import Database
 from rayft.actors.execution.executor import Executor
-from rayft.actors.execution.failures import no_room, timed_out
-from rayft.actors.execution.reader_pool import checkpoint
+from rayft.actors.execution.failures import no_room
 from rayft.actors.past.states import Recipe, State, Window, not_kept
+from rayft.actors.state_machine.forks.side_work import limits_check
 from rayft.actors.state_machine.host import Host
 from rayft.actors.state_machine.log_commands import is_restore_end
 from rayft.actors.state_machine.replica import Replica
@@ -27,8 +27,6 @@ from rayft.graph.errors import GraphError
 __all__ = ["PastStates"]
 
 WAITING_MAX: Final = 1_024
-# A build looks at its time and its memory once for so many records.
-_RECORDS_PER_CHECK: Final = 64
 
 
 class _Wanted(NamedTuple):
@@ -105,25 +103,11 @@ class PastStates:
 
     def _build(self, wanted: _Wanted, recipe: Recipe) -> None:
         """Build a state within its request's limits of time and memory, in a reader thread."""
-        context, pool = wanted.context, self._executor.memory
-        loan, before, count = pool.borrow(context.transaction), pool.resident_bytes(), 0
-
-        def check() -> None:
-            nonlocal count
-            if not count % _RECORDS_PER_CHECK:
-                checkpoint()
-                if context.transaction is not None:
-                    context.transaction.check_not_aborted()
-                if self._executor.runtime.clock() > context.deadline:
-                    raise timed_out()
-                loan.resize(max(pool.resident_bytes() - before, 0))
-            count += 1
-
         state = None
         try:
-            state = recipe.build(check)
+            state = recipe.build(limits_check(self._executor, wanted.context))
         except Exception as error:
-            self._executor.fail(context, error)
+            self._executor.fail(wanted.context, error)
         self._host.submit(partial(self._built, wanted, state))
 
     def _built(self, wanted: _Wanted, state: State | None) -> None:

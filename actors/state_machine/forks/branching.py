@@ -1,19 +1,22 @@
 """The leader's execution of statements about branches: rights, merges, and expiry.
 
-A merge is worked out and applied in the state machine's thread, on the heads of the branch and its
-parent. One log entry has its write sets and the change of the directory that renews the branch.
+A merge of large graphs is worked out, and applied to a fork of the parent, in a reader thread. The
+state machine's thread checks that it is still right (``graph/branches/prepared_merge.py``). If a
+write has disturbed it twice, or the graphs are small, that thread works it out by itself. One log
+entry has its write sets and the change of the directory that renews the branch.
 """
 
 from __future__ import annotations
 
-from collections.abc import Callable
+from collections.abc import Callable, Iterator
+from contextlib import contextmanager
 from functools import partial
-from typing import Any, Final
+from typing import Any, Final, NamedTuple
 
 import numpy as np
 from msgspec import structs
 
-from rayft.actors import formats
+from rayft.actors import formats, limits
 from rayft.actors.databases.branches import decide_branch, expired, find_branch
 from rayft.actors.databases.changes import (
     BranchChange,
@@ -35,33 +38,48 @@ from rayft.actors.past.states import State
 from rayft.actors.rpc.replies import Status
 from rayft.actors.rpc.requests import Request
 from rayft.actors.state_machine import log_commands
+from rayft.actors.state_machine.forks.past_states import PastStates
+from rayft.actors.state_machine.forks.side_work import limits_check
+from rayft.actors.state_machine.host import Host
 from rayft.actors.state_machine.log_commands import NOBODY, BranchMerged, DatabasesChanged
-from rayft.actors.state_machine.past.requested_states import PastStates
 from rayft.actors.state_machine.replica import Replica
 from rayft.actors.state_machine.writer import Writer, done, transaction_id
 from rayft.bolt import status as codes
 from rayft.bolt.packer import Packer
 from rayft.graph.branches.diff import alive, same_property
-from rayft.graph.branches.merge import Conflict, Merge, Reason, merge
+from rayft.graph.branches.merge import Conflict, Reason, merge
+from rayft.graph.branches.prepared_merge import PreparedMerge
 from rayft.graph.cypher.syntax.privileges import PrivilegeAction
 from rayft.graph.errors import ConflictError, GraphError
 from rayft.graph.privileges import Restrictions
 from rayft.graph.restricted.view import restricted
 from rayft.graph.rights import Right
 from rayft.graph.storage import write_set as w
+from rayft.graph.storage.cdc.change_log import OFF
 from rayft.graph.storage.store import Root
+from rayft.graph.storage.write_set_codec import encode
+from rayft.graph.storage.writes.conflict_keys import conflict_keys
 
 __all__ = ["Branching"]
 
 _P: Final = PrivilegeAction
 _PACKER: Final = Packer()
 _CONFLICTS_IN_ERROR: Final = 10
+_ATTEMPTS_BESIDE_MAX: Final = 2
 _SCHEMA_PRIVILEGES: Final = {
     w.CreateIndex: _P.CREATE_INDEX,
     w.DropIndex: _P.DROP_INDEX,
     w.CreateConstraint: _P.CREATE_CONSTRAINT,
     w.DropConstraint: _P.DROP_CONSTRAINT,
 }
+
+
+class _Attempt(NamedTuple):
+    """A merge that a reader thread has worked out."""
+
+    number: int  # from 1
+    premises: tuple[object, ...]  # besides the parent's graph, all that must not have changed
+    merge: PreparedMerge
 
 
 class Branching:
@@ -75,9 +93,11 @@ class Branching:
         replica: Replica,
         executor: Executor,
         writer: Writer,
+        host: Host,
         states: PastStates,
         resume: Callable[[RequestContext, object], None],
     ) -> None:
+        self._host = host
         self._states = states
         self._resume = resume
         self._replica = replica
@@ -108,11 +128,8 @@ class Branching:
                 return
             self._states.confirm(parent, prepared, position)
             decided = structs.replace(decided, as_of=prepared.last_index)
-        if isinstance(change, MergeBranch):
-            self._merge(context, parent, replica.databases.named(name), decided)
-        elif isinstance(change, BranchConflicts):
-            _, rows = self._plan(context, parent, replica.databases.named(name))
-            self._answer(context, rows)
+        if isinstance(change, MergeBranch | BranchConflicts):
+            self._merge(context, change, replica.databases.named(name), decided, prepared)
         else:
             changed = DatabasesChanged(decided, transaction_id(context))
             self._writer.propose_directory(log_commands.encode_databases(changed), [done(context)])
@@ -163,52 +180,125 @@ class Branching:
 
     # ----------------------------------------------------------------- merging
 
-    def _plan(
-        self, context: RequestContext, parent: Database, branch: Database
-    ) -> tuple[Merge, list[list[Any]]]:
-        """Work out a merge, and the rows of those of its conflicts that the user may see."""
-        assert branch.base is not None, "it is a branch"
-        clock = self._executor.runtime.clock
-
-        def check() -> None:
-            if clock() > context.deadline:
-                raise GraphError(
-                    "The merge has taken longer than a query may run "
-                    "(--query_execution_timeout_sec). Nothing was done.",
-                    code="Neo.ClientError.Transaction.TransactionTimedOutClientConfiguration",
-                )
-
-        roots = branch.base.recent_root(), parent.head, branch.head
-        planned = merge(*roots, check)
-        restrictions = self._executor.guard.restrictions(context.request, parent.record)
-        seen = _visible(planned.conflicts, roots[1], roots[2], restrictions)
-        return planned, list(map(_row, seen))
-
     def _merge(
-        self, context: RequestContext, parent: Database, branch: Database, renewal: DirectoryChange
+        self,
+        context: RequestContext,
+        change: MergeBranch | BranchConflicts,
+        branch: Database,
+        renewal: DirectoryChange,
+        earlier: object,
     ) -> None:
-        request, guard, writer = context.request, self._executor.guard, self._writer
-        parent.check_writable()
-        self._replica.take_lead(parent)
-        planned, rows = self._plan(context, parent, branch)
+        """Work out a merge, or go on with an ``earlier`` attempt, and answer or propose it."""
+        parent, replica = branch.parent, self._replica
+        assert parent is not None, "it is a branch"
+        applies = isinstance(change, MergeBranch)
+        if applies:
+            parent.check_writable()
+        replica.take_lead(branch)
+        restrictions = self._executor.guard.restrictions(context.request, parent.record)
+        premises = branch, branch.version, replica.exchange_count, restrictions
+        attempts, prepared = 0, None
+        if isinstance(earlier, _Attempt):
+            attempts = earlier.number
+            if earlier.premises == premises and earlier.merge.catch_up(parent.head):
+                prepared = earlier.merge
+        if prepared is None:
+            is_beside = attempts < _ATTEMPTS_BESIDE_MAX and _is_large(parent, branch)
+            # Only a committed graph is sure to be an ancestor of the later head.
+            ours, theirs = (one.view() if is_beside else one.head for one in (parent, branch))
+            work = partial(self._work_out, context, branch, ours, theirs, restrictions, applies)
+            if is_beside:
+                premises = branch, branch.view_version, *premises[2:]
+                self._beside(context, work, partial(_Attempt, attempts + 1, premises))
+                return
+            prepared = work(False)
+        if prepared is not None:
+            self._propose_merge(context, parent, prepared, restrictions, renewal)
+
+    def _beside(
+        self,
+        context: RequestContext,
+        work: Callable[[bool], PreparedMerge | None],
+        attempt_of: Callable[[PreparedMerge], _Attempt],
+    ) -> None:
+        def run() -> None:
+            try:
+                if (prepared := work(True)) is not None:
+                    self._host.submit(partial(self._resume, context, attempt_of(prepared)))
+            except Exception as error:
+                self._executor.fail(context, error)
+
+        self._executor.runtime.run_reads(run)
+
+    def _work_out(
+        self,
+        context: RequestContext,
+        branch: Database,
+        ours: Root,
+        theirs: Root,
+        restrictions: Restrictions | None,
+        applies: bool,
+        is_beside: bool,
+    ) -> PreparedMerge | None:
+        """Work out a merge, in any thread. Without ``applies``, answer with its conflicts."""
+        assert branch.base is not None and branch.parent is not None, "it is a branch"
+        check = limits_check(self._executor, context)
+        planned = merge(branch.base.recent_root(), ours, theirs, check)
+        rows = list(map(_row, _visible(planned.conflicts, ours, theirs, restrictions)))
+        if not applies:
+            self._answer(context, rows)
+            return None
         if planned.conflict_count:
             raise _conflict(branch.name, rows)
-        kinds = {type(step) for write_set in planned.write_sets for step in write_set.steps}
+        write_sets = planned.write_sets
+        self._authorize_schema(context.request, branch.parent.record, write_sets)
+        prepared = PreparedMerge(ours, write_sets, list(map(conflict_keys, write_sets)))
+        if is_beside and ours.changes.mode == OFF:  # a capture needs the head of its time
+            prepared.encoded, prepared.merged = tuple(map(encode, write_sets)), ours.fork()
+            with _hidden_as_forbidden():
+                for write_set in write_sets:
+                    check()
+                    restricted(prepared.merged, restrictions, writes=True).apply(write_set)
+        return prepared
+
+    def _authorize_schema(
+        self, request: Request, parent: DatabaseRecord, write_sets: list[w.WriteSet]
+    ) -> None:
+        kinds = {type(step) for write_set in write_sets for step in write_set.steps}
         for kind, action in _SCHEMA_PRIVILEGES.items():
             if kind in kinds:
-                guard.authorize(request, parent.record, action)
-        restrictions = guard.restrictions(request, parent.record)
-        try:
-            encoded = writer.apply_merge(context, parent, planned.write_sets, restrictions)
-        except ConflictError:  # a restricted user is told that a hidden entity does not exist
-            raise GraphError(
-                "The branch has changed something that is hidden from this user. Somebody who can "
-                "see it must merge the branch. Nothing was done.",
-                code=codes.FORBIDDEN,
-            ) from None
+                self._executor.guard.authorize(request, parent, action)
+
+    def _propose_merge(
+        self,
+        context: RequestContext,
+        parent: Database,
+        prepared: PreparedMerge,
+        restrictions: Restrictions | None,
+        renewal: DirectoryChange,
+    ) -> None:
+        with _hidden_as_forbidden():
+            encoded = self._writer.apply_merge(context, parent, prepared, restrictions)
         changed = DatabasesChanged(renewal, transaction_id(context))
         payload = log_commands.encode_merge(BranchMerged(changed, tuple(encoded)))
-        writer.propose_directory(payload, [done(context)], [parent])
+        self._writer.propose_directory(payload, [done(context)], [parent])
+
+
+def _is_large(*databases: Database) -> bool:
+    sizes = (one.head.node_count + one.head.relationship_count for one in databases)
+    return max(sizes) > limits.LONG_WRITE_ROWS_MIN
+
+
+@contextmanager
+def _hidden_as_forbidden() -> Iterator[None]:
+    try:
+        yield
+    except ConflictError:  # a restricted user is told that a hidden entity does not exist
+        raise GraphError(
+            "The branch has changed something that is hidden from this user. Somebody who can "
+            "see it must merge the branch. Nothing was done.",
+            code=codes.FORBIDDEN,
+        ) from None
 
 
 def _visible(

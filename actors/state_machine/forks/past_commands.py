@@ -23,11 +23,11 @@ from rayft.actors.past.space import measure, oldest_to_keep
 from rayft.actors.past.states import State
 from rayft.actors.state_machine import log_commands
 from rayft.actors.state_machine.cdc import ChangeStream
+from rayft.actors.state_machine.forks.past_states import PastStates
 from rayft.actors.state_machine.log_commands import NOBODY, PastChange, PastChanged
-from rayft.actors.state_machine.past.requested_states import PastStates
 from rayft.actors.state_machine.replica import Replica
 from rayft.actors.state_machine.writer import Writer, done, transaction_id
-from rayft.graph.errors import CorruptionError
+from rayft.graph.errors import CorruptionError, GraphError
 
 __all__ = ["PastCommands"]
 
@@ -117,13 +117,17 @@ class PastCommands:
         runtime, stored = self._executor.runtime, self._replica.databases.stored
         if runtime.clock() < self._measure_at:
             return
-        due = [(p, stored.get(p.number), roots) for p in pasts if (roots := p.to_measure())]
+        due = [
+            (past, name, stored.get(past.number), past.stored_roots())
+            for past in pasts
+            if (name := past.stored_name) != past.measured
+        ]
 
         def run() -> None:
             started = runtime.thread_time()
-            for past, present, roots in due:
-                with suppress(CorruptionError):  # the store has reported it
-                    past.sizes = measure(present, roots, checkpoint)
+            for past, name, present, roots in due:
+                with suppress(GraphError):  # a block is damaged, or the threads are too busy
+                    past.sizes, past.measured = measure(present, roots, checkpoint), name
             seconds = runtime.thread_time() - started
             self._measure_at = runtime.clock() + _MEASURING_PAUSE * seconds
 
