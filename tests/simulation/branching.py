@@ -24,7 +24,7 @@ __all__ = ["Branching"]
 TRUNK = "trunk"
 BRANCHES = ("trunk@a", "trunk@b")
 CHANGES = {
-    "plant": "CREATE DATABASE $name IF NOT EXISTS",
+    "plant": "CREATE DATABASE $name IF NOT EXISTS OPTIONS {pastRetention: $seconds}",
     "branch": "CREATE OR REPLACE BRANCH $name",
     "merge": "MERGE BRANCH $name",
     "prune": "DROP BRANCH $name IF EXISTS",
@@ -82,7 +82,8 @@ class Branching(Tenants):
     # ----------------------------------------------------------------- operations
 
     async def _change(self, client: BoltClient, use: Use) -> None:
-        await rows_of(client, CHANGES[use.action], {"name": use.name}, **self._extra("system"))
+        parameters = {"name": use.name, "seconds": self.world.swarm.past_seconds}
+        await rows_of(client, CHANGES[use.action], parameters, **self._extra("system"))
 
     async def _write(self, client: BoltClient, use: Use, *, explicit: bool = False) -> None:
         extra = {} if explicit else self._extra(use.name)

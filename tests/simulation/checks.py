@@ -409,6 +409,8 @@ class Checks:
         bases = [database.base for database in databases if database.base is not None]
         graphs = [digest(_committed(database, leads=leads)) for database in (*databases, *bases)]
         graphs.append(repr(databases.branch_ids()).encode())
+        pasts = filter(None, (databases.pasts.get(one.number) for one in databases.directory))
+        graphs.append(repr([(past.oldest, past.latest) for past in pasts]).encode())
         state = (
             b"".join(graphs) + databases.directory.encode().encode(),
             replica.outcomes.encode(),

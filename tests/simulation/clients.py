@@ -22,6 +22,7 @@ from tests.simulation import oracle, verdicts
 from tests.simulation.branching import Branching
 from tests.simulation.gateway import GatewayLost, SimulatedGateway, rows_of
 from tests.simulation.operator import operate
+from tests.simulation.recalling import Recalling
 from tests.simulation.tenants import Tenants
 from tests.simulation.world import US, SimulationFailure
 
@@ -104,6 +105,7 @@ class Clients:
         self._bookmarks: dict[int, int] = {}  # of each client's last answer about lists
         self.tenants = Tenants(world)
         self.branching = Branching(world)
+        self.recalling = Recalling(world)
 
     # ----------------------------------------------------------------- life
 
@@ -115,6 +117,7 @@ class Clients:
             self._spawn(f"tenant {number}", self.tenants.work(changes=number == 0))
         for number in range(TENANTS if self.world.swarm.branches else 0):
             self._spawn(f"brancher {number}", self.branching.work(changes=number == 0))
+            self._spawn(f"recaller {number}", self.recalling.work(changes=number == 0))
 
     def finish(self) -> None:
         """No more new operations."""
@@ -482,6 +485,7 @@ class Clients:
             await self.tenants.scan()
         if self.world.swarm.branches:
             await self.branching.scan()
+            await self.recalling.scan()
 
 
 _READS: tuple[Callable[[Clients, int], Awaitable[None]], ...] = (

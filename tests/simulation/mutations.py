@@ -34,6 +34,7 @@ from rayft.actors.execution.context import UNBOUND
 from rayft.actors.execution.database import Database
 from rayft.actors.execution.executor import Executor
 from rayft.actors.gateway.cluster import vouching
+from rayft.actors.past import past
 from rayft.actors.raft import follower, leader, quorum, stalls
 from rayft.actors.raft.core import _LOCAL_HANDLERS, _PEER_HANDLERS
 from rayft.actors.raft.log import RaftLog
@@ -65,6 +66,7 @@ from tests.simulation.process import Process
 from tests.simulation.simulation import (
     Result,
     run_seed,
+    run_with_branches,
     run_with_checkpoints,
     run_with_damage,
     run_with_databases,
@@ -133,6 +135,22 @@ def long_write_holds_nobody(patch: Patch) -> None:
 
 def branch_does_not_catch_up(patch: Patch) -> None:
     patch.setattr(Branch, "catch_up", lambda *_: None)
+
+
+# ----------------------------------------------------------------- the past
+
+
+def journal_not_in_checkpoints(patch: Patch) -> None:
+    patch.setattr(past, "in_memory", lambda journal: type(journal)())
+
+
+def past_state_a_write_late(patch: Patch) -> None:
+    appended = past.appended
+
+    def appended_(journal: Any, mark: Any, write_sets: Any) -> Any:
+        return appended(journal, mark._replace(log_index=mark.log_index - 1), write_sets)
+
+    patch.setattr(past, "appended", appended_)
 
 
 # ----------------------------------------------------------------- stalls
@@ -639,6 +657,18 @@ _ALL = (
         "a receiver looks for the blocks that it has skipped where the sender has them",
         "any transfer of differences",
         run=run_with_checkpoints,
+    ),
+    Mutation(
+        journal_not_in_checkpoints,
+        "a server that loads a checkpoint lacks the newest write sets of a past",
+        "any state that is rebuilt lazily",
+        run=run_with_branches,
+    ),
+    Mutation(
+        past_state_a_write_late,
+        "a past state has the write of the next log entry",
+        "any bound that is off by one",
+        run=run_with_branches,
     ),
     Mutation(
         read_without_round,

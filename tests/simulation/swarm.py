@@ -101,7 +101,7 @@ class Swarm:
     checkpoint_us: int = 0
     # Further clients create, use, replace and drop other databases (``tenants.py``).
     databases: bool = False
-    branches: bool = False  # and yet others use, merge and drop branches (``branching.py``)
+    branches: bool = False  # and yet others use, merge and drop branches, and use the past
     readers: int = 0  # of each server (``readers.py``)
 
     @classmethod
@@ -163,6 +163,11 @@ class Swarm:
             long_writes=0.4 if swarm.duration_us % 5 < 2 else 0.0,
             databases=swarm.duration_us % 7 < 2,
         )
+
+    @property
+    def past_seconds(self) -> int:
+        """The retention of the databases that keep their past: less than a run, or for ever."""
+        return 1 if self.duration_us % 3 == 1 else 10**9
 
     @classmethod
     def with_witness(cls, seed: int) -> Swarm:

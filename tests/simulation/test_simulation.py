@@ -71,6 +71,7 @@ def test_seeds_with_branches(processes: Any) -> None:
     for result in results:
         assert result.failure is None, report(result)
     assert any(result.count.get("databases: merge ok") for result in results)
+    assert any(result.count.get("past states that equal their dumps") for result in results)
 
 
 @pytest.mark.extended
