@@ -5,7 +5,8 @@
 starts one fresh server on this machine, and builds a graph with five relationships for each node.
 Each branch then gets its changes at random places: half set a number or a string, 30 % add a
 relationship, 10 % delete one, and 10 % add a node. Sizes are taken after FREE MEMORY, which writes
-a checkpoint. After a restart they are taken again, once every branch has answered a query.
+a checkpoint and closes the branches, as ten idle seconds do. They are taken again while all are
+open, each having answered a few queries just before. The same follows after a restart.
 
 The graph lies in mapped files. So its memory is given as the server's own memory plus those files.
 """
@@ -45,6 +46,9 @@ CHANGES = {
 }
 READ = "MATCH (:User {id: $id})-[:KNOWS]->(f) RETURN f.name"
 
+# The server's own memory, the mapped files, and the data directory, in MB.
+Sizes = tuple[float, float, float]
+
 
 class Client:
     """One connection to the server, which times what it runs."""
@@ -65,10 +69,17 @@ class Client:
         ids = Random(1).sample(range(nodes), count)
         return statistics.median(self.timed(READ, database, id=each) for each in ids)
 
-    def sizes(self) -> tuple[float, float, float]:
-        """The server's own memory, the mapped files, and the data directory, in MB."""
+    def sizes(self) -> Sizes:
+        """The sizes after FREE MEMORY."""
         for _ in range(2):  # the second one removes the files that the first has replaced
             self.timed("FREE MEMORY")
+        return self.sizes_in_use([], 0)
+
+    def sizes_in_use(self, databases: list[str], nodes: int) -> Sizes:
+        """The sizes right after some databases have answered queries."""
+        for count in (10, 1):  # the second round is quick, so none is idle for long
+            for database in databases:
+                self.reads(database, nodes, count)
         with self.driver.session() as session:
             info = {item: value for _, item, value in session.run("SHOW STORAGE INFO").values()}
         mapped = sum(path.stat().st_size for path in self._cluster.directory.rglob("*.blocks"))
@@ -88,17 +99,16 @@ def change(client: Client, database: str, nodes: int, changes: int, random: Rand
         client.timed(query, database, pairs=[[each, random.randrange(nodes)] for each in ids])
 
 
-def restart(cluster: LocalCluster, client: Client, databases: list[str], nodes: int) -> Client:
+def restart(cluster: LocalCluster, client: Client, nodes: int) -> Client:
     client.driver.close()
     cluster.stop()
     cluster.start()
     client = Client(cluster)
-    for database in databases:
-        client.reads(database, nodes, 10)
+    client.reads("neo4j", nodes)
     return client
 
 
-def show(what: str, sizes: tuple[float, ...], alone: tuple[float, ...] | None = None) -> None:
+def show(what: str, sizes: Sizes, alone: Sizes | None = None) -> None:
     def totals(own: float, mapped: float, disk: float) -> tuple[float, ...]:
         return own, own + mapped, disk
 
@@ -112,22 +122,27 @@ def show(what: str, sizes: tuple[float, ...], alone: tuple[float, ...] | None = 
 def measure(cluster: LocalCluster, nodes: int, branches: int, changes: int) -> None:
     client, random = Client(cluster), Random(0)
     build(client, nodes)
-    print("| | own memory | with mapped files | disk |\n|---|---|---|---|")
-    show("the graph alone", built := client.sizes())
-    client = restart(cluster, client, ["neo4j"], nodes)
-    show("the graph alone, after a restart", opened := client.sizes())
     times = {"a read of the parent without branches": client.reads("neo4j", nodes)}
+    print("| | own memory | with mapped files | disk |\n|---|---|---|---|")
+    show("the graph alone", client.sizes())
+    client = restart(cluster, client, nodes)
+    show("the graph alone, after a restart", opened := client.sizes())
     names, created = [f"neo4j@b{number}" for number in range(branches)], []
     for name in names:
         created.append(client.timed("CREATE BRANCH $name", name=name))
         change(client, name, nodes, changes, random)
-    show(f"with {branches} branches", client.sizes(), built)
+    times["CREATE BRANCH"] = statistics.median(created)
+    times["SHOW BRANCHES after their changes"] = client.timed("SHOW BRANCHES")
+    # The branches were made after the first restart, so that is what they add to.
+    show(f"with {branches} idle branches", client.sizes(), opened)
+    show(f"with {branches} open branches", client.sizes_in_use(names, nodes), opened)
     times["a read of the parent"] = client.reads("neo4j", nodes)
     times["a read of a branch"] = client.reads(names[0], nodes)
-    client = restart(cluster, client, ["neo4j", *names], nodes)
-    show(f"with {branches} branches, after a restart", client.sizes(), opened)
-    times["CREATE BRANCH"] = statistics.median(created)
-    times["SHOW BRANCHES"] = client.timed("SHOW BRANCHES")
+    client = restart(cluster, client, nodes)
+    in_use = client.sizes_in_use(names, nodes)
+    times["SHOW BRANCHES after a restart"] = client.timed("SHOW BRANCHES")
+    show(f"with {branches} idle branches, after a restart", client.sizes(), opened)
+    show(f"with {branches} open branches, after a restart", in_use, opened)
     times["a diff"] = client.timed("CALL rayft.branch.diff()", names[-1])
     times["a merge"] = client.timed("MERGE BRANCH $name", name=names[-1])
     client.driver.close()
