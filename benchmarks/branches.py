@@ -6,7 +6,8 @@ starts one fresh server on this machine, and builds a graph with five relationsh
 Each branch then gets its changes at random places: half set a number or a string, 30 % add a
 relationship, 10 % delete one, and 10 % add a node. Sizes are taken after FREE MEMORY, which writes
 a checkpoint and closes the branches, as ten idle seconds do. They are taken again while all are
-open, each having answered a few queries just before. The same follows after a restart.
+open, each having answered a few queries just before. The same follows after a restart. Last, the
+branches are dropped, and another restart gives the memory of the graph alone.
 
 The graph lies in mapped files. So its memory is given as the server's own memory plus those files.
 """
@@ -123,29 +124,33 @@ def measure(cluster: LocalCluster, nodes: int, branches: int, changes: int) -> N
     client, random = Client(cluster), Random(0)
     build(client, nodes)
     times = {"a read of the parent without branches": client.reads("neo4j", nodes)}
-    print("| | own memory | with mapped files | disk |\n|---|---|---|---|")
-    show("the graph alone", client.sizes())
-    client = restart(cluster, client, nodes)
-    show("the graph alone, after a restart", opened := client.sizes())
+    built = client.sizes()
     names, created = [f"neo4j@b{number}" for number in range(branches)], []
     for name in names:
         created.append(client.timed("CREATE BRANCH $name", name=name))
         change(client, name, nodes, changes, random)
     times["CREATE BRANCH"] = statistics.median(created)
     times["SHOW BRANCHES after their changes"] = client.timed("SHOW BRANCHES")
-    # The branches were made after the first restart, so that is what they add to.
-    show(f"with {branches} idle branches", client.sizes(), opened)
-    show(f"with {branches} open branches", client.sizes_in_use(names, nodes), opened)
+    before = client.sizes(), client.sizes_in_use(names, nodes)
     times["a read of the parent"] = client.reads("neo4j", nodes)
     times["a read of a branch"] = client.reads(names[0], nodes)
     client = restart(cluster, client, nodes)
     in_use = client.sizes_in_use(names, nodes)
     times["SHOW BRANCHES after a restart"] = client.timed("SHOW BRANCHES")
-    show(f"with {branches} idle branches, after a restart", client.sizes(), opened)
-    show(f"with {branches} open branches, after a restart", in_use, opened)
+    after = client.sizes(), in_use
     times["a diff"] = client.timed("CALL rayft.branch.diff()", names[-1])
     times["a merge"] = client.timed("MERGE BRANCH $name", name=names[-1])
+    for name in names:
+        client.timed("DROP BRANCH $name", name=name)
+    client.sizes()
+    client = restart(cluster, client, nodes)
+    opened = client.sizes()[0], *built[1:]  # the files now have garbage from the branches
     client.driver.close()
+    print("| | own memory | with mapped files | disk |\n|---|---|---|---|")
+    for when, alone, both in (("", built, before), (", after a restart", opened, after)):
+        show(f"the graph alone{when}", alone)
+        for state, sizes in zip(("idle", "open"), both, strict=True):
+            show(f"with {branches} {state} branches{when}", sizes, alone)
     print()
     for what, spent in times.items():
         print(f"{what}: {spent:,.2f} ms")

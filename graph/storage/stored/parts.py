@@ -6,9 +6,9 @@ from them. The two are listed apart, so that a fork repeats only the patches::
     top -> a directory for each 256 parts: their patches
              -> a listing for each 16 parts: their blocks
 
-Opened roots share equal listings. A piece makes the objects for its parts at its first use
+Opened roots share equal listings. A piece makes the objects for its parts when they are needed
 (``Unopened``), and takes those that another opened root has already. So an opened fork costs what
-it has changed in the pieces that it uses.
+it has changed in the parts that it uses.
 """
 
 from __future__ import annotations
@@ -17,7 +17,7 @@ import threading
 import weakref
 from collections.abc import Callable, Hashable, Iterable, Iterator, MutableMapping
 from functools import partial
-from itertools import groupby
+from itertools import chain, groupby
 from typing import Any, NamedTuple, Protocol, TypeVar
 
 from rayft.graph.limits import ID_MAX
@@ -87,6 +87,15 @@ class _Opened(NamedTuple):
     def numbers(self) -> set[int]:
         return {self.first + place for place in self.places}.union(*self.listings)
 
+    def part(self, number: int) -> StoredPart | None:
+        """One of the parts that this directory is for; None if there is none with that number."""
+        blocks = next((listed[number] for listed in self.listings if number in listed), ())
+        place = self.places.find(number - self.first)
+        if place < 0:
+            return (blocks, b"") if blocks else None
+        start = sum(self.lengths[:place])
+        return blocks, self.patches[start : start + self.lengths[place]]
+
     def parts(self) -> Iterator[tuple[int, StoredPart]]:
         """Yield each part with its number, ascending."""
         blocks: dict[int, Blocks] = {}
@@ -101,28 +110,32 @@ class _Opened(NamedTuple):
 
 
 class Unopened(MutableMapping[int, T]):
-    """Stands for a stored piece's dictionary of parts until one of the parts is needed.
+    """Stands for a stored piece's dictionary of parts while that is hardly used.
 
-    It then makes the dictionary, and puts that in its own place: the ``attribute`` of ``piece``.
+    A lookup makes the one part. After as many lookups as there are parts, and at any other use of
+    them, it makes the whole dictionary and puts that in its own place: ``attribute`` of ``piece``.
     """
 
     def __init__(
         self, piece: object, attribute: str, form: Form[T], opened: list[_Opened], shared: Shared
     ) -> None:
         self._piece, self._attribute = weakref.ref(piece), attribute
-        self._form, self._opened, self._shared = form, opened, shared
-        self._count = sum([len(directory.numbers()) for directory in opened])
+        self._form, self._shared = form, shared
+        self._opened = {directory.first >> _DIRECTORY_BITS: directory for directory in opened}
+        self._count = self._lookups_left = sum([len(directory.numbers()) for directory in opened])
+        self._made: dict[int, T] = {}
         self._parts: dict[int, T] | None = None
         self._lock = threading.Lock()
 
     def stored(self) -> Iterator[tuple[int, StoredPart]]:
         """Yield each part as it was stored, with its number, ascending."""
-        for directory in self._opened:
+        for directory in self._opened.values():
             yield from directory.parts()
 
     def locate(self, source: Source) -> None:
-        """Find the blocks that have moved."""
-        for directory in self._opened:
+        """Find the blocks that have moved, and forget the parts that may read their old places."""
+        self._made = {}
+        for directory in self._opened.values():
             for listed in directory.listings:
                 for block in listed.blocks():
                     block.locate(source)
@@ -130,7 +143,7 @@ class Unopened(MutableMapping[int, T]):
     @property
     def size_bytes(self) -> int:
         """The bytes of the patches, which are all that other roots do not share."""
-        return sum([len(directory.patches) for directory in self._opened])
+        return sum([len(directory.patches) for directory in self._opened.values()])
 
     def _open(self) -> dict[int, T]:
         with self._lock:
@@ -141,6 +154,8 @@ class Unopened(MutableMapping[int, T]):
             return self._parts
 
     def _part(self, number: int, blocks: Blocks, patch: bytes) -> T:
+        if (made := self._made.get(number)) is not None:
+            return made
         # Of the parts with a patch only the first is offered to other roots. That is the parent's
         # as a rule, and an entry for each fork's own would take as much memory as the part itself.
         form, key = self._form, (self._form.kind, number, blocks, not patch)
@@ -156,7 +171,15 @@ class Unopened(MutableMapping[int, T]):
         return self._open().copy()
 
     def __getitem__(self, number: int) -> T:
-        return self._open()[number]
+        self._lookups_left -= 1
+        if self._lookups_left <= 0 or self._parts is not None:
+            return self._open()[number]
+        directory = self._opened.get(number >> _DIRECTORY_BITS)
+        stored = None if directory is None else directory.part(number)
+        if stored is None:
+            raise KeyError(number)
+        part = self._made[number] = self._part(number, *stored)
+        return part
 
     def __setitem__(self, number: int, part: T) -> None:
         self._open()[number] = part
@@ -167,7 +190,7 @@ class Unopened(MutableMapping[int, T]):
     def __iter__(self) -> Iterator[int]:
         if self._parts is not None:
             return iter(self._parts)
-        return (number for directory in self._opened for number in sorted(directory.numbers()))
+        return chain.from_iterable([sorted(each.numbers()) for each in self._opened.values()])
 
     def __len__(self) -> int:
         return self._count if self._parts is None else len(self._parts)
@@ -229,7 +252,11 @@ def open_parts(piece: Any, attribute: str, form: Form[Any], top: Directory) -> N
 def _open_directory(directory: Directory) -> _Opened:
     first, places = directory.number(), directory.data()
     lengths, patches = directory.numbers(len(places)), directory.data()
-    if first >= ID_MAX >> CHUNK_BITS or sum(lengths) != len(patches):
+    if (
+        first >= ID_MAX >> CHUNK_BITS
+        or first % (1 << _DIRECTORY_BITS)
+        or sum(lengths) != len(patches)
+    ):
         raise directory.malformed()
     listings = [
         directory.shared.part(("listing", name), partial(_Listed, directory, name))

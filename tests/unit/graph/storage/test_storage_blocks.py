@@ -240,6 +240,51 @@ def test_small_writes_add_little_to_the_stored_graph_also_in_forks() -> None:
         assert store.written < whole // 20
 
 
+def scattered_changes(root: Root, seed: int) -> Root:
+    """A fork with a few changes of each kind in each of the graph's four chunks."""
+    fork, write_set = root.fork(), WriteSet()
+    nodes = np.arange(seed, NODES, 1_700)
+    write_set.set_node_property(nodes, "age", Vector.from_values([100 + seed] * len(nodes)))
+    ids = np.arange(len(nodes)) + root.next_relationship_id
+    write_set.create_relationships(ids, "R", nodes, nodes[::-1], {})
+    write_set.delete_relationships(nodes)
+    fork.apply(write_set)
+    return fork
+
+
+def with_long_tails_and_full_patches(store: BlockStore) -> Root:
+    root, write_set = store.reopened(people()), WriteSet()
+    nodes, ends = np.arange(100, 3 * 4_096, 128), np.arange(0, NODES, 5)
+    write_set.set_node_property(nodes, "age", Vector.from_values([50] * len(nodes)))
+    write_set.create_relationships(ends // 5 + 10 * 4_096, "R", ends, ends, {})
+    root.apply(write_set)
+    return store.reopened(root)
+
+
+def test_forks_store_no_tail_or_chunk_of_their_own_for_a_few_changes() -> None:
+    store = BlockStore()
+    root = with_long_tails_and_full_patches(store)
+    store.write(scattered_changes(root, 1))  # the chunks that overflow, which the next fork shares
+    assert store.written > 3 * 4_096 * 9
+    fork = scattered_changes(root, 2)
+    top = store.write(fork)
+    assert store.written < 8_000
+    assert answers(open_root(top, store), 1) == answers(fork, 1)
+
+
+def test_forks_share_the_lists_of_their_page_tables() -> None:
+    store = BlockStore()
+    root = with_long_tails_and_full_patches(store)
+    read_often(root)
+    for fork in (scattered_changes(root, 1), store.reopened(scattered_changes(root, 2))):
+        nodes = np.arange(NODES)
+        expected = [part.tolist() for part in fork.expand(nodes, "both")]
+        read_often(fork)
+        assert [part.tolist() for part in fork.expand(nodes, "both")] == expected
+        ours, theirs = (each.outgoing[0].groups[0].page for each in (fork, root))
+        assert ours is not None and theirs is not None and ours.starts is theirs.starts
+
+
 def test_a_search_waits_for_the_text_index_that_is_filled_after_opening(
     monkeypatch: pytest.MonkeyPatch,
 ) -> None:
@@ -435,6 +480,20 @@ def test_offsets_that_lead_out_of_a_run_are_refused() -> None:
     held.data, held.verified = held.data[:80] + (2**40).to_bytes(8, "little") + held.data[88:], True
     with pytest.raises(CorruptionError, match="malformed"):
         read_often(root)
+
+
+@pytest.mark.parametrize("offset", [2**40, -(2**40), 0])
+def test_offsets_that_rot_under_a_page_table_raise_an_error(offset: int) -> None:
+    store = BlockStore()
+    root = store.reopened(people())
+    block = root.outgoing[0].groups[0].runs[0].block
+    assert block is not None
+    held = store.blocks[block.name]
+    held.data = data = bytearray(held.data)
+    read_often(root)
+    data[800:808] = offset.to_bytes(8, "little", signed=True)
+    with pytest.raises(CorruptionError, match="changed since it was verified"):
+        root.expand(np.array([99, 100]), "out")
 
 
 def test_a_directory_with_any_byte_changed_opens_or_is_called_corrupt() -> None:
