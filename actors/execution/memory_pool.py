@@ -6,6 +6,7 @@ reserved in this order::
 
     70%   LARGE_WRITES_PART   data may grow to here (``state_machine/room_watch.py``)
     78%   SMALL_WRITES_PART   small writes may add data to here, and then use their reserve
+    85%   INDEXES_PART        an index that was not in use since the start is filled up to here
     88%   QUERIES_PART        above, the transaction that holds most is stopped
     95%   LAST_PART           above, whoever asks for more is stopped
 
@@ -50,6 +51,7 @@ T = TypeVar("T")
 
 LARGE_WRITES_PART = 0.70
 SMALL_WRITES_PART = 0.78
+INDEXES_PART = 0.85
 QUERIES_PART = 0.88
 LAST_PART = 0.95
 
@@ -215,6 +217,10 @@ class MemoryPool:
     def can_spare(self, size_bytes: int) -> bool:
         """Whether the server has memory for an optional copy of ``size_bytes``."""
         return self.resident_bytes() + size_bytes <= SMALL_WRITES_PART * self.limit_bytes
+
+    def may_fill_index(self) -> bool:
+        """Whether the server has memory for more entries of an index that is being filled."""
+        return self.resident_bytes() <= INDEXES_PART * self.limit_bytes
 
     def has_room_for_graph(self) -> bool:
         """Whether another graph of any size that the servers admit fits beside the present one."""

@@ -140,7 +140,8 @@ class ServerProcess:
         self._assembly = Assembly(
             settings, self._directory, self._transport, self._inbox, surroundings, self._inform
         )
-        SPARE_MEMORY.has_room = self._assembly.executor.memory.can_spare
+        pool = self._assembly.executor.memory
+        SPARE_MEMORY.has_room, SPARE_MEMORY.may_fill_index = pool.can_spare, pool.may_fill_index
         self._mailbox = ServerMailbox(self._assembly, self._transport, self._fail)
 
     def _begin(self) -> None:

@@ -4,6 +4,9 @@ A flat form takes as much as the chunks that it is made of, and any reader may b
 or compact what is stored in blocks brings it into the heap. Memory belongs to the process, not to a
 root or a statement. So the program that has a limit sets one function for all graphs; without one
 there is always room.
+
+An index that stays in memory is filled when its graph is opened. By then other graphs may have
+taken its room, so filling asks, too.
 """
 
 from __future__ import annotations
@@ -16,6 +19,7 @@ __all__ = ["SPARE_MEMORY"]
 class SpareMemory:
     def __init__(self) -> None:
         self.has_room: Callable[[int], bool] = lambda size_bytes: True
+        self.may_fill_index: Callable[[], bool] = lambda: True
 
 
 SPARE_MEMORY = SpareMemory()

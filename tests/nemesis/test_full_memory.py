@@ -8,6 +8,7 @@ import urllib.request
 
 import pytest
 
+from rayft.actors.statements.refused_writes import ADDING, refusal_text
 from tests.cluster.running import SERVERS, Cluster, eventually, new_place
 from tests.nemesis.bad_neighbours import Cap, Neighbours, Sizes, highest_term
 
@@ -24,15 +25,16 @@ SEARCH = "CALL db.index.fulltext.queryNodes('words', 'w7x3') YIELD node RETURN n
 REFUSED_SECONDS = 8.0
 
 
-def load_until_refused(neighbours: Neighbours, first: int, rows: int) -> int:
-    """Create nodes from number ``first`` on, and return the first number that found no room."""
+def fill(neighbours: Neighbours, rows: int) -> int:
+    """Create so many nodes at a time until that is refused for good; return the count of all."""
+    ((first,),) = neighbours.run("MATCH (t:Text) RETURN count(t)")
     taken_at = time.monotonic()
     while time.monotonic() - taken_at < REFUSED_SECONDS:
         if neighbours.outcome(LOAD, None, first=first, rows=rows, words=WORDS) == "done":
             first, taken_at = first + rows, time.monotonic()
         else:
             time.sleep(0.3)
-    return first
+    return int(first)
 
 
 def writable(cluster: Cluster) -> tuple[int, str]:
@@ -63,15 +65,15 @@ def test_full_servers_refuse_writes_say_so_and_do_all_else() -> None:
             neighbours, term = Neighbours(cluster, driver, cap, Sizes()), highest_term(cluster)
             neighbours.run("CREATE FULLTEXT INDEX words FOR (t:Text) ON EACH [t.text]")
 
-            nodes = load_until_refused(neighbours, 0, LARGE_ROWS)
-            status, line = first_line_of_status(neighbours)
-            assert status == 1 and "that add data are refused: memory is nearly full" in line
+            fill(neighbours, LARGE_ROWS)
+            storage = {item: value for _, item, value in neighbours.run("SHOW STORAGE INFO")}
+            assert storage["refused_writes"] == "large" and writable(cluster)[0] == 200
 
-            nodes = load_until_refused(neighbours, nodes, SMALL_ROWS)
-            status, line = first_line_of_status(neighbours)
-            assert status == 1 and "Writes that add data are refused: memory is" in line
+            nodes = fill(neighbours, SMALL_ROWS)
             status, said = writable(cluster)
-            assert status == 503 and "Writes that add data are refused: memory is" in said
+            assert status == 503 and refusal_text(ADDING) in said
+            status, line = first_line_of_status(neighbours)
+            assert status == 1 and refusal_text(ADDING) in line
 
             neighbours.backup_and_restart_at_the_limit()
             for server in SERVERS:

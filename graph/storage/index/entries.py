@@ -32,7 +32,7 @@ from typing import Any
 
 from neo4j.spatial import Point
 
-from rayft.graph.errors import GraphError
+from rayft.graph.errors import GraphError, LimitError
 from rayft.graph.storage.index.point_keys import Points
 from rayft.graph.storage.index.text_keys import Texts
 from rayft.graph.storage.keys import Key, key_of
@@ -71,6 +71,7 @@ class Index:
         "failure",
         "filled",
         "info",
+        "lacks_memory",
         "single",
         "size",
         "sweep_size",
@@ -90,6 +91,7 @@ class Index:
         self.filled.set()
         self.expected = 0  # entries that it will have then, at most
         self.failure: BaseException | None = None  # why it could not be filled
+        self.lacks_memory = False  # filling pauses for that reason
         self._lock = threading.Lock()
         self._fresh: list[Any] = []  # distinct keys that the order does not have yet
         self._order_lock = threading.Lock()
@@ -185,7 +187,7 @@ class Index:
             check: called now and then; raises when the caller's time is up.
 
         Raises:
-            GraphError: the index could not be filled, or too many threads wait already.
+            GraphError: the index could not be filled, lacks memory, or has too many waiters.
         """
         if not self.filled.is_set():
             if not _waiting.acquire(blocking=False):
@@ -197,6 +199,12 @@ class Index:
             try:
                 while not self.filled.wait(_WAIT_SECONDS):
                     check()
+                    if self.lacks_memory:
+                        raise LimitError(
+                            f"The server has no memory to fill the index '{self.info.name}' beyond "
+                            f"{self.built:.0f}%. It goes on when there is room. Drop an index, or "
+                            "restart the servers with a higher --memory_limit."
+                        )
             finally:
                 _waiting.release()
         if self.failure is not None:

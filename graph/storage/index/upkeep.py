@@ -28,6 +28,7 @@ from rayft.graph.storage.index.words import FulltextIndex, all_texts
 from rayft.graph.storage.keys import Key
 from rayft.graph.storage.layers import SLICE_KEYS
 from rayft.graph.storage.schema import FULLTEXT, RANGE, UNIQUE, VECTOR, IndexInfo, Schema
+from rayft.graph.storage.spare_memory import SPARE_MEMORY
 from rayft.graph.storage.write_set import CreateNodes, CreateRelationships
 from rayft.graph.values.vector import IntArray, Kind, Vector
 
@@ -47,6 +48,9 @@ __all__ = [
 
 # Entities read at a time while an index is filled.
 _SCAN_ROWS = 16_384
+# Entities that a thread enters between two looks at the memory, and its pause if there is none.
+_FILLED_ROWS = 1_024
+_NO_MEMORY_SECONDS = 0.1
 # Texts and vectors up to which an index is filled at once: it takes some 20 us for each.
 FILL_ROWS_MAX = 8_192
 
@@ -104,14 +108,24 @@ def _without_missing(keys: list[Any], ids: IntArray) -> tuple[list[bytes], IntAr
 
 
 def _fill(reference: weakref.ref[Index], root: IndexReads, info: IndexInfo) -> None:
-    """Populate an index from a root, in a thread that ends if the index is dropped."""
+    """Populate an index from a root, in a thread that ends if the index is dropped.
+
+    It pauses while the process has no memory for more.
+    """
     try:
         for ids in members_of(root, info):
-            index = reference()
-            if index is None or not threading.main_thread().is_alive():
-                return
-            index.add(root.entry_keys(index, ids), ids.tolist())
-            del index
+            start = 0
+            while start < len(ids):
+                index = reference()
+                if index is None or not threading.main_thread().is_alive():
+                    return
+                index.lacks_memory = not SPARE_MEMORY.may_fill_index()
+                if index.lacks_memory:
+                    index.filled.wait(_NO_MEMORY_SECONDS)  # a pause: only this thread sets it
+                else:
+                    some, start = ids[start : start + _FILLED_ROWS], start + _FILLED_ROWS
+                    index.add(root.entry_keys(index, some), some.tolist())
+                del index
         failure = None
     except BaseException as error:  # searches say so
         failure = error

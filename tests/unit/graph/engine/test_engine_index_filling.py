@@ -14,6 +14,7 @@ from engine_support import Graph
 from rayft.graph.engine import QueryLimits
 from rayft.graph.errors import GraphError
 from rayft.graph.storage.index import upkeep
+from rayft.graph.storage.spare_memory import SPARE_MEMORY
 
 INDEXES = {
     "CREATE FULLTEXT INDEX i FOR (n:A) ON EACH [n.text]": (
@@ -67,6 +68,22 @@ def test_writes_go_on_and_searches_wait(gate: threading.Event, create: str) -> N
             assert search.result(60) == [(id,) for id in (0, 1, 2, 5, 6, 7, 8, 9, 10)]
     graph.run("CALL db.awaitIndexes()")
     assert graph.run(STATE) == [("ONLINE", 100.0)]
+
+
+@pytest.mark.parametrize("create", INDEXES)
+def test_filling_pauses_while_there_is_no_memory(monkeypatch: Any, create: str) -> None:
+    graph = Graph("UNWIND range(0, 9) AS id CREATE (:A {id: id, text: 'word', vector: [1.0, id]})")
+    monkeypatch.setattr(upkeep, "FILL_ROWS_MAX", 5)
+    monkeypatch.setattr(upkeep, "_FILLED_ROWS", 4)
+    with monkeypatch.context() as patched:
+        room = [True]
+        patched.setattr(SPARE_MEMORY, "may_fill_index", lambda: bool(room and room.pop()))
+        graph.run(create)
+        with pytest.raises(GraphError, match="no memory to fill the index 'i' beyond 40%"):
+            graph.run(INDEXES[create])
+        graph.run("CREATE (:A {id: 10, text: 'word', vector: [1.0, 0.0]})")
+    assert graph.root.schema.indexes["i"].filled.wait(60)
+    assert graph.run(INDEXES[create]) == [(id,) for id in range(11)]
 
 
 def test_a_search_says_that_an_index_could_not_be_filled(monkeypatch: Any) -> None:
