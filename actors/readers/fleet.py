@@ -39,6 +39,8 @@ STARTED_AT_ONCE_MAX = 4
 # The pauses before a reader is started, after so many in a row have died young.
 BACKOFF_SECONDS = (0.0, 0.0, 1.0, 5.0, 30.0, 120.0)
 YOUNG_SECONDS = 10.0
+# The pause after a reader was stopped for lack of memory, which the next one would need as well.
+NO_ROOM_SECONDS = 30.0
 
 
 class Fleet:
@@ -129,6 +131,7 @@ class Fleet:
             elif (link.is_leaving or self._free_bytes() < 0) and not link.sessions:
                 log.info("a reader is stopped", for_memory=not link.is_leaving)
                 self._remove(link)
+                self._start_from = self._start_from if link.is_leaving else now + NO_ROOM_SECONDS
         lacking = min(wanted - len(self.handover.links), STARTED_AT_ONCE_MAX)
         starting = sum(
             not link.memory_bytes and not link.is_current for link in self.handover.links

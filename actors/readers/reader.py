@@ -1,6 +1,6 @@
 """A reader: runs the statements that its server hands over, and keeps up with the server's log.
 
-The thread that receives the server's messages only ends sessions and answers ticks, so that both
+The thread that receives the server's messages ends sessions and answers ticks itself, so that both
 work while an entry takes long. A worker owns the ``LogFollower``, and gives each statement its
 view. Statements run in the executor's reader threads.
 """
@@ -82,7 +82,7 @@ class Reader:
         snapshots = SnapshotStore(disk, read_only=True)
         snapshots.on_damage = self._on_damage
         self.follower = LogFollower(snapshots)
-        self.executor = Executor(runtime, lambda *_: None, runtime.run_reads, settings, new_engine)
+        self.executor = Executor(runtime, lambda *_: None, self._run_short, settings, new_engine)
         self._backups = Backups(self.executor)
         self._clock = runtime.clock
         self._send_bytes = send
@@ -206,6 +206,11 @@ class Reader:
         except Exception as error:
             return failure(context.request, error)
         return self.executor.run_here(context)
+
+    def _run_short(self, task: Task) -> None:
+        """Serve as the short lane, in the receiving thread. Only rows at hand come this way."""
+        task()
+        self.executor.scheduler.flush()
 
     def _fetch(self, fetch: Fetch) -> None:
         try:

@@ -193,6 +193,15 @@ def test_a_large_request_and_a_part_of_a_result_go_to_a_reader() -> None:
     assert sorted(parts[0] + parts[1]) == [[i] for i in range(1, 301)]
 
 
+def test_a_result_in_a_reader_is_pulled_and_discarded() -> None:
+    cluster, server = filled()
+    assert in_reader(cluster, server, NUMBERS, kind=Begin, rows=1) == [[1]]
+    cursor = cluster._ids
+    assert rows_of(cluster.ask(Pull, cursor=cursor, rows=2)) == [[2], [3]]
+    assert cluster.ask(requests.Discard, cursor=cursor).status is Status.DONE
+    assert code_of(cluster.ask(Pull, cursor=cursor)) == codes.LEADER_SWITCH
+
+
 def test_a_backup_is_made_by_a_reader() -> None:
     cluster, server = filled()
     rows = in_reader(cluster, server, "BACKUP DATABASE", kind=requests.Backup, read_only=True)
