@@ -19,8 +19,8 @@ def test_a_restricted_user_gets_what_an_administrator_gets_on_a_copy() -> None:
 
 
 def test_every_procedure_answers_as_on_a_copy() -> None:
-    kinds = check_seed(27, list(PROCEDURES))
-    assert kinds["read"] > 60 and kinds["written"] > 10, kinds
+    kinds = check_seed(29, list(PROCEDURES))
+    assert kinds["read"] > 60 and kinds["written"] > 20 and kinds["refused"], kinds
 
 
 @pytest.mark.slow
