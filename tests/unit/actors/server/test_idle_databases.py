@@ -16,6 +16,7 @@ from rayft.actors.databases.directory import DatabaseRecord, DirectoryChange
 from rayft.actors.rpc import requests
 from rayft.actors.storage import block_table
 from rayft.actors.storage.snapshots import mark_of
+from rayft.graph.cypher.codegen import ALWAYS
 from rayft.graph.storage.store import Root
 
 FEW, MANY = 130, 650  # both fill the page of the default database
@@ -93,6 +94,7 @@ def test_a_closed_database_is_freed_without_the_garbage_collector(
     cluster = LittleCluster(1, log_size_snapshot_threshold=1_000)
     cluster.ask(requests.ChangeDatabases, change=encode_change(CreateDatabase("one")))
     database = cluster.leader().machine.replica.databases.named("one")
+    database.engine.code_generation = ALWAYS
     gc.disable()
     try:
         cluster.write("UNWIND range(1, 3) AS i CREATE ({x: rand()})", database="one")
