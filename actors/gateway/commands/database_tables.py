@@ -90,8 +90,13 @@ async def shown_databases(
     return Listing([structs.replace(FIRST, language=await default_language(caller) or 0)])
 
 
-def database_rows(view: ClusterView, listing: Listing, *, with_system: bool = True) -> Table:
-    """The rows of SHOW DATABASES: one for each database and server."""
+def database_rows(
+    view: ClusterView, listing: Listing, *, with_system: bool = True, with_details: bool = True
+) -> Table:
+    """The rows of SHOW DATABASES: one for each database and server.
+
+    Without details, they lack the columns that only YIELD shows.
+    """
     known = sorted({*view.servers, *view.gateways, *view.silent()})
     servers = [server for server in known if not view.is_witness(server)]
     readable = sum(map(view.may_read, servers))
@@ -102,17 +107,24 @@ def database_rows(view: ClusterView, listing: Listing, *, with_system: bool = Tr
         kind = "system" if record is SYSTEM else "standard"
         access = "read-only" if record.read_only else "read-write"
         status = "online" if record.online else "offline"
+        first = [record.name, kind, list(record.aliases), access]
         roles = [record.name == DEFAULT_DATABASE, record.name == listing.home, []]
-        language = f"CYPHER {record.language}" if record.language else None
-        details = [_created(record), *[None] * 5, language, _options(record, listing)]
+        details = _details(record, listing) if with_details else []
         for server, place in places:
             current = [status, ""]
             if server not in view.servers:
                 current = ["unknown", f"Server {server} is out of reach."]
-            row = [record.name, kind, list(record.aliases), access, *place, status, *current]
-            row += [*roles, record.uuid or None, str(server), readable, len(servers) - readable]
-            rows.append([*row, None, None, *details])
-    return [*SHOWN_COLUMNS["databases"], *MORE_COLUMNS["databases"]], rows
+            row = [*first, *place, status, *current, *roles]
+            if with_details:
+                row += [record.uuid or None, str(server), readable, len(servers) - readable]
+            rows.append(row + details)
+    return [*SHOWN_COLUMNS["databases"], *(MORE_COLUMNS["databases"] if with_details else ())], rows
+
+
+def _details(record: DatabaseRecord, listing: Listing) -> list[Any]:
+    """The last columns, which are the same for all servers."""
+    language = f"CYPHER {record.language}" if record.language else None
+    return [None, None, _created(record), *[None] * 5, language, _options(record, listing)]
 
 
 def _place(view: ClusterView, server: int) -> list[Any]:
@@ -144,7 +156,9 @@ async def _show(context: Context, action: c.ShowDatabases) -> Table:
     names = [str(context.value(name)).lower() for name in action.names] or _only_name(context)
     listing = await shown_databases(context.caller, names)
     with_system = names is None or SYSTEM.name in names
-    return database_rows(context.caller.view, listing, with_system=with_system)
+    with_details = context.step.command.selection is not None
+    view = context.caller.view
+    return database_rows(view, listing, with_system=with_system, with_details=with_details)
 
 
 def _only_name(context: Context) -> list[str] | None:
