@@ -20,6 +20,7 @@ from typing import Any, Final
 
 from msgspec import structs
 
+from rayft.actors.databases.directory import SYSTEM, DatabaseRecord
 from rayft.actors.execution.context import UNBOUND, RequestContext
 from rayft.actors.execution.database import Databases
 from rayft.actors.execution.failures import for_client
@@ -37,7 +38,8 @@ from rayft.graph.storage.store import Root
 
 __all__ = ["LINES_PER_SECOND_MAX", "TEXTS_MAX", "QueryLog"]
 
-# The totals of so many texts fit into one reply. A tenth of them is dropped to make room.
+# So many totals, each of one text in one database, fit into one reply. A tenth of them is dropped
+# to make room.
 TEXTS_MAX: Final = 1_000
 _DROPPED: Final = TEXTS_MAX // 10
 # Each time that texts are dropped, the time of earlier calls counts less by this factor.
@@ -56,10 +58,9 @@ _DONE: Final = Status.DONE
 
 
 class _Entry(Totals, gc=False):
-    """The totals of one query text, with the details that only this server needs."""
+    """The totals of one query text in one database, with details that only this server needs."""
 
     indexes: tuple[AdvisedIndex, ...] = ()
-    database: int = 0  # the number of the database for which ``indexes`` are advised
     plan_identity: int = 0  # of the plan that ``plan`` and ``indexes`` belong to
     weight: float = 0.0  # the decayed time as of ``weighed_seconds``
     weighed_seconds: float = 0.0
@@ -96,7 +97,7 @@ class QueryLog:
         self._write = write
         self._user_name = user_name
         self._lock = threading.Lock()
-        self._entries: dict[str, _Entry] = {}
+        self._entries: dict[tuple[int, str], _Entry] = {}  # by the database's number and the text
         # The statements that have a cursor, by gateway and cursor.
         self._unread: dict[tuple[int, int], _Call] = {}
         self._second_began = 0.0
@@ -115,7 +116,8 @@ class QueryLog:
                 if call is not None:
                     self._add(call, context, reply, now)
             return
-        entry, run_seconds = self._entries.get(query), context.run_seconds
+        entry = self._entries.get((context.database.record.number, query))
+        run_seconds = context.run_seconds
         is_small = seconds < self._slow_seconds and run_seconds < _EXAMINED_SECONDS
         if entry is not None and is_small and reply.status is _DONE:
             # This needs no lock, because the interpreter does not switch threads within it.
@@ -145,17 +147,23 @@ class QueryLog:
                         {"outcome": outcome, "lines_left_out": count - LINES_PER_SECOND_MAX}
                     )
 
-    def totals(self, databases: Databases) -> list[dict[str, Any]]:
-        """Return the ``Totals`` of each query text as a dictionary."""
+    def totals(
+        self, databases: Databases, may_see: Callable[[DatabaseRecord], bool]
+    ) -> list[dict[str, Any]]:
+        """Return the ``Totals`` in the databases that a user ``may_see``, as dictionaries."""
         with self._lock:
-            entries = list(self._entries.values())
+            entries = list(self._entries.items())
         found = []
-        for entry in entries:
-            database, missing = databases.get(entry.database), []
-            if database is not None and entry.indexes:
+        for (number, _), entry in entries:
+            database = databases.system if number == SYSTEM.number else databases.get(number)
+            if database is None or not may_see(database.record):
+                continue
+            missing = []
+            if entry.indexes:
                 root = database.recent_root()
                 missing = [index for index in entry.indexes if not index.exists(root)]
-            fields = structs.asdict(entry) | {"advice": "; ".join(map(str, missing))}
+            fields = structs.asdict(entry)
+            fields |= {"database": database.name, "advice": "; ".join(map(str, missing))}
             found.append({name: fields[name] for name in Totals.__struct_fields__})
         return found
 
@@ -182,7 +190,7 @@ class QueryLog:
         context, query = call.context, call.query
         is_slow = call.seconds >= self._slow_seconds
         with self._lock:
-            entry = self._entry(query) if query else _Entry("")
+            entry = self._entry(context.database.record.number, query) if query else _Entry("")
             entry.calls += 1
             entry.failures += bool(code)
             entry.slow_calls += is_slow
@@ -193,19 +201,18 @@ class QueryLog:
             entry.max_memory_bytes = max(entry.max_memory_bytes, call.memory_bytes)
         if context.prepared and (call.run_seconds >= _EXAMINED_SECONDS or is_slow):
             _examine(entry, context.prepared.shape, _root_of(context))
-            entry.database = context.database.record.number
         if is_slow or code:
             self._log(call, entry, code)
 
-    def _entry(self, query: str) -> _Entry:
-        entries = self._entries
-        if query not in entries and len(entries) >= TEXTS_MAX:
+    def _entry(self, number: int, query: str) -> _Entry:
+        entries, key = self._entries, (number, query)
+        if key not in entries and len(entries) >= TEXTS_MAX:
             for entry in entries.values():
                 entry.weight = entry.weight * _DECAY + entry.seconds - entry.weighed_seconds
                 entry.weighed_seconds = entry.seconds
-            for entry in sorted(entries.values(), key=lambda entry: entry.weight)[:_DROPPED]:
-                del entries[entry.query]
-        return entries.get(query) or entries.setdefault(query, _Entry(query))
+            for lightest in sorted(entries, key=lambda one: entries[one].weight)[:_DROPPED]:
+                del entries[lightest]
+        return entries.get(key) or entries.setdefault(key, _Entry(query))
 
     def _log(self, call: _Call, entry: _Entry, code: str) -> None:
         context, transaction = call.context, call.context.transaction

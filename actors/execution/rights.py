@@ -131,8 +131,10 @@ class Guard:
                 self.require(request, _P.ALL_DBMS)
         if type(request) is requests.BackupLog:
             self.require_everywhere(request, _P.BACKUP)
-        elif type(request) is requests.QueryStatistics:  # the totals are of all databases together
-            self.require_everywhere(request, _P.SHOW_TRANSACTION)
+        elif type(request) is requests.QueryStatistics:  # the answer leaves out the other databases
+            everywhere = users.permissions(user).everywhere()
+            if not any(allowed.allows(_P.SHOW_TRANSACTION, "") for allowed in everywhere):
+                self.require_everywhere(request, _P.SHOW_TRANSACTION)
         elif type(request) is requests.ShowMyself:
             general = users.permissions(user).general
             for name in request.calls:

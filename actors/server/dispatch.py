@@ -46,6 +46,7 @@ from rayft.bolt import status as codes
 from rayft.bolt.packer import Packer
 from rayft.graph.branches.sharing import own_bytes
 from rayft.graph.cypher.syntax import Mode
+from rayft.graph.cypher.syntax.privileges import PrivilegeAction
 from rayft.graph.errors import GraphError
 from rayft.graph.storage.store import Root
 from rayft.graph.transaction import ACCESS_MODE
@@ -283,10 +284,11 @@ class Dispatcher:
         return _packed(context, rows)
 
     def _query_statistics(self, context: RequestContext) -> Reply:
-        query_log = self._executor.query_log
-        if context.request_as(requests.QueryStatistics).reset:
-            query_log.reset()
-        return _packed(context, query_log.totals(self._executor.databases))
+        request, executor = context.request_as(requests.QueryStatistics), self._executor
+        if request.reset:
+            executor.query_log.reset()
+        may_see = partial(executor.guard.may, request, PrivilegeAction.SHOW_TRANSACTION)
+        return _packed(context, executor.query_log.totals(executor.databases, may_see))
 
     def _terminate(self, context: RequestContext) -> None:
         request = context.request_as(requests.Terminate)

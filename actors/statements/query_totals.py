@@ -1,7 +1,7 @@
-"""The totals of each statement text, as servers keep them and SHOW QUERY STATISTICS shows them.
+"""The totals of each statement text in each database, as SHOW QUERY STATISTICS shows them.
 
 A server counts the statements that it runs (``execution/query_log.py``). A gateway asks all servers
-for their totals, and adds up those of equal texts.
+for their totals, and adds up those of equal texts and databases.
 """
 
 from __future__ import annotations
@@ -11,6 +11,8 @@ from collections.abc import Iterable, Mapping
 from typing import Any, Final
 
 from msgspec import Struct, convert
+
+from rayft.actors.databases.directory import DEFAULT_DATABASE
 
 __all__ = ["COLUMNS", "Totals", "query_id", "summed_rows"]
 
@@ -28,6 +30,7 @@ COLUMNS: Final = (
     "advice",
     "plan",
     "queryId",
+    "database",
 )
 
 
@@ -45,6 +48,7 @@ class Totals(Struct, gc=False):
     max_memory_bytes: int = 0
     advice: str = ""
     plan: str = ""
+    database: str = DEFAULT_DATABASE
 
 
 def query_id(query: str) -> str:
@@ -54,16 +58,16 @@ def query_id(query: str) -> str:
 
 def summed_rows(answers: Iterable[Iterable[Mapping[str, Any]]]) -> list[list[Any]]:
     """Add up the servers' totals into rows of ``COLUMNS``, the greatest total time first."""
-    by_query: dict[str, list[Totals]] = {}
+    by_query: dict[tuple[str, str], list[Totals]] = {}
     for answer in answers:
         for totals in convert(answer, list[Totals]):
-            by_query.setdefault(totals.query, []).append(totals)
-    rows = [_row(query, parts) for query, parts in by_query.items()]
+            by_query.setdefault((totals.query, totals.database), []).append(totals)
+    rows = [_row(*key, parts) for key, parts in by_query.items()]
     time = COLUMNS.index("totalTimeMs")
-    return sorted(rows, key=lambda row: (-row[time], row[0]))
+    return sorted(rows, key=lambda row: (-row[time], row[0], row[-1]))
 
 
-def _row(query: str, parts: list[Totals]) -> list[Any]:
+def _row(query: str, database: str, parts: list[Totals]) -> list[Any]:
     parts = sorted(parts, key=lambda totals: -totals.max_seconds)
     calls, seconds = sum(part.calls for part in parts), sum(part.seconds for part in parts)
     return [
@@ -80,4 +84,5 @@ def _row(query: str, parts: list[Totals]) -> list[Any]:
         next((part.advice for part in parts if part.advice), None),
         next((part.plan for part in parts if part.plan), None),
         query_id(query),
+        database,
     ]

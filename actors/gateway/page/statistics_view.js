@@ -10,6 +10,7 @@ const QUERY_CHARACTERS = 300;
 // Each column after the statement: its heading, its name in SHOW QUERY STATISTICS, and its format.
 const milliseconds = (number) => duration(number / 1000);
 const COLUMNS = [
+  ["Database", "database"],
   ["Total time", "totalTimeMs", milliseconds],
   ["Calls", "calls"],
   ["Mean", "meanTimeMs", milliseconds],
@@ -24,7 +25,7 @@ const COLUMNS = [
 export class StatisticsView {
   #rows = [];
   #limit = ROWS_AT_FIRST;
-  #sorting = { column: 1, direction: "descending" };
+  #sorting = { column: 2, direction: "descending" };
 
   /** `edit(query)` puts a query into the editor. */
   constructor(edit) {
@@ -53,7 +54,9 @@ export class StatisticsView {
 
   #list() {
     const words = this.filter.value.trim().toLowerCase();
-    const found = this.#rows.filter((row) => row.query.toLowerCase().includes(words));
+    const found = this.#rows.filter((row) =>
+      `${row.query}\n${row.database}`.toLowerCase().includes(words),
+    );
     const shown = found.slice(0, this.#limit);
     const showAll = () => {
       this.#limit = Infinity;

@@ -38,7 +38,7 @@ class Server:
             self.leader.ask(self.machines.request(Pull, cursor=request.id))
 
     def totals(self) -> dict[str, dict[str, Any]]:
-        rows = summed_rows([self.log.totals(self.leader.machine.replica.databases)])
+        rows = summed_rows([self.log.totals(self.leader.machine.replica.databases, lambda _: True)])
         return {row[0]: dict(zip(COLUMNS, row, strict=True)) for row in rows}
 
 

@@ -112,6 +112,20 @@ def test_a_tenant_reaches_no_other_database(site: Site, name: str) -> None:
         assert site.code("sam", query, "system") == FORBIDDEN, query
 
 
+def test_totals_of_statements_are_kept_and_shown_by_database(site: Site) -> None:
+    for user in ("sam", "bea", "bea"):
+        site.ask(user, "RETURN 1 AS counted")
+    totals = (
+        "SHOW QUERY STATISTICS YIELD query, database, calls WHERE query ENDS WITH 'counted' "
+        "RETURN database, calls ORDER BY database"
+    )
+    site.user("una", "SHOW TRANSACTION (*) ON DATABASE bank")
+    site.user("val", "SHOW TRANSACTION (bea) ON DATABASE bank")
+    assert site.ask("ada", totals) == [["bank", 2], ["shop", 1]]
+    assert site.ask("una", totals, "system") == [["bank", 2]]
+    assert site.code("val", totals, "system") == FORBIDDEN
+
+
 def test_a_tenant_learns_nothing_of_the_others(site: Site) -> None:
     for query in ("SHOW USERS", "SHOW ROLES", "SHOW USER bea PRIVILEGES", "SHOW QUERY STATISTICS"):
         assert site.code("sam", query) == FORBIDDEN, query
