@@ -36,7 +36,7 @@ from local_cluster import ClusterError, LocalCluster, kill_server, wait_until_he
 CLIENTS = 16
 ITEMS = 1_000  # in the busy database
 TIMED = 200  # statements that are timed one by one
-ROUNDS, BUSY_SECONDS, IDLE_SECONDS = 5, 4.0, 10.0
+ROUNDS, WRITE_SECONDS, READ_SECONDS, IDLE_SECONDS = 5, 4.0, 2.0, 10.0
 # Servers close idle databases after 10 s, and 500 of them in each half second.
 SETTLE_SECONDS, SETTLE_SECONDS_EACH = 13.0, 0.001
 # A minute after their start, and then daily, servers verify their files: 8,000 blocks a second.
@@ -93,11 +93,11 @@ async def sizes(cluster: LocalCluster) -> tuple[float, float]:
     return memory, disk
 
 
-async def busy(cluster: LocalCluster, statement: Statement) -> Measurement:
-    """Run a statement in the default database as often as ``BUSY_SECONDS`` allow."""
+async def busy(cluster: LocalCluster, statement: Statement, seconds: float) -> Measurement:
+    """Run a statement in the default database again and again, for some ``seconds``."""
     connections = await connect(cluster, CLIENTS)
     loop = ClosedLoop(connections, lambda: statement.request([random.randrange(ITEMS)]))
-    measured = await loop.measure(BUSY_SECONDS, 0.0)
+    measured = await loop.measure(seconds, 0.0)
     for connection in connections:
         connection.close()
     if measured.failures:
@@ -114,11 +114,13 @@ def compare_idle(clusters: list[LocalCluster]) -> list[str]:
     return [f"{seconds / IDLE_SECONDS:.1%} of a core" for seconds in used]
 
 
-def compare_busy(clusters: list[LocalCluster], statement: Statement) -> list[str]:
+def compare_busy(clusters: list[LocalCluster], statement: Statement, seconds: float) -> list[str]:
     """Each cluster's rate of a statement, and its processor time for one, pauses included."""
     groups = list(map(processes, clusters))
     before = list(map(processor_seconds, groups))
-    rounds = [[run_event_loop(busy(one, statement)) for one in clusters] for _ in range(ROUNDS)]
+    rounds = [
+        [run_event_loop(busy(one, statement, seconds)) for one in clusters] for _ in range(ROUNDS)
+    ]
     figures = []
     for group, start, windows in zip(groups, before, zip(*rounds, strict=True), strict=True):
         rate = statistics.mean(window.rate for window in windows)
@@ -174,8 +176,8 @@ def compare(one: LocalCluster, many: LocalCluster, names: list[str]) -> dict[str
     both, tenants = [one, many], [["neo4j"], names]
     return {
         "idle: processor time of servers and gateways": compare_idle(both),
-        f"writes to one database, {CLIENTS} clients": compare_busy(both, WRITE),
-        f"reads of one database, {CLIENTS} clients": compare_busy(both, READ),
+        f"writes to one database, {CLIENTS} clients": compare_busy(both, WRITE, WRITE_SECONDS),
+        f"reads of one database, {CLIENTS} clients": compare_busy(both, READ, READ_SECONDS),
         "failover, median of 3": list(map(failovers, both, tenants)),
         "restart of all, until the first answer": list(map(restart, both, tenants)),
     }

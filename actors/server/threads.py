@@ -62,6 +62,9 @@ IMAGE_CHUNK_BYTES = 256 * 1024
 PAUSE = 3.0
 PAUSE_SECONDS_MAX = 0.5
 PIECE_SECONDS_MIN = 0.0005
+# After a checkpoint of so many bytes of log and blocks, freed memory is returned without delay.
+# Smaller ones come every few seconds, and each return visits all free pages of the heap.
+MUCH_FREED_BYTES = 4 * 2**20
 # How often to check whether HNSW indexes are worth saving, and the pause after a failure.
 NEIGHBOURS_SECONDS = 5.0
 NEIGHBOURS_RETRY_SECONDS = 600.0
@@ -269,6 +272,7 @@ class MachineThread:
         self.saved_count = 0
         self._dropped_count = machine.replica.databases.dropped_count  # in the snapshot
         self._paused_seconds = 0.0  # in the snapshot that is being written
+        self._freed_bytes = 0  # by that snapshot, at least
         self.worker = new_worker("machine", on_failure, self._turn)
         databases = machine.replica.databases
         self._adoption = Adoption(databases, snapshots.blocks, self.worker.submit, clock)
@@ -403,14 +407,14 @@ class MachineThread:
         self._snapshot_did_not_fit = False
         if isinstance(self.machine, WitnessMachine):
             self._saving = True
-            self._compaction.begin()
+            self._freed_bytes = self._compaction.begin()
             self.machine.fetch(max(self._compaction.halfway, self._wanted), self._fetched)
             return
         captured = self.machine.replica.capture()
         if captured is None:
             return
         self._saving = True
-        self._compaction.begin()
+        self._freed_bytes = self._compaction.begin()
         self._dropped_count = replica.databases.dropped_count
         self._spawn("snapshot", partial(self._save, *captured))
 
@@ -428,6 +432,7 @@ class MachineThread:
             if written is None:
                 self.worker.submit(saved_task)
             else:
+                self._freed_bytes += written.new_bytes
                 self.worker.submit(partial(self._adoption.begin, roots, written, saved_task))
         except NoDiskRoom:
             self.worker.submit(partial(self._given_up, meta.index))
@@ -468,7 +473,8 @@ class MachineThread:
         self._saving, self._has_image = False, not meta.is_checkpoint
         self.saved_count += 1
         self.machine.replica.restore_parts.adopt(self._snapshots.blocks.base)
-        self.machine.executor.memory.freed()
+        if self._freed_bytes >= MUCH_FREED_BYTES or self.is_short or self._has_image:
+            self.machine.executor.memory.freed()
         newest = self._snapshots.newest()
         self._compaction.at(meta.index, self._snapshots.size(newest) if newest is not None else 0)
         archiving, archived = self.machine.archiving, self.machine.replica.archived.index

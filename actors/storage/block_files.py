@@ -8,7 +8,6 @@ blocks, each at a multiple of ``ALIGNMENT``. A table (``block_table.py``) says w
 from __future__ import annotations
 
 from collections.abc import Callable, Mapping
-from functools import partial
 from typing import NoReturn, TypeAlias
 
 from rayft.actors.storage.disk import AppendFile, Disk
@@ -31,6 +30,9 @@ ALIGNMENT = 16
 # A file is synced each time that it has grown by this: the log's own syncs, on the same disk, must
 # not wait for the whole of it.
 SYNC_BYTES = 8 * 2**20
+# Small blocks are written, and read back, in portions of this size. Each system call lets go of the
+# interpreter's lock, and a busy server takes milliseconds to return it.
+_PORTION_BYTES = 128 * 1024
 _SUFFIX = ".blocks"
 
 Place: TypeAlias = tuple[bytes, int, int, int]  # a block's name, file, offset and size
@@ -134,27 +136,45 @@ class BlockWriter:
         self._on_damage = on_damage
         self._file: AppendFile | None = None
         self._synced = 0
+        self._unwritten = bytearray()
+        self._read_back = 0, b""  # the offset and the bytes of the last portion
 
     def add(self, name: bytes, data: bytes) -> Place:
         """Append a block. It is not durable before ``finish``."""
         if self._file is None:
             self._file = self._disk.append(self._path)
-        self._file.write(data.ljust(padded(len(data)), b"\0"))
+        self._unwritten += data.ljust(padded(len(data)), b"\0")
         offset, self.size = self.size, self.size + padded(len(data))
-        if self.size - self._synced >= SYNC_BYTES:
-            self._file.sync()
-            self._synced = self.size
+        if len(self._unwritten) >= _PORTION_BYTES:
+            self._write()
+            if self.size - self._synced >= SYNC_BYTES:
+                self._file.sync()
+                self._synced = self.size
         return name, self.number, offset, len(data)
+
+    def _write(self) -> None:
+        if self._file is not None and self._unwritten:
+            self._file.write(bytes(self._unwritten))
+            self._unwritten.clear()
 
     def view(self, place: Place) -> memoryview:
         """Read back a block that was added."""
-        read = partial(self._disk.read, self._path)
-        return memoryview(_read_verified(read, place, self._path, self._on_damage))
+        return memoryview(_read_verified(self._read, place, self._path, self._on_damage))
+
+    def _read(self, offset: int, size: int) -> bytes:
+        if (at := offset - (self.size - len(self._unwritten))) >= 0:
+            return bytes(self._unwritten[at : at + size])
+        start, data = self._read_back
+        if not start <= offset <= start + len(data) - size:
+            start, data = offset, self._disk.read(self._path, offset, max(size, _PORTION_BYTES))
+            self._read_back = start, data
+        return data[offset - start : offset - start + size]
 
     def finish(self) -> Files:
         """Make the file durable, and open it. There is none if no block was added."""
         if self._file is None:
             return {}
+        self._write()
         self._file.sync()
         self.close()
         return {self.number: BlockFile(self._disk, self._path, self._on_damage, is_verified=True)}

@@ -134,10 +134,11 @@ class Compaction:
         """Whether no snapshot covers the log up to ``index``."""
         return self._snapshot_index < index
 
-    def begin(self) -> None:
-        """Reset the counts, because a snapshot is being written."""
-        self._bytes, self.work_seconds = 0, 0.0
+    def begin(self) -> int:
+        """Reset the counts, because a snapshot is being written. Returns the bytes of its log."""
+        size, self._bytes, self.work_seconds = self._bytes, 0, 0.0
         self._due = self._threshold
+        return size
 
     def at(self, index: int, size: int = 0) -> None:
         """Record a snapshot of ``index`` that was saved, or came from the leader."""

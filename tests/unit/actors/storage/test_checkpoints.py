@@ -34,6 +34,8 @@ def _rows(request: pytest.FixtureRequest, monkeypatch: pytest.MonkeyPatch) -> No
     """Each test runs with all rows of the table in the manifest, and with most of them settled."""
     if request.param == "settled":
         monkeypatch.setattr(block_table, "REPEATED_ROWS_MIN", 1)
+        # With small portions, new directories are read back from the disk, too.
+        monkeypatch.setattr("rayft.actors.storage.block_files._PORTION_BYTES", 1_000)
 
 
 @cache
