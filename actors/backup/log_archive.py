@@ -8,6 +8,7 @@ another leader, or another start of the command, goes on without a gap.
 A backup and the log behind it belong together. The backup is made at a server that has applied what
 is archived by then, and the next log file names it (``LogHead.backup``). If entries are gone before
 they were archived, the chain ends, and the next one begins with a new backup (``wants_backup``).
+A reset of a database asks for a backup, too: it replays only on one that is older than its state.
 """
 
 from __future__ import annotations
@@ -22,6 +23,7 @@ from rayft.actors.backup.files import HEAD_BYTES_MAX, BackupRefused
 from rayft.actors.backup.locations import Location
 from rayft.actors.raft.messages import Entry, EntryKind
 from rayft.actors.state_machine.committed_entries import CommandAssembler
+from rayft.actors.state_machine.log_commands import is_reset
 from rayft.actors.storage.backup_file import BackupHead
 from rayft.actors.storage.log_file import (
     LogHead,
@@ -85,6 +87,7 @@ class LogArchiver:
         # Whether the cluster has answered, and no chain has begun, since the last backup began.
         self._connects = False
         self._unconnected = False  # the newest backup is not part of the chain
+        self._reset_index = 0  # of the newest entry that has reset a database
         self.wants_backup = False  # nothing can be restored from this log before there is one
 
     @property
@@ -130,7 +133,7 @@ class LogArchiver:
             if self._trouble:
                 self._report("the log is archived again")
             self._trouble = ""
-            self.wants_backup |= self._unconnected
+            self.wants_backup |= self._unconnected or self._reset_index > self._written.backup_index
 
     def before_backup(self) -> None:
         """Find out which cluster answers now, so that no backup joins another cluster's log."""
@@ -222,7 +225,7 @@ class LogArchiver:
                 "is made now"
             )
         self._fresh = []
-        self._connects = False
+        self._connects, self._reset_index = False, 0
         self._latest_ms = int(self._now().timestamp() * 1000)
         self.wants_backup = True
         self._next_file(LogHead(answer.cluster_id, answer.begin, answer.begin))
@@ -252,6 +255,9 @@ class LogArchiver:
         self._location.write(self._name, write_log_file(head, sections))
         self._head, self._sections, self._fresh = head, sections, self._fresh[end:]
         self._latest_ms = max(self._latest_ms, head.latest_ms)
+        for command in CommandAssembler().of(ready):
+            if is_reset(command.payload):
+                self._reset_index = command.index
         if sum(map(len, sections)) >= FILE_BYTES:
             self._next_file(head)
 

@@ -100,6 +100,7 @@ __all__ = [
     "encode_transactions",
     "encode_users",
     "is_about_users",
+    "is_reset",
     "is_restore_end",
     "is_transactions",
     "join",
@@ -517,6 +518,12 @@ def time_of(data: bytes) -> int:
 def is_about_users(data: bytes) -> bool:
     """Whether an entry, or the first of several, holds users and hashes of their passwords."""
     return data.startswith(_ABOUT_USERS, _TIME.size if data.startswith(_TIMED) else 0)
+
+
+def is_reset(payload: bytes) -> bool:
+    """Whether a payload resets a database to a past state."""
+    is_about_past = payload.startswith(bytes((VERSION, _KIND_PAST)))
+    return is_about_past and _decode_change(payload, PastChange.decode)[0].reset is not None
 
 
 def is_restore_end(payload: bytes) -> bool:

@@ -6,8 +6,8 @@ trunk of ``branching.py``, whose past has merges.
 
 from __future__ import annotations
 
-from collections.abc import Iterator
-from contextlib import contextmanager
+from collections.abc import AsyncIterator
+from contextlib import asynccontextmanager
 from typing import TYPE_CHECKING
 
 from rayft.actors.gateway.http.bolt_client import BoltClient, BoltFailure
@@ -76,8 +76,8 @@ class Recalling(Tenants):
 
     # ----------------------------------------------------------------- operations
 
-    @contextmanager
-    def _may_be_forgotten(self) -> Iterator[None]:
+    @asynccontextmanager
+    async def _may_be_forgotten(self, client: BoltClient) -> AsyncIterator[None]:
         """Let a state be too old, if the past is kept for less time than a run takes."""
         try:
             yield
@@ -87,6 +87,7 @@ class Recalling(Tenants):
             if self.world.swarm.past_seconds > 1 or "future" in failure.message:
                 _fail("Past lost", failure.message)
             self.world.trace.count["past states that were too old"] += 1
+            await client.reset()
 
     async def _change(self, client: BoltClient, use: Use) -> None:
         create = "CREATE DATABASE $name IF NOT EXISTS OPTIONS {pastRetention: $seconds}"
@@ -111,7 +112,7 @@ class Recalling(Tenants):
 
     async def _recall(self, client: BoltClient, use: Use) -> None:
         name, bookmark, items = self.world.random.choice(self._dumps)
-        with self._may_be_forgotten():
+        async with self._may_be_forgotten(client):
             if (found := await self._items_of(client, f"{name}@{bookmark}")) != items:
                 _fail("Another past", f"{name}@{bookmark} has {found}, but had {items}")
             self.world.trace.count["past states that equal their dumps"] += 1
@@ -122,7 +123,7 @@ class Recalling(Tenants):
         times = [time for time, _ in rows]
         if settled := [row for at, row in enumerate(rows) if at and times.index(row[0]) == at]:
             moment, bookmark = self.world.random.choice(settled)
-            with self._may_be_forgotten():
+            async with self._may_be_forgotten(client):
                 found = [await self._items_of(client, f"{ERA}@{at}") for at in (moment, bookmark)]
                 if found[0] != found[1]:
                     _fail("Another past", f"{moment} has {found[0]}, and {bookmark} {found[1]}")
@@ -130,7 +131,7 @@ class Recalling(Tenants):
     async def _offshoot(self, client: BoltClient, use: Use) -> None:
         _, bookmark, items = self.world.random.choice([d for d in self._dumps if d[0] == ERA])
         parameters = {"name": f"{ERA}@b{use.item}", "bookmark": bookmark}
-        with self._may_be_forgotten():
+        async with self._may_be_forgotten(client):
             await rows_of(client, "CREATE BRANCH $name AS OF $bookmark", parameters, db="system")
             if (found := await self._items_of(client, parameters["name"])) != items:
                 _fail("Another past", f"a branch from {bookmark} has {found}, not {items}")
@@ -139,7 +140,7 @@ class Recalling(Tenants):
     async def _reset(self, client: BoltClient, use: Use) -> None:
         _, bookmark, items = self.world.random.choice([d for d in self._dumps if d[0] == ERA])
         self._resets.append(reset := (use, items))
-        with self._may_be_forgotten():
+        async with self._may_be_forgotten(client):
             try:
                 await rows_of(client, f"RESET DATABASE {ERA} TO '{bookmark}'", db="system")
             except BoltFailure as failure:

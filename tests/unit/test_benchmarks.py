@@ -43,6 +43,7 @@ WITH_SERVERS = {
     "idle",
     "load",
     "mapped_files",
+    "past",
     "readers",
     "retrieval",
     "snapshot_latency",

@@ -33,11 +33,12 @@ from rayft.actors.backup.point_in_time import (
 from rayft.actors.backup.saved import SavedBackup
 from rayft.actors.backup.schedule import Schedule
 from rayft.actors.backup.scratch import Scratch
+from rayft.actors.databases import changes
 from rayft.actors.raft.log import RaftLog
 from rayft.actors.raft.messages import EntryKind
 from rayft.actors.raft.ready import HardState, Restored, SnapshotMark
 from rayft.actors.rpc.replies import Status
-from rayft.actors.rpc.requests import BackupLog
+from rayft.actors.rpc.requests import BackupLog, ChangeDatabases
 from rayft.actors.state_machine import log_archiving
 from rayft.actors.state_machine.committed_entries import EntriesAsked, find_entries
 from rayft.actors.state_machine.log_archiving import LATE_SECONDS
@@ -180,6 +181,28 @@ def test_any_moment_with_a_change_of_leader(world: World, monkeypatch: pytest.Mo
     assert digest(world.restored(states[20][0])[1]) == states[20][1]
     with pytest.raises(BackupRefused):
         world.restored(states[2][0])
+
+
+def test_a_reset_is_replayed_and_asks_for_a_backup(world: World) -> None:
+    def change(statement: changes.Change) -> None:
+        request = world.machines.request(ChangeDatabases, change=changes.encode_change(statement))
+        world.machines.submit(request)
+        assert world.machines.done(request) == [Status.DONE]
+
+    world.back_up()
+    change(changes.AlterDatabase("neo4j", past_seconds=3_600))
+    world.write()
+    bookmark = f"rayft:v1:{len(world.machines.log)}"
+    world.write()
+    world.archiver.turn()
+    assert not world.archiver.wants_backup
+    change(changes.ResetDatabase("neo4j", bookmark))
+    world.write()
+    world.archiver.turn()
+    assert world.archiver.wants_backup and world.restored(world.time)[1].node_count == 2
+    world.back_up()
+    world.archiver.turn()
+    assert not world.archiver.wants_backup
 
 
 def test_a_place_that_is_away_too_long(world: World, monkeypatch: pytest.MonkeyPatch) -> None:

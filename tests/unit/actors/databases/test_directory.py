@@ -6,6 +6,7 @@ from contextlib import suppress
 from random import Random
 
 import pytest
+from neo4j.time import Duration
 
 from rayft.actors.databases import changes as c
 from rayft.actors.databases.directory import Directory, DirectoryChange
@@ -63,3 +64,17 @@ def test_sizes_are_read_as_people_write_them(value: object, size: int) -> None:
 def test_what_is_no_size_is_refused(value: object) -> None:
     with pytest.raises(GraphError, match="at least 64KB"):
         read_options([("memoryLimit", value)])
+
+
+@pytest.mark.parametrize(
+    ("value", "seconds"),
+    [("7 days", 604_800), ("1.5H", 5_400), (90, 90), (Duration(days=1, minutes=1), 86_460), (0, 0)],
+)
+def test_a_retention_is_read_as_people_write_it(value: object, seconds: int) -> None:
+    assert read_options([("pastRetention", value)]) == Options(past_seconds=seconds)
+
+
+@pytest.mark.parametrize("value", [-1, True, "", "1 month", "500 ms", "0.1 s", Duration(months=1)])
+def test_what_is_no_retention_is_refused(value: object) -> None:
+    with pytest.raises(GraphError, match="from a second to 100 years"):
+        read_options([("pastRetention", value)])
