@@ -5,6 +5,7 @@
 makes CSV files of so many relationships between a tenth as many nodes, and prints the seconds that
 each import took, and those of all processors. Neo4j's command writes the files of one server that
 does not run. ``--neo4j-admin`` may be any command that takes the same arguments.
+``--release NAME=PATH`` also measures the ``memgraph_ha`` of another version, with its own servers.
 """
 
 from __future__ import annotations
@@ -62,23 +63,32 @@ def _processor_seconds(servers: int | None) -> tuple[float, float]:
     return ended.ru_utime + ended.ru_stime, running
 
 
+def import_into_cluster(name: str, program: str, folder: str, files: list[str]) -> None:
+    """Measure the import of ``program``, or of this checkout if that is empty."""
+    with LocalCluster(program=program) as cluster:
+        address = f"bolt://{cluster.addresses[0]}"
+        command = [program] if program else [sys.executable, "-m", "rayft.actors.cli"]
+        run(name, folder, [*command, "import", f"--address={address}", *files], cluster.process_id)
+        with neo4j.GraphDatabase.driver(address) as driver:
+            found = driver.execute_query("MATCH ()-[r]->() RETURN count(r) AS count").records
+        print(f"{found[0]['count']:,} relationships")
+
+
 def main() -> None:
     parser = argparse.ArgumentParser(description=(__doc__ or "").partition("\n")[0])
     parser.add_argument("relationships", type=int)
     parser.add_argument("--neo4j-admin", help="the command, up to 'database'")
+    parser.add_argument("--release", metavar="NAME=PATH", help="memgraph_ha of another version")
     arguments = parser.parse_args()
     with tempfile.TemporaryDirectory(prefix="rayft-import-") as folder:
         files = write_files(Path(folder), arguments.relationships)
         if arguments.neo4j_admin:
             command = shlex.split(arguments.neo4j_admin)
             run("neo4j-admin", folder, [*command, "database", "import", "full", "neo4j", *files])
-        with LocalCluster() as cluster:
-            address = f"--address=bolt://{cluster.addresses[0]}"
-            program = [sys.executable, "-m", "rayft.actors.cli", "import", address]
-            run("memgraph_ha", folder, [*program, *files], cluster.process_id)
-            with neo4j.GraphDatabase.driver(f"bolt://{cluster.addresses[0]}") as driver:
-                found = driver.execute_query("MATCH ()-[r]->() RETURN count(r) AS count").records
-            print(f"{found[0]['count']:,} relationships")
+        if arguments.release:
+            name, _, program = arguments.release.partition("=")
+            import_into_cluster(name, program, folder, files)
+        import_into_cluster("memgraph_ha", "", folder, files)
 
 
 if __name__ == "__main__":
