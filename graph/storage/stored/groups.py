@@ -243,13 +243,11 @@ def _stored_runs(runs: tuple[Run, ...], source: Source) -> tuple[Run, ...]:
         if known is not None and known[0] == runs[: count - 1] and known[1].locate(source):
             runs = (_run_in(known[1], sum(map(len, runs[:count]))), *runs[count:])
             break
-    return tuple(
-        [
-            _run_in(run.block, len(run))
-            if run.block is not None
-            and run.block.locate(source)
-            and run.extent is not run.block.extent
-            else run
-            for run in runs
-        ]
-    )
+    return tuple([_stored_run(run, source) for run in runs])
+
+
+def _stored_run(run: Run, source: Source) -> Run:
+    block = run.block  # once: a backup that writes the run meanwhile may replace it
+    if block is not None and block.locate(source) and run.extent is not block.extent:
+        return _run_in(block, len(run))
+    return run

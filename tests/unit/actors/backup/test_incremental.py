@@ -10,6 +10,7 @@ from pathlib import Path
 from typing import Any
 
 import pytest
+from little_cluster import LittleCluster
 from machines import Machines
 
 from rayft.actors.backup import incremental, leases, packs, pruning, scratch
@@ -23,7 +24,7 @@ from rayft.actors.backup.saved import SavedBackup
 from rayft.actors.backup.scratch import Scratch
 from rayft.actors.databases.directory import Directory
 from rayft.actors.storage.backup_file import LogPlace, in_pieces, write_blocks, write_graph
-from rayft.actors.storage.packed_blocks import split_names
+from rayft.actors.storage.packed_blocks import BlockPacker, split_names
 from rayft.graph.storage.digest import digest
 from rayft.graph.storage.store import Root
 
@@ -298,3 +299,24 @@ def test_graphs_that_are_loaded_through_the_disk(
             root = SavedBackup(file).load(files)[0]
             assert all(chunk.extent for chunk in root.node_columns[0].chunks.values())
             assert digest(root) == digest(graphs[1])
+
+
+def test_blocks_are_packed_between_writes_and_checkpoints() -> None:
+    cluster = LittleCluster(1, log_size_snapshot_threshold=4)
+    server, expected = cluster.leader(), 5000
+    cluster.write("CREATE INDEX FOR (n:A) ON (n.id)")
+    grow = "UNWIND range(1, {}) AS x CREATE (:A {{id: randomUUID()}})-[:R]->()"
+    cluster.write(grow.format(expected))
+    root, blocks = server.view(), []
+    for block in BlockPacker(set()).pack(root.fork()):
+        blocks.append(block)
+        cluster.write(grow.format(50))
+        expected += 50
+    assert server.assembly.machine_thread.saved_count > 3
+    with Scratch() as files:
+        assert digest(files.load_blocks(blocks)) == digest(root)
+    before = digest(server.view())
+    server.die()
+    server.start()
+    assert digest(cluster.leader().view()) == before
+    assert server.view().relationship_count == expected
