@@ -101,7 +101,7 @@ LONG_WRITES_MAX = 16
 # Of other writes so much is kept for a long one to catch up with. Beyond it, the long one is
 # applied to the head in the end, while other writes wait.
 MISSED_BYTES_MAX = 64 * 2**20
-# Appends on their way to one follower: later entries gather and travel together.
+# Small Appends on their way to one follower: later entries gather and travel together.
 APPENDS_IN_FLIGHT_MAX = 4
 # The leader's log beyond its commit index.
 UNCOMMITTED_BYTES_MAX = 256 * 2**20

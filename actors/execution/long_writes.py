@@ -101,6 +101,7 @@ class LongWrite:
     read_set: ReadSet
     attempt: Attempt | None = None  # None while it is queued
     attempts: int = 0
+    has_yielded: bool = False  # to the writes that waited when it had finished
 
     def is_disturbed_by(self, write_set: WriteSet) -> bool:
         attempt = self.attempt

@@ -47,6 +47,8 @@ class CoreConfig:
     # Appends sent to one peer and not yet answered: messages and bytes.
     inflight_messages_max: int = 16
     inflight_bytes_max: int = 4 * _MIB
+    # With so many in flight, entries gather, unless the last Append was half full. 0: never.
+    inflight_messages_gathering: int = 0
     # Bytes in a leader's log after its commit index; proposals beyond are refused.
     uncommitted_bytes_max: int = 64 * _MIB
     # Bytes of committed entries in one Ready, and bytes handed out and not yet applied.

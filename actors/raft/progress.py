@@ -98,8 +98,11 @@ class Progress:
 
     def window_full(self, config: CoreConfig) -> bool:
         """Whether no further Append with entries may be sent now."""
+        count = len(self._inflight)
+        gathers = 0 < config.inflight_messages_gathering <= count
         return (
-            len(self._inflight) >= config.inflight_messages_max
+            count >= config.inflight_messages_max
+            or (gathers and 2 * self._inflight[-1][1] < config.append_bytes_max)
             or self.inflight_bytes >= config.inflight_bytes_max
         )
 

@@ -50,6 +50,8 @@ CONNECT_SECONDS_MAX = 2.0
 # is kept waits for TCP's next retransmission, which may be as far off as a partition was long.
 SILENCE_SECONDS_MAX = 3
 RECEIVE_BYTES = 64 * 1024
+# While so much arrives at once, more is asked for: each call waits for the interpreter's lock.
+BULK_RECEIVE_BYTES = 2**20
 SEND_BUFFER_BYTES = 2**20
 # What a receiver may leave unread before no more is taken for it.
 BACKLOG_BYTES_MAX = 64 * 2**20
@@ -216,6 +218,7 @@ class Connection:
         self._more = threading.Condition(self._lock)
         self._backlog: deque[memoryview] = deque()
         self._backlog_bytes = 0
+        self._in_bulk = False
         self._writer: threading.Thread | None = None
         self._closed = False
         # Received, and not asked for yet; some may have come with the end of TLS's handshake.
@@ -243,7 +246,8 @@ class Connection:
             return data
         while True:
             try:
-                data = self._socket.recv(RECEIVE_BYTES)
+                data = self._socket.recv(BULK_RECEIVE_BYTES if self._in_bulk else RECEIVE_BYTES)
+                self._in_bulk = len(data) >= RECEIVE_BYTES
                 if not data or self._encryption is None:
                     return data
                 with self._lock:

@@ -314,7 +314,7 @@ class Assembly:
             "election_timeout_min_ms": settings.election_timeout_min_ms,
             "election_timeout_max_ms": settings.election_timeout_max_ms,
             "heartbeat_interval_ms": settings.heartbeat_interval_ms,
-            "inflight_messages_max": limits.APPENDS_IN_FLIGHT_MAX,
+            "inflight_messages_gathering": limits.APPENDS_IN_FLIGHT_MAX,
             "uncommitted_bytes_max": limits.UNCOMMITTED_BYTES_MAX,
             "commit_delay_ms": limits.COMMIT_DELAY_MS,
             "read_lease_ms": settings.read_lease_ms,

@@ -10,7 +10,8 @@ longer than a batch, the writes of other databases go before those of the busy o
 executed while a change of the directory is on its way, so none can follow its database's end.
 
 A write that takes long leaves the queue, and comes back when it has run beside the others
-(``execution/long_writes.py``).
+(``execution/long_writes.py``). If it has many bytes, the writes that wait by then go before it, in
+an entry of their own. So none waits for two large entries to be replicated.
 
 Of the transactions with one idempotency key at most one is ever executed. A key is looked up in
 what is committed, in what is proposed, and in the batch itself. So it is decided here, once, in the
@@ -201,11 +202,15 @@ class Writer:
                 break
             # A batch costs the same messages and syncs however small it is. So the next one gathers
             # while one is under way, unless it is large already.
-            if self._replica.pending and len(self.waiting) < limits.OVERLAPPING_BATCH_MIN:
+            gathers = self._replica.pending and len(self.waiting) < limits.OVERLAPPING_BATCH_MIN
+            if gathers and not (finished and finished.has_yielded):
                 break
-            if finished is None and (delay := self._group_commit_delay()):
-                break
-            if finished is not None:
+            if finished is None:
+                if delay := self._group_commit_delay():
+                    break
+            elif self.waiting and not finished.has_yielded and _is_large(finished):
+                finished.has_yielded, finished = True, None
+            else:
                 long_writes.writes.remove(finished)
                 self._release()
             with self._mutex:
@@ -744,6 +749,10 @@ def _has_gone_on(
         context.transaction in overran and not isinstance(result, GraphError)
         for context, result in zip(contexts, results, strict=True)
     )
+
+
+def _is_large(write: LongWrite) -> bool:
+    return len(_attempt_of(write).encoded) > log_commands.FRAGMENT_BYTES
 
 
 def _attempt_of(write: LongWrite) -> Attempt:

@@ -246,6 +246,14 @@ class Neighbours:
             assert b"rayft_memory_limit_bytes" in page.read()
         return f"server {follower} came back"
 
+    def restore_beyond_the_cap(self) -> str:
+        backup, nodes = str(self._cluster.place.path / "full.backup"), self._count("(:Load)")
+        self.run("MATCH (n:Load) WITH n LIMIT 10 DELETE n")
+        status, said = self.command("restore", backup, "--replace")
+        assert status == 0, said
+        assert self._count("(:Load)") == nodes
+        return f"{nodes:,} nodes"
+
     def delete_at_the_limit(self) -> str:
         how = self._whole_or_in_batches("MATCH (n:Load)", "n", "DETACH DELETE n")
         assert self._count("(:Load)") == 0
@@ -254,14 +262,6 @@ class Neighbours:
             assert time.monotonic() < deadline, f"data takes {data_mib} MiB after all was deleted"
             time.sleep(0.5)
         return how
-
-    def restore_beyond_the_cap(self) -> str:
-        backup = str(self._cluster.place.path / "full.backup")
-        time.sleep(self._sizes.settle_seconds)
-        status, said = self.command("restore", backup, "--replace")
-        assert status != 0 and "memory" in said, said
-        assert self._count("(:Load)") == 0
-        return "refused"
 
     def bulk_create(self) -> str:
         self.run("CREATE CONSTRAINT FOR (p:Person) REQUIRE p.id IS UNIQUE")
@@ -366,6 +366,7 @@ class Neighbours:
 TURNS = (
     "load_beyond_the_cap",
     "backup_and_restart_at_the_limit",
+    "restore_beyond_the_cap",
     "delete_at_the_limit",
     "bulk_create",
     "bulk_set",
@@ -379,8 +380,6 @@ TURNS = (
     "bulk_delete",
     "churn",
 )
-# Only if asked for, after the first three: a restore needs memory for the whole graph.
-EXTRA_TURNS = ("restore_beyond_the_cap",)
 _ROW = "{:<32} {:>7} {:>7} {:>7} {:>9} {:>6} {:>8} {:>9}  {}"
 _HEAD = (
     "neighbour",
@@ -507,9 +506,7 @@ def main() -> int:
     for name, default in vars(Sizes()).items():
         flag = "--" + name.replace("_", "-")
         parser.add_argument(flag, type=type(default), default=default, help=f"default: {default}")
-    parser.add_argument(
-        "--turns", nargs="+", choices=TURNS + EXTRA_TURNS, default=TURNS, metavar="TURN"
-    )
+    parser.add_argument("--turns", nargs="+", choices=TURNS, default=TURNS, metavar="TURN")
     options = vars(parser.parse_args())
     turns = options.pop("turns")
     faults = run(Sizes(**options), turns)

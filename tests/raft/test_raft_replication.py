@@ -59,6 +59,14 @@ def test_entries_are_pipelined_until_the_window_of_messages_is_full() -> None:
     assert sent(done.of(Append), 2) == [10, 11, 12, 13]
 
 
+@pytest.mark.parametrize(("entry_bytes", "messages"), [(10, 2), (400, 5)])
+def test_only_small_entries_gather(entry_bytes: int, messages: int) -> None:
+    core = leader(inflight_messages_gathering=2, inflight_messages_max=5, append_bytes_max=500)
+    for token in range(8):
+        step(core, command(token, bytes(entry_bytes)))
+    assert progress(core, 2).inflight_messages == messages
+
+
 def test_the_window_of_bytes_is_kept() -> None:
     core = leader(inflight_bytes_max=1000, append_bytes_max=500)
     step(core, *[command(token, bytes(200)) for token in range(20)])

@@ -209,6 +209,22 @@ def test_a_held_write_goes_before_the_next_long_one() -> None:
     bench.finish()
 
 
+def test_writes_that_wait_go_before_a_large_entry_and_not_in_it() -> None:
+    bench = Bench()
+    large = bench.write("CREATE (:T {text: apoc.text.repeat('x', 300000)})" + LONG)
+    bench.run_readers()
+    small = bench.machines.write(SMALL["count"])
+    bench.leader.machine.turn()
+    first, second = bench.leader.proposals()
+    bench.machines.append(*first.payloads)
+    bench.machines.feed()
+    assert (bench.status(small), bench.status(large)) == (Status.DONE, None)
+    bench.machines.append(*second.payloads)
+    bench.machines.feed()
+    assert bench.status(large) is Status.DONE
+    bench.finish()
+
+
 def test_a_commit_is_held_too() -> None:
     bench = Bench()
     transaction = bench.machines.begin()
