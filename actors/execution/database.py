@@ -370,6 +370,7 @@ class Databases:
         self.directory = Directory()
         self.system = Database(SYSTEM, self)  # always empty
         self._by_number = {FIRST.number: Database(FIRST, self)}
+        self._by_name: dict[str, Database] = {}  # a cache, replaced after the directory
         self.stored: Mapping[int, StoredRoot] = {}  # the graphs of the newest checkpoint
         # The databases whose graphs differ from those, by number; None for one that is dropped.
         self.unsaved: dict[int, Database | None] = {}
@@ -403,8 +404,13 @@ class Databases:
 
     def named(self, name: str) -> Database:
         """The database with a name or alias. Raises ``GraphError`` if there is none."""
+        found = self._by_name
+        if (database := found.get(name)) is not None:
+            return database
         while (record := self.directory.named(name)) is not None:
             if (database := self._by_number.get(record.number)) is not None:
+                if name in record.names:
+                    found[name] = database
                 return database  # otherwise it was dropped just now, and the directory is newer
         if name.lower() == SYSTEM.name:
             return self.system
@@ -490,8 +496,8 @@ class Databases:
             now = database.record  # a write may have been committed since the leader decided
             database.record = structs.replace(record, uuid=now.uuid, capture=now.capture)
             stored.append(database.record)
-        self.directory = self.directory.changed(structs.replace(change, stored=tuple(stored)))
-        self._drop(change.dropped)
+        directory = self.directory.changed(structs.replace(change, stored=tuple(stored)))
+        self._set_directory(directory, change.dropped)
 
     def _add(self, record: DatabaseRecord) -> Database:
         database = self._by_number[record.number] = Database(record, self)
@@ -513,8 +519,10 @@ class Databases:
             # A leader also counts a batch that has changed nothing, which followers do not see.
             branch.parent.note_branch_ids(branch.view())
 
-    def _drop(self, numbers: Iterable[int]) -> None:
-        for number in numbers:
+    def _set_directory(self, directory: Directory, dropped: Iterable[int]) -> None:
+        self.directory = directory
+        self._by_name = {}
+        for number in dropped:
             if (database := self._by_number.pop(number, None)) is not None:
                 for listed in (self.branched, self.uncompacted, self.uncompared, self.unswept):
                     listed.pop(database, None)
@@ -559,5 +567,4 @@ class Databases:
         for number, nodes, relationships in branch_ids:
             self._by_number[number].branch_ids = nodes, relationships
             self.branched[self._by_number[number]] = None
-        self.directory = directory
-        self._drop(gone)
+        self._set_directory(directory, gone)

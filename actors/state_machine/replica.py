@@ -191,13 +191,12 @@ class Replica:
         if not isinstance(command, Transactions):
             self._apply_command(command, index)
             return
-        for encoded, number in zip(
-            command.write_sets, command.databases or repeat(0), strict=False
-        ):
+        numbers = command.databases or repeat(0)
+        for number, encoded in _by_number(command.write_sets, numbers).items():
             if self.has_branches or self.databases.get(number) is not None:
-                self._apply_write_set(self._numbered(number), encoded)
+                self._apply_write_sets(self._numbered(number), encoded)
         if self.pasts:
-            self._record(command.write_sets, command.databases or repeat(0))
+            self._record(command.write_sets, numbers)
         self.outcomes.record(command.ids, index)
         for named in command.names:
             self.outcomes.names.record(named, index)
@@ -206,17 +205,15 @@ class Replica:
         self, write_sets: Sequence[bytes], numbers: Iterable[int], *, ours: bool = False
     ) -> None:
         """Enter an entry's applied write sets into the pasts of their databases."""
-        by_number: dict[int, list[bytes]] = {}
-        for encoded, number in zip(write_sets, numbers, strict=False):
-            by_number.setdefault(number, []).append(encoded)
-        for number, own in by_number.items():
+        for number, own in _by_number(write_sets, numbers).items():
             if (past := self.pasts.to_change(number)) is not None:
                 database = self._numbered(number)
                 root = database.view() if ours else database.head  # a view would cost a fork
                 past.record(self.applied_index, self._time_ms, own, root)
 
-    def _apply_write_set(self, database: Database, encoded: bytes) -> None:
-        database.apply(decode_write_set(encoded), encoded)
+    def _apply_write_sets(self, database: Database, write_sets: Iterable[bytes]) -> None:
+        for encoded in write_sets:
+            database.apply(decode_write_set(encoded), encoded)
         self._show_head(database)
 
     def _show_head(self, database: Database) -> None:
@@ -254,8 +251,8 @@ class Replica:
         elif isinstance(command, DatabasesChanged):
             self._change_databases(command, index)
         elif isinstance(command, BranchMerged):
-            for encoded in () if ours else command.write_sets:
-                self._apply_write_set(self._numbered(command.parent), encoded)
+            if command.write_sets and not ours:
+                self._apply_write_sets(self._numbered(command.parent), command.write_sets)
             self._record(command.write_sets, repeat(command.parent), ours=ours)
             self._change_databases(command.renewal, index)
         elif isinstance(command, PastChanged):
@@ -496,6 +493,14 @@ class Replica:
         self.functions = {name: bytes.fromhex(data) for name, data in meta.functions.items()}
         self.users = Users.of(meta.users, meta.roles)
         self.archived = LogArchived(*meta.archived)
+
+
+def _by_number(write_sets: Sequence[bytes], numbers: Iterable[int]) -> dict[int, list[bytes]]:
+    """The write sets of an entry, in their order, by the numbers of their databases."""
+    found: dict[int, list[bytes]] = {}
+    for encoded, number in zip(write_sets, numbers, strict=False):
+        found.setdefault(number, []).append(encoded)
+    return found
 
 
 def _adopted(root: Root, database: Database) -> Root:
