@@ -17,6 +17,7 @@ from rayft.actors.rpc import requests
 from rayft.actors.rpc.peer_messages import FreshnessTold, SendNote
 from rayft.actors.rpc.replies import Reply
 from rayft.actors.rpc.requests import ANY_STALENESS
+from rayft.actors.state_machine import log_commands
 from rayft.actors.state_machine.replica import Replica
 from rayft.actors.storage.snapshots import SnapshotStore
 from rayft.bolt.limits import RESULTS
@@ -309,6 +310,34 @@ def test_deleted_data_leaves_the_checkpoints_with_its_past(bench: History, end: 
     bench.wait(HOUR / 2 + 1 if end == "time" else 1)
     assert code(bench.at(before)) == ("DatabaseNotFound" if end == "drop" else "PastUnavailable")
     assert not any(secret.to_bytes(8, "little") in bench.stored_bytes(server) for server in (1, 2))
+
+
+def test_compacting_before_erasing_takes_deleted_strings_out_of_checkpoints(bench: History) -> None:
+    bench.write_at("UNWIND range(1, 3000) AS i CREATE ({name: 'top secret' + i})")
+    bench.put("public")
+    bench.wait(HOUR / 4)
+    bench.write_at("MATCH (n:!P) DELETE n")
+    for server in bench.servers.values():
+        assert b"top secret" in bench.stored_bytes(server.id)
+        server.machine.replica.databases.named("one").compact(True, lambda: True)
+    bench.change(c.ErasePast("one"))
+    bench.wait(1)
+    assert not any(b"top secret" in bench.stored_bytes(server) for server in (1, 2))
+
+
+def test_a_past_state_cannot_be_named_while_a_restore_is_on_its_way(bench: History) -> None:
+    _, first = bench.put("a")
+    bench.put("b")
+    machine, tasks = bench.leader.machine, []
+    bench.leader.for_readers = tasks
+    bench.submit(reset := bench.changing(c.ResetDatabase("one", first)))
+    machine.turn()
+    ended = log_commands.RestoreEnded("ab" * 16, 0, log_commands.NOBODY, 1)
+    database = machine.replica.databases.named("one")
+    machine.writer.propose(log_commands.encode_restore(ended), written=[database])
+    tasks.pop()()
+    machine.turn()
+    assert b"is being restored" in bench.leader.take()[reset.id].body
 
 
 def test_the_oldest_states_go_when_the_past_outgrows_its_limit(bench: History) -> None:
