@@ -84,6 +84,7 @@ ALLOWED_IMPORTS: dict[str, str] = {
     "graph/values/values.py:uuid": "a UUID is a value; none is drawn there",
     "graph/storage/single/occupancy.py:threading": "roots in several threads add to one table",
     "graph/storage/stored/chunks.py:threading": "several threads may be first to read a chunk",
+    "graph/storage/stored/parts.py:threading": "several threads may be first to use a piece",
     "graph/storage/stored/values.py:threading": "all threads share one limit on decoded values",
     "graph/storage/store.py:threading": "transactions in threads take ids from one allocator",
 }

@@ -12,7 +12,6 @@ points into one run of each group, and copies the lists of nodes that have entri
 from __future__ import annotations
 
 import struct
-import threading
 import weakref
 from functools import partial
 from typing import Any
@@ -48,8 +47,6 @@ _PATCH_HEAD = struct.Struct("<qH")
 _MASK_BYTES = CHUNK_IDS // 8
 # A block's number of entries has this bit if the block is a tail.
 _TAIL_BIT = 1 << 62
-
-_loading = threading.Lock()
 
 
 class _UnreadRun(Run):
@@ -111,10 +108,9 @@ class _UnreadGroup(Group):
         nodes = _nodes_of(patch[end:])
         if table is None or nodes is None or bool(nodes) != bool(self.dead):
             raise _malformed()
-        with _loading:
-            if type(self) is _UnreadGroup:  # or else another thread has decoded it
-                self.latest, self.nodes_with_dead = by_node_of(table), nodes
-                self.__class__ = Group  # type: ignore[assignment]
+        # Nobody writes to an opened group, so two threads may both decode it.
+        self.latest, self.nodes_with_dead = by_node_of(table), nodes
+        self.__class__ = Group  # type: ignore[assignment]
         return getattr(self, name)
 
 

@@ -9,6 +9,7 @@ import numpy as np
 import pytest
 
 from rayft.graph.branches import merge as merging
+from rayft.graph.branches.cells import changed_cells
 from rayft.graph.branches.diff import diff
 from rayft.graph.branches.merge import Conflict, Reason, merge
 from rayft.graph.errors import ConstraintError
@@ -164,6 +165,16 @@ def test_the_work_follows_the_change_of_the_branch(large):
     pieces = []
     (write_set,) = merge(base, parent, branch, lambda: pieces.append(1)).write_sets
     assert write_set.rows == 1 and len(pieces) < 8  # of 25 chunks
+
+
+def test_heaps_that_have_grown_apart_are_compared_from_their_first_difference(large):
+    store = BlockStore()
+    one, other = (
+        store.reopened(changed(store.reopened(large), "set_values", True, 5, {"x": name}))
+        for name in ("ours", "theirs")
+    )
+    columns = one.node_columns[0], other.node_columns[0]
+    assert changed_cells(*columns, lambda: None).tolist() == [5]
 
 
 def test_conflicts_beyond_a_limit_are_only_counted(large, monkeypatch):
