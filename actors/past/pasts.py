@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 from collections.abc import Iterable
+from contextlib import suppress
 from itertools import islice
 from typing import Final
 
@@ -12,7 +13,7 @@ from rayft.actors.past.journal import Mark
 from rayft.actors.past.past import Past, retained
 from rayft.actors.past.shelf import Shelf
 from rayft.actors.past.states import END_OF_TIME, Recipe, State
-from rayft.graph.errors import GraphError
+from rayft.graph.errors import CorruptionError, GraphError
 from rayft.graph.storage.store import Root
 
 __all__ = ["Pasts"]
@@ -116,6 +117,10 @@ class Pasts:
 
     def restore(self, records: Iterable[DatabaseRecord]) -> None:
         """Take the pasts of these databases from the shelf, which has restored a checkpoint."""
-        pasts = (Past(record.number, self.shelf) for record in records if record.past_seconds)
-        self._by_number = {past.number: past for past in pasts if past.load()}
-        self._unsaved, self._built = {}, {}
+        found = {}
+        for past in (Past(record.number, self.shelf) for record in records if record.past_seconds):
+            # Only a server without peers goes on after a damaged block. It must still start.
+            with suppress(CorruptionError):
+                if past.load():
+                    found[past.number] = past
+        self._by_number, self._unsaved, self._built = found, {}, {}

@@ -388,7 +388,7 @@ class Dispatcher:
             databases, guard = machine.replica.databases, self._executor.guard
             try:
                 named = [databases.named(request.name)] if request.name else databases
-                kept = (one for one in named if one.record.past_seconds)
+                kept = (one for one in named if databases.pasts.get(one.record.number))
                 rows = [row(one) for one in kept if guard.may_see(request, one.record)]
             except GraphError as error:
                 self._executor.fail(context, error)

@@ -178,6 +178,18 @@ def test_the_changes_of_a_branch(page: Any) -> None:
     assert page.get_by_role("link", name="Changes").count() == 0
 
 
+def test_use_goes_to_a_past_state(page: Any) -> None:
+    run_query(page, "ALTER DATABASE neo4j SET OPTION pastRetention 3600; CREATE (:Gone {n: 'was'})")
+    run_query(page, "MATCH (g:Gone) DELETE g")
+    run_query(page, "CALL rayft.past.states() YIELD previous RETURN previous LIMIT 1")
+    (bookmark,) = re.findall(r"rayft:v1:\d+", newest(page).inner_text())
+    run_query(page, f":use memgraph@{bookmark}")
+    run_query(page, "MATCH (g:Gone) RETURN g.n + ' here'")
+    assert "was here" in newest(page).inner_text()
+    assert page.get_by_role("link", name="Changes").count() == 0
+    run_query(page, ":use\nALTER DATABASE neo4j REMOVE OPTION pastRetention")
+
+
 def test_a_picture_has_what_was_returned_and_says_what_it_leaves_out(page: Any) -> None:
     run_query(
         page,

@@ -23,7 +23,7 @@ from rayft.actors.storage.snapshots import SnapshotStore
 from rayft.bolt.limits import RESULTS
 from rayft.bolt.packer import Packer
 from rayft.bolt.packstream import unpack
-from rayft.graph.errors import GraphError
+from rayft.graph.errors import CorruptionError, GraphError
 from rayft.graph.storage.digest import digest
 from rayft.graph.storage.stored.blocks import blocks_of
 from tests.make_request import Autocommit
@@ -355,6 +355,19 @@ def test_the_oldest_states_go_when_the_past_outgrows_its_limit(bench: History) -
     bench.restart()
     assert b"pastLimit" in bench.at(states[0]).body and values(bench.at(states[2], "RETURN 1"))
     assert bench.shown()[0][2] == oldest
+
+
+def test_a_damaged_past_does_not_keep_a_server_from_starting(
+    bench: History, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    def damaged(journal: object) -> None:
+        raise CorruptionError("a block is damaged")
+
+    _, first = bench.put("a")
+    monkeypatch.setattr(past, "in_memory", damaged)
+    bench.restart()
+    assert (bench.names("one"), bench.shown()) == (["a"], [])
+    assert code(bench.at(first)) == "PastUnavailable"
 
 
 def test_a_database_without_the_option_stores_no_past() -> None:
