@@ -530,7 +530,7 @@ class Databases:
 
     def roots(self) -> ChangedRoots:
         """The committed graphs by number. A database that was never written has none."""
-        changes = {number: one and one.to_save() for number, one in self.unsaved.items()}
+        changes = {n: None if one is None else one.to_save() for n, one in self.unsaved.items()}
         return ChangedRoots(self.stored, {**changes, **self.pasts.shelf.changes})
 
     def set_saved(self, roots: ChangedRoots, stored: StoredRoots) -> None:

@@ -497,7 +497,9 @@ class Executor:
     def window(self, database: Database) -> Window | None:
         """What can be read of a database's past now; None if it keeps none."""
         past = self.databases.pasts.get(database.record.number)
-        return past and Window(database.record, past, int(self.runtime.time_of_day() * 1000))
+        if past is None:
+            return None
+        return Window(database.record, past, int(self.runtime.time_of_day() * 1000))
 
     def _authorize(self, transaction: OpenTransaction, right: Right, name: str) -> None:
         self.guard.authorize(transaction.request, transaction.database.record, right, name)
