@@ -36,7 +36,7 @@ def test_every_exported_error_is_tried() -> None:
 @pytest.mark.parametrize("kind", [rayft.Database, rayft.Branch, rayft.Transaction, rayft.Result])
 def test_each_method_has_a_twin_for_await(kind: type) -> None:
     # These do not wait, or are another method's second name.
-    plain = {"keys", "batches", "transaction", "run", "seen", "check_open", "use"}
+    plain = {"keys", "batches", "transaction", "run", "seen", "check_open", "as_of", "use"}
     methods = {name for name, _ in inspect.getmembers(kind, inspect.isfunction) if name[0] != "_"}
     asynchronous = {name for name in methods if name[0] == "a" and name[1:] in methods}
     for name in methods - asynchronous - plain:
