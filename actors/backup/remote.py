@@ -18,6 +18,7 @@ import threading
 from collections.abc import Callable, Iterable, Iterator
 from contextlib import contextmanager, suppress
 from functools import partial
+from io import BytesIO
 from pathlib import Path
 from typing import Any, TypeVar
 from urllib.parse import unquote
@@ -137,12 +138,17 @@ class RemoteFolder:
                 files.pipe_file(f"{self._path}/{name}", data)
                 return
             with self._staged(files, name) as part:
-                files.pipe_file(part, data)
+                if self._connections.is_sftp:  # it does not wait for each piece's answer
+                    files.ftp.putfo(BytesIO(data), part)
+                else:
+                    files.pipe_file(part, data)
 
         self._call(name, upload)
 
     def read(self, name: str, size: int | None = None, offset: int = 0) -> bytes:
         path, end = f"{self._path}/{name}", None if size is None else offset + size
+        if self._connections.is_sftp:
+            return self._call(name, partial(_read_ahead, path, offset, end))
         return bytes(self._call(name, lambda files: files.cat_file(path, start=offset, end=end)))
 
     def remove(self, name: str) -> None:
@@ -266,6 +272,17 @@ class _Connections:
         silent = "no answer in time" if isinstance(error, TimeoutError) else type(error).__name__
         text = getattr(error, "strerror", None) or str(error) or silent
         return text.replace(f":{self._password}@", ":***@").rstrip(".")
+
+
+def _read_ahead(path: str, start: int, end: int | None, files: Any) -> bytes:
+    """Read a part of a file by SFTP. fsspec would wait for one small piece after the other."""
+    with files.ftp.open(path, "rb") as file:
+        size = files.ftp.stat(path).st_size
+        end = size if end is None else min(end, size)
+        file.seek(start)
+        file.prefetch(end)
+        step = file.MAX_REQUEST_SIZE
+        return b"".join(file.read(min(step, end - at)) for at in range(start, end, step))
 
 
 def _is_object_store(files: Any) -> bool:

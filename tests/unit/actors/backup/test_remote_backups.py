@@ -130,6 +130,15 @@ def test_a_log_file_is_replaced_whole(server: Any, sftp: str, tmp_path: Path) ->
     assert f"/backups/{LOG}" not in server.opened
 
 
+def test_parts_of_a_large_file_are_read(sftp: str) -> None:
+    location, data = location_of(sftp), os.urandom(200_000)
+    location.write("blocks/large", data)
+    assert location.sizes("blocks") == {"blocks/large": len(data)} and location.sizes() == {}
+    assert location.read("blocks/large") == data
+    for size, offset in [(100_000, 7), (100_000, 150_000), (10, 300_000)]:
+        assert location.read("blocks/large", size, offset) == data[offset : offset + size]
+
+
 def test_a_lost_connection_is_made_again(
     server: Any, sftp: str, monkeypatch: pytest.MonkeyPatch
 ) -> None:
