@@ -193,7 +193,8 @@ class Restorer:
         try:
             if self._replica.restore_parts.held_bytes > _HELD_BYTES_MAX:
                 raise no_room("The leader has not written the blocks to its disk yet.")
-            room.check_growth(_COPIES * (len(upload.splitter.rest) + len(part.data)))
+            room.check_growth(_COPIES * len(upload.splitter.rest))
+            room.reserve(_COPIES * len(part.data))
         except GraphError as error:
             self._answer(context, result=error.message)
             return
