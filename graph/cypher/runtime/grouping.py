@@ -37,17 +37,29 @@ _FIRST_ROWS = 512
 GROUP_BYTES = 120
 
 
+class _Counter:
+    """The number of codes that a coder's tables have given out.
+
+    They refer to this and not to the coder, because a cycle would keep them after their query.
+    """
+
+    __slots__ = ("count",)
+
+    def __init__(self) -> None:
+        self.count = 0
+
+
 class _Codes(dict[Any, int]):
-    """A dictionary that gives unknown keys the next code of its coder."""
+    """A dictionary that gives unknown keys the next code of its counter."""
 
-    __slots__ = ("coder",)
+    __slots__ = ("counter",)
 
-    def __init__(self, coder: _Coder) -> None:
-        self.coder = coder
+    def __init__(self, counter: _Counter) -> None:
+        self.counter = counter
 
     def __missing__(self, key: Any) -> int:
-        code = self.coder.count
-        self.coder.count = code + 1
+        code = self.counter.count
+        self.counter.count = code + 1
         self[key] = code
         return code
 
@@ -59,11 +71,11 @@ _NO_TABLE: npt.NDArray[np.int32] = np.zeros(0, dtype=np.int32)
 class _IntCodes:
     """Codes of integers: a table for small ones, a dictionary for the rest."""
 
-    __slots__ = ("coder", "codes", "rows", "table")
+    __slots__ = ("counter", "codes", "rows", "table")
 
-    def __init__(self, coder: _Coder) -> None:
-        self.coder = coder
-        self.codes = _Codes(coder)
+    def __init__(self, counter: _Counter) -> None:
+        self.counter = counter
+        self.codes = _Codes(counter)
         self.table = _NO_TABLE  # code + 1, 0 unknown
         self.rows = 0
 
@@ -72,8 +84,8 @@ class _IntCodes:
         if 0 <= value < len(self.table):
             code = int(self.table[value]) - 1
             if code < 0:
-                code = self.coder.count
-                self.coder.count = code + 1
+                code = self.counter.count
+                self.counter.count = code + 1
                 self.table[value] = code + 1
             return code
         return self.codes[value]
@@ -91,15 +103,15 @@ class _IntCodes:
             return self._by_table(data)
         small = (data >= 0) & (data < len(self.table))
         codes = np.empty(count, dtype=np.int64)
-        before = self.coder.count
+        before = self.counter.count
         if small.any():
             codes[small] = self._by_table(data[small])
-        between = self.coder.count
+        between = self.counter.count
         large = data[~small]
         codes[~small] = np.fromiter(
             map(self.codes.__getitem__, large.tolist()), np.int64, len(large)
         )
-        if before < between < self.coder.count:
+        if before < between < self.counter.count:
             self._in_order(data, codes, before)
         return codes
 
@@ -110,7 +122,7 @@ class _IntCodes:
         first = dict(zip(new[::-1].tolist(), rows[::-1].tolist(), strict=True))
         order = sorted(first, key=first.__getitem__)
         change = np.empty(len(order), dtype=np.int64)
-        change[order] = np.arange(before, self.coder.count)
+        change[order] = np.arange(before, self.counter.count)
         codes[rows] = change[new]
         for code in order:
             value = int(data[first[code]])
@@ -128,9 +140,9 @@ class _IntCodes:
             # Written backwards, so that the first of equal values is the one that stays.
             self.table[missing[::-1]] = places[::-1]
             values = missing[self.table[missing] == places]
-            start = self.coder.count
-            self.coder.count = start + len(values)
-            self.table[values] = np.arange(start + 1, self.coder.count + 1, dtype=np.int32)
+            start = self.counter.count
+            self.counter.count = start + len(values)
+            self.table[values] = np.arange(start + 1, self.counter.count + 1, dtype=np.int32)
             found[unknown] = self.table[missing].astype(np.int64) - 1
         return found
 
@@ -187,9 +199,9 @@ class _Coder:
     __slots__ = (
         "_alone",
         "_codes",
+        "_counter",
         "_met",
         "_numbered",
-        "count",
         "integers",
         "nodes",
         "others",
@@ -197,15 +209,19 @@ class _Coder:
     )
 
     def __init__(self) -> None:
-        self.count = 0
+        self._counter = counter = _Counter()
         self._numbered: ValueCodes | None = None
         self._codes = _NO_CODES  # by number; -1: not met
         self._alone: Coded | None = None  # as long as no others have come
         self._met: list[IntArray] = []
-        self.integers = _IntCodes(self)
-        self.nodes = _IntCodes(self)
-        self.relationships = _IntCodes(self)
-        self.others = _Codes(self)
+        self.integers = _IntCodes(counter)
+        self.nodes = _IntCodes(counter)
+        self.relationships = _IntCodes(counter)
+        self.others = _Codes(counter)
+
+    @property
+    def count(self) -> int:
+        return self._counter.count
 
     def assign(self, vector: Vector | Coded) -> IntArray:
         """The code of each element."""
@@ -238,7 +254,7 @@ class _Coder:
             return None
         values = dict.fromkeys(vector.data.tolist())
         codes.update(zip(values, range(len(values)), strict=True))
-        self.count = len(values)
+        self._counter.count = len(values)
         return Vector(vector.kind, np.fromiter(values, vector.data.dtype, len(values)))
 
     def _by_numbers(self, vector: Coded) -> IntArray:
@@ -265,7 +281,7 @@ class _Coder:
             self._codes[new] = self.assign(vector.of(new))
             return
         self._codes[new] = np.arange(self.count, self.count + len(new))
-        self.count += len(new)
+        self._counter.count += len(new)
         self._met.append(new)
 
     def met(self, before: int) -> IntArray | None:
@@ -276,7 +292,7 @@ class _Coder:
         """Index the values seen as dictionary codes, because plain values follow now."""
         alone, self._alone = self._alone, None
         if alone is not None:
-            self.count = 0
+            self._counter.count = 0
             self.assign(alone.of(np.concatenate(self._met)))
 
     def _objects(self, values: list[Any]) -> IntArray:
