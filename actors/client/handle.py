@@ -917,6 +917,7 @@ def connect(
     port: int = 7687,
     namespace: str = "rayft",
     allow_user_functions: bool = False,
+    readers: int | None = None,
 ) -> Database:
     """Connect to a database, or start an embedded one, and return a handle to it.
 
@@ -938,6 +939,8 @@ def connect(
         port: of the embedded servers: Bolt listens on 127.0.0.1 at this port and the next two.
         namespace: is ignored; it is accepted for older programs.
         allow_user_functions: whether the embedded servers run what ``register`` gives them.
+        readers: the number of processes that run long reads beside each embedded server. By
+            default it follows the cores of the machine and the load.
 
     Raises:
         NotReachable: no database was found; the message lists where it was looked for.
@@ -952,6 +955,6 @@ def connect(
         raise TypeError("connect takes an address or a directory, not both")
     from rayft.actors.launch.embedded import EmbeddedDatabase
 
-    embedded = EmbeddedDatabase(directory, port, allow_user_functions)
+    embedded = EmbeddedDatabase(directory, port, allow_user_functions, readers)
     embedded_registry.register(embedded.name)
     return Database._made(ConnectionPool(HostPlace(embedded.name)), name, embedded)

@@ -36,8 +36,9 @@ log = structlog.get_logger()
 
 # Servers and gateways go first where cores are short: nice(2).
 NICENESS = 3
-# Decoded strings and lists may take one part in so many of the reader's memory.
-DECODED_PARTS = 8
+# Of strings and lists that were decoded from mapped files. A server keeps more, but every reader
+# would have a copy. A scan of more strings than this takes about half as long again.
+DECODED_BYTES_MAX = 8 * 2**20
 
 
 class ReaderActor:
@@ -95,6 +96,7 @@ def _assemble(connection: Connection, directory: Path, settings: QuerySettings) 
 
     reader = Reader(FileDisk(directory), settings, runtime, send, new_worker, engine_with_tasks())
     SPARE_MEMORY.has_room = reader.executor.memory.can_spare
+    DECODED.bytes_max = DECODED_BYTES_MAX
     threads.start()
     return reader
 
@@ -105,7 +107,6 @@ def _receive(connection: Connection, reader: Reader) -> None:
         while data := connection.receive():
             for frame in frames.feed(data):
                 reader.receive(frame.message)
-            DECODED.bytes_max = reader.executor.memory.limit_bytes // DECODED_PARTS
     except BaseException as error:
         _fail(error)
     os._exit(0)
