@@ -130,19 +130,27 @@ def processor_seconds(cluster: LocalCluster) -> Counter[str]:
     return seconds
 
 
+def timed(cluster: LocalCluster, clients: int, *work: Any) -> tuple[float, dict[str, float]]:
+    """The statements a second, and how many cores each process has used meanwhile."""
+    before, began = processor_seconds(cluster), time.monotonic()
+    rate, seconds = throughput(cluster, clients, *work), time.monotonic() - began
+    used = processor_seconds(cluster) - before
+    return rate, {name: used[name] / seconds for name in sorted(used)}
+
+
 def step_cost(cluster: LocalCluster, statement: Statement, seconds: float, answers: Any) -> str:
     """The processor time that each process spends on a statement of a single client."""
     throughput(cluster, 1, [statement], 0.0, answers)
-    before, began = processor_seconds(cluster), time.monotonic()
-    count = throughput(cluster, 1, [statement], seconds, answers) * (time.monotonic() - began)
-    used = processor_seconds(cluster) - before
-    return ", ".join(f"{name} {1e3 * used[name] / count:.2f} ms" for name in sorted(used))
+    rate, cores = timed(cluster, 1, [statement], seconds, answers)
+    return ", ".join(f"{name} {1e3 * used / rate:.2f} ms" for name, used in cores.items())
 
 
 def measure(readers: int, directory: Path, seconds: float, answers: Any) -> Figures:
     with server_with(readers, directory) as cluster:
         throughput(cluster, 2, HEAVY, seconds / 4, answers)  # verifies blocks, and fills caches
-        figures: Figures = {"heavy reads a second": throughput(cluster, 2, HEAVY, seconds, answers)}
+        rate, cores = timed(cluster, 2, HEAVY, seconds, answers)
+        figures: Figures = {"heavy reads a second": rate}
+        figures["cores in use"] = ", ".join(f"{name} {used:.2f}" for name, used in cores.items())
         time.sleep(SETTLE_SECONDS)
         sums = memory(cluster)
         figures["anonymous memory"] = sums["Pss_Anon"]

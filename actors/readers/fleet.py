@@ -9,6 +9,7 @@ from functools import partial
 import structlog
 
 from rayft.actors import formats, limits
+from rayft.actors.errors import DirectoryRefused
 from rayft.actors.execution.memory_pool import QUERIES_PART
 from rayft.actors.readers.handover import Handover
 from rayft.actors.readers.link import Link, NewReader
@@ -111,8 +112,8 @@ class Fleet:
     def _has_files(self) -> bool:
         """Whether the graphs are in mapped files, or will be from the first snapshot on."""
         if not self._has_mapped_files and self._machine.replica.format >= formats.CHECKPOINTS:
-            name = self._snapshots.newest()
-            with suppress(FileNotFoundError):  # it has just been replaced
+            with suppress(OSError, DirectoryRefused):  # it may have been replaced just now
+                name = self._snapshots.newest()
                 self._has_mapped_files = name is None or self._snapshots.meta(name).is_checkpoint
         return self._has_mapped_files
 

@@ -46,6 +46,7 @@ from rayft.actors.rpc.requests import Backup, Begin
 from rayft.actors.storage.backup_file import LogPlace
 from rayft.actors.storage.disk import Disk
 from rayft.actors.storage.snapshots import SnapshotStore
+from rayft.graph.engine import Engine
 from rayft.graph.errors import CorruptionError
 from rayft.graph.restricted.view import restricted
 
@@ -99,7 +100,9 @@ class Reader:
         self._due_index, self._due_at = 0, inf  # of the next entries to apply
         self._executor_index = -1  # as of which the executor has the users and functions
         self._functions: Mapping[str, bytes] | None = None
-        self._has_old_graphs = False
+        self._engines: Callable[[int], Engine]  # with those functions, by language
+        # The ids of the databases of earlier checkpoints that were in use at the last collection.
+        self._old_ids: set[int] | None = set()  # None: a checkpoint was opened since
 
     def _send(self, message: ToServer) -> None:
         self._send_bytes(encode(message))
@@ -243,17 +246,20 @@ class Reader:
             self.executor.transactions.close(transaction, terminated)
 
     def _update_executor(self) -> None:
-        """Give the executor the replica's databases, and users that never go back in the log."""
+        """Give the executor the replica's databases. Users and functions never go back in time."""
         replica, executor = self.follower.replica, self.executor
-        if self._functions != replica.functions:
-            self._functions = replica.functions
-            executor.set_functions(replica.databases, replica.functions)
-        elif executor.databases is not replica.databases:  # keep the engines with their plans
-            replica.databases.engines = executor.databases.engines
-            executor.databases = replica.databases
         if replica.applied_index > self._executor_index:
             self._executor_index = replica.applied_index
             executor.guard.set_users(replica.users, replica.applied_index)
+            if self._functions != replica.functions:
+                self._functions = replica.functions
+                executor.set_functions(replica.databases, replica.functions)
+                self._engines = replica.databases.engines
+        executor.databases, replica.databases.engines = replica.databases, self._engine_for
+
+    def _engine_for(self, language: int) -> Engine:
+        """The newest engine, also for the databases of earlier checkpoints. It keeps its plans."""
+        return self._engines(language)
 
     # ----------------------------------------------------------------- the log
 
@@ -293,7 +299,7 @@ class Reader:
     def _open_checkpoint(self) -> bool:
         if not self.follower.open_checkpoint(self._server_index):
             return False
-        self._has_old_graphs, self._due_at = True, inf
+        self._old_ids, self._due_at = None, inf
         return True
 
     # ----------------------------------------------------------------- twice a second
@@ -332,8 +338,9 @@ class Reader:
         in_use = {transaction.database for transaction in self.executor.transactions.all()}
         if len(databases.open) > limits.OPEN_DATABASES_MIN:
             databases.close_idle(self._clock(), in_use)
-        if self._has_old_graphs and all(_belongs(database, databases) for database in in_use):
-            self._has_old_graphs = False
+        old_ids = {id(database) for database in in_use if not _belongs(database, databases)}
+        if old_ids != self._old_ids:
+            self._old_ids = old_ids
             self._update_executor()
             memory.release()  # databases refer to one another, so only the collector frees them
         memory.sweep(self.follower.replica.applied_index)

@@ -75,9 +75,10 @@ class ReaderLauncher:
         self._processes[number] = process
         self._slots.add(slot)
         arguments = number, slot, process
-        threading.Thread(
-            target=self._keep, args=arguments, name="reader-actor", daemon=True
-        ).start()
+        try:
+            threading.Thread(target=self._keep, args=arguments, name="actor", daemon=True).start()
+        except RuntimeError:  # the system allows no more; the fleet gives up on a silent reader
+            self._forget(number, slot)
         return process
 
     def _keep(self, number: int, slot: int, process: _Process) -> None:
@@ -104,8 +105,11 @@ class ReaderLauncher:
                 log.error("a reader cannot be started", error=str(error))
                 process.ended()
         finally:
-            self._processes.pop(number, None)
-            self._slots.discard(slot)
+            self._forget(number, slot)
+
+    def _forget(self, number: int, slot: int) -> None:
+        del self._processes[number]
+        self._slots.remove(slot)
 
     def _serve(self, number: int, connection: Connection) -> None:
         """Pass on a reader's messages until it ends. Each frame's number is its process id."""

@@ -71,7 +71,7 @@ _NO_TABLE: npt.NDArray[np.int32] = np.zeros(0, dtype=np.int32)
 class _IntCodes:
     """Codes of integers: a table for small ones, a dictionary for the rest."""
 
-    __slots__ = ("counter", "codes", "rows", "table")
+    __slots__ = ("codes", "counter", "rows", "table")
 
     def __init__(self, counter: _Counter) -> None:
         self.counter = counter

@@ -288,6 +288,23 @@ def test_a_result_outlives_the_merge_of_its_files_which_are_then_let_go() -> Non
     assert file() is None
 
 
+def test_an_open_result_keeps_only_its_own_checkpoint() -> None:
+    cluster, server = filled()
+    (reader,) = cluster.readers(server)
+    reader.memory.collect = gc.collect  # type: ignore[method-assign,assignment]
+    in_reader(cluster, server, NUMBERS, rows=1)
+    cursor, seen = cluster._ids, []
+    for _ in range(3):
+        seen.append(weakref.ref(reader.reader.follower.replica.databases))
+        cluster.write("CREATE (:N)")
+        cluster.checkpoint(server)
+        cluster.pass_time(0.1)
+    assert [databases() is not None for databases in seen] == [True, False, False]
+    assert len(rows_of(cluster.ask(Pull, cursor=cursor))) == 299
+    cluster.pass_time(0.1)
+    assert seen[0]() is None
+
+
 def test_a_reader_follows_a_server_that_gets_a_snapshot() -> None:
     cluster, leader = filled(3, log_size_snapshot_threshold=10)
     behind = next(server for server in cluster.servers.values() if server is not leader)

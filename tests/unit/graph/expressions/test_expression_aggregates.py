@@ -1,5 +1,6 @@
 """Aggregates and grouping against the obvious way to compute them."""
 
+import gc
 import math
 import statistics
 from random import Random
@@ -287,6 +288,14 @@ def test_groups_are_the_equivalence_classes_of_keys(case):
     for group, row in firsts:
         found = tuple(map(group_key, (key[group] for key in keys)))
         assert found == tuple(map(group_key, row))
+
+
+def test_a_grouper_is_freed_without_the_collector():
+    gc.collect()
+    grouper = Grouper(2)
+    grouper.assign([tighten(range(100)), tighten(["a", "b"] * 50)], 100)
+    del grouper
+    assert gc.collect() == 0
 
 
 def test_pairs_are_known_when_more_codes_come():
