@@ -20,6 +20,7 @@ from rayft.actors.databases.changes import (
     DropDatabase,
     encode_change,
 )
+from rayft.actors.process_memory import ProcessMemory
 from rayft.actors.readers import handover, sizing
 from rayft.actors.rpc import requests
 from rayft.actors.rpc.replies import Reply, Status
@@ -288,10 +289,10 @@ def test_a_result_outlives_the_merge_of_its_files_which_are_then_let_go() -> Non
     assert file() is None
 
 
-def test_an_open_result_keeps_only_its_own_checkpoint() -> None:
+def test_an_open_result_keeps_only_its_own_checkpoint(monkeypatch: pytest.MonkeyPatch) -> None:
+    monkeypatch.setattr(ProcessMemory, "collect", lambda _: gc.collect())
     cluster, server = filled()
     (reader,) = cluster.readers(server)
-    reader.memory.collect = gc.collect  # type: ignore[method-assign,assignment]
     in_reader(cluster, server, NUMBERS, rows=1)
     cursor, seen = cluster._ids, []
     for _ in range(3):
