@@ -50,6 +50,9 @@ _ROOM_PARTS = 4
 _GROWN_BYTES_MIN = 2 * 2**20
 # Above this part of the limit, checkpoints do not wait for writes to end, and do not pause.
 _SHORT_PART = 0.6
+# Nor do they when so many databases wait for one. Those cannot be closed, and the garbage collector
+# stops the server for as long as it takes to visit all open ones.
+_UNSAVED_DATABASES_MAX = 2_048
 # Compaction holds up writes. It begins no further piece after this time.
 _COMPACTION_SECONDS = 0.05
 # A large column is compacted on a fork. If it was written meanwhile, that was in vain, and is not
@@ -225,6 +228,7 @@ class Reclaimer:
         self._least = thread.saved_count, least
         room = LARGE_WRITES_PART * self._pool.limit_bytes - least
         is_short = data > _SHORT_PART * self._pool.limit_bytes
+        is_short |= len(self._machine.replica.databases.unsaved) > _UNSAVED_DATABASES_MAX
         thread.is_short = is_short or data - least > room / 2 or bool(self._freeing)
         return data - least > max(room / _ROOM_PARTS, _GROWN_BYTES_MIN)
 
