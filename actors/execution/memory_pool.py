@@ -65,6 +65,8 @@ _MEASURE_SECONDS = 0.002
 # when memory is short.
 _REST_TIMES, _REST_TIMES_WHEN_SHORT = 100, 4
 _REST_SECONDS_MAX = 5.0
+# An idle server touches so much between two sweeps. To return it would only start that anew.
+_IDLE_BYTES = 256 * 1024
 # The most that a byte of the log adds to the data, as far as it can be told beside running queries.
 _DATA_PER_LOG_BYTE = 16
 # What a byte of parameters becomes as Python objects, if they are small maps.
@@ -394,7 +396,8 @@ class MemoryPool:
         """Return freed memory to the system, and measure the data as of log index ``index``."""
         log_bytes, resident = self.log_bytes, self.resident_bytes()
         self._choose_allocator(resident)
-        self._trim.due |= self._swept != (resident, log_bytes) or bool(self._loans)
+        has_moved = abs(resident - self._swept[0]) > _IDLE_BYTES
+        self._trim.due |= has_moved or log_bytes != self._swept[1] or bool(self._loans)
         self._return_freed(short=resident > LARGE_WRITES_PART * self.limit_bytes)
         resident = self.resident_bytes()
         self._swept = resident, log_bytes
