@@ -208,6 +208,7 @@ class Branching:
             ours, theirs = (one.view() if is_beside else one.head for one in (parent, branch))
             work = partial(self._work_out, context, branch, ours, theirs, restrictions, applies)
             if is_beside:
+                parent.used_at = branch.used_at = context.deadline  # so that neither is closed
                 premises = branch, branch.view_version, *premises[2:]
                 self._beside(context, work, partial(_Attempt, attempts + 1, premises))
                 return

@@ -209,6 +209,7 @@ def test_writes_go_on_while_a_large_merge_is_worked_out(
     bench.submit(request := bench.changing(c.MergeBranch(TRIAL)))
     bench.settle()
     bench.leader.for_readers = None
+    assert bench.leader.machine.replica.databases.named(TRIAL).used_at > bench.now
     bench.do(database, *meanwhile)
     expected = {*bench.names("one"), *([] if outcome else bench.names(TRIAL))}
     bench.leader.for_readers = tasks

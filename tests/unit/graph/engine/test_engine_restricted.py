@@ -46,6 +46,7 @@ WITHHELD = [
     "range_entries",
     "ranges",
     "relationship_columns",
+    "skip_ids_of",
     "table",
     "type_counts",
 ]
