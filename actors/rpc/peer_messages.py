@@ -12,7 +12,7 @@ it from them::
     0xD7 connected     entries to apply u64, servers u8, then of each: id u32, incarnation u64
     0xD8 kind wanted   witness u8: 0 or 1
     0xD9 memory        data bytes u64, limit bytes u64, index u64
-    0xDA entry wanted  index u64
+    0xDA empty entry   index u64
 
 Notes may be lost, doubled or late, as all messages between servers; whoever needs one asks again.
 """
@@ -26,7 +26,7 @@ __all__ = [
     "Connected",
     "DigestFound",
     "DiskRoom",
-    "EntryWanted",
+    "EmptyEntryWanted",
     "FreshnessAsked",
     "FreshnessTold",
     "ImageChunk",
@@ -103,7 +103,7 @@ class MemoryRoom:
 
 
 @dataclass(frozen=True, slots=True)
-class EntryWanted:
+class EmptyEntryWanted:
     """A request that the leader make the log reach ``index``, if need be by an empty entry."""
 
     index: int
@@ -157,7 +157,7 @@ Note = (
     | ImageChunk
     | DiskRoom
     | MemoryRoom
-    | EntryWanted
+    | EmptyEntryWanted
     | FreshnessAsked
     | FreshnessTold
     | Connected
@@ -191,7 +191,7 @@ def encode_note(note: Note) -> bytes:
             return _DISK_FORM.pack(_DISK, note.free_bytes)
         case MemoryRoom():
             return _MEMORY_FORM.pack(_MEMORY, note.data_bytes, note.limit_bytes, note.index)
-        case EntryWanted():
+        case EmptyEntryWanted():
             return _ENTRY_FORM.pack(_ENTRY, note.index)
         case FreshnessAsked():
             return _ASKED_FORM.pack(_ASKED, note.question, note.term)
@@ -216,7 +216,7 @@ def decode_note(data: bytes) -> Note:
         if data[0] == _MEMORY and len(data) == _MEMORY_FORM.size:
             return MemoryRoom(*_MEMORY_FORM.unpack(data)[1:])
         if data[0] == _ENTRY and len(data) == _ENTRY_FORM.size:
-            return EntryWanted(_ENTRY_FORM.unpack(data)[1])
+            return EmptyEntryWanted(_ENTRY_FORM.unpack(data)[1])
         if data[0] == _ASKED and len(data) == _ASKED_FORM.size:
             return FreshnessAsked(*_ASKED_FORM.unpack(data)[1:])
         if data[0] == _ANSWERED and len(data) == _ANSWERED_FORM.size:

@@ -23,7 +23,7 @@ from rayft.actors.raft.ready import RefusalReason, Role, SoftState
 from rayft.actors.rpc.peer_messages import (
     DigestFound,
     DiskRoom,
-    EntryWanted,
+    EmptyEntryWanted,
     FreshnessTold,
     ImageWanted,
     MemoryRoom,
@@ -277,7 +277,7 @@ class StateMachine:
             self.room.on_report(peer, note)
         elif isinstance(note, FreshnessTold):
             self.reading.on_leader_index(note)
-        elif isinstance(note, EntryWanted):
+        elif isinstance(note, EmptyEntryWanted):
             self.writer.extend_log(note.index)
 
     def ask_for_entry(self, index: int) -> None:
@@ -285,7 +285,7 @@ class StateMachine:
         if self.replica.leading_term:
             self.writer.extend_log(index)
         else:
-            self._tell_leader(EntryWanted(index))
+            self._tell_leader(EmptyEntryWanted(index))
 
     def _look_at_room(self) -> None:
         reports = self.room.look(has_graph=True)

@@ -12,10 +12,10 @@ from rayft.actors.statements.refused_writes import ADDING, refusal_text
 from tests.cluster.running import SERVERS, Cluster, eventually, new_place
 from tests.nemesis.bad_neighbours import Cap, Neighbours, Sizes, highest_term
 
-CAP_MIB = 320
+CAP_MIB = 280
 WORDS = 40
 # Of so many nodes a write is large, or small. No word occurs twice.
-LARGE_ROWS, SMALL_ROWS = 500, 20
+LARGE_ROWS, SMALL_ROWS = 500, 3
 LOAD = """
 UNWIND range($first, $first + $rows - 1) AS i
 CREATE (:Text {i: i, text: apoc.text.join([w IN range(1, $words) | 'w' + i + 'x' + w], ' ')})
