@@ -261,7 +261,7 @@ class Executor:
         return None
 
     def _offer(self, context: RequestContext) -> None:
-        view = context.transaction and context.transaction.view
+        view = None if context.transaction is None else context.transaction.view
         assert self.hand_over is not None and view is not None, "the statement was tried"
         self.hand_over(context, view.index, partial(self.scheduler.long, self._run, context))
 

@@ -90,6 +90,20 @@ def test_reads_see_each_write_and_algorithms_run(cluster: Cluster, driver: neo4j
     assert item(driver, "queries_run_by_readers") == before + 1
 
 
+def test_readers_make_backups(cluster: Cluster, driver: neo4j.Driver) -> None:
+    command, folder = (
+        [sys.executable, "-m", "rayft.actors.cli", "backup"],
+        cluster.place.path / "kept",
+    )
+    before = item(driver, "queries_run_by_readers")
+    making = [f"{folder}/", f"--address={cluster.address(1)}"]
+    for arguments in (making, making, ["--verify", str(folder)]):
+        rows(driver, "CREATE (:Kept)")
+        backup = cluster.place.run_program([*command, *arguments])
+        assert backup.wait() == 0, backup.output
+    assert item(driver, "queries_run_by_readers") >= before + 2
+
+
 def test_a_read_in_a_reader_is_terminated(driver: neo4j.Driver) -> None:
     with ThreadPoolExecutor(1) as pool, driver.session() as session:
         timed = neo4j.Query(FOREVER, timeout=PATIENCE_SECONDS)
