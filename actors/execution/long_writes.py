@@ -250,6 +250,8 @@ class LongWrites:
                 attempt.branch = Branch(root, attempt.write_set)
             for _ in range(CATCH_UP_ROUNDS):
                 attempt.catch_up()
+        except GraphError as error:
+            attempt.error = error.with_traceback(None)  # see ``_Batch.fail`` in ``writer.py``
         except Exception as error:
             attempt.error = error
         context.run_seconds += runtime.clock() - started

@@ -65,6 +65,8 @@ _MEASURE_SECONDS = 0.002
 # when memory is short.
 _REST_TIMES, _REST_TIMES_WHEN_SHORT = 100, 4
 _REST_SECONDS_MAX = 5.0
+# While memory is short, garbage is collected so often if the graph has changed.
+_COLLECT_SECONDS = 5.0
 # An idle server touches so much between two sweeps. To return it would only start that anew.
 _IDLE_BYTES = 256 * 1024
 # The most that a byte of the log adds to the data, as far as it can be told beside running queries.
@@ -203,6 +205,7 @@ class MemoryPool:
         self._returnably = True  # see ``ProcessMemory.allocate_returnably``
         self._growing_at = clock()
         self._quiet = 0, 0  # resident bytes and ``log_bytes``, when no statement held memory
+        self._collected = -inf, 0  # the time and ``log_bytes`` of the last such collection
         self._swept = 0, 0  # the same at the last sweep
 
     def share_machine(self, servers: int) -> None:
@@ -417,6 +420,10 @@ class MemoryPool:
         # that a stopped statement read.
         self._collect.due |= bool(self._ending) or (short and self.stopped > self._swept_stopped)
         self._swept_stopped = self.stopped
+        # Any cycle may keep an old state of the graph, with an index that was dropped since.
+        when, log_bytes = self._collected
+        if short and log_bytes != self.log_bytes and self._clock() - when > _COLLECT_SECONDS:
+            self._collect.due, self._collected = True, (self._clock(), self.log_bytes)
         self._ending = WeakSet(filter(_is_ending, self._all_loans()))
         # What large work has freed would count as data until it is returned.
         after_large_work = self._clock() - self._freed_at < _GROWING_SECONDS

@@ -119,6 +119,8 @@ class _Batch:
 
     def fail(self, context: RequestContext, error: BaseException) -> None:
         reply = failure(context.request, error)
+        # Its frames refer to it. That cycle would keep their graph until garbage is collected.
+        error.__traceback__ = None
         self.answers.append((context, lambda _: reply))
 
     def succeed(self, answer: Answer, *, repeated: bool = False) -> None:

@@ -2,6 +2,8 @@
 
 from __future__ import annotations
 
+import gc
+import weakref
 from pathlib import Path
 from types import SimpleNamespace
 from typing import Any
@@ -38,12 +40,16 @@ class Memory(ProcessMemory):
     def __init__(self) -> None:
         self.used_mib = 10.0
         self.freed_mib = 0.0
+        self.garbage_mib = 0.0  # the part of ``used_mib`` that a collection frees
 
     def resident_bytes(self) -> int:
         return int((self.used_mib + self.freed_mib) * MIB)
 
     def trim(self) -> None:
         self.freed_mib = 0
+
+    def collect(self) -> None:
+        self.used_mib, self.garbage_mib = self.used_mib - self.garbage_mib, 0
 
 
 def limited_cluster(**settings: Any) -> LittleCluster:
@@ -149,6 +155,33 @@ def test_what_frees_memory_works_when_it_is_full_and_then_writes_do() -> None:
     assert not is_refused(cluster.write(LARGE))
     cluster.pass_time(11.0)
     assert leader.machine.unhealthy() == {} and "refused_writes" not in storage(cluster)
+
+
+def test_a_refused_long_write_keeps_no_index_alive() -> None:
+    cluster = limited_cluster()
+    cluster.write("CREATE TEXT INDEX names FOR (n:N) ON (n.name)")
+    leader = cluster.leader()
+    index = weakref.ref(leader.view().schema.indexes["names"])
+    leader.machine.writer.long_writes.expects_long = lambda context: True
+    leader.memory.used_mib = 72
+    cluster.pass_time(0.2)
+    gc.disable()
+    try:
+        assert is_refused(cluster.write(LARGE))
+        assert cluster.write("DROP INDEX names").status is Status.DONE
+        assert index() is None
+    finally:
+        gc.enable()
+
+
+def test_garbage_is_collected_after_a_write_while_memory_is_short() -> None:
+    cluster = limited_cluster()
+    memory = cluster.leader().memory
+    memory.used_mib = 80
+    cluster.pass_time(0.2)
+    memory.garbage_mib = 70
+    cluster.write("MATCH (n:N) DELETE n")
+    assert cluster.pass_time(6.0, lambda: memory.used_mib == 10)
 
 
 def test_a_transaction_is_refused_at_commit_if_memory_has_filled_since() -> None:
