@@ -105,6 +105,8 @@ _SMALL_HEAP_BYTES = 1024 * 1024
 _PACKED_MIN = 8
 # The interpreter lock is given up between slices of this many objects when a heap grows.
 _COPY_SLICE = 65_536
+# To enter so many strings in a heap's dictionary takes about 50 ms.
+_ENTERED_ANEW_MAX = 100_000
 
 TagArray = npt.NDArray[np.uint8]
 ObjectArray = npt.NDArray[Any]
@@ -184,10 +186,15 @@ class Heap:
         return values.peek(numbers) if isinstance(values, StoredValues) else values.take(numbers)
 
     def adopt(self, blocks: HeapBlocks) -> None:
-        """Read the first values from ``blocks``, which have places, and free their objects."""
+        """Read the first values from ``blocks``, which have places, and free their objects.
+
+        The later values are entered anew, which holds up writes. So where a large write has come
+        since the blocks were written, this is left to the next checkpoint.
+        """
         with self._lock:
             first = blocks.count
-            if first < self._first:
+            entered_max = max(_ENTERED_ANEW_MAX, (first - self._first) // 4)
+            if first < self._first or self.count - first > entered_max:
                 return
             self.count = max(self.count, first)
             objects = self._objects[first - self._first : self.count - self._first].copy()

@@ -20,7 +20,7 @@ from neo4j.time import Date
 from test_storage_snapshot import sample
 
 from rayft.graph.errors import CorruptionError
-from rayft.graph.storage import adjacency
+from rayft.graph.storage import adjacency, columns
 from rayft.graph.storage.cdc.change_log import FULL, LogSettings
 from rayft.graph.storage.columns import Heap
 from rayft.graph.storage.compaction import compact
@@ -216,6 +216,25 @@ def test_a_root_comes_back_from_the_blocks_that_it_lists() -> None:
         assert all(segment.held is None for segment in each.changes.segments)
         assert store.write(each) == top and not store.written
         assert store.used == store.blocks.keys()
+
+
+def test_a_heap_that_has_grown_much_since_waits_for_the_next_blocks(
+    monkeypatch: pytest.MonkeyPatch,
+) -> None:
+    monkeypatch.setattr(columns, "_ENTERED_ANEW_MAX", 10)
+    root, store = Root.empty(), BlockStore()
+
+    def create(ids: range) -> None:
+        write_set = WriteSet()
+        write_set.create_nodes(list(ids), (), {"name": Vector.from_values(list(map(str, ids)))})
+        root.apply(write_set)
+
+    for ids, adopted in (range(100), 1), (range(100, 200), 1), (range(200, 240), 201):
+        store.write(root.fork())
+        create(ids)
+        adopt(root, store)
+        assert root.node_columns[0].heap.adopted.count == adopted
+    assert [root.node_columns[0].heap.string(text) for text in ("0", "239")] == [1, 240]
 
 
 def test_opening_reads_only_directories_and_a_lookup_one_block_of_its_index() -> None:
