@@ -52,8 +52,11 @@ from rayft.graph.restricted.view import restricted
 
 __all__ = ["Reader"]
 
-# Entries are applied so late unless a statement needs them, and are fetched at this interval.
+# Entries are applied so late unless a statement needs them.
 LAG_SECONDS = 0.05
+# For so long after a statement, an idle reader fetches entries at that interval, to be ready for
+# the next. Otherwise it fetches them for a statement or after a tick, which costs its server less.
+EAGER_SECONDS = 10.0
 # A reader that has lacked an entry of its server for so long takes no statements.
 BEHIND_SECONDS = 0.4
 
@@ -96,6 +99,7 @@ class Reader:
         self._server_index = -1  # that the server has applied; unknown before its first tick
         # The rest belongs to the worker.
         self._is_asking = False
+        self._eager_until = -inf
         self._lacks_checkpoint = False  # the server has neither the next entries nor one, so far
         self._due_index, self._due_at = 0, inf  # of the next entries to apply
         self._executor_index = -1  # as of which the executor has the users and functions
@@ -145,7 +149,7 @@ class Reader:
 
     def _begin(self, start: Start) -> None:
         self._update_executor()
-        replica = self.follower.replica
+        replica, self._eager_until = self.follower.replica, start.received + EAGER_SECONDS
         with self._lock:
             if start not in self._waiting:  # it was closed or declined meanwhile
                 return
@@ -287,7 +291,8 @@ class Reader:
             follower.apply_until(self._due_index)
             is_applied = follower.replica.applied_index == follower.fetched_index
             self._due_index = follower.fetched_index
-            self._due_at, wants_more = inf if is_applied else now + LAG_SECONDS, True
+            self._due_at = inf if is_applied else now + LAG_SECONDS
+            wants_more |= now < self._eager_until and not self._sessions
         if wants_more and not (self._is_asking or self._lacks_checkpoint):
             self._is_asking = True
             self._send(EntriesWanted(follower.fetched_index))
