@@ -405,10 +405,21 @@ def _rows(
     """
     address = _first_that_answers(addresses)
     bookmarks = neo4j.Bookmarks.from_raw_values([bookmark_of(archived)]) if archived else None
-    access = {"default_access_mode": neo4j.READ_ACCESS, "bookmarks": bookmarks}
-    with _session(address, database, **access) as session:
+    access: dict[str, Any] = {"default_access_mode": neo4j.READ_ACCESS, "bookmarks": bookmarks}
+    with connected(address) as driver, _refusals(address), ExitStack() as sessions:
+
+        def begin(name: str | None) -> tuple[neo4j.Session, neo4j.Result]:
+            session = driver.session(database=name, fetch_size=FETCH_ROWS, **access)
+            return sessions.enter_context(session), session.run("BACKUP DATABASE", known=known)
+
+        try:
+            session, records = begin(database)
+        except Neo4jError as error:
+            if database != SYSTEM_DATABASE or error.code != codes.UNSUPPORTED_COMMAND:
+                raise
+            session, records = begin(None)  # a release with one database refuses it on ``system``
         with _bar() as show:
-            yield (record["part"] for record in session.run("BACKUP DATABASE", known=known)), show
+            yield (record["part"] for record in records), show
         if database == SYSTEM_DATABASE:
             _note_branches(session)
 
@@ -558,12 +569,12 @@ restore = partial(_run, "restore")
 
 
 @contextmanager
-def _session(address: str, database: str, **options: Any) -> Iterator[neo4j.Session]:
+def _session(address: str, database: str) -> Iterator[neo4j.Session]:
     """A session with one server; what the server refuses is raised as ``Failed``."""
     with (
         connected(address) as driver,
         _refusals(address),
-        driver.session(database=database, fetch_size=FETCH_ROWS, **options) as session,
+        driver.session(database=database, fetch_size=FETCH_ROWS) as session,
     ):
         yield session
 
