@@ -21,6 +21,7 @@ import numpy as np
 import numpy.typing as npt
 
 from rayft.actors.storage.block_files import Place, padded
+from rayft.graph.storage.distinct import distinct
 from rayft.graph.storage.stored.blocks import NAME_BYTES, block_name
 
 __all__ = ["ROW", "BlockTable", "Row", "Settled", "decode_rows", "encode_rows"]
@@ -91,7 +92,7 @@ class Settled:
     @cached_property
     def files(self) -> set[int]:
         """The numbers of the files that the rows name."""
-        return set(np.unique(self.rows["file"]).tolist())
+        return set(distinct(self.rows["file"]).tolist())
 
     def index(self, name: bytes) -> int | None:
         """The position of a block's row, if it has one."""
