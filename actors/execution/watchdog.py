@@ -20,6 +20,7 @@ import sys
 import threading
 import time
 from collections.abc import Callable
+from contextlib import suppress
 from dataclasses import dataclass
 from types import FrameType
 from typing import TypeVar
@@ -35,6 +36,10 @@ T = TypeVar("T")
 
 class _Stopped(BaseException):
     """Raised in the middle of the watched code; not an Exception, so that few catch it."""
+
+
+class _TakenBack(BaseException):
+    """Takes the place of a ``_Stopped`` that may not have arrived yet."""
 
 
 @dataclass(slots=True, eq=False)
@@ -85,8 +90,8 @@ class Watchdog:
                 self._calls.pop(me, None)
             else:
                 self._calls[me] = watched.outer
-            if watched.reason is not None:  # it may be on its way: take it back
-                ctypes.pythonapi.PyThreadState_SetAsyncExc(ctypes.c_ulong(me), None)
+            if watched.reason is not None:  # it may be on its way
+                _take_back(me)
 
     def _release_surely(self, me: int, watched: _Watched) -> None:
         while True:
@@ -120,9 +125,22 @@ class Watchdog:
                         watched.check()
                     except Exception as reason:
                         watched.reason, watched.raised_at = reason, now
-                        ctypes.pythonapi.PyThreadState_SetAsyncExc(
-                            ctypes.c_ulong(thread), ctypes.py_object(_Stopped)
-                        )
+                        _raise_in(thread, _Stopped)
+
+
+def _raise_in(thread: int, kind: type[BaseException]) -> None:
+    ctypes.pythonapi.PyThreadState_SetAsyncExc(ctypes.c_ulong(thread), ctypes.py_object(kind))
+
+
+def _take_back(me: int) -> None:
+    """Replace an exception that is on its way to this thread by another one, and catch that.
+
+    To cancel it would leave the interpreter looking for it for ever. That slows all threads down,
+    and Python 3.11 then hangs in the first function that is traced or profiled.
+    """
+    with suppress(_TakenBack):
+        _raise_in(me, _TakenBack)
+        time.sleep(0)  # it has arrived by the end of this call
 
 
 def _top_frames() -> dict[int, FrameType]:

@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import itertools
 import random
+import subprocess
 import sys
 import threading
 import time
@@ -270,6 +271,31 @@ def test_the_watchdog_leaves_a_thread_as_it_was() -> None:
             pass
     assert watchdog.run(lambda: None, lambda: watchdog.run(lambda: None, lambda: 5)) == 5
     assert watchdog._calls == {}
+
+
+TRACED_AFTER_AN_INTERRUPTION = """
+import sys
+from rayft.actors.execution.watchdog import Watchdog
+
+def late():
+    raise TimeoutError
+
+def endless():
+    while True:
+        pass
+
+try:
+    Watchdog().run(late, endless)
+except TimeoutError:
+    sys.setprofile(lambda *_: None)
+    (lambda: print("traced"))()
+"""
+
+
+def test_an_interruption_leaves_the_interpreter_nothing_to_wait_for() -> None:
+    """An interpreter that still expects an exception is slower, and hangs under a profiler."""
+    command = [sys.executable, "-c", TRACED_AFTER_AN_INTERRUPTION]
+    assert subprocess.run(command, capture_output=True, timeout=60).stdout.strip() == b"traced"
 
 
 def test_the_watchdog_lets_go_of_what_is_over() -> None:
