@@ -15,12 +15,26 @@ from pathlib import Path
 
 __all__ = ["end_descendants"]
 
+ROUNDS_MAX = 10
+
 
 def end_descendants() -> None:
     """Kill all processes that this one has started, and theirs. To be called last."""
     # While another thread computes, this one would wait 5 ms after each of some thousand file
     # operations below.
     sys.setswitchinterval(1e-5)
+    killed: set[int] = set()
+    for _ in range(ROUNDS_MAX):  # a process may start another one while they are being listed
+        living = _descendants() - killed
+        if not living:
+            return
+        for process in living:
+            with suppress(OSError):
+                os.kill(process, signal.SIGKILL)
+        killed |= living
+
+
+def _descendants() -> set[int]:
     parents: dict[int, int] = {}
     for entry in Path("/proc").glob("[0-9]*/stat"):
         with suppress(OSError, ValueError, IndexError):
@@ -28,6 +42,4 @@ def end_descendants() -> None:
     ours = {os.getpid()}
     while found := {child for child, parent in parents.items() if parent in ours} - ours:
         ours |= found
-    for process in ours - {os.getpid()}:
-        with suppress(OSError):
-            os.kill(process, signal.SIGKILL)
+    return ours - {os.getpid()}
