@@ -41,7 +41,9 @@ def check_stalls(world: World) -> None:
         if process.host.id not in world.gateways:
             world.open_gateway(process.host.id)
     _wait(world, 2)
-    leader = _leader(processes)
+    # A server that has found a damaged block only now has begun another life.
+    processes = [process for process in world.processes() if process.host.id in voters]
+    leader = _leader(processes) if len(processes) == len(voters) else None
     if leader is not None and not leader.assembly.is_witness:
         _stall(world, leader, processes)
         _lose(world, leader, processes)
