@@ -13,12 +13,18 @@ import sys
 
 import pytest
 from hypothesis import settings
+from hypothesis.internal.conjecture import providers
 
 os.environ.pop("PYTHONDONTWRITEBYTECODE", None)
 sys.dont_write_bytecode = False
 
 settings.register_profile("no deadline", deadline=None)
 settings.load_profile("no deadline")
+
+# In CI, Hypothesis is seeded. But it also draws the literals of the modules that happen to be
+# imported, so examples would depend on the tests that ran before. It has no setting against that.
+if os.environ.get("CI") and hasattr(providers, "_local_constants"):
+    providers._get_local_constants = lambda: providers._local_constants
 
 # With ``--dist loadfile`` each file goes to one process; those of this folder go to the same one.
 ONE_DATABASE = "tests/cluster/one_database/"

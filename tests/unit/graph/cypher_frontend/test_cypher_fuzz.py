@@ -8,6 +8,7 @@ from hypothesis import strategies as st
 from rayft.graph.cypher.analysis.analysis import Analysed, analyse
 from rayft.graph.cypher.parser.normalise import normalise
 from rayft.graph.cypher.parser.parser import parse
+from rayft.graph.cypher.syntax.commands import Command
 from rayft.graph.errors import CypherError, CypherSemanticError, CypherSyntaxError
 
 KEYWORDS = """
@@ -73,7 +74,7 @@ clauses = st.sampled_from(
 queries = st.lists(clauses, min_size=1, max_size=6).map(" ".join)
 
 
-def answer(text: str, literals: dict[str, Any] | None = None) -> Analysed | CypherError:
+def answer(text: str, literals: dict[str, Any] | None = None) -> Analysed | Command | CypherError:
     try:
         statement = parse(text)
     except CypherError as error:
@@ -81,6 +82,8 @@ def answer(text: str, literals: dict[str, Any] | None = None) -> Analysed | Cyph
         assert error.detail
         assert "(line " in error.message
         return error
+    if isinstance(statement, Command):  # it is for the server, and is not analysed
+        return statement
     try:
         return analyse(statement, text, literals=literals)
     except CypherError as error:
@@ -98,6 +101,8 @@ def check(text: str) -> None:
     if isinstance(found, CypherError):
         assert isinstance(again, CypherError)
         assert found.detail == again.detail
+    elif isinstance(found, Command):
+        assert isinstance(again, Command)
     else:
         assert isinstance(again, Analysed)
         assert again.columns == found.columns
@@ -116,6 +121,7 @@ def test_soup_of_tokens(text: str) -> None:
 
 @settings(max_examples=200, deadline=None)
 @given(st.text(max_size=40))
+@example("ANALYZE GRAPH")
 def test_any_text(text: str) -> None:
     answer(text)
     answer("RETURN " + text)
