@@ -221,6 +221,8 @@ class Connection:
         self._in_bulk = False
         self._writer: threading.Thread | None = None
         self._closed = False
+        # ``recv`` would allocate this size for each message, which is slow in a fragmented heap.
+        self._buffer = memoryview(bytearray(RECEIVE_BYTES))
         # Received, and not asked for yet; some may have come with the end of TLS's handshake.
         self._rest = encryption.decrypt(b"") if encryption is not None else b""
 
@@ -246,7 +248,10 @@ class Connection:
             return data
         while True:
             try:
-                data = self._socket.recv(BULK_RECEIVE_BYTES if self._in_bulk else RECEIVE_BYTES)
+                if self._in_bulk:
+                    data = self._socket.recv(BULK_RECEIVE_BYTES)
+                else:
+                    data = bytes(self._buffer[: self._socket.recv_into(self._buffer)])
                 self._in_bulk = len(data) >= RECEIVE_BYTES
                 if not data or self._encryption is None:
                     return data
