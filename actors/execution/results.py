@@ -39,6 +39,9 @@ ENCODED_ROWS_MAX = 256
 ROWS_BEFORE_COLUMNS = 256
 # The most rows in one message of columns.
 COLUMNS_ROWS_MAX = 4_096
+# So many heads and summaries are kept. Their times and bookmarks are soon outdated, and each one
+# that was made beside large work keeps several pages of memory from being returned.
+_CACHED_MESSAGES_MAX = 128
 
 
 class Cursor:
@@ -205,7 +208,7 @@ def _cut(column: list[Any] | Vector, start: int, stop: int) -> Any:
     return column.slice(start, stop) if isinstance(column, Vector) else column[start:stop]
 
 
-@lru_cache(maxsize=1_024)
+@lru_cache(maxsize=_CACHED_MESSAGES_MAX)
 def _head(
     fields: tuple[str, ...], qid: int, milliseconds: int, database: str, dialect: int
 ) -> bytes:
@@ -246,5 +249,5 @@ def _encode_summary(summary: _Summary, more: dict[str, Any] | None = None) -> by
     return encode_message(Success(metadata), dialect)
 
 
-_cached_summary = lru_cache(maxsize=1_024)(_encode_summary)
+_cached_summary = lru_cache(maxsize=_CACHED_MESSAGES_MAX)(_encode_summary)
 _counts = attrgetter(*(counter.name for counter in fields_of(Counters)))

@@ -9,6 +9,7 @@ from collections.abc import Callable, Iterator
 
 import pytest
 
+from rayft.actors.execution import reader_pool
 from rayft.actors.execution.reader_pool import ReaderPool, checkpoint
 from rayft.actors.execution.runtime import Load
 from rayft.bolt import status as codes
@@ -87,3 +88,18 @@ def test_every_task_of_a_burst_runs_once(tasks: Tasks) -> None:
         tasks.pool.submit(lambda number=number: done.append(number))
     eventually(lambda: len(done) >= 2_000)
     assert sorted(done) == list(range(2_000))
+
+
+def test_the_threads_of_a_burst_end_while_short_tasks_go_on(tasks, monkeypatch) -> None:
+    monkeypatch.setattr(reader_pool, "IDLE_SECONDS_MAX", 0.2)
+    threads, together = [], threading.Barrier(5)
+
+    def task() -> None:
+        threads.append(threading.current_thread())
+        together.wait(PATIENCE_SECONDS)
+
+    for _ in range(4):
+        tasks.pool.submit(task)
+    together.wait(PATIENCE_SECONDS)
+    assert len(set(threads)) == 4
+    eventually(lambda: tasks.run_short() and sum(thread.is_alive() for thread in threads) <= 1)
