@@ -44,6 +44,7 @@ from rayft.graph.storage.chunked import (
     Epoch,
     is_scattered,
     pieces,
+    sorted_by_chunk,
     worth_reading,
     zeros_with_holes,
 )
@@ -72,8 +73,10 @@ Edges = tuple[IntArray, IntArray, IntArray]  # rows, relationship ids, neighbour
 Incident = tuple[Sequence[int], Sequence[int]]  # of one node: relationship ids, neighbour ids
 
 _LATEST_MAX = 24
-# Up to so many new entries of one group are added one by one.
+# Up to so many new entries of one group are added one by one, which keeps the older ones shared.
+# That is too slow for a batch of ``_BULK_ENTRIES`` that is spread over the groups of a large graph.
 _FEW_ENTRIES = 6
+_BULK_ENTRIES = 512
 _TAIL_MAX = 1_024
 _DEAD_SPARE = 256
 # Entries that a flat rebuild moves in the time that one group costs an expansion.
@@ -252,7 +255,7 @@ class Group:
 
     def append_one(self, local: int, relationship: int, neighbour: int, alive: Alive) -> None:
         if self.tail_count >= _TAIL_MAX:
-            self._seal(_EMPTY, _EMPTY, _EMPTY, alive)
+            self._seal(NO_ENTRIES, alive)
         elif self.tail_count - self.older.count >= _LATEST_MAX:
             by_node = self.older.by_node
             if by_node is not None:
@@ -263,35 +266,23 @@ class Group:
         self.tail_count += 1
         self.size += 1
 
-    def append(
-        self, local: IntArray, relationships: IntArray, neighbours: IntArray, alive: Alive
-    ) -> None:
-        if len(local) <= _FEW_ENTRIES:
-            entries = local.tolist(), relationships.tolist(), neighbours.tolist()
-            for node, relationship, neighbour in zip(*entries, strict=True):
-                self.append_one(node, relationship, neighbour, alive)
-            return
-        self.size += len(local)
-        count = self.tail_count
-        if count + len(local) > _TAIL_MAX:
-            self._seal(local, relationships, neighbours, alive)
-            return
-        table = np.empty((3, count + len(local)), dtype=np.int64)
-        table[:, :count] = self.tail
-        table[0, count:], table[1, count:], table[2, count:] = local, relationships, neighbours
-        self._set_tail(Tail(table))
+    def append(self, entries: IntArray, alive: Alive) -> None:
+        """Add a table with rows of local nodes, relationships and neighbours."""
+        count = entries.shape[1]
+        self.size += count
+        if self.tail_count + count > _TAIL_MAX:
+            self._seal(entries, alive)
+        else:
+            self._set_tail(Tail(np.concatenate((self.tail, entries), axis=1)))
 
     def _tail_entries(self) -> Edges:
         local, relationships, neighbours = self.tail
         return local, relationships, neighbours
 
-    def _seal(
-        self, local: IntArray, relationships: IntArray, neighbours: IntArray, alive: Alive
-    ) -> None:
-        """Turn the tail and the given entries into a new run, and merge runs of similar size."""
-        tail = self._tail_entries()
-        added = (local, relationships, neighbours)
-        parts = [_ordered(_concatenated([tail, added]))]
+    def _seal(self, added: IntArray, alive: Alive) -> None:
+        """Turn the tail and a table of entries into a new run, and merge runs of similar size."""
+        local, relationships, neighbours = np.concatenate((self.tail, added), axis=1)
+        parts = [_ordered((local, relationships, neighbours))]
         size = len(parts[0][0])
         self._set_tail(Tail(NO_ENTRIES))
         runs = list(self.runs)
@@ -606,10 +597,18 @@ class Adjacency:
         self, nodes: IntArray, relationships: IntArray, neighbours: IntArray, alive: Alive
     ) -> None:
         """Add an entry for each relationship. ``relationships`` must be ascending."""
-        for number, rows, offsets, _ in pieces(nodes):
-            if isinstance(offsets, slice):
-                offsets = np.arange(offsets.start, offsets.stop)
-            self._own(number).append(offsets, relationships[rows], neighbours[rows], alive)
+        order, numbers, cuts = sorted_by_chunk(nodes)
+        table = np.array((nodes & CHUNK_MASK, relationships, neighbours))
+        if order is not None:
+            table = table.take(order, axis=1)
+        few = _FEW_ENTRIES if len(nodes) < _BULK_ENTRIES else 0
+        for number, (start, stop) in zip(numbers, pairwise(cuts), strict=True):
+            group = self._own(number)
+            if stop - start > few:
+                group.append(table[:, start:stop], alive)
+                continue
+            for local, relationship, neighbour in table[:, start:stop].T.tolist():
+                group.append_one(local, relationship, neighbour, alive)
 
     def remove(self, nodes: IntArray, alive: Alive) -> None:
         """Count one deleted entry for each element of ``nodes`` (repeats allowed)."""

@@ -58,6 +58,7 @@ __all__ = [
     "StoredChunk",
     "is_scattered",
     "pieces",
+    "sorted_by_chunk",
     "worth_reading",
     "zeros_with_holes",
 ]
@@ -121,10 +122,25 @@ def pieces(ids: IntArray) -> list[Piece]:
         return [Piece(first >> CHUNK_BITS, _FIRST_ROW, _slice_at(first & CHUNK_MASK, 1), 1)]
     if _is_range(ids):
         return _range_pieces(first, count)
+    order, numbers, cuts = sorted_by_chunk(ids)
+    offsets = (ids if order is None else ids[order]) & CHUNK_MASK
+    result = []
+    for number, (start, stop) in zip(numbers, pairwise(cuts), strict=True):
+        rows: Any = slice(start, stop) if order is None else order[start:stop]
+        result.append(Piece(number, rows, offsets[start:stop], stop - start))
+    return result
+
+
+def sorted_by_chunk(ids: IntArray) -> tuple[IntArray | None, list[int], list[int]]:
+    """Sort ``ids`` (not empty) by chunk, keeping their order within each.
+
+    Returns their rows in that order, or None if they have it; the numbers of the chunks; and the
+    positions at which each chunk begins and the last one ends.
+    """
     numbers = ids >> CHUNK_BITS
     changes = numbers[1:] != numbers[:-1]
     if not changes.any():
-        return [Piece(first >> CHUNK_BITS, slice(0, count), ids & CHUNK_MASK, count)]
+        return None, [numbers.item(0)], [0, len(ids)]
     order: IntArray | None = None
     if bool((numbers[1:] < numbers[:-1]).any()):
         low = int(numbers.min())
@@ -133,16 +149,9 @@ def pieces(ids: IntArray) -> list[Piece]:
             narrow = narrow.astype(np.uint16)  # NumPy sorts 16-bit keys by radix
         order = np.argsort(narrow, kind="stable")
         numbers = numbers[order]
-        ids = ids[order]
         changes = numbers[1:] != numbers[:-1]
-    offsets = ids & CHUNK_MASK
-    cuts = [0, *(np.flatnonzero(changes) + 1).tolist(), count]
-    result = []
-    for start, stop in pairwise(cuts):
-        rows: Any = slice(start, stop) if order is None else order[start:stop]
-        number = numbers.item(start)
-        result.append(Piece(number, rows, offsets[start:stop], stop - start))
-    return result
+    starts = np.flatnonzero(changes) + 1
+    return order, [numbers.item(0), *numbers[starts].tolist()], [0, *starts.tolist(), len(ids)]
 
 
 def is_scattered(ids: IntArray, rows_max: int) -> bool:

@@ -85,6 +85,7 @@ class StorageMachine(RuleBasedStateMachine):
         self.patch = pytest.MonkeyPatch()
         self.patch.setattr(adjacency, "_TAIL_MAX", 4)
         self.patch.setattr(adjacency, "_LATEST_MAX", 2)
+        self.patch.setattr(adjacency, "_BULK_ENTRIES", 4)
         self.patch.setattr(chunked, "_EDITS_MAX", 3)
         self.patch.setattr(adjacency, "_DEAD_SPARE", 1)
         self.patch.setattr(adjacency, "_ENTRIES_PER_PIECE", 10**9)
