@@ -207,6 +207,7 @@ class MemoryPool:
         self._quiet = 0, 0  # resident bytes and ``log_bytes``, when no statement held memory
         self._collected = -inf, 0  # the time and ``log_bytes`` of the last such collection
         self._swept = 0, 0  # the same at the last sweep
+        self._peak_bytes = 0  # the most resident bytes at a sweep, since they were last halved
 
     def share_machine(self, servers: int) -> None:
         """Set the default memory limit from the number of servers on this machine."""
@@ -399,6 +400,7 @@ class MemoryPool:
         """Return freed memory to the system, and measure the data as of log index ``index``."""
         log_bytes, resident = self.log_bytes, self.resident_bytes()
         self._choose_allocator(resident)
+        self._collect_if_halved(resident)
         has_moved = abs(resident - self._swept[0]) > _IDLE_BYTES
         self._trim.due |= has_moved or log_bytes != self._swept[1] or bool(self._loans)
         self._return_freed(short=resident > LARGE_WRITES_PART * self.limit_bytes)
@@ -414,6 +416,15 @@ class MemoryPool:
             self.expect_growth()
         elif is_calm and self.lent_bytes() < _LARGE_BYTES:
             self._allocate_returnably(False)
+
+    def _collect_if_halved(self, resident: int) -> None:
+        """Have garbage collected after large work, when that takes less time than the work did.
+
+        Only a collection empties Python's lists of free tuples, which then lie all over the heap.
+        """
+        self._peak_bytes = max(self._peak_bytes, resident)
+        if 2 * resident < self._peak_bytes:
+            self._peak_bytes, self._collect.due = resident, True
 
     def _return_freed(self, *, short: bool) -> None:
         # A loan that outlasts its transaction is held by a cycle of references. So may be the graph

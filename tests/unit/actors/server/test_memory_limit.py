@@ -184,6 +184,17 @@ def test_garbage_is_collected_after_a_write_while_memory_is_short() -> None:
     assert cluster.pass_time(6.0, lambda: memory.used_mib == 10)
 
 
+@pytest.mark.parametrize(("peak_mib", "left_mib"), [(20, 12), (40, 10)])
+def test_garbage_is_collected_once_large_work_has_ended(peak_mib: int, left_mib: int) -> None:
+    cluster = limited_cluster()
+    memory = follower(cluster).memory
+    memory.used_mib = peak_mib
+    cluster.pass_time(1.0)
+    memory.used_mib, memory.garbage_mib = 12, 2
+    cluster.pass_time(1.0)
+    assert memory.used_mib == left_mib
+
+
 def test_a_transaction_is_refused_at_commit_if_memory_has_filled_since() -> None:
     cluster = limited_cluster()
     begun = cluster.submit(Begin)
