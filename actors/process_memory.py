@@ -1,12 +1,16 @@
 """The memory of this process and of its machine: how much there is, and how to give some back.
 
-Two allocators keep what a program has freed. glibc does so in an arena for each thread, and returns
-only the end of an arena by itself. So a server uses a single arena, which costs nothing where one
-thread runs at a time, and asks for the free pages to be returned (``malloc_trim(3)``). Python keeps
-small objects in blocks of a MiB, and returns a block only when all of it is free. After a large
-query or a deletion, a few survivors hold on to most blocks for good. So while much is being
-allocated, a server has glibc allocate its objects, where a survivor holds on to one page. At other
-times Python does it, since small transactions take 5 to 10% longer with glibc.
+Two allocators keep what a program has freed. One is ``malloc``: jemalloc where the process was
+started with it (``launch/jemalloc.py``), and else that of the C library. A server asks it to return
+its free pages. It uses a single arena, which costs nothing where one thread runs at a time.
+
+The other is Python's. It keeps small objects in blocks of a MiB, and returns a block only when all
+of it is free. After a large query or a deletion, a few survivors hold on to most blocks for good.
+So while much is being allocated, a server has ``malloc`` allocate its objects, where a survivor
+holds on to a few pages at most. At other times Python does it, which is faster.
+
+A server has no transparent huge pages. NumPy asks for them under large arrays, and that outlasts an
+array. Linux would then fill 2 MiB around each survivor again, after they were returned.
 """
 
 from __future__ import annotations
@@ -18,13 +22,17 @@ import re
 import sys
 import sysconfig
 import tracemalloc
-from collections.abc import Iterator
+from collections.abc import Callable, Iterator
 from contextlib import suppress
+from functools import partial
 from pathlib import Path
+
+from rayft.actors.prctl import refuse_huge_pages
 
 __all__ = ["ProcessMemory", "RealMemory", "cgroup_folders", "machine_bytes"]
 
 _M_ARENA_MAX = -8  # malloc.h of glibc
+_PURGE_ALL = b"arena.4096.purge"  # jemalloc(3): the number is MALLCTL_ARENAS_ALL
 _RAW, _MEM, _OBJ = range(3)  # PyMemAllocatorDomain of Python's C API
 _CGROUP_FILES = {1: "memory.limit_in_bytes", 2: "memory.max"}  # with the limit, by version
 
@@ -56,12 +64,10 @@ class RealMemory(ProcessMemory):
     def __init__(self) -> None:
         self.machine_bytes = machine_bytes()
         self._page_bytes = os.sysconf("SC_PAGE_SIZE")
-        self._libc = ctypes.CDLL(None)
+        self._trim = _prepare_malloc()
+        refuse_huge_pages()
         self._statm = os.open("/proc/self/statm", os.O_RDONLY) if sys.platform == "linux" else None
-        self._allocators: dict[bool, _Allocator] = {}
-        if hasattr(self._libc, "malloc_trim"):
-            self._libc.mallopt(_M_ARENA_MAX, 1)
-            self._allocators = _object_allocators()
+        self._allocators = {} if self._trim is None else _object_allocators()
         self.allocate_returnably(True)  # for the snapshot and the log at the start
         self.empty_bytes, self.shared_bytes = self.resident_bytes(), _shared_bytes()
 
@@ -74,8 +80,8 @@ class RealMemory(ProcessMemory):
         return int(psutil.Process().memory_info().rss)
 
     def trim(self) -> None:
-        if hasattr(self._libc, "malloc_trim"):  # other C libraries return memory by themselves
-            self._libc.malloc_trim(0)
+        if self._trim is not None:
+            self._trim()
 
     def collect(self) -> None:
         gc.collect()
@@ -85,6 +91,17 @@ class RealMemory(ProcessMemory):
             for domain in (_MEM, _OBJ):
                 allocator = ctypes.byref(self._allocators[returnably])
                 ctypes.pythonapi.PyMem_SetAllocator(domain, allocator)
+
+
+def _prepare_malloc() -> Callable[[], object] | None:
+    """Set up ``malloc``, and return what trims it. Unknown ones return memory by themselves."""
+    library = ctypes.CDLL(None)
+    if hasattr(library, "mallctl"):
+        return partial(library.mallctl, _PURGE_ALL, None, None, None, ctypes.c_size_t(0))
+    if hasattr(library, "malloc_trim"):
+        library.mallopt(_M_ARENA_MAX, 1)
+        return partial(library.malloc_trim, 0)
+    return None
 
 
 class _Allocator(ctypes.Structure):

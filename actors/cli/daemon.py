@@ -39,9 +39,9 @@ from rayft.actors.cli.hosts import stop_workers_in_background
 from rayft.actors.cli.subcommand import NOT_DONE_STATUS, PROGRAM
 from rayft.actors.config import is_loopback, load_coordination
 from rayft.actors.launch.options import BAD_CONFIGURATION_STATUS, check, parse
-from rayft.actors.launch.prctl import end_with_parent, set_name
 from rayft.actors.launch.preflight import check_room
 from rayft.actors.launch.ray_token import put_token_back
+from rayft.actors.prctl import end_with_parent, set_name
 
 __all__ = ["DaemonFiles", "keep", "start", "stop"]
 

@@ -27,8 +27,8 @@ from rayft.actors.config import is_loopback
 from rayft.actors.errors import DirectoryRefused, RayftError, explain_disk_error
 from rayft.actors.launch.leftovers import end_descendants
 from rayft.actors.launch.options import BAD_CONFIGURATION_STATUS, LaunchPlan, check, parse
-from rayft.actors.launch.prctl import adopt_orphans
 from rayft.actors.launch.preflight import check_host
+from rayft.actors.prctl import adopt_orphans
 from rayft.actors.without_pandas import without_pandas
 
 if TYPE_CHECKING:

@@ -17,6 +17,7 @@ import sys
 from pathlib import Path
 from typing import Any
 
+from rayft.actors.launch.jemalloc import with_jemalloc
 from rayft.actors.launch.quiet_agent import ADDRESS, PORT, SHARED
 from rayft.actors.launch.worker_forks import can_fork_workers, socket_path
 
@@ -56,6 +57,8 @@ def leave_out_dashboard(*, alone: bool = False) -> None:
 
 def with_quiet_agent(command: list[str], *, alone: bool = False) -> list[str]:
     """The command that starts a node, with another agent and other workers; others as they are."""
+    from ray._private.services import JEMALLOC_SO
+
     found = {
         name: word.removeprefix(name)
         for word in command
@@ -74,7 +77,7 @@ def with_quiet_agent(command: list[str], *, alone: bool = False) -> list[str]:
     changed = []
     for word in command:
         if word.startswith(_AGENT):
-            word = _AGENT + shlex.join(agent)
+            word = _AGENT + shlex.join(with_jemalloc(agent, JEMALLOC_SO))
         elif alone and word.startswith(_ENVIRONMENTS):
             word = _ENVIRONMENTS + shlex.join(idle)
         elif forks and word.startswith(_ENVIRONMENTS) and ADDRESS in word and PORT in word:

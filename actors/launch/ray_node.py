@@ -36,10 +36,10 @@ from rayft.actors.config import Member, is_loopback
 from rayft.actors.errors import RayftError
 from rayft.actors.launch.former_nodes import sign_off_former_nodes
 from rayft.actors.launch.lean_ray import leave_out_dashboard
-from rayft.actors.launch.prctl import end_with_parent
 from rayft.actors.launch.preflight import check_room
 from rayft.actors.launch.ray_token import choose_token, choose_token_for_embedded, keep_token
 from rayft.actors.pickled_names import use_released_names
+from rayft.actors.prctl import end_with_parent
 
 __all__ = [
     "NAMESPACE",

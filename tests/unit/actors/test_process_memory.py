@@ -7,8 +7,10 @@ import subprocess
 import sys
 
 import pytest
+from ray._private.services import JEMALLOC_SO
 
 from rayft.actors import process_memory
+from rayft.actors.launch.jemalloc import with_jemalloc
 
 PROGRAM = """
 import runpy, sys
@@ -27,9 +29,20 @@ for returnably in (True, False):
 
 
 @pytest.mark.skipif(platform.libc_ver()[0] != "glibc", reason="other C libraries cannot be trimmed")
-def test_survivors_hold_on_to_little() -> None:
-    command = [sys.executable, "-I", "-c", PROGRAM, process_memory.__file__]
+@pytest.mark.parametrize("library", [None, JEMALLOC_SO], ids=["glibc", "jemalloc"])
+def test_survivors_hold_on_to_little(library) -> None:
+    command = with_jemalloc([sys.executable, "-I", "-c", PROGRAM, process_memory.__file__], library)
     done = subprocess.run(command, capture_output=True, text=True, timeout=120, check=True)
     left_by_malloc, left_by_python = map(float, done.stdout.split())
     assert left_by_malloc < 0.2
     assert left_by_python > 0.5, "Python returns them by itself now, so malloc is not needed"
+
+
+@pytest.mark.skipif(sys.platform != "linux", reason="only Linux has transparent huge pages")
+def test_a_server_gets_no_huge_pages() -> None:
+    program = (
+        "from rayft.actors.process_memory import RealMemory; RealMemory(); "
+        "print(open('/proc/self/status').read())"
+    )
+    done = subprocess.run([sys.executable, "-c", program], capture_output=True, timeout=120)
+    assert b"THP_enabled:\t0" in done.stdout, done

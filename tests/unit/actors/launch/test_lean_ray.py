@@ -9,7 +9,10 @@ import sys
 from contextlib import suppress
 from pathlib import Path
 
+from ray._private.services import JEMALLOC_SO
+
 import rayft.actors.launch
+from rayft.actors.launch.jemalloc import with_jemalloc
 from rayft.actors.launch.lean_ray import with_quiet_agent
 from rayft.actors.launch.quiet_agent import IDLE_PORTS, PORTS, write_ports
 from tests.cluster.running import eventually
@@ -26,7 +29,8 @@ def test_a_node_gets_another_agent_and_workers_that_it_starts() -> None:
     name, _, command = agent.partition("=")
     assert name == "--dashboard_agent_command"
     program = str(LAUNCH / "quiet_agent.py")
-    assert shlex.split(command)[1:] == ["-P", program, "--shared", "/tmp/a b", "17"]
+    agent = [sys.executable, "-P", program, "--shared", "/tmp/a b", "17"]
+    assert shlex.split(command) == with_jemalloc(agent, JEMALLOC_SO)
     name, _, command = workers.partition("=")
     assert name == "--python_worker_command"
     usual = ["setup_worker.py", "default_worker.py", "--x=1"]

@@ -8,9 +8,9 @@ import sys
 from collections.abc import Callable
 from typing import Any
 
-__all__ = ["adopt_orphans", "end_with_parent", "set_name"]
+__all__ = ["adopt_orphans", "end_with_parent", "refuse_huge_pages", "set_name"]
 
-_PR_SET_PDEATHSIG, _PR_SET_NAME, _PR_SET_CHILD_SUBREAPER = 1, 15, 36
+_PR_SET_PDEATHSIG, _PR_SET_NAME, _PR_SET_CHILD_SUBREAPER, _PR_SET_THP_DISABLE = 1, 15, 36, 41
 
 # Looked up before any fork: between fork and exec a child must not load libraries.
 _PRCTL: Callable[..., Any] | None = ctypes.CDLL(None).prctl if sys.platform == "linux" else None
@@ -26,6 +26,12 @@ def adopt_orphans() -> None:
     """Become the parent of those whose own parent, started by this process, has ended."""
     if _PRCTL is not None:
         _PRCTL(_PR_SET_CHILD_SUBREAPER, 1)
+
+
+def refuse_huge_pages() -> None:
+    """Get no transparent huge pages from now on, whoever asks for them."""
+    if _PRCTL is not None:
+        _PRCTL(_PR_SET_THP_DISABLE, *map(ctypes.c_ulong, (1, 0, 0, 0)))
 
 
 def set_name(name: bytes) -> None:

@@ -1,0 +1,43 @@
+"""Starts a program with the jemalloc that Ray ships for its own processes on Linux.
+
+The ``malloc`` of glibc searches lists of free pieces, and so gets slower as a heap gets fragmented.
+A server's heap is large and lives long. jemalloc keeps pieces by size, and takes the same time in
+any heap.
+"""
+
+from __future__ import annotations
+
+import os
+import re
+import shutil
+from pathlib import Path
+
+__all__ = ["with_jemalloc"]
+
+# See jemalloc(3).
+_OPTIONS = (
+    "narenas:1",  # one thread runs Python at a time
+    # Nobody can trim what a thread keeps of the pieces that it has freed: so few, and up to 4 KiB.
+    "tcache_nslots_small_max:40",
+    "lg_tcache_max:12",
+    "dirty_decay_ms:2000",  # for gateways, which never ask for free pages to be returned
+    f"oversize_threshold:{32 * 2**20}",  # the pages of smaller arrays are used again, as by glibc
+    # The record of a slab is never returned. With slabs of one page, those of a large query would
+    # take 3% of its memory for good.
+    "slab_sizes:1-512:8",
+)
+
+
+def with_jemalloc(command: list[str], shipped: str | None) -> list[str]:
+    """The command that runs ``command`` with the library ``shipped``, if that is possible.
+
+    As for Ray's own processes, ``RAY_JEMALLOC_LIB_PATH`` names another library, or none if it is
+    empty, and an ``LD_PRELOAD`` of the operator's goes first.
+    """
+    library = os.environ.get("RAY_JEMALLOC_LIB_PATH", shipped)
+    env = shutil.which("env", path=os.defpath)
+    if not env or not library or "LD_PRELOAD" in os.environ or not Path(library).is_file():
+        return command
+    if re.search(r"[ :]", library) or "=" in command[0]:  # ld.so and env cannot quote these
+        return command
+    return [env, f"LD_PRELOAD={library}", f"MALLOC_CONF={','.join(_OPTIONS)}", *command]
