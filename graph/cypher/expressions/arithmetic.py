@@ -1,4 +1,4 @@
-"""Vectorised arithmetic on INT and FLOAT vectors.
+"""Vectorised arithmetic on INT and FLOAT vectors, and concatenation of short strings.
 
 A kernel gives ``None`` where it sees that an integer might overflow or a divisor is zero, in a
 null's place or not: then the whole chunk goes through the scalar operators of
@@ -11,19 +11,21 @@ however long its list is.
 from __future__ import annotations
 
 from collections.abc import Callable, Sequence
+from operator import add
 from typing import Any
 
 import numpy as np
 import numpy.typing as npt
 
 from rayft.graph.cypher.runtime.evaluation import (
+    LARGE_VALUE,
     BinaryNode,
     Compiled,
     Context,
     counted,
     without_operands,
 )
-from rayft.graph.cypher.runtime.references import boxed, tighten
+from rayft.graph.cypher.runtime.references import boxed, objects, plain_texts, tighten
 from rayft.graph.cypher.runtime.value_arithmetic import SCALAR_OPERATORS, negate
 from rayft.graph.errors import CypherTypeError
 from rayft.graph.values.vector import BoolArray, Chunk, Kind, Vector
@@ -91,6 +93,7 @@ _FLOAT_KERNELS: dict[str, Callable[[Array, Array], Array]] = {
     "%": np.fmod,
 }
 _NUMERIC = (Kind.INT, Kind.FLOAT)
+_JOINED_KINDS = {"+": (Kind.STRING, Kind.INT), "||": (Kind.STRING,)}
 
 
 def both_valid(a: Vector, b: Vector, length: int) -> BoolArray | None:
@@ -109,13 +112,26 @@ def _calculated(
     operator: str, left: Vector, right: Vector, length: int, context: Context
 ) -> Vector:
     """``left operator right``; either may be a constant of length 1."""
-    if length > _SMALL_ROWS and left.kind in _NUMERIC and right.kind in _NUMERIC:
-        vector = _typed(operator, left, right, length)
+    if length > _SMALL_ROWS:
+        is_numeric = left.kind in _NUMERIC and right.kind in _NUMERIC
+        vector = (_typed if is_numeric else _joined)(operator, left, right, length)
         if vector is not None:
             return vector
     scalar = SCALAR_OPERATORS[operator]
     pairs = zip(boxed(left, length), boxed(right, length), strict=True)
     return tighten(counted((scalar(a, b) for a, b in pairs), context))
+
+
+def _joined(operator: str, left: Vector, right: Vector, length: int) -> Vector | None:
+    """Concatenate strings without nulls, unless one may be so long that it has to be counted."""
+    kinds = _JOINED_KINDS.get(operator, ())
+    if left.kind not in kinds or right.kind not in kinds:
+        return None
+    firsts, seconds = plain_texts(left), plain_texts(right)
+    if not firsts or not seconds or max(map(len, firsts)) + max(map(len, seconds)) > LARGE_VALUE:
+        return None
+    sides = (texts if len(texts) == length else texts * length for texts in (firsts, seconds))
+    return objects(list(map(add, *sides)), Kind.STRING)
 
 
 def _typed(operator: str, left: Vector, right: Vector, length: int) -> Vector | None:

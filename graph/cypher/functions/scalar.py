@@ -25,7 +25,7 @@ from rayft.graph.cypher.functions.definition import (
 from rayft.graph.cypher.functions.uuids import random_bits
 from rayft.graph.cypher.runtime import semantics
 from rayft.graph.cypher.runtime.evaluation import Context
-from rayft.graph.cypher.runtime.references import PathRef
+from rayft.graph.cypher.runtime.references import PathRef, objects, plain_texts
 from rayft.graph.cypher.runtime.value_arithmetic import (
     INT_MAX,
     INT_MIN,
@@ -226,7 +226,13 @@ def to_boolean(value: Any) -> bool | None:
     raise wrong_type("toBoolean", "a Boolean, Integer or String", value)
 
 
-@FAMILY.add("toString", 1)
+def _to_strings(context: Context, arguments: Sequence[Vector], length: int) -> Vector | None:
+    column = arguments[0]
+    texts = plain_texts(column) if len(column) == length and column.kind is Kind.INT else None
+    return None if texts is None else objects(texts, Kind.STRING)
+
+
+@FAMILY.add("toString", 1, vector=_to_strings)
 def to_string(value: Any) -> str:
     text = simple_text(value)
     if text is not None:

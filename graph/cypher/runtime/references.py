@@ -30,6 +30,7 @@ __all__ = [
     "materialise",
     "materialise_column",
     "objects",
+    "plain_texts",
     "tighten",
 ]
 
@@ -163,6 +164,16 @@ def boxed(vector: Vector, length: int | None = None) -> list[Any]:
         assert len(values) == 1, "only a constant may be repeated"
         values = values * length
     return values
+
+
+def plain_texts(vector: Vector) -> list[str] | None:
+    """A vector of strings or of integers as texts; None for another kind, or if it has a null."""
+    if vector.kind is Kind.INT and (vector.valid is None or vector.valid.all()):
+        return list(map(str, vector.data.tolist()))
+    if vector.kind is not Kind.STRING:
+        return None
+    texts = vector.data.tolist()
+    return None if None in texts else texts
 
 
 def objects(values: Sequence[Any], kind: Kind = Kind.OBJECT) -> Vector:

@@ -91,6 +91,23 @@ def test_constants_on_either_side(operator, pair, constant):
         assert same(found, naive), (found, naive)
 
 
+@pytest.mark.parametrize("operator", ["+", "||", "-"])
+@given(columns(kinds=("string", "int", "float")))
+@settings(max_examples=60, deadline=None)
+def test_concatenation(operator, pair):
+    scalar = SCALAR_OPERATORS[operator]
+    agree(f"a {operator} b", scalar, *pair)
+    agree(f"'é' {operator} a {operator} b", lambda a, b: scalar(scalar("é", a), b), *pair)
+
+
+def test_many_rows_are_converted_and_concatenated():
+    numbers = [0, -1, 2**63 - 1, -(2**63), 7, 8]
+    found = evaluate("'n' + toString(a) + a || '!'", {"a": column(numbers)})
+    assert found == [f"n{number}{number}!" for number in numbers]
+    found = evaluate("toString(a)", {"a": column([*numbers, None])})
+    assert found == [*map(str, numbers), None]
+
+
 def conjunction(a, b):
     return False if a is False or b is False else None if None in (a, b) else True
 
