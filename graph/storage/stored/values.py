@@ -21,16 +21,17 @@ from array import array
 from bisect import bisect_left, bisect_right
 from collections.abc import Sequence
 from itertools import accumulate
-from typing import Any
+from typing import Any, NamedTuple
 from weakref import WeakSet
 
 import numpy as np
 import numpy.typing as npt
 
 from rayft.graph.errors import CorruptionError, GraphError
+from rayft.graph.storage.distinct import distinct
 from rayft.graph.storage.stored.blocks import Block, Extent
 from rayft.graph.storage.value_codec import decode_value, encode_value
-from rayft.graph.values.vector import IntArray
+from rayft.graph.values.vector import BoolArray, IntArray
 
 __all__ = ["DECODED", "PAGE_VALUES_MAX", "Page", "StoredValues", "encode_page"]
 
@@ -45,16 +46,17 @@ _TYPECODES = {_FLOATS_32: "f", _FLOATS_64: "d"}
 _STRINGS_PER_SINGLE = 8
 # Up to so many values are sooner fetched one by one.
 _FEW_VALUES = 64
-# A heap gets an array for its cache when one in so many of its values has been decoded.
-_ARRAY_AFTER_PART = 64
+# A heap's cache gets up to so many places in its arrays for each value that has been decoded.
+_PLACES_PER_DECODED = 64
+# Places are given to 2 ** this many consecutive numbers at a time, which are a *stretch*.
+_STRETCH_BITS = 8
+_NO_PLACE = 2**62
 # What a value takes in a dictionary, a string besides its characters, and a date or the like.
 _ITEM_BYTES = 90
 _STRING_BYTES = 60
 _STRUCTURE_BYTES = 400
 # Single values ask for room in portions of this size.
 _PORTION_BYTES = 4_096
-_NO_OBJECTS: ObjectArray = np.full(2, None, dtype=object)
-_ONLY_NULL = np.array([True, False])
 
 
 def encode_page(values: list[Any]) -> tuple[bytes, int]:
@@ -206,16 +208,52 @@ class Decoded:
 DECODED = Decoded()
 
 
+class _Taken(NamedTuple):
+    """Decoded values in an array, which has places only for the stretches that are in use.
+
+    A value's place is its number plus the shift of its stretch. The last shift and the last place
+    stand for all that are beyond them, and never have a value.
+    """
+
+    shifts: IntArray
+    objects: ObjectArray
+    known: BoolArray  # which places have their value
+    used: int  # the places that belong to stretches
+
+    def places(self, numbers: IntArray) -> IntArray:
+        places: IntArray = self.shifts.take(numbers >> _STRETCH_BITS, mode="clip") + numbers
+        return places
+
+    def with_room(self, length: int) -> _Taken:
+        """The same with arrays of ``length`` places."""
+        objects, known = np.empty(length, dtype=object), np.zeros(length, dtype=np.bool_)
+        objects[: len(self.known)], known[: len(self.known)] = self.objects, self.known
+        return _Taken(self.shifts, objects, known, self.used)
+
+    def with_stretches(self, stretches: IntArray) -> _Taken:
+        """The same with places for more stretches, which ascend. The arrays must have room."""
+        shifts = np.full(max(len(self.shifts), stretches.item(-1) + 2), _NO_PLACE)
+        shifts[: len(self.shifts)] = self.shifts
+        shifts[stretches] = self.used + ((np.arange(len(stretches)) - stretches) << _STRETCH_BITS)
+        return self._replace(shifts=shifts, used=self.used + (len(stretches) << _STRETCH_BITS))
+
+
+# Null has the number 0, so its stretch always has the first places.
+_ONLY_NULL = _Taken(
+    np.array([0, _NO_PLACE]), np.full(2, None), np.array([True, False]), 1 << _STRETCH_BITS
+)
+_keeping = threading.Lock()
+
+
 class StoredValues(dict[int, Any]):
     """The values of a heap by number: the older ones in pages, the newest as objects.
 
     Like an array of objects, it can be indexed by one number, and has ``take`` for many. It is
     itself the dictionary of the values that were read singly, so such a read needs no call.
-    ``_arrays`` has those that were taken, and which they are; its last place is never one of them.
-    A number never gets another value, so nothing that is kept becomes wrong.
+    ``_taken`` has the others. A number never gets another value, so nothing kept becomes wrong.
     """
 
-    __slots__ = ("__weakref__", "_arrays", "_decoded", "_keeps", "_parts", "_room", "cached_bytes")
+    __slots__ = ("__weakref__", "_decoded", "_keeps", "_parts", "_room", "_taken", "cached_bytes")
     __hash__, __eq__ = object.__hash__, object.__eq__  # type: ignore[assignment]
 
     def __init__(self, pages: Sequence[Page], newest: ObjectArray) -> None:
@@ -233,7 +271,7 @@ class StoredValues(dict[int, Any]):
 
     def forget(self) -> None:
         """Free the decoded values."""
-        self._arrays, self._keeps = (_NO_OBJECTS, _ONLY_NULL), False
+        self._taken, self._keeps = _ONLY_NULL, False
         self.cached_bytes = self._decoded = self._room = 0
         self.clear()
 
@@ -255,46 +293,47 @@ class StoredValues(dict[int, Any]):
 
     def take(self, numbers: IntArray) -> ObjectArray:
         """The values with these numbers, in a new array."""
-        objects, known = self._arrays
-        are_known = known.take(numbers, mode="clip")
-        values: ObjectArray = objects.take(numbers, mode="clip")
+        taken = self._taken
+        cached = numbers if taken is _ONLY_NULL else taken.places(numbers)
+        are_known = taken.known.take(cached, mode="clip")
+        values: ObjectArray = taken.objects.take(cached, mode="clip")
         if np.count_nonzero(are_known) == len(numbers):
             return values
         rows = np.flatnonzero(~are_known)
-        if len(rows) <= _FEW_VALUES and objects is _NO_OBJECTS:
-            self._decoded += len(rows)
-            if not self._deserves_array():
-                singles = map(self.__getitem__, numbers[rows].tolist())
-                values[rows] = np.fromiter(singles, object, len(rows))
-                return values
+        self._decoded += len(rows)
+        if len(rows) <= _FEW_VALUES and not self._deserves(self._parts[2]):
+            singles = map(self.__getitem__, numbers[rows].tolist())
+            values[rows] = np.fromiter(singles, object, len(rows))
+            return values
         wanted, places = _distinct(numbers[rows])
         found = self._ascending(wanted)
-        self._keep(wanted, found)
+        with _keeping:
+            self._keep(wanted, found)
         values[rows] = found if places is None else found[places]
         return values
 
-    def _deserves_array(self) -> bool:
-        return self._decoded * _ARRAY_AFTER_PART >= self._parts[2]
+    def _deserves(self, places: int) -> bool:
+        return self._decoded * _PLACES_PER_DECODED >= places
 
     def _keep(self, numbers: IntArray, values: ObjectArray) -> None:
         """Enter values with ascending numbers in the arrays, if there is room."""
-        objects, known = self._arrays
-        self._decoded += len(numbers)
+        taken = self._taken
         sample = values[:: len(values) // 4 + 1].tolist()
         size = sum(map(_object_bytes, sample)) * len(values) // len(sample)
-        if numbers.item(-1) >= len(known) - 1:
-            length = max(self._parts[2], numbers.item(-1) + 1) * 9 // 8 + 16
-            if not (
-                self._deserves_array() and DECODED.admits(self, 9 * (length - len(known)), size)
-            ):
+        new = distinct(numbers[taken.places(numbers) >= _NO_PLACE] >> _STRETCH_BITS)
+        needed = length = taken.used + (len(new) << _STRETCH_BITS) + 1
+        if needed > len(taken.known):
+            if not self._deserves(needed):
                 return
-            grown = np.empty(length, dtype=object), np.zeros(length, dtype=np.bool_)
-            grown[1][: len(known)] = known  # first: another thread enters values before marks
-            grown[0][: len(known)] = objects
-            objects, known = self._arrays = grown
-        if DECODED.admits(self, size, size):
-            objects[numbers] = values
-            known[numbers] = True
+            length = max(needed, min(2 * len(taken.known), self._parts[2] * 9 // 8))
+        more = max(length - len(taken.known), 0)
+        if not DECODED.admits(self, 9 * more + size, size):
+            return
+        taken = taken.with_room(length) if more else taken
+        self._taken = taken = taken.with_stretches(new) if len(new) else taken
+        places = taken.places(numbers)
+        taken.objects[places] = values  # first, because other threads read meanwhile
+        taken.known[places] = True
 
     def peek(self, numbers: IntArray) -> ObjectArray:
         """The same as ``take``, but nothing is kept."""

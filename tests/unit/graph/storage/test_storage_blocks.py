@@ -34,7 +34,7 @@ from rayft.graph.storage.store import Root
 from rayft.graph.storage.stored import hashes, heaps, index_runs
 from rayft.graph.storage.stored.blocks import Directory, block_name
 from rayft.graph.storage.stored.roots import adopt, blocks_of, open_root, write_root
-from rayft.graph.storage.stored.values import DECODED
+from rayft.graph.storage.stored.values import DECODED, Page
 from rayft.graph.storage.write_set import WriteSet
 from rayft.graph.values.vector import Vector
 from tests.block_store import BlockStore, Held
@@ -550,3 +550,17 @@ def test_decoded_values_stay_within_their_limit(monkeypatch: pytest.MonkeyPatch)
         assert names.vector(ids).to_list() == [f"name {i}" for i in ids]
         sizes.append(DECODED.size_bytes)
     assert 300_000 < max(sizes) <= 400_000
+
+
+def test_the_parts_of_a_large_heap_that_fit_are_decoded_once(monkeypatch) -> None:
+    DECODED.clear()
+    monkeypatch.setattr(DECODED, "bytes_max", 9 * NODES)  # less than a place for each value
+    root = BlockStore().reopened(people())
+    names = root.node_columns[root.key_names.ids["name"]]
+    parts = [np.arange(NODES - 150, NODES), np.arange(700, 500, -1), np.arange(3_000, 3_150)]
+    for ids in parts:
+        assert names.vector(ids).to_list() == [f"name {i}" for i in ids]
+    monkeypatch.delattr(Page, "value")
+    monkeypatch.delattr(Page, "values")
+    for ids in [*parts, np.concatenate(parts)[::7]]:
+        assert names.vector(ids).to_list() == [f"name {i}" for i in ids]
