@@ -77,6 +77,8 @@ READ_PART = Statement(
 CHANGE = Statement("MATCH (u:User) WHERE u.id % $step = 0 SET u.city = 'Moved'", ("step",))
 SCAN = Statement("MATCH (u:User)-[:KNOWS]->() WHERE u.name ENDS WITH '7' RETURN count(*)")
 
+RESTART = "restart to the first indexed answer"
+
 Figures = dict[str, str]
 
 
@@ -161,9 +163,15 @@ async def look_up(address: str, users: Sequence[int]) -> None:
         connection.close()
 
 
+class GaveUpError(ClusterError):
+    """The command that runs a database has ended by itself."""
+
+
 async def first_answer(address: str, user: int) -> None:
-    deadline = time.monotonic() + PATIENCE_SECONDS
-    while time.monotonic() < deadline:
+    began = time.monotonic()
+    while (seconds := time.monotonic() - began) < PATIENCE_SECONDS:
+        if os.waitid(os.P_ALL, 0, os.WEXITED | os.WNOHANG | os.WNOWAIT):
+            raise GaveUpError(f"gives up after {seconds:.0f} s")
         try:
             return await look_up(address, [user])
         except (BoltError, OSError):
@@ -280,7 +288,7 @@ def restart(system: System, nodes: int) -> Figures:
     began = time.monotonic()
     with system.start() as address:
         asyncio.run(first_answer(address, nodes // 2))
-        figures["restart to the first indexed answer"] = f"{time.monotonic() - began:.1f} s"
+        figures[RESTART] = f"{time.monotonic() - began:.1f} s"
         users = [rng.randrange(nodes) for _ in range(LOOKUPS)]
         for when in ("first", "again"):
             began = time.monotonic()
@@ -367,7 +375,12 @@ def measure(options: argparse.Namespace, nodes: int, scratch: Path) -> dict[str,
             figures = results[name] = load(system, nodes)
         if options.load_only is not None:
             continue
-        figures |= restart(system, nodes)
+        try:
+            figures |= restart(system, nodes)
+        except GaveUpError as error:
+            if name == "Rayft":
+                raise
+            figures[RESTART] = str(error)
         if isinstance(system, Rayft) and system.limit_mib:
             results["without the limit"] = restart(replace(system, limit_mib=0), nodes)
             figures |= back_up_and_restore(system, nodes, scratch)
