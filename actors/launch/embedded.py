@@ -18,12 +18,14 @@ from pathlib import Path
 from rayft.actors.config import ConfigurationError
 from rayft.actors.errors import RayftError
 from rayft.actors.launch.options import LaunchPlan, parse, plan_launch
+from rayft.actors.launch.readiness import OPEN_SECONDS_MAX
 from rayft.actors.rpc.local_sockets import database_name
 from rayft.actors.storage.data_directory import DataDirectory
 
 __all__ = ["EmbeddedDatabase"]
 
-START_SECONDS_MAX = 180.0
+# The command has shorter deadlines for all but the opening of the servers' directories.
+START_SECONDS_MAX = OPEN_SECONDS_MAX + 180.0
 STOP_SECONDS_MAX = 45.0
 POLL_SECONDS = 0.02
 LOG = "embedded.log"  # in the data directory: what the command said

@@ -10,8 +10,11 @@ import time
 from collections.abc import Callable, Iterable, Mapping
 from typing import Any
 
-__all__ = ["Readiness", "wait_until_applied"]
+__all__ = ["OPEN_SECONDS_MAX", "Readiness", "wait_until_applied"]
 
+# A server may take so long to open its directory. A snapshot of an earlier release is decoded as a
+# whole, which takes minutes for a large graph.
+OPEN_SECONDS_MAX = 3_600.0
 POLL_SECONDS = 0.05
 # After this an operator is told why it takes so long.
 SILENT_SECONDS = 2.0

@@ -37,7 +37,7 @@ from rayft.actors.launch.channel_ports import PeerPorts, channel_port
 from rayft.actors.launch.discovery import Discovery
 from rayft.actors.launch.head_watch import HeadWatch
 from rayft.actors.launch.options import LaunchPlan, ServerPlan
-from rayft.actors.launch.readiness import wait_until_applied
+from rayft.actors.launch.readiness import OPEN_SECONDS_MAX, wait_until_applied
 from rayft.actors.rpc.introduction import Introduction
 from rayft.actors.server.server_actor import ServerActor
 from rayft.actors.server.server_settings import ServerSettings
@@ -47,6 +47,7 @@ __all__ = ["Supervisor"]
 
 log = structlog.get_logger()
 
+# For an actor's first answer.
 START_SECONDS_MAX = 120.0
 # A server hands over before it stops, finishes what is queued, and takes a snapshot if need be.
 SERVER_STOP_SECONDS_MAX = 30.0
@@ -314,7 +315,7 @@ class Supervisor:
         )
         actor: Any = ray.remote(concurrency_groups=_SERVER_GROUPS)(ServerActor)  # type: ignore[call-overload]
         handle = actor.options(**self._placement("server", server_id)).remote(settings)
-        started = self._started(handle, f"server {server_id}")
+        started = self._started(handle, f"server {server_id}", handle.describe.remote(), opens=True)
         self._adopt(plan, Introduction.of(handle, started))
 
     def _new_gateway(self, plan: ServerPlan) -> None:
@@ -355,11 +356,14 @@ class Supervisor:
             "scheduling_strategy": NodeAffinitySchedulingStrategy(node, soft=False),
         }
 
-    def _started(self, handle: Any, what: str, call: Any = None) -> dict[str, Any]:
+    def _started(self, handle: Any, what: str, call: Any, *, opens: bool = False) -> dict[str, Any]:
+        """Wait for an actor's first answer, and with ``opens`` until it has opened its data."""
         with self._lock:
             self._unborn.append(handle)
         try:
-            answer = ray.get(call or handle.start.remote(), timeout=START_SECONDS_MAX)
+            answer = ray.get(call, timeout=START_SECONDS_MAX)
+            if opens:
+                answer = ray.get(handle.start.remote(), timeout=OPEN_SECONDS_MAX)
         except RayError as error:
             ray.kill(handle)
             raise RayftError(f"{what} could not be started: {_reason(error)}") from error
