@@ -70,6 +70,8 @@ class CoreConfig:
     persist_stall_max_ms: int = 10_000
     # Ask whether an election could be won before raising the term (dissertation, 9.6).
     pre_vote: bool = True
+    # After a start, ask for pre-votes at once and often: all servers may have been away.
+    hurries_at_start: bool = False
     # Stand for election. Off for a server that votes and keeps its log but has no state to serve.
     campaign: bool = True
     # This server has no state: it leads only to bring the others up to date (``handover.py``).

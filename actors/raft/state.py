@@ -117,6 +117,7 @@ class State:
         "election_deadline_ms",
         "has_stood_back",
         "hurried_campaigns",
+        "hurried_until_ms",
         "id",
         "installing",
         "leader",
@@ -174,6 +175,9 @@ class State:
         self.has_stood_back = False
         # Time-outs still to be drawn short, because the leader is known to be dead.
         self.hurried_campaigns = 0
+        # Time-outs are short until then, too, unless a leader or a new term shows up first.
+        hurries = config.hurries_at_start and config.pre_vote and not self.is_witness
+        self.hurried_until_ms = now_ms + config.election_timeout_max_ms if hurries else 0
         self.votes: dict[int, bool] = {}
         self.leadership: Leadership | None = None
         self.context_counter = 0
@@ -267,8 +271,8 @@ class State:
         """Draw a new time-out (paper, 5.2: randomised anew, so that split votes do not repeat)."""
         shortest = self.config.election_timeout_min_ms
         longest = self.config.election_timeout_max_ms
-        if self.hurried_campaigns:
-            self.hurried_campaigns -= 1
+        if self.hurried_campaigns or self.now_ms < self.hurried_until_ms:
+            self.hurried_campaigns = max(self.hurried_campaigns - 1, 0)
             shortest = self.config.heartbeat_interval_ms
             longest = 2 * shortest
         self.election_deadline_ms = self.now_ms + self.random.randint(shortest, longest)
@@ -278,7 +282,7 @@ class State:
         assert term >= self.term, (term, self.term)
         if term > self.term:
             self.term = term
-            self.vote = 0
+            self.vote = self.hurried_until_ms = 0
         if self.leadership is not None:
             self.reads_failed.extend(self.leadership.reads.fail_all())
             self.leadership = None
@@ -286,7 +290,7 @@ class State:
         self.leader = leader
         self.votes = {}
         if leader:
-            self.hurried_campaigns = 0
+            self.hurried_campaigns = self.hurried_until_ms = 0
             self.has_stood_back = False
         self.reset_election_deadline()
 

@@ -2,6 +2,8 @@
 
 from __future__ import annotations
 
+from itertools import pairwise
+
 import pytest
 from bench import append, candidate, elect, entries, leader, make, step
 
@@ -197,3 +199,22 @@ def test_who_refuses_a_pre_vote_for_its_newer_log_campaigns_soon() -> None:
     assert done.messages == [PreVoteReply(1, 1, 3, False)]
     assert core.deadline_ms == 111
     assert len(step(core, Tick(111)).messages) == 2
+
+
+def test_a_server_that_has_just_started_asks_soon_and_often_for_one_time_out() -> None:
+    core, asked = make(term=3, hurries_at_start=True), []
+    for _ in range(40):
+        asked.append(core.deadline_ms)
+        assert step(core, Tick(core.deadline_ms)).of(PreVoteRequest)
+    waits = {later - earlier for earlier, later in pairwise([0, *asked])}
+    assert waits == {10, 100} and core.term == 3
+
+
+@pytest.mark.parametrize(
+    "news",
+    [Heartbeat(3, 2, 1, 0, 0, True), VoteRequest(4, 2, 1, 0, 0), PreVoteReply(4, 2, 1, True)],
+)
+def test_a_leader_or_an_election_ends_the_hurry_after_a_start(news) -> None:
+    core = make(term=3, hurries_at_start=True)
+    step(core, Tick(10), news)
+    assert core.deadline_ms >= 110
