@@ -234,8 +234,7 @@ def quarantined() -> tuple[LittleCluster, Server]:
 
 def test_apart_it_serves_nobody_votes_and_does_not_stand() -> None:
     cluster, victim = quarantined()
-    for server in cluster.servers.values():
-        server.cut = server.cut or server is cluster.leader()
+    cluster.leader().cut = True
     victim.start()
     (other,) = (s for s in cluster.servers.values() if s is not victim and not s.cut)
     cluster.pass_time(30.0, lambda: other.leads)
