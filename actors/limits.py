@@ -165,7 +165,8 @@ ALGORITHM_STEPS_HERE = 10_000_000
 # it runs all the same, and its COMMIT may fail. One thread may have begun both: it would wait for
 # itself.
 LOCK_SECONDS_MAX = 3.0
-# Ids touched by recent writes, kept to find conflicts of open explicit transactions.
+# Ids touched by recent writes, kept to find conflicts of open explicit transactions. Those of the
+# largest write are kept besides.
 TOUCHED_IDS_MAX = 2_000_000
 # Messages for the server loop that it has not taken; peers resend, so what is above is dropped.
 INBOX_MESSAGES_MAX = 10_000

@@ -42,8 +42,13 @@ class ConflictLog:
             self._latest.update(dict.fromkeys(keys, version))
         else:
             self._arrays += ((version, keys),)
-        while self._size > limits.TOUCHED_IDS_MAX:
+        while self._is_too_large():
             self.forget(self._recorded[0][0])
+
+    def _is_too_large(self) -> bool:
+        """The largest array does not count, or one huge write would conflict with all others."""
+        excess = self._size - limits.TOUCHED_IDS_MAX
+        return excess > 0 and all(len(keys) < excess for _, keys in self._arrays)
 
     def forget(self, version: int) -> None:
         """Forget the keys written up to ``version``.

@@ -80,6 +80,16 @@ def test_what_was_dropped_for_want_of_room_may_have_conflicted(
     assert not log.conflict(4, touching(ids(9), NONE))
 
 
+def test_one_huge_write_conflicts_only_with_what_it_has_touched(monkeypatch) -> None:
+    monkeypatch.setattr(limits, "TOUCHED_IDS_MAX", 1_500)
+    log = ConflictLog()
+    log.record(1, touching(ids(*range(10, 5_000))))
+    log.record(2, touching(ids(1)))
+    assert log.conflict(0, touching(ids(4_999))) and not log.conflict(0, touching(ids(9)))
+    log.record(3, touching(ids(*range(5_000, 9_000))))  # there is no room for two
+    assert log.conflict(0, touching(ids(9))) and not log.conflict(1, touching(ids(9)))
+
+
 def test_a_key_that_was_written_again_outlives_its_first_version() -> None:
     log = ConflictLog()
     for version in (1, 1, 2):
