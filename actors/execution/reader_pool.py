@@ -38,7 +38,7 @@ SWITCH_INTERVAL_SECONDS = 0.001
 LONG_SECONDS = 1.0
 # A task that has waited so long for a turn goes on without one.
 WAIT_SECONDS_MAX = 5.0
-# A thread without a task ends after so long. Until then glibc keeps the last few hundred objects
+# A thread without a task ends after so long. Until then malloc keeps the last few hundred objects
 # that the thread has freed, and after a large query each of them holds on to a page of memory.
 IDLE_SECONDS_MAX = 3.0
 
