@@ -145,12 +145,41 @@ def test_another_database_is_chosen(page: Any) -> None:
     sidebar.get_by_text("Invoice").wait_for(state="detached")
 
 
+def test_a_late_answer_does_not_replace_the_lists_of_a_later_one(page: Any) -> None:
+    held: dict[str, Any] = {}
+
+    def hold_the_first(route: Any) -> None:
+        statement = route.request.post_data_json["statement"]
+        if statement.startswith(("SHOW BRANCHES", "CALL db.stats")) and statement not in held:
+            held[statement] = route, route.fetch()
+        else:
+            route.fallback()
+
+    page.route("**/query/v2", hold_the_first)
+    run_query(page, "RETURN 1")
+    while len(held) < 2:
+        page.wait_for_timeout(20)
+    run_query(page, "CREATE (:Late); CREATE BRANCH late")
+    choice = page.get_by_label("Database", exact=True)
+    label = page.locator(".sidebar").get_by_text("Late", exact=True)
+    choice.wait_for()
+    label.wait_for()
+    for route, response in held.values():
+        route.fulfill(response=response)
+    page.unroute("**/query/v2", hold_the_first)
+    page.wait_for_timeout(300)
+    assert choice.is_visible() and label.is_visible()
+    run_query(page, "DROP BRANCH late; MATCH (n:Late) DELETE n")
+    choice.wait_for(state="hidden")
+
+
 def test_the_changes_of_a_branch(page: Any) -> None:
     run_query(
         page,
         """CREATE (:Part {name: 'kept'})-[:OLD]->(:Part {name: 'gone'}), (:Part {name: 'old'});
         CREATE BRANCH trial""",
     )
+    assert newest(page).get_by_role("alert").all_inner_texts() == []
     choice = page.get_by_label("Database", exact=True)
     choice.select_option("neo4j@trial")
     page.get_by_role("link", name="Changes").click()

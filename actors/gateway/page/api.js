@@ -90,6 +90,19 @@ export async function ask(statement, parameters = {}, options = {}) {
   );
 }
 
+/** Returns a function that awaits an answer, and gives null if a later one has overtaken it. */
+export function inOrder() {
+  let asked = 0;
+  let answered = 0;
+  return async (answer) => {
+    const number = ++asked;
+    const value = await answer;
+    if (number < answered) return null;
+    answered = number;
+    return value;
+  };
+}
+
 /** The numbers of this server's gateway, by name and labels. */
 export async function metrics() {
   const answer = await send("/metrics", {});

@@ -1,6 +1,6 @@
 // The names that the database has, for completion, for the sidebar and for the choice of colours.
 
-import { ask, chosen } from "./api.js";
+import { ask, chosen, inOrder } from "./api.js";
 
 const EMPTY = {
   nodeCount: 0,
@@ -12,6 +12,7 @@ const EMPTY = {
 export const catalog = { ...EMPTY, functions: [], procedures: [] };
 
 let described = ""; // the database that the catalog is about
+const unlessOvertaken = inOrder();
 
 /** Reads the names and counts from the database again. */
 export async function refreshCatalog() {
@@ -23,13 +24,15 @@ export async function refreshCatalog() {
   if (database === "system") return; // it has no graph
   const read = (statement) => ask(statement, {}, { read: true, database });
   const names = async (statement) => (await read(statement)).map((row) => row.name);
-  const [[{ data }], keys, functions, procedures] = await Promise.all([
+  const asked = Promise.all([
     read("CALL db.stats.retrieve('GRAPH COUNTS') YIELD data"),
     names("CALL db.propertyKeys() YIELD propertyKey RETURN propertyKey AS name"),
     catalog.functions.length ? catalog.functions : names("SHOW FUNCTIONS YIELD name"),
     catalog.procedures.length ? catalog.procedures : names("SHOW PROCEDURES YIELD name"),
   ]);
-  if (database !== described) return; // another one has been chosen meanwhile
+  const answers = await unlessOvertaken(asked);
+  if (!answers || database !== described) return; // another one may have been chosen meanwhile
+  const [[{ data }], keys, functions, procedures] = answers;
   const counts = (rows, key) =>
     new Map(rows.filter((row) => row[key]).map((row) => [row[key], row.count]));
   Object.assign(catalog, {

@@ -2,7 +2,7 @@
 //
 // The choice stands in the page's address as ?db=name, so it survives a reload and can be sent on.
 
-import { ON_SYSTEM, QueryFailed, ask, chosen } from "./api.js";
+import { ON_SYSTEM, QueryFailed, ask, chosen, inOrder } from "./api.js";
 import { fill, h } from "./dom.js";
 
 // A longer list is of no use to a person, who can name any database with :use.
@@ -21,6 +21,7 @@ export const databaseList = h("select", {
 
 let listed = [];
 let branches = [];
+const unlessOvertaken = inOrder();
 
 /** Whether this is the name of a branch, such as neo4j@trial. That of a past state has a colon. */
 export const isBranch = (name) => /@[^:]*$/.test(name);
@@ -60,8 +61,10 @@ export function choose(name) {
 export async function refreshDatabases() {
   const names = async (statement) => (await ask(statement, {}, ON_SYSTEM)).map((row) => row.name);
   // During a rolling upgrade, a server that knows no branches may get the request.
-  const noBranches = (error) => (error instanceof QueryFailed ? [] : Promise.reject(error));
-  [listed, branches] = await Promise.all([names(NAMES), names(BRANCHES).catch(noBranches)]);
+  const known = (error) => (error instanceof QueryFailed ? branches : Promise.reject(error));
+  const lists = await unlessOvertaken(Promise.all([names(NAMES), names(BRANCHES).catch(known)]));
+  if (!lists) return;
+  [listed, branches] = lists;
   fillList();
 }
 
