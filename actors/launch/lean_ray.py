@@ -31,6 +31,9 @@ _SESSION = "--session_dir="
 _NODE = "--node_id="
 _WORKERS = "--python_worker_command="
 _ENVIRONMENTS = "--runtime_env_agent_command="
+_STARTING = "--maximum_startup_concurrency="
+# Ray starts one worker for each core at a time. A fork mostly waits while it starts.
+_STARTING_FORKS_MIN = 8
 
 
 def leave_out_dashboard(*, alone: bool = False) -> None:
@@ -84,6 +87,8 @@ def with_quiet_agent(command: list[str], *, alone: bool = False) -> list[str]:
             word = f"{_ENVIRONMENTS}{shlex.join(waiting)} {word.removeprefix(_ENVIRONMENTS)}"
         elif forks and word.startswith(_WORKERS + python):
             word = _WORKERS + subprocess.list2cmdline(start) + word.removeprefix(_WORKERS + python)
+        elif forks and word.startswith(_STARTING):
+            word = f"{_STARTING}{max(float(word.removeprefix(_STARTING)), _STARTING_FORKS_MIN):.0f}"
         changed.append(word)
     return changed
 

@@ -74,9 +74,11 @@ class Forks:
 
     def prepare(self) -> None:
         """Import what workers need. Requests wait meanwhile."""
+        gc.disable()  # it would visit the growing heap again and again, and find little
         for module in self._modules:
             import_module(module)
         self._imported = _module_files()
+        gc.enable()
         gc.collect()
         gc.freeze()  # the collector touches no object from before, so its memory stays shared
 

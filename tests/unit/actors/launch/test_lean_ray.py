@@ -38,6 +38,13 @@ def test_a_node_gets_another_agent_and_workers_that_it_starts() -> None:
     assert shlex.split(command)[1:] == [*start, *usual]
 
 
+def test_a_small_node_starts_several_forks_at_once() -> None:
+    node = ["raylet", "--session_dir=/tmp/a", "--node_id=17", "--dashboard_agent_command=x"]
+    for usual, changed in ((1, 8), (32, 32)):
+        *_, word = with_quiet_agent([*node, f"--maximum_startup_concurrency={usual}"])
+        assert word == f"--maximum_startup_concurrency={changed}"
+
+
 def test_a_node_of_the_database_alone_prepares_no_environments() -> None:
     node = ["raylet", "--session_dir=/tmp/a b", "--node_id=17", "--dashboard_agent_command=x"]
     agent = "--runtime_env_agent_command=x y"
