@@ -38,7 +38,7 @@ log = structlog.get_logger()
 NICENESS = 3
 # Of strings and lists that were decoded from mapped files. A server keeps more, but every reader
 # would have a copy. A scan of more strings than this takes about half as long again.
-DECODED_BYTES_MAX = 8 * 2**20
+DECODED_BYTES_MAX = 4 * 2**20
 
 
 class ReaderActor:
