@@ -11,7 +11,8 @@ from tests.differential.compare import Difference, check_seed
 
 
 @pytest.mark.parametrize(
-    "first", [0, *(pytest.param(n, marks=pytest.mark.extended) for n in (10, 20))]
+    "first",
+    [0, pytest.param(10, marks=pytest.mark.extended), pytest.param(20, marks=pytest.mark.slow)],
 )
 def test_all_ways_give_the_same_answer(first: int) -> None:
     with_rows = sum(check_seed(seed) for seed in range(first, first + 10))

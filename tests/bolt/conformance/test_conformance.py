@@ -20,14 +20,14 @@ pytestmark = [pytest.mark.cluster, pytest.mark.extended]
 
 ALL = [scenario for scenarios in SCENARIOS.values() for scenario in scenarios]
 PART = 5
-# Maven reads about each of the Java driver's many versions, and Go compiles for over a minute.
-SLOW_TO_INSTALL = (("Java", "5.28"), ("Go", "5.28"))
+# Each line of a driver takes its time to install, and Go compiles for over a minute.
+SLOW_LINE = "5.28"
 CELLS = [
     pytest.param(
         column,
         scenario,
         id=f"{column.name}-{scenario.name}",
-        marks=[pytest.mark.slow] if (column.driver, column.line) in SLOW_TO_INSTALL else [],
+        marks=[pytest.mark.slow] if column.line == SLOW_LINE else [],
     )
     for number, column in enumerate(COLUMNS)
     for place, scenario in enumerate(ALL)
