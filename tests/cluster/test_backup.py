@@ -219,6 +219,7 @@ def test_into_a_directory_and_back(saved: Saved, cluster: Cluster) -> None:
     assert digests(cluster, saved.folder) == before
 
 
+@pytest.mark.slow
 def test_a_moment_after_a_change_of_leader(saved: Saved, cluster: Cluster) -> None:
     place = saved.folder / "moments"
     address = f"--address={cluster.address(1)}"
@@ -291,6 +292,7 @@ def send_backup(file: Path, run: Any) -> None:
         Uploader(replace=True).send(graph, run)
 
 
+@pytest.mark.slow
 def test_the_leader_dies_half_way(saved: Saved, cluster: Cluster) -> None:
     leader = cluster.wait_until_whole()
     follower = next(server for server in SERVERS if server != leader)

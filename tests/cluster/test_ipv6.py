@@ -32,6 +32,7 @@ pytestmark = [
 ]
 
 
+@pytest.mark.slow
 def test_two_hosts_form_a_cluster(place: Place) -> None:
     file = place.path / "coordination.json"
     file.write_text(json.dumps([[n, f"fd00::{n}", 7000 + n] for n in (1, 2, 3)]))

@@ -195,7 +195,7 @@ def executing(cluster: Cluster, follower: int) -> None:
 @pytest.mark.parametrize(
     ("number", "moment", "explicit"),
     [
-        pytest.param(1, executing, False, id="while it is executed"),
+        pytest.param(1, executing, False, id="while it is executed", marks=SLOW),
         pytest.param(2, follower_has(1), False, id="when the first piece has arrived", marks=SLOW),
         pytest.param(3, follower_has(MUCH), False, id="when much of it has arrived", marks=SLOW),
         pytest.param(4, executing, True, id="after COMMIT of many statements", marks=SLOW),

@@ -169,6 +169,7 @@ def test_a_killed_server_is_started_again_by_its_own_command(commands: Commands)
     assert all("after a kill" in names(commands, server, bookmarks) for server in SERVERS)
 
 
+@pytest.mark.slow
 def test_a_command_starts_itself_anew(commands: Commands) -> None:
     """As after an upgrade: it is another program then, in the same process."""
     commands.wait_until_whole()

@@ -326,6 +326,7 @@ with rayft.connect(directory="embedded", port=port) as db:
 """
 
 
+@pytest.mark.slow
 def test_an_embedded_database_beside_a_ray(python: Path) -> None:
     with Installed(python) as place:
         write_own_modules(place)

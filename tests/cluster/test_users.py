@@ -141,6 +141,7 @@ def test_tokens_and_impersonation_over_http(cluster: Cluster, issuer: Issuer) ->
     assert post(issuer.token(exp=1), who) == (401, "TokenExpired")
 
 
+@pytest.mark.slow
 def test_a_lost_password_and_a_restart(cluster: Cluster) -> None:
     """As docs/guides/users.md says: without the flag whoever is on the host is an administrator."""
     with cluster.driver() as driver:

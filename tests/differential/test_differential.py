@@ -10,10 +10,7 @@ from rayft.graph.cypher.rules.walk import bottom_up
 from tests.differential.compare import Difference, check_seed
 
 
-@pytest.mark.parametrize(
-    "first",
-    [0, pytest.param(10, marks=pytest.mark.extended), pytest.param(20, marks=pytest.mark.slow)],
-)
+@pytest.mark.parametrize("first", [0, *(pytest.param(n, marks=pytest.mark.slow) for n in (10, 20))])
 def test_all_ways_give_the_same_answer(first: int) -> None:
     with_rows = sum(check_seed(seed) for seed in range(first, first + 10))
     assert with_rows > 10, "most queries found nothing: they cannot tell a wrong plan"
