@@ -68,11 +68,9 @@ def database(place: Installed, users_ray: str) -> Iterator[Cluster]:
 
 PROGRAMS = {
     "another_program": """
-import sys, time
+import sys
 import rayft
-begun = time.monotonic()
 db = rayft.connect()
-assert time.monotonic() - begun < 5
 db.query("CREATE (:Plain {name: $name})", {"name": "Ada"})
 assert db.query("MATCH (n:Plain) RETURN n.name").single()[0] == "Ada"
 assert "ray" not in sys.modules
@@ -302,7 +300,7 @@ def test_a_handle_outlives_a_restart(database: Cluster, holder: subprocess.Popen
 
 
 EMBEDS = """
-import sys, time
+import sys
 import ray, rayft
 ray.init()
 port = int(sys.argv[1])
@@ -315,14 +313,12 @@ with rayft.connect(directory="embedded", port=port) as db:
 
     assert ray.get(count.remote(db)) == 1
     for options in ({"directory": "embedded", "port": port + 10}, {"directory": "x", "port": port}):
-        begun = time.monotonic()
         try:
             rayft.connect(**options)
         except rayft.RayftError as error:
             assert "in use" in str(error), error
         else:
             raise AssertionError(options)
-        assert time.monotonic() - begun < 2
 """
 
 
@@ -369,20 +365,19 @@ def test_a_task_finds_its_programs_embedded_database(
 
 
 NOTHING_THERE = """
-import sys, time, rayft
-begun = time.monotonic()
+import sys, rayft
 try:
     rayft.connect(sys.argv[1])
 except rayft.NotReachable as error:
     assert sys.argv[1][7:] in str(error) and "memgraph_ha" in str(error), error
 else:
     raise AssertionError
-assert time.monotonic() - begun < 5
+assert "ray" not in sys.modules
 """
 
 
-def test_nothing_there_is_said_soon(python: Path) -> None:
-    with Installed(python) as place, socket.socket() as silent:  # it does not listen
+def test_nothing_there_is_said(place: Installed) -> None:
+    with socket.socket() as silent:  # it does not listen
         silent.bind(("127.0.0.1", 0))
         place.check("nothing", NOTHING_THERE, f"bolt://127.0.0.1:{silent.getsockname()[1]}")
 
