@@ -27,7 +27,7 @@ format
          serializable transactions; a default language
 4        users' functions that require a right; addresses and nested metadata in the change log;
          typed requests between gateways and servers (``rpc/codec.py``); reports of memory;
-         vouching; several databases
+         vouching; several databases; staged write sets
 =======  ===========================================================================================
 
 What travels as a Python object, because it holds handles of actors, is a dataclass whose fields are
@@ -67,6 +67,7 @@ __all__ = [
     "ROLES",
     "SEARCHED_INDEXES",
     "SERIALIZABLE_TRANSACTIONS",
+    "STAGED_WRITES",
     "TIMED_ENTRIES",
     "TYPED_MESSAGES",
     "VOUCHING",
@@ -125,6 +126,8 @@ DATABASES = 4
 PROJECTIONS = 4
 # From here on a snapshot is a checkpoint in mapped files (``storage/checkpoint.py``).
 CHECKPOINTS = 4
+# From here on a large write set may come in parts between other entries (``staging.py``).
+STAGED_WRITES = 4
 
 
 def require(needed: int, in_force: int, what: str) -> None:

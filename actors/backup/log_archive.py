@@ -21,8 +21,8 @@ from datetime import UTC, datetime, timedelta
 from rayft.actors.backup.file_names import log_name_at, made_at
 from rayft.actors.backup.files import HEAD_BYTES_MAX, BackupRefused
 from rayft.actors.backup.locations import Location
-from rayft.actors.raft.messages import Entry, EntryKind
-from rayft.actors.state_machine.committed_entries import CommandAssembler
+from rayft.actors.raft.messages import Entry
+from rayft.actors.state_machine.committed_entries import CommandAssembler, whole_count
 from rayft.actors.state_machine.log_commands import is_reset
 from rayft.actors.storage.backup_file import BackupHead
 from rayft.actors.storage.log_file import (
@@ -243,10 +243,11 @@ class LogArchiver:
         self._head = replace(last, after=last.last, count=0, earliest_ms=0, latest_ms=0)
 
     def _write(self, *, even_if_empty: bool = False) -> None:
-        """Write all whole commands that came. If that fails, they wait."""
-        end = len(self._fresh)
-        while end and self._fresh[end - 1].kind == EntryKind.FRAGMENT:
-            end -= 1
+        """Write all whole commands that came. If that fails, they wait.
+
+        So the parts of a staged write set are in one file with their transaction.
+        """
+        end = whole_count(self._fresh)
         if not end and not even_if_empty:
             return
         ready = self._fresh[:end]

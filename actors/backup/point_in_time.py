@@ -29,6 +29,7 @@ from rayft.actors.backup.saved import SavedBackup
 from rayft.actors.backup.scratch import Scratch
 from rayft.actors.databases.directory import FIRST, DatabaseRecord, Directory
 from rayft.actors.raft.messages import Entry
+from rayft.actors.state_machine import log_commands
 from rayft.actors.state_machine.committed_entries import CommandAssembler
 from rayft.actors.state_machine.replica import Replica
 from rayft.actors.storage.backup_file import (
@@ -199,6 +200,7 @@ def replay(
     replica.applied_index = plan.after
     replica.begin_pasts()  # a reset in the log names an earlier state
     try:
+        _stage_earlier_parts(replica, location, plan)
         for entry in _entries(location, plan.files, plan.after):
             if entry.index > cut:
                 break
@@ -210,6 +212,16 @@ def replay(
     except GraphError as error:
         raise BackupRefused(f"the archived log cannot be applied: {error.message}") from error
     return replica
+
+
+def _stage_earlier_parts(replica: Replica, location: Location, plan: Plan) -> None:
+    """Stage the parts from before the backup, whose transaction may come after it."""
+    entries = _entries(location, plan.files[:1], 0)
+    for command in CommandAssembler().of(entry for entry in entries if entry.index <= plan.after):
+        if log_commands.is_staged_part(command.payload):
+            part = log_commands.decode(command.payload)
+            assert isinstance(part, log_commands.StagedPart)
+            replica.staged.add(part, 0)
 
 
 def write_replayed(file: BinaryIO, replica: Replica, made: BackupHead, moment: datetime) -> None:

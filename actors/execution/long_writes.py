@@ -63,6 +63,7 @@ class Attempt:
     missed_bytes: int = 0
     missed_work: int = 0
     finished: bool = False
+    has_had_turn: bool = False  # in the writer, after it has finished
     error: Exception | None = None
     result: Result | None = None  # of an autocommit statement
     write_set: WriteSet = field(default_factory=WriteSet)

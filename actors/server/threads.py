@@ -260,6 +260,7 @@ class MachineThread:
         self._last = threading.Event()  # the snapshot before the end is there, or not wanted
         self._ending = False
         self._saving = False
+        self._awaits_whole = False  # a snapshot is due, and the replica is amid a transaction
         self._snapshot_did_not_fit = False  # the last snapshot that was due did not fit on the disk
         self._wanted = 0  # somebody needs a snapshot of at least this index
         self._spawn = spawn
@@ -286,18 +287,23 @@ class MachineThread:
     # ----------------------------------------------------------------- server.Machine
 
     def apply(self, entries: Sequence[Entry]) -> None:
-        def task() -> None:
-            started = self._clock()
-            self.machine.apply(entries)
-            self._applied_at = self._clock()
-            self._compaction.work_seconds += self._applied_at - started
-            self._compaction.applied(entries)
-            self._maybe_save()
-
+        task = partial(self._apply, entries)
         if self.machine.may_put_off(entries):
             self.worker.submit_later(task)
         else:
             self.worker.submit(task)
+
+    def _apply(self, entries: Sequence[Entry]) -> None:
+        """Apply entries; singly while a snapshot waits for the end of a large transaction."""
+        done = 0
+        while done < len(entries):
+            some = entries[done : done + 1] if self._awaits_whole else entries[done:]
+            started, done = self._clock(), done + len(some)
+            self.machine.apply(some)
+            self._applied_at = self._clock()
+            self._compaction.work_seconds += self._applied_at - started
+            self._compaction.applied(some)
+            self._maybe_save()
 
     def _turn(self) -> float:
         """Let the state machine execute the waiting writes, and count their time."""
@@ -389,6 +395,7 @@ class MachineThread:
 
     def _maybe_save(self) -> None:
         replica, compaction = self.machine.replica, self._compaction
+        self._awaits_whole = False
         compaction.incremental = (
             replica.format >= formats.CHECKPOINTS
             and self.machine.has_graph
@@ -412,6 +419,7 @@ class MachineThread:
             return
         captured = self.machine.replica.capture()
         if captured is None:
+            self._awaits_whole = True
             return
         self._saving = True
         self._freed_bytes = self._compaction.begin()

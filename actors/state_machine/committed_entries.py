@@ -19,7 +19,14 @@ from rayft.actors.raft.log import RaftLog
 from rayft.actors.raft.messages import Entry, EntryKind
 from rayft.actors.state_machine import log_commands
 
-__all__ = ["Command", "CommandAssembler", "EntriesAsked", "EntriesFound", "find_entries"]
+__all__ = [
+    "Command",
+    "CommandAssembler",
+    "EntriesAsked",
+    "EntriesFound",
+    "find_entries",
+    "whole_count",
+]
 
 ENTRIES_MAX = 100_000
 
@@ -61,6 +68,20 @@ def find_entries(log: RaftLog, asked: EntriesAsked) -> EntriesFound:
         entries = log.slice(asked.after + 1, committed, asked.bytes_max, ENTRIES_MAX)
         amid = asked.after > log.base_index and log.entry(asked.after).kind == EntryKind.FRAGMENT
     return EntriesFound(entries, committed, begin, amid)
+
+
+def whole_count(entries: Iterable[Entry]) -> int:
+    """How many of the first entries leave no fragments and no staged bytes for later ones."""
+    count, amid, staged = 0, False, False
+    for place, entry in enumerate(entries, 1):
+        if entry.kind == EntryKind.NOOP:
+            amid = staged = False
+        elif entry.kind != EntryKind.CONFIG:
+            staged = staged if amid else log_commands.leaves_staged(entry.data, before=staged)
+            amid = entry.kind == EntryKind.FRAGMENT
+        if not (amid or staged):
+            count = place
+    return count
 
 
 @dataclass(frozen=True, slots=True)

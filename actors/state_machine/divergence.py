@@ -28,6 +28,7 @@ import threading
 from collections import Counter
 from collections.abc import Callable, Collection, Sequence
 from dataclasses import dataclass
+from math import inf
 
 import structlog
 
@@ -53,6 +54,9 @@ PATIENCE_SECONDS = 60.0
 # to the next one grows in proportion, up to a limit.
 CHEAP_SECONDS = 0.3
 STRETCH_MAX = 60.0
+# Within the same limit, the interval begins anew at each entry of this size. A digest would take
+# the processor from a bulk write, and keep in memory what that replaces.
+BULK_ENTRY_BYTES = 128 * 1024
 
 
 def _joined(digests: list[bytes]) -> bytes:
@@ -106,6 +110,7 @@ class DigestWatch:
         # The state machine's alone.
         self._asked_at = 0  # index of the newest DigestAsked
         self._asked_when = clock()
+        self._bulk_when = -inf
         self._closed = 0  # index of the newest verdict
         self._agreed: dict[int, tuple[bytes, int]] = {}  # verdicts before the own digest was there
         self._reports: dict[int, dict[int, bytes]] = {}  # of voters, by index
@@ -119,6 +124,11 @@ class DigestWatch:
         return self._undecided
 
     # ----------------------------------------------------------------- what the log says
+
+    def applying(self, entry_bytes: int) -> None:
+        """Note the size of a log entry that is about to be applied."""
+        if entry_bytes >= BULK_ENTRY_BYTES:
+            self._bulk_when = self._clock()
 
     def asked(self, index: int, *roots: Root | StoredRoot) -> None:
         """Start computing the one digest of ``roots``, the graphs as of log index ``index``."""
@@ -212,11 +222,12 @@ class DigestWatch:
 
     def due(self, applied_index: int) -> bool:
         """Whether the leader should ask for digests."""
-        waited = self._clock() - self._asked_when
-        open_ = self._asked_at > self._closed
+        now = self._clock()
+        waited, open_ = now - self._asked_when, self._asked_at > self._closed
         return (
             applied_index - self._asked_at >= self._entries
             and waited >= self._seconds * self._stretch
+            and (now - self._bulk_when >= self._seconds or waited >= self._seconds * STRETCH_MAX)
             and (not open_ or waited >= PATIENCE_SECONDS)
         )
 

@@ -73,11 +73,11 @@ class LogArchiving:
         # Who has more than there is keeps another cluster's log, and learns it from the answer.
         if 0 < index <= replica.applied_index:
             self._note(LogArchived(index, time_ms))
-        cluster_id = replica.cluster_id
+        cluster_id, whole_index = replica.cluster_id, replica.whole_index
 
         def answer(found: EntriesFound) -> None:
             packed = None if found.entries is None else encode_entries(_without_users(found))
-            row = [cluster_id, found.begin, packed]
+            row = [cluster_id, min(found.begin, whole_index), packed]
             body = _PACKER.pack([["cluster", "begin", "entries"], [row]])
             executor.reply(context, context.reply(body=body))
 

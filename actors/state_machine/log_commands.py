@@ -31,6 +31,10 @@ A COMMAND entry's payload is, in a versioned binary form of our own::
     kind 19, branch merged:   length u32 | the payload of kind 16 that renews the branch; then write
                               sets for its parent as in kind 1, which are applied first
     kind 20, past changed:    one transaction's id as in kind 1, JSON (``PastChange``)
+    kind 21, staged part:     offset u64, bytes of a write set (``staging.py``). Without bytes it
+                              only discards the parts before it
+    kind 22, staged transactions: size u64; then the payload of kind 1, 5 or 15, whose first write
+                              set is empty and stands for the staged bytes, which have that size
 
 The other kinds that concern a graph are about the database with the number 0.
 
@@ -81,6 +85,7 @@ __all__ = [
     "RestoreDropped",
     "RestoreEnded",
     "RestorePart",
+    "StagedPart",
     "TransactionId",
     "Transactions",
     "UsersChanged",
@@ -95,6 +100,7 @@ __all__ = [
     "encode_function",
     "encode_language",
     "encode_merge",
+    "encode_part",
     "encode_past",
     "encode_restore",
     "encode_transactions",
@@ -102,8 +108,11 @@ __all__ = [
     "is_about_users",
     "is_reset",
     "is_restore_end",
+    "is_staged_part",
+    "is_staged_transactions",
     "is_transactions",
     "join",
+    "leaves_staged",
     "split",
     "time_of",
 ]
@@ -134,11 +143,16 @@ _KIND_DIGESTS_ASKED = 17
 _KIND_RESTORED_IN = 18
 _KIND_MERGED = 19
 _KIND_PAST = 20
+_KIND_STAGED_PART = 21
+_KIND_STAGED = 22
 _TIMED = bytes((VERSION, _KIND_TIMED))  # how a payload with a time begins
 _ABOUT_USERS = bytes((VERSION, _KIND_USERS))
-_TRANSACTIONS = tuple(
+_STAGED_PART = bytes((VERSION, _KIND_STAGED_PART))
+_STAGED = bytes((VERSION, _KIND_STAGED))
+_WHOLE_TRANSACTIONS = tuple(
     bytes((VERSION, kind)) for kind in (_KIND_TRANSACTIONS, _KIND_NAMED, _KIND_IN_DATABASES)
 )
+_TRANSACTIONS = (*_WHOLE_TRANSACTIONS, _STAGED)
 # The format that a kind of entry came with; those that are not here can be read by all versions.
 # (Whoever calls ``split`` with a time looks at the format.)
 FIRST_FORMATS = {
@@ -152,6 +166,8 @@ FIRST_FORMATS = {
     _KIND_RESTORED_IN: formats.DATABASES,
     _KIND_MERGED: formats.DATABASES,
     _KIND_PAST: formats.DATABASES,
+    _KIND_STAGED_PART: formats.STAGED_WRITES,
+    _KIND_STAGED: formats.STAGED_WRITES,
 }
 _HEAD = struct.Struct("<BB")
 _COUNT = struct.Struct("<I")
@@ -163,6 +179,7 @@ _RESTORE_NAME_BYTES = 16
 _FORMAT = struct.Struct("<H")
 _TIME = struct.Struct("<BBQ")
 _PAIR = struct.Struct("<QQ")
+_SIZED = struct.Struct("<BBQ")
 
 
 class TransactionId(NamedTuple):
@@ -196,6 +213,15 @@ class Transactions:
     write_sets: tuple[bytes, ...]
     names: tuple[Named, ...] = ()
     databases: tuple[int, ...] = ()  # the number for each write set; empty if all are 0
+    staged_bytes: int = 0  # the size of the first write set, if that was staged and is empty here
+
+
+@dataclass(frozen=True, slots=True)
+class StagedPart:
+    """The log command with a part of a large write set, whose transaction comes later."""
+
+    offset: int
+    data: memoryview
 
 
 @dataclass(frozen=True, slots=True)
@@ -333,6 +359,7 @@ class LogArchived:
 RestoreCommand = RestorePart | RestoreEnded | RestoreDropped
 Command = (
     Transactions
+    | StagedPart
     | ClusterNamed
     | DigestAsked
     | DigestAgreed
@@ -353,9 +380,17 @@ def encode_transactions(
     write_sets: Sequence[bytes],
     names: Sequence[Named] = (),
     databases: Sequence[int] = (),
+    *,
+    staged: bool = False,
 ) -> bytes:
-    """Encode a batch. ``databases`` has the number of each write set's database."""
+    """Encode a batch. ``databases`` has the number of each write set's database.
+
+    ``staged`` says that the first write set is in the log already.
+    """
     parts = []
+    if staged:
+        parts.append(_SIZED.pack(VERSION, _KIND_STAGED, len(write_sets[0])))
+        write_sets = [b"", *write_sets[1:]]
     if any(databases):
         parts.append(_HEAD.pack(VERSION, _KIND_IN_DATABASES))
         parts += map(_COUNT.pack, (len(databases), *databases))
@@ -369,6 +404,11 @@ def encode_transactions(
         parts.append(_COUNT.pack(len(write_set)))
         parts.append(write_set)
     return b"".join(parts)
+
+
+def encode_part(part: StagedPart) -> bytes:
+    """Encode the command that stages a part of a write set."""
+    return _SIZED.pack(VERSION, _KIND_STAGED_PART, part.offset) + part.data
 
 
 def encode_cluster(cluster_id: str, format: int = formats.OLDEST) -> bytes:
@@ -515,9 +555,34 @@ def time_of(data: bytes) -> int:
     return join([data[: _TIME.size]])[1]
 
 
+def _start_of(data: bytes) -> int:
+    """Where the payload begins in an entry, or in the first of several."""
+    return _TIME.size if data.startswith(_TIMED) else 0
+
+
 def is_about_users(data: bytes) -> bool:
     """Whether an entry, or the first of several, holds users and hashes of their passwords."""
-    return data.startswith(_ABOUT_USERS, _TIME.size if data.startswith(_TIMED) else 0)
+    return data.startswith(_ABOUT_USERS, _start_of(data))
+
+
+def is_staged_part(payload: bytes) -> bool:
+    return payload.startswith(_STAGED_PART)
+
+
+def is_staged_transactions(data: bytes) -> bool:
+    """Whether an entry, or the first of several, holds the transaction of the staged bytes."""
+    return data.startswith(_STAGED, _start_of(data))
+
+
+def leaves_staged(data: bytes, *, before: bool) -> bool:
+    """Whether bytes are staged after the command that begins with this entry.
+
+    ``before`` says whether any were before it.
+    """
+    start = _start_of(data)
+    if data.startswith(_STAGED_PART, start):
+        return len(data) > start + _SIZED.size
+    return before and not is_staged_transactions(data)
 
 
 def is_reset(payload: bytes) -> bool:
@@ -533,7 +598,7 @@ def is_restore_end(payload: bytes) -> bool:
 
 def is_transactions(data: bytes) -> bool:
     """Whether an entry, or the first of several, holds clients' transactions."""
-    return data.startswith(_TRANSACTIONS, _TIME.size if data.startswith(_TIMED) else 0)
+    return data.startswith(_TRANSACTIONS, _start_of(data))
 
 
 def _decode_cluster(payload: bytes) -> ClusterNamed:
@@ -589,6 +654,18 @@ def _decode_in_databases(payload: bytes) -> Transactions:
     if len(found.write_sets) != count:
         raise CorruptionError("a log entry is damaged: a write set has no database")
     return Transactions(found.ids, found.write_sets, found.names, numbers)
+
+
+def _decode_staged(payload: bytes) -> Transactions:
+    size, rest = _SIZED.unpack_from(payload)[2], payload[_SIZED.size :]
+    found = decode(rest) if rest.startswith(_WHOLE_TRANSACTIONS) else None
+    if not isinstance(found, Transactions) or found.write_sets[:1] != (b"",) or not size:
+        raise CorruptionError("a log entry is damaged: it has no place for a staged write set")
+    return replace(found, staged_bytes=size)
+
+
+def _decode_staged_part(payload: bytes) -> StagedPart:
+    return StagedPart(_SIZED.unpack_from(payload)[2], memoryview(payload)[_SIZED.size :])
 
 
 def _decode_change(
@@ -723,4 +800,6 @@ _DECODERS: dict[int, Callable[[bytes], Command]] = {
     _KIND_RESTORED_IN: _decode_restored_in,
     _KIND_MERGED: _decode_merge,
     _KIND_PAST: lambda payload: PastChanged(*_decode_change(payload, PastChange.decode)),
+    _KIND_STAGED_PART: _decode_staged_part,
+    _KIND_STAGED: _decode_staged,
 }

@@ -18,7 +18,7 @@ from __future__ import annotations
 
 from collections import deque
 from collections.abc import Iterable, Mapping, Sequence
-from dataclasses import dataclass
+from dataclasses import dataclass, replace
 from itertools import repeat
 from typing import Any
 from uuid import UUID
@@ -50,12 +50,14 @@ from rayft.actors.state_machine.log_commands import (
     RestoreDropped,
     RestoreEnded,
     RestorePart,
+    StagedPart,
     TransactionId,
     Transactions,
     UsersChanged,
 )
 from rayft.actors.state_machine.outcomes import OutcomeTable
 from rayft.actors.state_machine.restore_parts import RestoreParts
+from rayft.actors.state_machine.staging import StagedBytes
 from rayft.actors.storage.roots import Roots, opened
 from rayft.actors.storage.snapshots import FORMATS, SnapshotMeta
 from rayft.graph.errors import CorruptionError, GraphError
@@ -105,6 +107,7 @@ class Replica:
         # What the entry applied last says about digests of the graph.
         self.check: DigestAsked | DigestAgreed | None = None
         self.restore_parts = RestoreParts()
+        self.staged = StagedBytes()
         # What users have registered, by name; never changed in place.
         self.functions: Mapping[str, bytes] = {}
         self.users = Users()
@@ -112,6 +115,7 @@ class Replica:
         self._led: dict[Database, None] = {}  # those that this leader has used in its term
         self._fragments: list[bytes] = []
         self._time_ms = 0  # when the command that is being applied was proposed
+        self._command_after = 0  # the index before its first entry
 
     # ----------------------------------------------------------------- reading
 
@@ -142,6 +146,11 @@ class Replica:
         """The newest applied index that is not in the middle of a fragmented command."""
         return self.applied_index - len(self._fragments)
 
+    @property
+    def whole_index(self) -> int:
+        """The newest applied index behind which no entry needs an earlier one's bytes."""
+        return self.staged.after if self.staged.size else self.command_index
+
     # ----------------------------------------------------------------- the log
 
     def apply(self, entry: Entry) -> Speculation | None:
@@ -155,6 +164,7 @@ class Replica:
             self.membership = entry.data
         elif entry.kind is EntryKind.NOOP:
             self._fragments.clear()  # what a lost leader left unfinished
+            self.staged.clear()
             self.restore_parts.clear()
         elif entry.kind is EntryKind.FRAGMENT:
             # Kept even if ours: leadership may be lost before the command is complete.
@@ -163,13 +173,17 @@ class Replica:
             return self._complete(entry)
         else:
             payload, self._time_ms = log_commands.join([*self._fragments, entry.data])
-            self._fragments.clear()
+            self._end_fragments()
             self._apply_payload(payload, entry.index)
         return None
 
+    def _end_fragments(self) -> None:
+        self._command_after = self.command_index - 1
+        self._fragments.clear()
+
     def _complete(self, entry: Entry) -> Speculation:
         self._time_ms = log_commands.time_of(self._fragments[0] if self._fragments else entry.data)
-        self._fragments.clear()
+        self._end_fragments()
         speculation = self.pending.popleft()
         for database, (root, version) in speculation.views.items():
             database.set_view(root, version, entry.index, entry.term)
@@ -181,13 +195,23 @@ class Replica:
             command = log_commands.decode(speculation.payload, self.newest_format)
             self._apply_command(command, entry.index, ours=True)
         elif self.pasts and any(self.pasts.get(one.record.number) for one in speculation.views):
-            command = log_commands.decode(speculation.payload, self.newest_format)
+            command = self._decode(speculation.payload)
             assert isinstance(command, Transactions), "only a batch has ids"
             self._record(command.write_sets, command.databases or repeat(0), ours=True)
+        elif self.staged.size and log_commands.is_staged_transactions(speculation.payload):
+            self.staged.clear()
         return speculation
 
-    def _apply_payload(self, payload: bytes, index: int) -> None:
+    def _decode(self, payload: bytes) -> Command:
+        """Decode a command that is being applied, and put a staged write set in its place."""
         command = log_commands.decode(payload, self.newest_format)
+        if isinstance(command, Transactions) and command.staged_bytes:
+            write_sets = (self.staged.take(command.staged_bytes), *command.write_sets[1:])
+            return replace(command, write_sets=write_sets)
+        return command
+
+    def _apply_payload(self, payload: bytes, index: int) -> None:
+        command = self._decode(payload)
         if not isinstance(command, Transactions):
             self._apply_command(command, index)
             return
@@ -226,7 +250,9 @@ class Replica:
 
         ``ours`` says that this leader proposed it, so that its graph is in the view already.
         """
-        if isinstance(command, RestorePart):
+        if isinstance(command, StagedPart):
+            self.staged.add(command, self._command_after)
+        elif isinstance(command, RestorePart):
             self.restore_parts.add(command)
         elif isinstance(command, RestoreEnded):
             if not ours:
@@ -439,7 +465,7 @@ class Replica:
 
     def capture(self) -> tuple[SnapshotMeta, Roots] | None:
         """The contents of a snapshot of this moment; None amid a command or an image's upload."""
-        if self._fragments or self.restore_parts.parts:
+        if self.whole_index < self.applied_index or self.restore_parts.parts:
             return None
         self.pasts.save()
         default = self.database.record
@@ -483,6 +509,7 @@ class Replica:
             self.databases.restore(Directory((first,)), {0: root})
         self.pasts.restore(self.databases.directory)
         self._fragments.clear()
+        self.staged.clear()
         self.restore_parts.restore(roots)
         self.applied_index = meta.index
         self.applied_term = meta.term

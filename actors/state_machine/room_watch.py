@@ -211,12 +211,18 @@ class RoomWatch:
 
     def admit(self, database: Database, write_set: WriteSet, encoded_bytes: int) -> None:
         """Reserve memory for a write set before it is proposed, or raise ``GraphError``."""
-        if encoded_bytes > SMALL_ENCODED_BYTES or self._pool.refusing or write_set.has_schema:
-            growth = growth_bytes(database.head, write_set)
-            if growth:
-                self.reserve(max(growth, encoded_bytes), encoded_bytes)
-            elif encoded_bytes > _MIB:
-                self._check_removal(_APPLIED_PER_BYTE * encoded_bytes)
+        asks = encoded_bytes > SMALL_ENCODED_BYTES or self._pool.refusing or write_set.has_schema
+        if asks and (size_bytes := self.check(database, write_set, encoded_bytes)):
+            self.reserve(size_bytes, encoded_bytes)
+
+    def check(self, database: Database, write_set: WriteSet, encoded_bytes: int) -> int:
+        """Return the bytes that a write set adds, or raise ``GraphError`` if they have no room."""
+        if growth := growth_bytes(database.head, write_set):
+            growth = max(growth, encoded_bytes)
+            self.check_growth(growth)
+        elif encoded_bytes > _MIB:
+            self._check_removal(_APPLIED_PER_BYTE * encoded_bytes)
+        return growth
 
     def _check_removal(self, size_bytes: int) -> None:
         """Raise ``GraphError`` if a voter lacks the memory to apply a write that only deletes."""

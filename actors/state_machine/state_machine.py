@@ -124,7 +124,11 @@ class StateMachine:
         if sheds := self.replica.soft_state.leader not in (0, self.host.server_id):
             self.reading.begin_applying()
         for entry in entries:
-            self.executor.memory.applying(len(entry.data))
+            staged = self.replica.staged.size
+            is_end = staged and log_commands.is_staged_transactions(entry.data)
+            size = len(entry.data) + (staged if is_end else 0)
+            self.executor.memory.applying(size)
+            self.watch.applying(size)
             speculation = self._apply_one(entry)
             if speculation is not None:
                 replies += self.writer.committed(speculation, entry.index)

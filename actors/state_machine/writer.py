@@ -11,7 +11,7 @@ executed while a change of the directory is on its way, so none can follow its d
 
 A write that takes long leaves the queue, and comes back when it has run beside the others
 (``execution/long_writes.py``). If it has many bytes, the writes that wait by then go before it, in
-an entry of their own. So none waits for two large entries to be replicated.
+an entry of their own. If it has some megabytes, others go on between its parts (``staging.py``).
 
 Of the transactions with one idempotency key at most one is ever executed. A key is looked up in
 what is committed, in what is proposed, and in the batch itself. So it is decided here, once, in the
@@ -45,9 +45,10 @@ from rayft.actors.state_machine import log_commands
 from rayft.actors.state_machine.cdc import ChangeStream, WriteSets
 from rayft.actors.state_machine.events import Proposal
 from rayft.actors.state_machine.host import Host
-from rayft.actors.state_machine.log_commands import Named, TransactionId
+from rayft.actors.state_machine.log_commands import Named, StagedPart, TransactionId
 from rayft.actors.state_machine.replica import Replica, Speculation
 from rayft.actors.state_machine.room_watch import RoomWatch
+from rayft.actors.state_machine.staging import Staging
 from rayft.graph.branches.prepared_merge import PreparedMerge
 from rayft.graph.errors import (
     ConflictError,
@@ -111,11 +112,12 @@ class _Batch:
         """What the batch has written to the database whose turn it is."""
         return self.written[self.database]
 
-    def encode(self) -> bytes:
+    def encode(self, staging: Staging) -> bytes:
         keys = [Named(key, committed) for key, committed in self.keys.items()]
         encoded = [data for found in self.written.values() for _, data in found]
         numbers = [db.record.number for db, found in self.written.items() for _ in found]
-        return log_commands.encode_transactions(self.ids, encoded, keys, numbers)
+        staged = bool(encoded) and staging.has_whole(encoded[0])
+        return log_commands.encode_transactions(self.ids, encoded, keys, numbers, staged=staged)
 
     def fail(self, context: RequestContext, error: BaseException) -> None:
         reply = failure(context.request, error)
@@ -158,6 +160,8 @@ class Writer:
         self.room = RoomWatch(replica, host, executor.memory, self._clock)
         self._generation = 0  # see ``Proposal``
         self._committed_at = -inf
+        self._staging = Staging()
+        self._others_at = -inf  # when a batch without a long write was last proposed
 
     # ----------------------------------------------------------------- the queue
 
@@ -210,22 +214,65 @@ class Writer:
             if finished is None:
                 if delay := self._group_commit_delay():
                     break
+            elif self._is_to_stage(finished):
+                if self.waiting:
+                    self._execute(self._next_batch())
+                self.propose(log_commands.encode_part(self._staging.next_part()))
+                continue
             elif self.waiting and not finished.has_yielded and _is_large(finished):
                 finished.has_yielded, finished = True, None
             else:
                 long_writes.writes.remove(finished)
                 self._release()
-            with self._mutex:
-                count = min(len(self.waiting), limits.WRITE_BATCH_MAX)
-                contexts = [self.waiting.popleft() for _ in range(count)]
-                self.waiting_bytes -= sum([context.request.size for context in contexts])
-                self._ahead, self._busy = max(self._ahead - count, 0), _busy_databases(contexts)
-            self._released = max(self._released - count, 0)
-            self._execute(contexts, finished)
+            self._execute(self._next_batch(), finished)
         # What one long write has held goes before the next one, or it might never have its turn.
         if long_writes.writes and not (self._released and self.waiting):
             long_writes.start_queued()
         return delay
+
+    def _next_batch(self) -> list[RequestContext]:
+        """Take the writes of one batch from the queue."""
+        with self._mutex:
+            count = min(len(self.waiting), limits.WRITE_BATCH_MAX)
+            contexts = [self.waiting.popleft() for _ in range(count)]
+            self.waiting_bytes -= sum([context.request.size for context in contexts])
+            self._ahead, self._busy = max(self._ahead - count, 0), _busy_databases(contexts)
+        self._released = max(self._released - count, 0)
+        return contexts
+
+    def _is_to_stage(self, write: LongWrite) -> bool:
+        """Whether a part of a finished write is to be proposed next. The first call decides."""
+        attempt = _attempt_of(write)
+        if not attempt.has_had_turn:
+            attempt.has_had_turn = True
+            if self._gains_by_staging(write.context.database, attempt):
+                self._staging.begin(attempt)
+        return self._staging.lacks_parts_of(attempt)
+
+    def _gains_by_staging(self, database: Database, attempt: Attempt) -> bool:
+        """Whether others would wait for a write set, which the log will take as it is encoded."""
+        size = len(attempt.encoded)
+        has_others = self.waiting or self._clock() - self._others_at < limits.OTHER_WRITES_SECONDS
+        if not has_others or size <= 2 * limits.STAGED_PART_BYTES:
+            return False
+        if self._replica.format < formats.STAGED_WRITES or self.room.disk_refusal:
+            return False
+        if attempt.error is not None or not database.is_open or self._changes.captures(database):
+            return False
+        try:
+            _check_size(size)
+            self.room.check(database, attempt.write_set, size)
+        except GraphError:
+            return False  # it is refused when it is executed
+        return True
+
+    def _discard_staged(self) -> None:
+        """Have the servers discard parts whose write cannot go on, since they hold up snapshots."""
+        ready = self.long_writes.ready()
+        if ready is None or ready.attempt is not self._staging.attempt:
+            self._staging.end()
+            if self._replica.staged.size and self.has_room():
+                self.propose(log_commands.encode_part(StagedPart(0, memoryview(b""))))
 
     def _group_commit_delay(self) -> float:
         """For how many seconds the waiting writes are to wait for further ones; 0 for none.
@@ -255,6 +302,7 @@ class Writer:
         if overdue := self.long_writes.take_overdue(now):
             self._executor.reply_all([(c, failure(c.request, error)) for c, error in overdue])
             self._release()
+        self._discard_staged()
         if self.is_late():
             self._refuse(self._take(lambda _: True), Status.OVERLOADED)
         elif not self._replica.leading_term:  # a new leader cannot commit its first entry
@@ -295,7 +343,11 @@ class Writer:
             self._run_statements(batch)
         if batch.answers:
             written = [database for database in batch.written if not database.dropped]
-            self.propose(batch.encode(), batch.answers, batch, written)
+            self.propose(batch.encode(self._staging), batch.answers, batch, written)
+            if finished is None:
+                self._others_at = self._clock()
+        if finished is not None and finished.attempt is self._staging.attempt:
+            self._staging.end()
         self._executor.reply_all(batch.at_once)
 
     def _by_database(
@@ -675,7 +727,7 @@ class Writer:
         replica = self._replica
         is_needed = replica.applied_index + 1 == index and not replica.pending
         if is_needed and self.has_room() and not self.room.disk_refusal:
-            self.propose(_Batch(replica.databases.system).encode())
+            self.propose(log_commands.encode_transactions((), ()))
 
     def propose_directory(
         self, payload: bytes, answers: Sequence[Answer], written: Iterable[Database] = ()
@@ -714,6 +766,7 @@ class Writer:
     def refused(self, version: int, reason: RefusalReason) -> None:
         """Undo a proposal that was not appended, and all later ones, which build on it."""
         self._generation += 1
+        self._staging.end()
         status = Status.OVERLOADED if reason is RefusalReason.OVERLOADED else Status.NOT_LEADER
         undone = self._replica.take_back(version)
         self._refuse(_contexts(undone), status)
@@ -723,6 +776,7 @@ class Writer:
     def stop_leading(self) -> None:
         """Drop the pending proposals unanswered: only the next leader can tell their outcome."""
         self._generation += 1
+        self._staging.end()
         transactions = self._executor.transactions
         dropped = self._replica.follow()
         log.info("lost the leadership", unknown_batches=len(dropped))

@@ -60,6 +60,8 @@ _ZEROS_MIN = 8
 FRAME_BYTES_MAX = 512 * 2**20
 # A frame is put together in memory, during which no other thread of the process runs.
 APPEND_BYTES = 8 * 2**20
+# To copy a longer body behind its header takes more time than a second system call.
+_COPIED_BYTES_MAX = 2**20
 
 _MAGIC = 0x31544652  # "RFT1"
 _HEADER = struct.Struct("<IIQI")
@@ -234,7 +236,9 @@ class WriteAheadLog:
         number = self._number | min(self._unsynced, _UNSYNCED_MAX) << _NUMBER_BITS
         self._unsynced += 1
         header = _HEADER.pack(_MAGIC, len(body), number, self._crc)
-        self._file.write(header + _CRC.pack(zlib.crc32(header)) + body)
+        header += _CRC.pack(zlib.crc32(header))
+        for piece in (header + body,) if len(body) < _COPIED_BYTES_MAX else (header, body):
+            self._file.write(piece)
 
     def _begin_segment(self) -> None:
         if self._file is not None:

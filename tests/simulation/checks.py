@@ -244,6 +244,14 @@ class Checks:
             return closed
 
         databases.close_idle = close_idle_  # type: ignore[method-assign,assignment]
+        staged = assembly.replica.staged
+        take = staged.take
+
+        def take_(size: int) -> bytes:
+            self.world.trace.count["staged writes"] += 1
+            return take(size)
+
+        staged.take = take_  # type: ignore[method-assign]
 
     def _watch_snapshots(self, process: Process, shadow: _Shadow) -> None:
         snapshots, count = process.assembly.snapshots, self.world.trace.count

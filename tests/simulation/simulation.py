@@ -319,6 +319,7 @@ def _tuned(swarm: Swarm) -> Any:
     """Constants of the product that are small in a simulation, so that their limits are met."""
     tuned = [
         (log_commands, "FRAGMENT_BYTES", swarm.fragment_bytes),
+        (limits, "STAGED_PART_BYTES", 24 if swarm.fragment_bytes > 1_000 else 140),
         (limits, "OPEN_DATABASES_MIN", 0),
         (limits, "DATABASE_IDLE_SECONDS", 0.02),
         (limits, "SNAPSHOT_LEASE_SECONDS", 0.3),

@@ -14,6 +14,7 @@ import pytest
 from machines import Machines
 
 from rayft.actors.auth.users import User, UserChange
+from rayft.actors import limits
 from rayft.actors.backup import log_archive
 from rayft.actors.backup.catalog import backup_heads, expired_files, log_heads
 from rayft.actors.backup.file_names import name_at
@@ -181,6 +182,32 @@ def test_any_moment_with_a_change_of_leader(world: World, monkeypatch: pytest.Mo
     assert digest(world.restored(states[20][0])[1]) == states[20][1]
     with pytest.raises(BackupRefused):
         world.restored(states[2][0])
+
+
+@pytest.mark.parametrize("has_begun", [False, True])
+def test_a_backup_between_the_parts_of_a_large_write(
+    world: World, monkeypatch: pytest.MonkeyPatch, has_begun: bool
+) -> None:
+    monkeypatch.setattr(limits, "STAGED_PART_BYTES", 1_000)
+    monkeypatch.setattr(log_archive, "FILE_BYTES", 1)
+    machines, leader = world.machines, world.machines.leader
+    if has_begun:
+        world.back_up()
+    world.write()
+    leader.machine.writer.long_writes.expects_long = lambda _: True  # type: ignore[method-assign]
+    large = machines.write("CREATE (:N {text: apoc.text.repeat('x', 9000)})")
+    with monkeypatch.context() as patch:
+        patch.setattr(machines, "settle", lambda: None)
+        while leader.machine.replica.staged.size < 3_000:
+            leader.machine.turn()
+            machines.append(*(one for found in leader.proposals() for one in found.payloads))
+            machines.feed()
+        name = world.back_up()
+    assert machines.done(large) == [Status.DONE]
+    world.write()
+    world.archiver.turn()
+    backup, root = world.restored(world.time)
+    assert backup == name and digest(root) == digest(leader.database.view())
 
 
 def test_a_reset_is_replayed_and_asks_for_a_backup(world: World) -> None:

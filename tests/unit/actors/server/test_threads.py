@@ -28,6 +28,7 @@ from rayft.actors.raft.messages import (
 from rayft.actors.raft.ready import HardState, SnapshotWanted
 from rayft.actors.server import threads
 from rayft.actors.server.threads import LogThread, MachineThread
+from rayft.actors.state_machine.log_commands import encode_transactions
 from rayft.actors.state_machine.replica import Replica
 from rayft.actors.storage.snapshots import SnapshotMeta, SnapshotStore
 from rayft.actors.storage.wal import WriteAheadLog
@@ -257,6 +258,17 @@ def test_a_snapshot_is_taken_at_the_threshold_and_is_whole_when_it_is_reported()
     meta, stream = bench.snapshots.load(name)
     assert (meta.index, meta.term) == (20, 1)
     assert b"".join(stream)
+
+
+def test_a_snapshot_is_taken_between_two_large_commands_that_come_together() -> None:
+    bench, payload = Bench(threshold=2), encode_transactions([], [])
+    command = [(EntryKind.FRAGMENT, payload[:1]), (EntryKind.FRAGMENT, payload[1:2])]
+    command.append((EntryKind.COMMAND, payload[2:]))
+    entries = [Entry(index, 1, *piece) for index, piece in enumerate(command * 2, 1)]
+    with bench:
+        bench.machines.apply(entries[:2])
+        bench.machines.apply(entries[2:5])
+        assert bench.next() == SnapshotSaved(3, 1, 3)
 
 
 def test_the_thread_of_a_snapshot_rests_after_each_piece() -> None:

@@ -396,6 +396,22 @@ def test_a_costly_digest_is_taken_less_often(
     assert bench.watch.due(100)
 
 
+def test_a_digest_waits_for_the_end_of_bulk_writes_but_not_for_ever() -> None:
+    bench = Watch()
+    began = bench.now
+    for seconds, entry_bytes, is_due in [
+        (5.0, 1_000, True),
+        (6.0, 256 * 1024, False),
+        (6.9, 1_000, False),
+        (7.1, 1_000, True),
+        (59.0, 256 * 1024, False),
+        (61.0, 256 * 1024, True),
+    ]:
+        bench.now = began + seconds
+        bench.watch.applying(entry_bytes)
+        assert bench.watch.due(100) == is_due, seconds
+
+
 def test_a_majority_of_the_voters_decides_and_nobody_else() -> None:
     bench = Watch()
     own = bench.take(20, Root.empty())
