@@ -211,6 +211,8 @@ CLOSED_DATABASE_BYTES_MAX = 4 * 2**20
 BUSY_DATABASE_PARTS = 8
 # How long a statement about the cluster (ADD SERVER, ...) may take.
 ADMINISTRATION_SECONDS_MAX = 60.0
+# A graph is reopened after large work if it has used so many new ids (``server/adoption.py``).
+REOPENED_IDS_MIN = 200_000
 # The servers compare their graphs when so many entries and seconds have passed since the last
 # time: 1,000 entries cost some 20 ms of a reader thread (benchmarks/digest.py).
 DIGEST_ENTRIES = 1_000

@@ -44,7 +44,7 @@ from rayft.graph.branches.sharing import borrowed_index, unfilled_index
 from rayft.graph.engine import Engine
 from rayft.graph.errors import GraphError
 from rayft.graph.storage.cdc.change_log import OFF, ChangeLog, LogSettings
-from rayft.graph.storage.compaction import adopt_columns, compact, is_mostly_garbage
+from rayft.graph.storage.compaction import adopt_pieces, compact, is_mostly_garbage
 from rayft.graph.storage.growth import data_bytes
 from rayft.graph.storage.index.entries import Index
 from rayft.graph.storage.schema import IndexInfo
@@ -87,6 +87,10 @@ def open_graph(
     return root
 
 
+def _used_ids(root: Root) -> int:
+    return root.next_node_id + root.next_relationship_id
+
+
 class Database:
     """A server's graph with its head, committed view, locks and conflict log.
 
@@ -111,6 +115,7 @@ class Database:
     locks = WriteLocks()
     _view: Root | None = None
     _term_ids: IdAllocator | None = None  # ``ids``, which branches go on using after ``close``
+    _opened_ids = 0  # that the graph had used when it was last opened
     _own: StoredRoot | None = None  # the graph to open, if it is not that in ``Databases.stored``
     _indexes: Mapping[str, Index] | None = None  # those that the graph had when it was closed
 
@@ -132,6 +137,7 @@ class Database:
         """The graph with all writes so far. Its first use opens or creates the graph."""
         root = open_graph(self.record, self._stored(), self._borrow_index)
         self._databases.open[self], self._indexes = None, None
+        self._opened_ids = _used_ids(root)
         return root
 
     def _stored(self) -> StoredRoot | None:
@@ -301,16 +307,30 @@ class Database:
         """Compact the head (``graph/storage/compaction.py``); return whether that freed memory."""
         if not compact(self.head, thorough=thorough, goes_on=goes_on):
             return False
-        self._show_compacted()
+        self.set_changed()
+        self._show_head()
         return True
 
-    def adopt_columns(self, start: Root, compacted: Root) -> None:
-        """Take the columns of a compacted fork of ``start`` that were not written since."""
-        adopt_columns(self.head, start, compacted)
-        self._show_compacted()
+    def adopt_pieces(self, start: Root, equal: Root) -> None:
+        """Take the pieces of an equal of ``start`` that were not written since."""
+        adopt_pieces(self.head, start, equal)
+        self._show_head()
 
-    def _show_compacted(self) -> None:
-        self.set_changed()
+    def take_turn_to_reopen(self) -> bool:
+        """Whether so much of the open graph is new that it pays to open it again from its files.
+
+        The count begins anew if so. An idle branch is closed instead.
+        """
+        head = self.head
+        new = _used_ids(head) - self._opened_ids
+        least = max(limits.REOPENED_IDS_MIN, (head.node_count + head.relationship_count) // 2)
+        if new < least or self.record.is_branch:
+            return False
+        self._opened_ids += new
+        return True
+
+    def _show_head(self) -> None:
+        """Let the view have the head's pieces, whose contents are the same."""
         if self.version == self.view_version:  # otherwise the next commit replaces the view
             self._view = None if self.ids is None else self.head.fork()
             if self.leader_view is not None:

@@ -197,6 +197,7 @@ class Reclaimer:
             if self._clock() < self._last_deadline:
                 return
         if self._last_index and not self._thread.saving:
+            self._thread.adoption.choose_reopened()
             self._thread.sweep(frees_memory=True)
             self._last_index = 0
 
@@ -210,7 +211,8 @@ class Reclaimer:
 
         def adopt() -> None:
             if database.is_open:
-                database.adopt_columns(start, compacted)
+                database.set_changed()
+                database.adopt_pieces(start, compacted)
             self._note_large_work()
             if database.is_open and takes_long(database.head):
                 self._fork_from = self._clock() + _FORK_AGAIN_SECONDS

@@ -276,7 +276,7 @@ class MachineThread:
         self._freed_bytes = 0  # by that snapshot, at least
         self.worker = new_worker("machine", on_failure, self._turn)
         databases = machine.replica.databases
-        self._adoption = Adoption(databases, snapshots.blocks, self.worker.submit, clock)
+        self.adoption = Adoption(databases, snapshots.blocks, self.worker.submit, clock)
 
     def start(self) -> None:
         self.worker.start()
@@ -441,7 +441,10 @@ class MachineThread:
                 self.worker.submit(saved_task)
             else:
                 self._freed_bytes += written.new_bytes
-                self.worker.submit(partial(self._adoption.begin, roots, written, saved_task))
+                reopened = self.adoption.reopen(roots, written)
+                self._freed_bytes += MUCH_FREED_BYTES * len(reopened)
+                adopt = partial(self.adoption.begin, roots, written, reopened, saved_task)
+                self.worker.submit(adopt)
         except NoDiskRoom:
             self.worker.submit(partial(self._given_up, meta.index))
         except CorruptionError as error:

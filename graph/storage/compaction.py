@@ -10,13 +10,14 @@ from __future__ import annotations
 
 from collections.abc import Callable, Iterator
 from functools import partial
+from typing import TypeVar
 
 from rayft.graph.storage.adjacency import Adjacency
 from rayft.graph.storage.chunked import Chunked
 from rayft.graph.storage.columns import OBJECT, STRING
 from rayft.graph.storage.state import RootState
 
-__all__ = ["adopt_columns", "compact", "is_mostly_garbage", "takes_long"]
+__all__ = ["adopt_pieces", "compact", "is_mostly_garbage", "takes_long"]
 
 # What may be wasted of a heap, and of a flat form. Readers that scan replace the latter themselves.
 GARBAGE_PART = 0.25
@@ -24,6 +25,8 @@ STALE_PART = 0.5
 # A heap with so many values takes some 25 ms to compact.
 LARGE_HEAP_VALUES = 100_000
 _SHARED_HEAP_BYTES_MIN = 2**20
+
+_Piece = TypeVar("_Piece", bound=Chunked | Adjacency)
 
 
 def compact(
@@ -62,18 +65,25 @@ def is_mostly_garbage(root: RootState) -> bool:
     )
 
 
-def adopt_columns(root: RootState, start: RootState, compacted: RootState) -> None:
-    """Give ``root`` the compacted form of each column that it still shares with ``start``.
+def adopt_pieces(root: RootState, start: RootState, equal: RootState) -> None:
+    """Give ``root`` the form that ``equal`` has of each piece that it still shares with ``start``.
 
-    ``compacted`` is a fork of ``start`` that was compacted, and is not changed any more.
+    ``equal`` has the contents of ``start``, and is not changed any more: it is a compacted fork, or
+    was opened from the blocks of ``start``.
     """
-    for columns, before, after in (
-        (root.node_columns, start.node_columns, compacted.node_columns),
-        (root.relationship_columns, start.relationship_columns, compacted.relationship_columns),
-    ):
-        for number, (column, old, new) in enumerate(zip(columns, before, after, strict=False)):
-            if column is old:
-                columns[number] = new
+    root.alive = _chosen(root.alive, start.alive, equal.alive)
+    root.table = _chosen(root.table, start.table, equal.table)
+    for name in ("labels_members", "node_columns", "relationship_columns", "outgoing", "incoming"):
+        pieces, before, after = (getattr(one, name) for one in (root, start, equal))
+        pieces[: len(before)] = map(_chosen, pieces, before, after)
+
+
+def _chosen(piece: _Piece, old: _Piece, new: _Piece) -> _Piece:
+    if piece is not old:
+        return piece
+    if isinstance(piece, Chunked) and isinstance(new, Chunked):
+        new.on_new_chunk = piece.on_new_chunk  # an opened root has an ``Occupancy`` of its own
+    return new
 
 
 def _steps(root: RootState, garbage_part: float, stale_part: float) -> Iterator[Callable[[], None]]:

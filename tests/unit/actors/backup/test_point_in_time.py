@@ -13,8 +13,8 @@ from typing import Any
 import pytest
 from machines import Machines
 
-from rayft.actors.auth.users import User, UserChange
 from rayft.actors import limits
+from rayft.actors.auth.users import User, UserChange
 from rayft.actors.backup import log_archive
 from rayft.actors.backup.catalog import backup_heads, expired_files, log_heads
 from rayft.actors.backup.file_names import name_at

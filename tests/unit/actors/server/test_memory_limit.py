@@ -11,6 +11,7 @@ from typing import Any
 import pytest
 from little_cluster import LittleCluster, Server
 
+from rayft.actors import limits
 from rayft.actors.errors import Restart
 from rayft.actors.execution.memory_pool import default_limit
 from rayft.actors.execution.query_settings import QuerySettings
@@ -26,6 +27,7 @@ from rayft.bolt.packstream import unpack
 from rayft.bolt.status import MEMORY_POOL_OUT_OF_MEMORY
 from rayft.graph.errors import GraphError
 from rayft.graph.storage.stored.values import DECODED
+from tests.checkers.integrity import check_integrity
 from tests.make_request import Autocommit
 
 MIB = 2**20
@@ -383,6 +385,29 @@ def test_what_is_compacted_after_the_last_write_goes_to_files(by_command: bool) 
     last_index = server.core.commit_index
     cluster.pass_time(6.0)
     assert server.core.commit_index == last_index, "an idle cluster goes on writing"
+
+
+def test_a_new_graph_is_reopened_after_large_work_while_small_writes_go_on(
+    monkeypatch: pytest.MonkeyPatch,
+) -> None:
+    monkeypatch.setattr(limits, "REOPENED_IDS_MIN", 10_000)
+    monkeypatch.setattr(reclaimer, "_CALM_BYTES", 50_000)
+    cluster = limited_cluster(log_size_snapshot_threshold=100_000)
+    load = "UNWIND range(1, 6000) AS i CREATE (:A {name: 'a' + i})-[:R {w: i}]->(:B {late: i})"
+    cluster.write(load)
+    servers = cluster.servers.values()
+    tables = [weakref.ref(server.view().table) for server in servers]
+    for _ in range(40):
+        assert cluster.write("MATCH (n:N {i: 1}) SET n.late = 0").status is Status.DONE
+        cluster.pass_time(0.2)
+    assert [table() for table in tables] == [None] * 3
+    cluster.write(load)
+    cluster.write("MATCH (a:A) WHERE a.name ENDS WITH '7' DETACH DELETE a")
+    cluster.pass_time(0.2)
+    for server in servers:
+        root = server.view()
+        assert check_integrity(root).valid and root.relationship_count == 10_800
+        assert all(root.node_properties(node) for node in root.scan_nodes(None, 0, 30_000)[0])
 
 
 @pytest.mark.parametrize(

@@ -12,7 +12,7 @@ import numpy as np
 import pytest
 
 from rayft.graph.engine import Engine, Transaction
-from rayft.graph.storage.compaction import adopt_columns, compact
+from rayft.graph.storage.compaction import adopt_pieces, compact
 from rayft.graph.storage.digest import digest
 from rayft.graph.storage.growth import copied_bytes, growth_bytes
 from rayft.graph.storage.spare_memory import SPARE_MEMORY
@@ -215,7 +215,7 @@ def test_a_column_that_was_written_meanwhile_is_not_replaced_by_its_compacted_fo
     for key in ("quiet", "busy"):
         compacted.own_node_column(root.key_names.ids[key])
     write(root, "busy", "new")
-    adopt_columns(root, start, compacted)
+    adopt_pieces(root, start, compacted)
     quiet = root.key_names.ids["quiet"]
     assert root.node_columns[quiet] is compacted.node_columns[quiet]
     assert root.node_properties(0) == {"quiet": "old", "busy": "new"}
