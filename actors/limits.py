@@ -101,9 +101,9 @@ LONG_WRITES_MAX = 16
 # Of other writes so much is kept for a long one to catch up with. Beyond it, the long one is
 # applied to the head in the end, while other writes wait.
 MISSED_BYTES_MAX = 64 * 2**20
-# A long write with more than two parts of this size is staged while others write
-# (``state_machine/staging.py``), that is, if one of them has written within the time.
+# A long write of more than two parts is staged while others write (``state_machine/staging.py``).
 STAGED_PART_BYTES = 2**20
+# Others count as writing for so long after their last write.
 OTHER_WRITES_SECONDS = 2.0
 # Small Appends on their way to one follower: later entries gather and travel together.
 APPENDS_IN_FLIGHT_MAX = 4

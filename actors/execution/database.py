@@ -312,7 +312,7 @@ class Database:
         return True
 
     def adopt_pieces(self, start: Root, equal: Root) -> None:
-        """Take the pieces of an equal of ``start`` that were not written since."""
+        """Take from ``equal`` the pieces that have not been written since ``start``."""
         adopt_pieces(self.head, start, equal)
         self._show_head()
 

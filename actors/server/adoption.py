@@ -53,7 +53,7 @@ class Adoption:
         self._to_reopen: list[Database] = []
 
     def choose_reopened(self) -> None:
-        """Choose the graphs that the next checkpoint reopens. None may be being written."""
+        """Choose the graphs that the next checkpoint reopens. Call this between checkpoints."""
         for database in self._databases.open:
             if database.take_turn_to_reopen():
                 database.set_changed()

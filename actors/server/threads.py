@@ -436,15 +436,13 @@ class MachineThread:
             self._compaction.cost_seconds = seconds - self._paused_seconds
             sizes = {} if written is None else written.sizes()
             log.info("snapshot saved", index=meta.index, seconds=seconds, **sizes)
-            saved_task = partial(self._saved, meta)
             if written is None:
-                self.worker.submit(saved_task)
+                self.worker.submit(partial(self._saved, meta))
             else:
                 self._freed_bytes += written.new_bytes
                 reopened = self.adoption.reopen(roots, written)
-                self._freed_bytes += MUCH_FREED_BYTES * len(reopened)
-                adopt = partial(self.adoption.begin, roots, written, reopened, saved_task)
-                self.worker.submit(adopt)
+                done = partial(self._saved, meta, has_reopened=bool(reopened))
+                self.worker.submit(partial(self.adoption.begin, roots, written, reopened, done))
         except NoDiskRoom:
             self.worker.submit(partial(self._given_up, meta.index))
         except CorruptionError as error:
@@ -480,11 +478,12 @@ class MachineThread:
 
         return rest
 
-    def _saved(self, meta: SnapshotMeta) -> None:
+    def _saved(self, meta: SnapshotMeta, *, has_reopened: bool = False) -> None:
         self._saving, self._has_image = False, not meta.is_checkpoint
         self.saved_count += 1
         self.machine.replica.restore_parts.adopt(self._snapshots.blocks.base)
-        if self._freed_bytes >= MUCH_FREED_BYTES or self.is_short or self._has_image:
+        has_freed_much = has_reopened or self._freed_bytes >= MUCH_FREED_BYTES
+        if has_freed_much or self.is_short or self._has_image:
             self.machine.executor.memory.freed()
         newest = self._snapshots.newest()
         self._compaction.at(meta.index, self._snapshots.size(newest) if newest is not None else 0)

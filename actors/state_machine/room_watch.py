@@ -213,7 +213,7 @@ class RoomWatch:
         """Reserve memory for a write set before it is proposed, or raise ``GraphError``."""
         asks = encoded_bytes > SMALL_ENCODED_BYTES or self._pool.refusing or write_set.has_schema
         if asks and (size_bytes := self.check(database, write_set, encoded_bytes)):
-            self.reserve(size_bytes, encoded_bytes)
+            self._count(size_bytes, encoded_bytes)
 
     def check(self, database: Database, write_set: WriteSet, encoded_bytes: int) -> int:
         """Return the bytes that a write set adds, or raise ``GraphError`` if they have no room."""
@@ -235,9 +235,13 @@ class RoomWatch:
                     "the work into several transactions."
                 )
 
-    def reserve(self, size_bytes: int, encoded_bytes: int = 0) -> None:
+    def reserve(self, size_bytes: int) -> None:
         """Reserve memory on all voters for data about to be proposed, or raise ``GraphError``."""
         self.check_growth(size_bytes)
+        self._count(size_bytes)
+
+    def _count(self, size_bytes: int, encoded_bytes: int = 0) -> None:
+        """Count admitted data against the room of all voters."""
         if size_bytes > SMALL_GROWTH_BYTES:
             replica = self._replica
             entries = len(replica.pending) + 1 + encoded_bytes // FRAGMENT_BYTES

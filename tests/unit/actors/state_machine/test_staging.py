@@ -27,9 +27,9 @@ def bench(request, monkeypatch):
     return Bench()
 
 
-def finished(bench, query=LARGE):
+def finished(bench):
     """A long write that has run, and of which nothing is proposed yet."""
-    request = bench.write(query)
+    request = bench.write(LARGE)
     bench.run_readers()
     return request
 
