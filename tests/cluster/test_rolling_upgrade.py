@@ -121,6 +121,7 @@ def place(request: pytest.FixtureRequest, tmp_path: Path) -> Iterator[Installati
         yield place
 
 
+@pytest.mark.timeout(600)  # two wheels are built and installed, and each host starts twice
 def test_rolling_upgrade(place: Installation, tmp_path: Path) -> None:
     wheel = build_wheel(copy_of_checkout(tmp_path / "source"))
     commands = Commands(place, "--allow_user_functions")
