@@ -25,6 +25,7 @@ SETTLE_SECONDS = 5.0
 KINDS = {
     "raylet/raylet": "Ray's node",
     "quiet_agent": "in place of Ray's agents",
+    "worker_forks": "starts Ray's workers",
     "ray::Server": "server",
     "ray::Gateway": "gateway",
     "ray::RuntimeEnvAgent": "Ray's agent for environments",

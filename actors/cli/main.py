@@ -203,6 +203,8 @@ def launch(plan: LaunchPlan, shutdown: Shutdown) -> End:
     """Start everything in the plan, stay until ``shutdown.stopped`` is set, and stop it again."""
     from rayft.actors.launch import ray_node
 
+    if embedded := _is_embedded(plan):
+        ray_node.prepare_embedded()
     ray_node.on_sigterm_during_start(_give_up_start)
     stopped = shutdown.stopped
     node: ray_node.RayNode | None = None
@@ -233,9 +235,7 @@ def launch(plan: LaunchPlan, shutdown: Shutdown) -> End:
                 shutil.rmtree(directory, ignore_errors=True)
                 node = ray_node.RayNode.start(member, member, directory)
             nodes = {member.server_id: node.node_id}
-        elif all(is_loopback(m.host) for m in plan.coordination.members) and not os.environ.get(
-            "RAY_ADDRESS"
-        ):
+        elif embedded:
             ray_node.start_embedded(len(plan.servers))
             here = ray_node.this_node()
             nodes = {s.member.server_id: here for s in plan.servers}
@@ -266,6 +266,12 @@ def launch(plan: LaunchPlan, shutdown: Shutdown) -> End:
         report("Ray has ended on this host")
     report("starting anew ..." if end in _ANEW else "stopped")
     return end
+
+
+def _is_embedded(plan: LaunchPlan) -> bool:
+    """Whether all servers run on this machine, in a Ray of this command's own."""
+    here = all(is_loopback(member.host) for member in plan.coordination.members)
+    return plan.mode != "one" and here and not os.environ.get("RAY_ADDRESS")
 
 
 def _foreign_ray_warning(address: str | None) -> str:

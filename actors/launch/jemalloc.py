@@ -10,9 +10,10 @@ from __future__ import annotations
 import os
 import re
 import shutil
+from importlib.util import find_spec
 from pathlib import Path
 
-__all__ = ["with_jemalloc"]
+__all__ = ["shipped_with_ray", "with_jemalloc"]
 
 # See jemalloc(3).
 _OPTIONS = (
@@ -26,6 +27,13 @@ _OPTIONS = (
     # take 3% of its memory for good.
     "slab_sizes:1-512:8",
 )
+
+
+def shipped_with_ray() -> str | None:
+    """Ray's library, if this Ray has one. To ask Ray would take the time of its import."""
+    found = find_spec("ray")
+    library = Path(found.origin or "").with_name("core") / "libjemalloc.so" if found else None
+    return str(library) if library and library.is_file() else None
 
 
 def with_jemalloc(command: list[str], shipped: str | None) -> list[str]:

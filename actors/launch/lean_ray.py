@@ -4,7 +4,7 @@
 the head, which waits for it. And each host gets an agent, for which the host's node waits, and
 which looks at all of the host's processes every few seconds. Neither is started here: a node's
 agent is ``quiet_agent.py`` instead. Ray Client has no port: programs reach the database by its own.
-Workers are forks of that agent (``worker_forks.py``).
+Workers are forks of one process (``worker_forks.py``).
 
 As a program, this module is Ray's own command (``ray start ...``) with this change.
 """
@@ -17,9 +17,13 @@ import sys
 from pathlib import Path
 from typing import Any
 
-from rayft.actors.launch.jemalloc import with_jemalloc
-from rayft.actors.launch.quiet_agent import ADDRESS, PORT, SHARED
-from rayft.actors.launch.worker_forks import can_fork_workers, socket_path
+from rayft.actors.launch.quiet_agent import ADDRESS, DASHBOARD_PORTS, ENVIRONMENT_PORTS, PORT
+from rayft.actors.launch.worker_forks import (
+    PREPARED,
+    PREPARED_FOR_TASKS,
+    ForkServer,
+    can_fork_workers,
+)
 
 __all__ = ["leave_out_dashboard", "with_quiet_agent"]
 
@@ -40,13 +44,15 @@ def leave_out_dashboard(*, alone: bool = False) -> None:
     """Leave the dashboard out of all Ray nodes that this process starts from now on.
 
     ``alone``: they run nothing but the database, so no task needs an environment of its own.
+    Call it before Ray is imported: the fork server then imports at the same time.
     """
+    forks = ForkServer(PREPARED if alone else PREPARED_FOR_TASKS) if can_fork_workers() else None
     from ray._private import node, services, utils
 
     usual = services.start_ray_process
 
     def start_ray_process(command: list[str], *arguments: Any, **options: Any) -> Any:
-        return usual(with_quiet_agent(command, alone=alone), *arguments, **options)
+        return usual(with_quiet_agent(command, forks, alone=alone), *arguments, **options)
 
     def start_nothing(_node: Any, **_options: Any) -> None:
         return None
@@ -58,10 +64,10 @@ def leave_out_dashboard(*, alone: bool = False) -> None:
         setattr(node.Node, service, start_nothing)
 
 
-def with_quiet_agent(command: list[str], *, alone: bool = False) -> list[str]:
-    """The command that starts a node, with another agent and other workers; others as they are."""
-    from ray._private.services import JEMALLOC_SO
-
+def with_quiet_agent(
+    command: list[str], forks: ForkServer | None, *, alone: bool = False
+) -> list[str]:
+    """The command that starts a node, with other agents and workers; others as they are."""
     found = {
         name: word.removeprefix(name)
         for word in command
@@ -71,21 +77,21 @@ def with_quiet_agent(command: list[str], *, alone: bool = False) -> list[str]:
     if len(found) < 3:
         return command
     session, node = found[_SESSION], found[_NODE]
-    program = str(_HERE / "quiet_agent.py")
-    agent = [sys.executable, "-P", program, *([] if alone else [SHARED]), session, node]
-    waiting = [sys.executable, "-I", "-S", program, "--until-asked", session, node]
-    idle = [sys.executable, "-I", "-S", program, "--idle", session, node]
-    start = [sys.executable, "-I", "-S", str(_HERE / "worker_start.py"), socket_path(session, node)]
-    python, forks = subprocess.list2cmdline([sys.executable]), can_fork_workers()
+    small = [sys.executable, "-I", "-S"]
+    waiting = [*small, str(_HERE / "quiet_agent.py"), "--until-asked", session, node]
+    idle = [*small, str(_HERE / "quiet_agent.py"), "--idle", session, node]
+    python = subprocess.list2cmdline([sys.executable])
     changed = []
     for word in command:
         if word.startswith(_AGENT):
-            word = _AGENT + shlex.join(with_jemalloc(agent, JEMALLOC_SO))
+            word = _AGENT + shlex.join([*idle, *DASHBOARD_PORTS])
         elif alone and word.startswith(_ENVIRONMENTS):
-            word = _ENVIRONMENTS + shlex.join(idle)
+            word = _ENVIRONMENTS + shlex.join([*idle, *ENVIRONMENT_PORTS])
         elif forks and word.startswith(_ENVIRONMENTS) and ADDRESS in word and PORT in word:
             word = f"{_ENVIRONMENTS}{shlex.join(waiting)} {word.removeprefix(_ENVIRONMENTS)}"
         elif forks and word.startswith(_WORKERS + python):
+            path = forks.listen(str(Path(session) / "sockets" / f"workers_{node[:12]}"))
+            start = [*small, str(_HERE / "worker_start.py"), path]
             word = _WORKERS + subprocess.list2cmdline(start) + word.removeprefix(_WORKERS + python)
         elif forks and word.startswith(_STARTING):
             word = f"{_STARTING}{max(float(word.removeprefix(_STARTING)), _STARTING_FORKS_MIN):.0f}"
@@ -96,7 +102,7 @@ def with_quiet_agent(command: list[str], *, alone: bool = False) -> list[str]:
 if __name__ == "__main__":
     modules: dict[str, Any] = sys.modules
     modules.update(dict.fromkeys(_NOT_ASKED))  # Ray's command does without them
+    leave_out_dashboard()
     from ray.scripts.scripts import main
 
-    leave_out_dashboard()
     main()  # type: ignore[no-untyped-call]

@@ -1,19 +1,19 @@
-"""Stands where Ray starts the agent of its dashboard, and starts the node's workers.
+"""Stands where Ray starts one of its agents. Runs as a program of its own (``lean_ray.py``).
 
-Ray starts no node without such a process, and waits until it has written down its ports; -1 means
-none. Runs as a program of its own (``lean_ray.py``), and ends with the node.
+Ray starts no node without its agents, and waits until they have written down their ports; -1 means
+none. With ``--idle`` this program writes those that its arguments name, and ends with the node. So
+it replaces the agent of the dashboard, and on a node that only runs the database also the agent
+that prepares environments for tasks (``runtime_env``).
 
-With ``--idle`` it stands where Ray starts the agent that prepares environments for tasks
-(``runtime_env``), on a node that only runs the database. On other nodes, with ``--until-asked``, it
-listens in that agent's place, and becomes the agent when somebody connects: few tasks have an
-environment of their own, and each start would spend a second of a processor on the agent.
+On other nodes, with ``--until-asked``, it listens in that agent's place, and becomes the agent when
+somebody connects: few tasks have an environment of their own, and each start would spend a second
+of a processor on the agent.
 """
 
 from __future__ import annotations
 
 import os
 import select
-import signal
 import socket
 import sys
 import time
@@ -23,15 +23,14 @@ from pathlib import Path
 __all__: list[str] = []
 
 # Files beside Ray's own; the node's id follows.
-PORTS = ("metrics_agent_port", "metrics_export_port", "dashboard_agent_listen_port")
-IDLE_PORTS = ("runtime_env_agent_port",)
+DASHBOARD_PORTS = ("metrics_agent_port", "metrics_export_port", "dashboard_agent_listen_port")
+ENVIRONMENT_PORTS = ("runtime_env_agent_port",)
 ADDRESS = "--node-ip-address="
 PORT = "--runtime-env-agent-port="
-SHARED = "--shared"  # the node may run users' tasks, too
 LOOK_SECONDS = 2.0
 
 
-def write_ports(session: Path, node: str, names: Sequence[str] = PORTS, port: int = -1) -> None:
+def write_ports(session: Path, node: str, names: Sequence[str], port: int = -1) -> None:
     """Write the files in which Ray expects the agent's ports, each atomically."""
     for name in names:
         whole = session / f"{name}_{node}"
@@ -40,10 +39,10 @@ def write_ports(session: Path, node: str, names: Sequence[str] = PORTS, port: in
         part.replace(whole)
 
 
-def idle(session: str, node: str) -> None:
-    """Stand in for Ray's runtime-environment agent, doing nothing until the node ends."""
+def idle(session: str, node: str, *names: str) -> None:
+    """Stand in for the agent that has the ports ``names``, doing nothing until the node ends."""
     parent = os.getppid()
-    write_ports(Path(session), node, IDLE_PORTS)
+    write_ports(Path(session), node, names)
     while os.getppid() == parent:
         time.sleep(LOOK_SECONDS)
 
@@ -62,7 +61,7 @@ def wait_until_asked(session: str, node: str, *command: str) -> None:
         listener.bind(address)
         listener.listen()
         port = listener.getsockname()[1]
-        write_ports(Path(session), node, IDLE_PORTS, port)
+        write_ports(Path(session), node, ENVIRONMENT_PORTS, port)
         while not select.select([listener], [], [], LOOK_SECONDS)[0]:
             if os.getppid() != parent:
                 return
@@ -70,37 +69,8 @@ def wait_until_asked(session: str, node: str, *command: str) -> None:
     os.execv(words[0], words)  # noqa: S606  # Ray's own command
 
 
-def serve(session: str, node: str, *, shared: bool) -> None:
-    """Stand in for Ray's dashboard agent, and fork workers until the node ends."""
-    from rayft.actors.launch.worker_forks import Forks, can_fork_workers, socket_path
-
-    parent = os.getppid()
-    forks = None
-    if can_fork_workers():
-        try:
-            forks = Forks(socket_path(session, node))
-        except OSError:
-            pass  # workers start in Ray's own way, which takes longer
-    write_ports(Path(session), node)  # the node starts workers from now on
-    if forks is None:
-        while os.getppid() == parent:
-            time.sleep(LOOK_SECONDS)
-        return
-    signal.signal(signal.SIGCHLD, signal.SIG_IGN)  # workers that have ended leave nothing behind
-    if shared:
-        # Servers would import the driver without pandas, and users' tasks would inherit it so.
-        import neo4j  # noqa: F401
-    forks.prepare()
-    while os.getppid() == parent:
-        forks.serve(LOOK_SECONDS)
-    forks.close()
-
-
 if __name__ == "__main__":
     if sys.argv[1] == "--idle":
         idle(*sys.argv[2:])
-        sys.exit()
-    if sys.argv[1] == "--until-asked":
+    else:
         wait_until_asked(*sys.argv[2:])
-        sys.exit()
-    serve(*sys.argv[-2:], shared=SHARED in sys.argv)

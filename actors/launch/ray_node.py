@@ -50,6 +50,7 @@ __all__ = [
     "is_running",
     "node_of_host",
     "on_sigterm_during_start",
+    "prepare_embedded",
     "start_embedded",
     "stop_ray",
     "this_node",
@@ -111,15 +112,20 @@ def on_sigterm_during_start(end: Callable[[], None]) -> None:
     vars(utils)["set_sigterm_handler"] = install
 
 
+def prepare_embedded() -> None:
+    """The first step of ``start_embedded``. Ray reads these settings when it is imported."""
+    _set(_COMMON)
+    _set({"RAY_ENABLE_WINDOWS_OR_OSX_CLUSTER": "0"})
+    choose_token_for_embedded()
+    leave_out_dashboard(alone=True)
+
+
 def start_embedded(servers: int) -> None:
-    """Start a private Ray on 127.0.0.1, which ends with this process.
+    """Start a private Ray on 127.0.0.1, which ends with this process, after ``prepare_embedded``.
 
     Raises:
         RayftError: it does not start.
     """
-    _set(_COMMON)
-    _set({"RAY_ENABLE_WINDOWS_OR_OSX_CLUSTER": "0"})
-    choose_token_for_embedded()
     import ray
     from ray._private import ray_constants
 
@@ -143,7 +149,6 @@ def _init_embedded(servers: int) -> None:
     # ``ray.init`` has no options against an autoscaler and a reader of logs, as ``ray start`` has.
     without: dict[str, Any] = {"no_monitor": True, "include_log_monitor": False}
     vars(parameter)["RayParams"] = partial(usual, **without)
-    leave_out_dashboard(alone=True)
     try:
         ray.init(
             address="local",  # not the one that ``ray start`` left a note of

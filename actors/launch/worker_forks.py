@@ -5,8 +5,9 @@ database, and a host starts two of them for each server. Forks take milliseconds
 An older Ray reads a worker's environment only once, when it is imported, so its workers start by
 themselves; so do those of macOS, where libraries in use may not survive a fork.
 
-Ray runs a command for each worker (``worker_start.py`` here), which hands its arguments,
-environment and open files to the node's agent (``quiet_agent.py``), where ``Forks`` waits for them.
+As a program, this module is that process, the fork server. It is started before the node, and
+imports while Ray starts. Ray runs a command for each worker (``worker_start.py`` here), which hands
+its arguments, environment and open files to the fork server.
 Once another version has been installed, workers start by themselves, and import that.
 """
 
@@ -20,6 +21,7 @@ import random
 import runpy
 import signal
 import socket
+import subprocess
 import sys
 import time
 from collections.abc import Sequence
@@ -29,7 +31,9 @@ from importlib.metadata import version
 from pathlib import Path
 from typing import Any
 
-__all__ = ["Forks", "can_fork_workers", "socket_path"]
+from rayft.actors.launch.jemalloc import shipped_with_ray, with_jemalloc
+
+__all__ = ["PREPARED", "PREPARED_FOR_TASKS", "ForkServer", "can_fork_workers"]
 
 RAY_THAT_FORKS = (2, 61)  # the first that was tried so
 
@@ -41,6 +45,10 @@ PREPARED = (
     "rayft.actors.gateway.gateway_actor",
     "rayft.actors.gateway.gateway",
 )
+# Servers import the driver without pandas, and users' tasks would inherit it so.
+PREPARED_FOR_TASKS = ("neo4j", *PREPARED)
+LOOK_SECONDS = 2.0  # between two looks whether the fork server's parent has ended
+LISTEN_POLL_SECONDS = 0.01
 WAITING_MAX = 128
 REQUEST_SECONDS_MAX = 5.0
 REQUEST_BYTES_MAX = 4 * 2**20
@@ -54,28 +62,50 @@ def can_fork_workers() -> bool:
     return sys.platform == "linux" and (int(ray[0]), int(ray[1])) >= RAY_THAT_FORKS
 
 
-def socket_path(session: str, node: str) -> str:
-    """Where a node's agent takes requests for workers: beside the sockets of Ray's own."""
-    return str(Path(session) / "sockets" / f"workers_{node[:12]}")
+class ForkServer:
+    """Starts the fork server with these modules. It ends when this process has ended."""
 
-
-class Forks:
-    """Listens for requests for Ray workers, and forks a process for each."""
-
-    def __init__(self, path: str, modules: Sequence[str] = PREPARED) -> None:
-        """Raises OSError if the socket cannot be made, for example because its path is too long."""
-        self._path = path
-        self._modules = modules
+    def __init__(self, modules: Sequence[str]) -> None:
+        self._path = ""
+        # Both processes have the socket. Its path is known only once Ray has a session.
         self._listener = socket.socket(socket.AF_UNIX, socket.SOCK_STREAM)
-        self._listener.bind(path)
-        os.chmod(path, 0o600)  # whoever can write to it runs programs as this user
-        self._listener.listen(WAITING_MAX)
-        self._imported: dict[str, tuple[int, int, int]] = {}
+        file = self._listener.fileno()
+        program = [sys.executable, "-P", __file__, str(os.getpid()), str(file), *modules]
+        self.process = subprocess.Popen(  # noqa: S603  # our own argument list, no shell
+            with_jemalloc(program, shipped_with_ray()),
+            pass_fds=[file],
+            stdin=subprocess.DEVNULL,
+            stdout=subprocess.DEVNULL,
+            stderr=subprocess.DEVNULL,  # a worker that starts by itself says what is wrong
+        )
 
-    def prepare(self) -> None:
-        """Import what workers need. Requests wait meanwhile."""
+    def listen(self, path: str) -> str:
+        """Have it take requests at ``path``, unless it has a path already. Returns its path.
+
+        If the socket cannot be made, for example because its path is too long, the fork server
+        ends, and workers start by themselves.
+        """
+        if not self._path:
+            self._path = path
+            with self._listener:
+                try:
+                    self._listener.bind(path)
+                    os.chmod(path, 0o600)  # whoever can write to it runs programs as this user
+                    self._listener.listen(WAITING_MAX)
+                except OSError:
+                    self.process.kill()
+                    self.process.wait()
+        return self._path
+
+
+class _Forks:
+    """Takes requests for Ray workers, and forks a process for each."""
+
+    def __init__(self, listener: socket.socket, modules: Sequence[str]) -> None:
+        """Imports what workers need. Requests wait meanwhile."""
+        self._listener = listener
         gc.disable()  # it would visit the growing heap again and again, and find little
-        for module in self._modules:
+        for module in modules:
             import_module(module)
         self._imported = _module_files()
         gc.enable()
@@ -84,6 +114,9 @@ class Forks:
 
     def serve(self, seconds: float) -> None:
         """Wait so long for one request, and answer it. In the new process this does not return."""
+        if not self._listener.getsockopt(socket.SOL_SOCKET, socket.SO_ACCEPTCONN):
+            time.sleep(LISTEN_POLL_SECONDS)
+            return
         self._listener.settimeout(seconds)
         try:
             connection, _ = self._listener.accept()
@@ -109,10 +142,6 @@ class Forks:
     def _outdated(self) -> bool:
         """Whether a module's file is another one now than when it was imported."""
         return _module_files() != self._imported
-
-    def close(self) -> None:
-        self._listener.close()
-        Path(self._path).unlink(missing_ok=True)
 
 
 def _module_files() -> dict[str, tuple[int, int, int]]:
@@ -162,7 +191,7 @@ def _become(request: dict[str, Any], files: list[int]) -> None:
         signal.signal(signal.SIGCHLD, signal.SIG_DFL)
         for number, file in enumerate(files):
             os.dup2(file, number)
-        os.closerange(STANDARD_FILES, FILES_MAX)  # the agent's own
+        os.closerange(STANDARD_FILES, FILES_MAX)  # the fork server's own
         os.chdir(request["directory"])
         os.environ.clear()
         os.environ.update(request["environment"])
@@ -193,3 +222,15 @@ def _forget_the_parent() -> None:
         import numpy as np
 
         np.random.seed()
+
+
+def _main(parent: str, listener: str, *modules: str) -> None:
+    signal.pthread_sigmask(signal.SIG_BLOCK, [signal.SIGINT])  # as in Ray's own processes
+    signal.signal(signal.SIGCHLD, signal.SIG_IGN)  # workers that have ended leave nothing behind
+    forks = _Forks(socket.socket(fileno=int(listener)), modules)
+    while os.getppid() == int(parent):
+        forks.serve(LOOK_SECONDS)
+
+
+if __name__ == "__main__":
+    _main(*sys.argv[1:])

@@ -1,8 +1,8 @@
-"""The command that Ray runs for each worker: has it forked off the node's agent.
+"""The command that Ray runs for each worker: has it forked off the node's fork server.
 
-Arguments: the agent's socket, Ray's program that sets a worker up, and that program's arguments.
+Arguments: that server's socket, Ray's program that sets a worker up, and that program's arguments.
 Ray's program runs as usual where the worker needs an environment of its own (``runtime_env``), or
-where no agent answers. Imports little, as it runs once for each worker: see ``worker_forks.py``.
+where nobody answers. Imports little, as it runs once for each worker: see ``worker_forks.py``.
 """
 
 from __future__ import annotations
@@ -15,7 +15,7 @@ import time
 
 __all__ = ["worker_command"]
 
-# The agent answers once it has imported everything.
+# The fork server answers once it has imported everything.
 ANSWER_SECONDS_MAX = 30.0
 CONTEXT = "--serialized-runtime-env-context="
 LANGUAGE = "--language="
@@ -42,7 +42,7 @@ def worker_command(arguments: list[str]) -> list[str] | None:
 
 
 def _fork(path: str, command: list[str]) -> bool:
-    """Whether the agent has started the worker."""
+    """Whether the fork server has started the worker."""
     request = {
         "command": command,
         "environment": dict(os.environ),
@@ -63,7 +63,7 @@ def _fork(path: str, command: list[str]) -> bool:
 
 
 if __name__ == "__main__":
-    agent, *usual = sys.argv[1:]
+    server, *usual = sys.argv[1:]
     forked = worker_command(usual[1:])
-    if forked is None or not _fork(agent, forked):
+    if forked is None or not _fork(server, forked):
         os.execv(sys.executable, [sys.executable, *usual])  # noqa: S606  # Ray's own command

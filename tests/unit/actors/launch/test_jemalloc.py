@@ -8,7 +8,7 @@ import sys
 import pytest
 from ray._private.services import JEMALLOC_SO
 
-from rayft.actors.launch.jemalloc import with_jemalloc
+from rayft.actors.launch.jemalloc import shipped_with_ray, with_jemalloc
 
 pytestmark = pytest.mark.skipif(JEMALLOC_SO is None, reason="this Ray has no jemalloc")
 
@@ -19,6 +19,10 @@ PROBE = [sys.executable, "-I", "-c", "import ctypes; print(hasattr(ctypes.CDLL(N
 def plain_environment(monkeypatch) -> None:
     monkeypatch.delenv("LD_PRELOAD", raising=False)
     monkeypatch.delenv("RAY_JEMALLOC_LIB_PATH", raising=False)
+
+
+def test_the_library_is_found_where_ray_has_it() -> None:
+    assert shipped_with_ray() == JEMALLOC_SO
 
 
 def test_the_program_has_jemalloc_and_that_knows_all_options() -> None:

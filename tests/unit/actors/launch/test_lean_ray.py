@@ -9,28 +9,30 @@ import sys
 from contextlib import suppress
 from pathlib import Path
 
-from ray._private.services import JEMALLOC_SO
-
 import rayft.actors.launch
-from rayft.actors.launch.jemalloc import with_jemalloc
 from rayft.actors.launch.lean_ray import with_quiet_agent
-from rayft.actors.launch.quiet_agent import IDLE_PORTS, PORTS, write_ports
+from rayft.actors.launch.quiet_agent import DASHBOARD_PORTS, ENVIRONMENT_PORTS
 from tests.cluster.running import eventually
 
 LAUNCH = Path(rayft.actors.launch.__file__).parent
+IDLE = ["-I", "-S", str(LAUNCH / "quiet_agent.py"), "--idle", "/tmp/a b", "17"]
 
 
-def test_a_node_gets_another_agent_and_workers_that_it_starts() -> None:
+class Forks:
+    def listen(self, path):
+        return path
+
+
+def test_a_node_gets_another_agent_and_workers_that_are_forked() -> None:
     node = ["raylet", "--session_dir=/tmp/a b", "--node_id=17"]
     agent = "--dashboard_agent_command=x y"
     workers = f"--python_worker_command={sys.executable} setup_worker.py default_worker.py --x=1"
-    *same, agent, workers = with_quiet_agent([*node, agent, workers])
+    assert with_quiet_agent([*node, agent, workers], None)[-1] == workers
+    *same, agent, workers = with_quiet_agent([*node, agent, workers], Forks())
     assert same == node
     name, _, command = agent.partition("=")
     assert name == "--dashboard_agent_command"
-    program = str(LAUNCH / "quiet_agent.py")
-    agent = [sys.executable, "-P", program, "--shared", "/tmp/a b", "17"]
-    assert shlex.split(command) == with_jemalloc(agent, JEMALLOC_SO)
+    assert shlex.split(command)[1:] == [*IDLE, *DASHBOARD_PORTS]
     name, _, command = workers.partition("=")
     assert name == "--python_worker_command"
     usual = ["setup_worker.py", "default_worker.py", "--x=1"]
@@ -41,18 +43,17 @@ def test_a_node_gets_another_agent_and_workers_that_it_starts() -> None:
 def test_a_small_node_starts_several_forks_at_once() -> None:
     node = ["raylet", "--session_dir=/tmp/a", "--node_id=17", "--dashboard_agent_command=x"]
     for usual, changed in ((1, 8), (32, 32)):
-        *_, word = with_quiet_agent([*node, f"--maximum_startup_concurrency={usual}"])
+        *_, word = with_quiet_agent([*node, f"--maximum_startup_concurrency={usual}"], Forks())
         assert word == f"--maximum_startup_concurrency={changed}"
 
 
 def test_a_node_of_the_database_alone_prepares_no_environments() -> None:
     node = ["raylet", "--session_dir=/tmp/a b", "--node_id=17", "--dashboard_agent_command=x"]
     agent = "--runtime_env_agent_command=x y"
-    assert with_quiet_agent([*node, agent])[-1] == agent
-    name, _, command = with_quiet_agent([*node, agent], alone=True)[-1].partition("=")
+    assert with_quiet_agent([*node, agent], Forks())[-1] == agent
+    name, _, command = with_quiet_agent([*node, agent], Forks(), alone=True)[-1].partition("=")
     assert name == "--runtime_env_agent_command"
-    program = str(LAUNCH / "quiet_agent.py")
-    assert shlex.split(command)[1:] == ["-I", "-S", program, "--idle", "/tmp/a b", "17"]
+    assert shlex.split(command)[1:] == [*IDLE, *ENVIRONMENT_PORTS]
 
 
 def test_the_agent_for_environments_starts_when_somebody_connects(tmp_path: Path) -> None:
@@ -61,8 +62,8 @@ def test_the_agent_for_environments_starts_when_somebody_connects(tmp_path: Path
     words = [*became, "--node-ip-address=127.0.0.1", "--runtime-env-agent-port=0"]
     agent = f"--runtime_env_agent_command={shlex.join(words)}"
     node = ["raylet", f"--session_dir={tmp_path}", "--node_id=17", "--dashboard_agent_command=x"]
-    command = with_quiet_agent([*node, agent])[-1].partition("=")[2]
-    file = tmp_path / f"{IDLE_PORTS[0]}_17"
+    command = with_quiet_agent([*node, agent], Forks())[-1].partition("=")[2]
+    file = tmp_path / f"{ENVIRONMENT_PORTS[0]}_17"
     with subprocess.Popen(shlex.split(command), stdout=subprocess.PIPE, text=True) as waiting:
         port = eventually(lambda: file.exists() and int(file.read_text()), "it listens")
         assert waiting.poll() is None
@@ -80,23 +81,37 @@ def test_what_starts_servers_does_not_import_them() -> None:
     assert not {"neo4j", "numpy", "rayft.graph.engine"} & set(run.stdout.split())
 
 
+def test_the_fork_server_can_be_started_before_ray_is_imported() -> None:
+    modules = "rayft.actors.cli.main, rayft.actors.launch.ray_node"
+    program = f"import sys, {modules}; print(*sys.modules)"
+    run = subprocess.run([sys.executable, "-c", program], capture_output=True, text=True)
+    assert run.returncode == 0, run.stderr
+    assert "ray" not in run.stdout.split()
+
+
 def test_other_programs_of_ray_start_as_they_are() -> None:
     command = ["gcs_server", "--session_dir=/tmp/a", "--node_id=17"]
-    assert with_quiet_agent(command) == command
+    assert with_quiet_agent(command, Forks()) == command
 
 
 def test_the_agent_says_that_it_serves_nothing(tmp_path: Path) -> None:
-    write_ports(tmp_path, "17")
+    node = ["raylet", f"--session_dir={tmp_path}", "--node_id=17", "--dashboard_agent_command=x"]
+    command = with_quiet_agent(node, None)[-1].partition("=")[2]
+    with subprocess.Popen(shlex.split(command)) as agent:
+        try:
+            eventually((tmp_path / f"{DASHBOARD_PORTS[-1]}_17").exists, "the ports are written")
+        finally:
+            agent.kill()
     written = {file.name: file.read_text() for file in tmp_path.iterdir()}
-    assert written == {f"{name}_17": "-1" for name in PORTS}
+    assert written == {f"{name}_17": "-1" for name in DASHBOARD_PORTS}
 
 
 def test_ray_knows_these_names() -> None:
     """It has them in its binary part, and would wait for a port that is written elsewhere."""
     from ray import _raylet
 
-    assert (_raylet.RUNTIME_ENV_AGENT_PORT_NAME,) == IDLE_PORTS
-    assert set(PORTS) == {
+    assert (_raylet.RUNTIME_ENV_AGENT_PORT_NAME,) == ENVIRONMENT_PORTS
+    assert set(DASHBOARD_PORTS) == {
         _raylet.METRICS_AGENT_PORT_NAME,
         _raylet.METRICS_EXPORT_PORT_NAME,
         _raylet.DASHBOARD_AGENT_LISTEN_PORT_NAME,

@@ -30,7 +30,6 @@ NAMES = {
     "ray._private.node:Node.start_ray_client_server": (),
     "ray._private.parameter:RayParams": ("no_monitor", "include_log_monitor"),
     "ray._private.ray_constants:ENABLE_RAY_CLUSTER": (),
-    "ray._private.services:JEMALLOC_SO": (),
     "ray._private.services:start_ray_process": ("command",),
     "ray._private.utils:get_dashboard_dependency_error": (),
     "ray._private.utils:set_sigterm_handler": (),

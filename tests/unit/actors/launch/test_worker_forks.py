@@ -1,4 +1,4 @@
-"""A worker that is forked off the node's agent is as one that was started by itself."""
+"""A worker that is forked off the fork server is as one that was started by itself."""
 
 from __future__ import annotations
 
@@ -12,18 +12,14 @@ import pytest
 
 import rayft.actors.launch
 from rayft.actors.launch import worker_forks
+from rayft.actors.launch.worker_forks import ForkServer
 from rayft.actors.launch.worker_start import worker_command
+from tests.cluster.running import eventually
 
 START = Path(rayft.actors.launch.__file__).parent / "worker_start.py"
-AGENT = """
-import signal, sys
-from rayft.actors.launch.worker_forks import Forks
-signal.signal(signal.SIGCHLD, signal.SIG_IGN)
-sys.path.insert(0, "")
-forks = Forks(sys.argv[1], ["part"])
-forks.prepare()
-print("listens", flush=True)
-forks.serve(20)
+STARTS_AND_ENDS = """
+from rayft.actors.launch.worker_forks import ForkServer
+print(ForkServer([]).process.pid)
 """
 WORKER = """
 import json, os, sys
@@ -38,13 +34,13 @@ on_linux = pytest.mark.skipif(sys.platform != "linux", reason="workers are forke
 
 
 @pytest.fixture
-def agent(tmp_path):
+def forks(tmp_path, monkeypatch):
     (tmp_path / "part.py").write_text("version = 1")
-    command = [sys.executable, "-c", AGENT, tmp_path / "socket"]
-    with subprocess.Popen(command, stdout=subprocess.PIPE, cwd=tmp_path) as process:
-        assert process.stdout.readline() == b"listens\n"
-        yield process
-        assert process.wait(timeout=60) == 0
+    monkeypatch.setenv("PYTHONPATH", str(tmp_path), prepend=os.pathsep)
+    server = ForkServer(["part"])
+    with server.process:
+        yield server
+        server.process.kill()
 
 
 def start_worker(place, *usual):
@@ -58,26 +54,48 @@ def start_worker(place, *usual):
 
 
 @on_linux
-def test_it_has_its_own_arguments_environment_directory_and_output(agent, tmp_path):
+def test_it_has_its_own_arguments_environment_directory_and_output(forks, tmp_path):
+    forks.listen(str(tmp_path / "socket"))
     program = tmp_path / "worker.py"
     program.write_text(WORKER)
     started = start_worker(
         tmp_path, "setup_worker.py", program, "--a=b c", f"{CONTEXT}{{}}", PYTHON
     )
-    found = json.loads(started.stdout)
-    assert found == [["--a=b c"], "ä", str(tmp_path), True, found[4], "__main__", [0, 1, 2, 3]]
+    found, parent = json.loads(started.stdout), forks.process.pid
+    assert found == [["--a=b c"], "ä", str(tmp_path), True, parent, "__main__", [0, 1, 2, 3]]
     assert started.stderr == b"an error\n"
 
 
 @on_linux
-def test_a_version_that_was_installed_meanwhile_is_imported(agent, tmp_path):
-    (tmp_path / "part.py").write_text("version = 10")
+def test_a_version_that_was_installed_meanwhile_is_imported(forks, tmp_path):
+    forks.listen(str(tmp_path / "socket"))
     program = tmp_path / "setup_worker.py"
     program.write_text("import part; print(part.version)")
+    assert start_worker(tmp_path, "absent.py", program, PYTHON).stdout == b"1\n"
+    (tmp_path / "part.py").write_text("version = 10")
     assert start_worker(tmp_path, program, "worker.py", PYTHON).stdout == b"10\n"
 
 
-def test_without_an_agent_ray_starts_the_worker(tmp_path):
+@on_linux
+def test_a_second_node_is_given_the_path_of_the_first(forks, tmp_path):
+    first, second = str(tmp_path / "socket"), str(tmp_path / "other")
+    assert (forks.listen(first), forks.listen(second)) == (first, first)
+    assert Path(first).stat().st_mode & 0o777 == 0o600
+
+
+@on_linux
+def test_it_ends_if_its_socket_cannot_be_made(forks, tmp_path):
+    forks.listen(str(tmp_path / ("long" * 40)))
+    assert forks.process.poll() is not None
+
+
+@on_linux
+def test_it_ends_with_its_parent():
+    pid = int(subprocess.check_output([sys.executable, "-c", STARTS_AND_ENDS], timeout=60))
+    eventually(lambda: not Path(f"/proc/{pid}/cwd").exists(), "the fork server has ended")
+
+
+def test_without_a_fork_server_ray_starts_the_worker(tmp_path):
     program = tmp_path / "setup_worker.py"
     program.write_text("import sys; print(sys.argv[1:])")
     started = start_worker(tmp_path, program, "worker.py", PYTHON)
