@@ -20,7 +20,8 @@ V = TypeVar("V")
 
 # Two thirds of 2^20: where a dictionary would grow beyond a million slots, which takes some 15 ms.
 LAYER_KEYS_MAX = 699_050
-SLICE_KEYS = 65_536
+# A small request passes through some ten threads, and each of them may have to wait for a slice.
+SLICE_KEYS = 16_384
 
 
 class Layers(Generic[K, V]):

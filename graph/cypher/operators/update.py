@@ -17,7 +17,13 @@ from typing import Any
 import numpy as np
 
 from rayft.graph.cypher.expressions.labels import rows_by_names
-from rayft.graph.cypher.operators.base import Execution, Operator, concat_chunks, slices
+from rayft.graph.cypher.operators.base import (
+    Execution,
+    Operator,
+    concat_chunks,
+    concat_vectors,
+    slices,
+)
 from rayft.graph.cypher.operators.statement_writer import (
     SharedWrites,
     columns_by_key,
@@ -254,7 +260,7 @@ def _add(
             change(ids[rows], label)
         return
     assert step.value is not None
-    vector = step.value.evaluate(chunk, execution.context)
+    vector = _values(step.value, chunk, execution)
     if step.action == "dynamic_property":
         for key, rows in _named_rows(step, chunk, execution):
             _set(pending, kind, ids[rows], key, vector.take(rows))
@@ -273,6 +279,17 @@ def _add(
         _remove_others(pending, kind, ids, maps, execution)
     for key, rows, column in columns_by_key(maps):
         _set(pending, kind, ids[rows], key, column)
+
+
+def _values(value: Compiled, chunk: Chunk, execution: Execution) -> Vector:
+    """Evaluate an item's value for all rows, in slices between which other threads run."""
+    if chunk.length <= execution.chunk_rows:
+        return value.evaluate(chunk, execution.context)
+    parts = []
+    for part in slices(chunk, execution.chunk_rows):
+        execution.budget.check()
+        parts.append(value.evaluate(part, execution.context))
+    return concat_vectors(parts)
 
 
 def _named_rows(

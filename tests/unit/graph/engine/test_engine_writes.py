@@ -348,3 +348,14 @@ def test_a_transaction_reads_what_others_will(write: str, written: str, stored: 
     graph.root = graph.replayed()
     later = "OPTIONAL MATCH (n:N) OPTIONAL MATCH ()-[r]->() RETURN coalesce(n, r).q"
     assert repr(graph.value(later)) == stored
+
+
+@pytest.mark.parametrize("chunk_rows", [1, 2, 2048])
+def test_one_item_sets_values_of_several_types_and_swaps_unique_keys(chunk_rows: int) -> None:
+    """Its values are evaluated in slices, and written in one step."""
+    unique = "CREATE CONSTRAINT FOR (n:N) REQUIRE n.i IS UNIQUE"
+    graph = Graph(unique, "UNWIND range(0, 7) AS i CREATE (:N {i: i})", chunk_rows=chunk_rows)
+    graph.run("MATCH (n:N) SET n.v = [1, 2, 1.5, 2.5, null, null, 'a', [1]][n.i], n.i = 7 - n.i")
+    graph.root = graph.replayed()
+    values = graph.run("MATCH (n:N) RETURN n.v ORDER BY n.i DESC")
+    assert repr([value for (value,) in values]) == "[1, 2, 1.5, 2.5, None, None, 'a', [1]]"

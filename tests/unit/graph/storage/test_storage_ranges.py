@@ -252,8 +252,9 @@ def test_a_walk_goes_on_in_the_state_in_which_it_began() -> None:
 @pytest.mark.parametrize("descending", [False, True])
 def test_removed_entries_are_skipped_without_being_read(descending: bool) -> None:
     root, index = _numbered(50_000)
+    run = root.range_entries(index).parts[0][0]
     _apply(root, "delete_nodes", np.arange(20_000) + (30_000 if descending else 0))
-    assert root.range_entries(index).parts[0][0].size == 50_000, "the run is still the same"
+    assert root.range_entries(index).parts[0][0] is run, "the run is still the same"
     pages = root.index_pages(index, RangeShape(descending=descending), [], repeat(100))
     wanted = range(29_999, 29_899, -1) if descending else range(20_000, 20_100)
     assert next(pages).tolist() == list(wanted)
