@@ -13,6 +13,7 @@ from __future__ import annotations
 
 import secrets
 import tempfile
+from collections.abc import Sequence
 from pathlib import Path
 from typing import Any, Final
 
@@ -20,7 +21,6 @@ import numpy as np
 import numpy.typing as npt
 
 from rayft.actors.transfer.entity_batches import Keys
-from rayft.graph.storage.write_set_codec import joined_utf8
 from rayft.graph.values.vector import BoolArray, IntArray
 
 __all__ = ["NOWHERE", "IdTable"]
@@ -148,12 +148,21 @@ def _places(names: npt.NDArray[np.int64], size: int) -> IntArray:
     return places
 
 
+def _in_utf8(texts: Sequence[str]) -> tuple[bytes, IntArray, IntArray]:
+    """All texts in UTF-8 with a zero behind each, and the start and the length of each."""
+    data = "\0".join(texts).encode("utf-8", "surrogatepass") + b"\0"
+    ends = np.flatnonzero(np.frombuffer(data, np.uint8) == 0)
+    if len(ends) != len(texts):  # some have zeros themselves
+        sizes = [len(text.encode("utf-8", "surrogatepass")) + 1 for text in texts]
+        ends = np.cumsum(sizes, dtype=np.int64) - 1
+    lengths = np.diff(ends, prepend=-1) - 1
+    return data, ends - lengths, lengths
+
+
 def _names(keys: Keys) -> npt.NDArray[np.int64]:
     """The 128-bit fingerprint of each id, by which the table stores it."""
     texts = keys.texts
-    data, sizes = joined_utf8(texts)
-    lengths = np.array(sizes, np.int64)
-    starts = np.cumsum(lengths) - lengths
+    data, starts, lengths = _in_utf8(texts)
     # The eight bytes from each place on.
     words = np.ndarray(len(data) + 9, "<i8", data + bytes(16), strides=(1,))
     found = np.empty((len(texts), 2), np.int64)

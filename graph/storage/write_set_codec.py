@@ -76,7 +76,6 @@ __all__ = [
     "Reader",
     "decode",
     "encode",
-    "joined_utf8",
     "write_options",
     "write_vector",
 ]
@@ -346,12 +345,12 @@ def _write_strings(out: bytearray, texts: list[str | None]) -> None:
     out += _VECTOR.pack(Kind.STRING, _HAS_NULLS if nulls else 0)
     if nulls:
         out += np.packbits([text is None for text in texts]).tobytes()
-    data, lengths = joined_utf8([text or "" for text in texts])
+    data, lengths = _joined_utf8([text or "" for text in texts])
     out += struct.pack(f"<{len(lengths)}I", *lengths)
     out += data
 
 
-def joined_utf8(texts: Sequence[str]) -> tuple[bytes, list[int]]:
+def _joined_utf8(texts: Sequence[str]) -> tuple[bytes, list[int]]:
     """Encode strings as one run of UTF-8, and return it with each string's byte length."""
     whole = "".join(texts)
     data = whole.encode("utf-8", "surrogatepass")

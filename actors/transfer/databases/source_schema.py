@@ -16,9 +16,7 @@ from typing import Any, Final
 from neo4j.exceptions import Neo4jError
 
 from rayft.graph.cypher.literals import CONTROLS, literal, quoted_name
-from rayft.graph.engine import Engine, Transaction
 from rayft.graph.errors import GraphError
-from rayft.graph.storage.store import IdAllocator, Root
 
 __all__ = ["Schema", "missing_schema", "read_schema"]
 
@@ -65,6 +63,10 @@ def read_schema(query: Query) -> Schema:
 
 def missing_schema(wanted: Schema, existing: Schema) -> Schema:
     """Return the statements of ``wanted`` that a graph with ``existing`` lacks and would take."""
+    # An import of files does not need the engine, and would start later.
+    from rayft.graph.engine import Engine, Transaction
+    from rayft.graph.storage.store import IdAllocator, Root
+
     engine, root = Engine(), Root.empty()
 
     def create(statement: str) -> bool:

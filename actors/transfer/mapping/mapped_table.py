@@ -128,7 +128,7 @@ class MappedTable:
             if self.mapping.skip_footer and ends_in_footer(block):
                 block = take_records(block, [True] * (len(block.lines) - 1) + [False])
             rows = _Rows(self.table, self.mapping, block)
-            columns = [rows.cells(name) for name in filled]
+            columns = [rows.cells(name) for name in filled if rows.text(name) is None]
             if any(None in cells for cells in columns):
                 empty = [None in cells for cells in zip(*columns, strict=True)]
                 rows = _Rows(self.table, self.mapping, take_records(block, [not e for e in empty]))
@@ -159,6 +159,7 @@ class _Rows:
         self._block = block
         self._raw = dict(zip(table.header, block.columns, strict=True))
         self._cells: dict[str, Sequence[Any]] = {}
+        self._texts: dict[str, str | None] = {}
         self._vectors: dict[str, Vector] = {}
         self._wrong: dict[int, str] = {}
         self.others: _Rows | None = None  # the rows of the same block that were not asked for
@@ -171,6 +172,12 @@ class _Rows:
         if name not in self._cells:
             self._cells[name] = self._mapping.column(name).cleaned(self._raw[name])
         return self._cells[name]
+
+    def text(self, name: str) -> str | None:
+        """The cells of a column end to end; ``None`` unless all of them are text."""
+        if name not in self._texts:
+            self._texts[name] = joined(self.cells(name))
+        return self._texts[name]
 
     def vector(self, name: str) -> Vector:
         if name not in self._vectors:
@@ -201,7 +208,7 @@ class _Rows:
         """
         texts = [self._id_texts(name) for name in names]
         found = texts[0] if len(texts) == 1 else list(map(_joined_key, zip(*texts, strict=True)))
-        if joined(found) is None:
+        if found is not self.cells(names[0]) and joined(found) is None:
             for row, text in enumerate(found):
                 if text is None:
                     self.refuse(row, missing)
@@ -210,7 +217,7 @@ class _Rows:
 
     def _id_texts(self, name: str) -> Sequence[Any]:
         cells = self.cells(name)
-        text, kind = joined(cells), self._mapping.column(name).type
+        text, kind = self.text(name), self._mapping.column(name).type
         is_plain = text is not None and kind in ("string", NATIVE)
         if is_plain and (not self._is_text or (text and text.split(None, 1) == [text])):
             return cells

@@ -123,7 +123,7 @@ def joined(cells: Sequence[Any]) -> str | None:
 
 def _without_empty(block: Block) -> Block:
     """Drop the records of a block in which all cells are empty."""
-    if joined(block.columns[0]) is not None:
+    if all(block.columns[0]):
         return block
     kept = [any(cell is not None for cell in cells) for cells in zip(*block.columns, strict=True)]
     return block if all(kept) else take_records(block, kept)

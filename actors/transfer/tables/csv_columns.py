@@ -78,14 +78,15 @@ class Column:
 
     def vector(self, cells: Sequence[Any]) -> tuple[Vector, dict[int, str]]:
         """Parse cells into a vector, and return it with an error message for each bad row."""
-        kinds = {str} if joined(cells) is not None else set(map(type, cells)) - {NoneType}
+        text = joined(cells)
+        kinds = {str} if text is not None else set(map(type, cells)) - {NoneType}
         values: Sequence[Any]
         if len(kinds) == 1 and self.type in _AS_THEY_ARE.get(next(iter(kinds)), ()):
             values = cells
         elif kinds <= {str}:
             if self.type in ("string", NATIVE) and not self.escaped:
                 return Vector(Kind.STRING, np.array(cells, dtype=object)), {}
-            found = _plain_numbers(cells, self.type, self.reading)
+            found = _plain_numbers(cells, text, self.type, self.reading)
             if found is not None:
                 return found, {}
             # Columns repeat their values, and most types take long to read.
@@ -158,12 +159,17 @@ _NUMBERS: Final[dict[str, tuple[type, Kind]]] = {
 }
 
 
-def _plain_numbers(cells: Sequence[Any], name: str, reading: Reading) -> Vector | None:
-    """Parse a column of plain numbers at once; ``None`` if each cell needs the full parser."""
+def _plain_numbers(
+    cells: Sequence[Any], text: str | None, name: str, reading: Reading
+) -> Vector | None:
+    """Parse a column of plain numbers at once; ``None`` if each cell needs the full parser.
+
+    ``text`` is what ``joined`` makes of the cells.
+    """
     if name not in _NUMBERS or reading.decimal == ",":
         return None
-    text, valid = joined(cells), None
-    if text is None or "" in cells:
+    valid = None
+    if text is None or not all(cells):
         valid = np.fromiter(map(bool, cells), np.bool_, len(cells))
         cells = [cell or "0" for cell in cells]
         text = "".join(cells)

@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import io
+from itertools import product
 from random import Random
 from typing import Any
 
@@ -81,8 +82,8 @@ def test_ids_are_found_again() -> None:
             table.add_graph_ids(first + np.arange(fresh.sum()) * (first != NOWHERE))
             if batch == 3:
                 refused = range(before, table.known)
-        for space in ("", "A", "B"):
-            texts = [written(number) for number in range(0, 70_000, 7)]
+        for space, barred in product(("", "A", "B"), ("none", chr(0))):
+            texts = [text for n in range(0, 70_000, 7) if barred not in (text := written(n))]
             for text, found in zip(texts, table.find(Keys(space, texts)).tolist(), strict=True):
                 number = model.get((space, text), -1)
                 assert (found == NOWHERE) is (number < 0 or number in refused)
