@@ -15,7 +15,8 @@ then on (``graph/cypher/runtime/budget.py``). So small statements never come her
 stopped. A loan ends when its statement's objects are freed, which is when the memory is.
 
 *Data* is what stays when no statement runs: the graph, its indexes, the log and the program. It is
-measured twice a second, after freed memory was returned to the operating system.
+measured twice a second, after freed memory was returned to the operating system. Far below the
+limit, that waits for the end of large work.
 """
 
 from __future__ import annotations
@@ -79,6 +80,9 @@ _GROWING_SECONDS = 2.0
 _GROWING_BYTES = 8 * _MIB
 _LARGE_ENTRY_BYTES = 64 * 1024
 _FILLED_PART = 0.5
+# Below this part of the limit, freed pages stay during those seconds: the work would take them
+# again at once, and each would cost a fault.
+_AMPLE_PART = 0.125
 # An uncommitted change of one entity.
 _STEP_BYTES = 512
 # A transaction that holds less, and is younger, is not closed to make room.
@@ -403,18 +407,20 @@ class MemoryPool:
         self._collect_if_halved(resident)
         has_moved = abs(resident - self._swept[0]) > _IDLE_BYTES
         self._trim.due |= has_moved or log_bytes != self._swept[1] or bool(self._loans)
-        self._return_freed(short=resident > LARGE_WRITES_PART * self.limit_bytes)
+        self._return_freed(resident)
         resident = self.resident_bytes()
         self._swept = resident, log_bytes
         self.measured = Measurement(self._data_bytes(resident, log_bytes), self.limit_bytes, index)
         if (excess := resident - self._queries_bytes_max()) > 0:
             self._evict(excess - self._ending_bytes())
 
+    def _is_calm(self) -> bool:
+        return self._clock() - self._growing_at > _GROWING_SECONDS
+
     def _choose_allocator(self, resident: int) -> None:
-        is_calm = self._clock() - self._growing_at > _GROWING_SECONDS
         if resident > self._swept[0] + _GROWING_BYTES or resident > _FILLED_PART * self.limit_bytes:
             self.expect_growth()
-        elif is_calm and self.lent_bytes() < _LARGE_BYTES:
+        elif self._is_calm() and self.lent_bytes() < _LARGE_BYTES:
             self._allocate_returnably(False)
 
     def _collect_if_halved(self, resident: int) -> None:
@@ -426,7 +432,8 @@ class MemoryPool:
         if 2 * resident < self._peak_bytes:
             self._peak_bytes, self._collect.due = resident, True
 
-    def _return_freed(self, *, short: bool) -> None:
+    def _return_freed(self, resident: int) -> None:
+        short = resident > LARGE_WRITES_PART * self.limit_bytes
         # A loan that outlasts its transaction is held by a cycle of references. So may be the graph
         # that a stopped statement read.
         self._collect.due |= bool(self._ending) or (short and self.stopped > self._swept_stopped)
@@ -440,7 +447,8 @@ class MemoryPool:
         after_large_work = self._clock() - self._freed_at < _GROWING_SECONDS
         self._trim.due |= after_large_work or self._collect.due
         self._collect.run(_REST_TIMES_WHEN_SHORT if short else _REST_TIMES)
-        self._trim.run(_REST_TIMES_WHEN_SHORT if short or after_large_work else _REST_TIMES)
+        if self._is_calm() or resident > _AMPLE_PART * self.limit_bytes:
+            self._trim.run(_REST_TIMES_WHEN_SHORT if short or after_large_work else _REST_TIMES)
 
     def _data_bytes(self, resident: int, log_bytes: int) -> int:
         """Tell data from what queries hold: it has grown only as far as the log explains."""

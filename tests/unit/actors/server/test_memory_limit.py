@@ -266,6 +266,20 @@ def test_freed_memory_is_returned_before_anybody_is_stopped() -> None:
     assert cluster.ask(Autocommit, sorted_rows(50_000), rows=1).status is Status.MORE
 
 
+@pytest.mark.parametrize(("freed_mib", "kept_mib"), [(2, 2), (5, 0)])
+def test_freed_pages_stay_during_large_writes_while_memory_is_ample(
+    freed_mib: int, kept_mib: int
+) -> None:
+    cluster = limited_cluster()
+    leader = cluster.leader()
+    leader.machine.executor.memory.applying(MIB)
+    leader.memory.freed_mib = freed_mib
+    cluster.pass_time(1.0)
+    assert leader.memory.freed_mib == kept_mib
+    cluster.pass_time(2.0)
+    assert leader.memory.freed_mib == 0
+
+
 def test_the_memory_of_queries_is_not_taken_for_data() -> None:
     cluster = limited_cluster()
     cluster.pass_time(0.2)
