@@ -204,6 +204,7 @@ def test_types_reach_a_programs_checker(python: Path, tmp_path: Path) -> None:
     assert 'Revealed type is "list[' in found.stdout and "Record]" in found.stdout, found.stdout
 
 
+@pytest.mark.slow
 def test_a_notebook(database: Cluster, place: Installed, users_ray: str) -> None:
     """Its functions belong to no file: the program comes from the standard input."""
     program = """
@@ -290,6 +291,7 @@ def gateway_pid(database: Cluster) -> int:
     return eventually(probe, "the gateway listens again")
 
 
+@pytest.mark.slow
 def test_a_handle_outlives_a_restart(database: Cluster, holder: subprocess.Popen[str]) -> None:
     write(holder, 1)
     database.stop()

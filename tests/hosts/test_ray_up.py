@@ -12,7 +12,7 @@ from tests.hosts import Rig, why_not
 from tests.hosts.cluster import RPC_PORT, RayCluster
 
 pytestmark = [
-    pytest.mark.extended,
+    pytest.mark.slow,
     pytest.mark.cluster,
     pytest.mark.timeout(600),  # five servers are started, each with Ray
     pytest.mark.skipif(bool(why_not()), reason=f"no hosts here: {why_not()}"),
@@ -76,7 +76,6 @@ def test_up_again_and_down() -> None:
         cluster.down()
 
 
-@pytest.mark.slow
 def test_a_host_that_is_missing_keeps_no_other_one_from_starting() -> None:
     with Rig(hosts=3) as rig:
         cluster = RayCluster(rig)
@@ -89,7 +88,6 @@ def test_a_host_that_is_missing_keeps_no_other_one_from_starting() -> None:
         assert cluster.ask(1, "MATCH (p:Person) RETURN p.name") == "[['Ada']]"
 
 
-@pytest.mark.slow
 def test_a_host_that_reboots_is_back_by_itself() -> None:
     with Rig(hosts=3) as rig:
         cluster = RayCluster(rig)
@@ -103,7 +101,6 @@ def test_a_host_that_reboots_is_back_by_itself() -> None:
         assert [cluster.processes(host) for host in rig.hosts[:2]] == before[:2]
 
 
-@pytest.mark.slow
 def test_hosts_that_do_not_fit() -> None:
     """Each is named with what is the matter, and nothing is started or written."""
     clocks = {2: 3600.0} if not why_not(clocks=True) else {}

@@ -22,12 +22,15 @@ ALL = [scenario for scenarios in SCENARIOS.values() for scenario in scenarios]
 PART = 5
 # Each line of a driver takes its time to install, and Go compiles for over a minute.
 SLOW_LINE = "5.28"
+QUICK_DRIVERS = ("Python", "JavaScript")
 CELLS = [
     pytest.param(
         column,
         scenario,
         id=f"{column.name}-{scenario.name}",
-        marks=[pytest.mark.slow] if column.line == SLOW_LINE else [],
+        marks=[pytest.mark.slow]
+        if column.line == SLOW_LINE or column.driver not in QUICK_DRIVERS
+        else [],
     )
     for number, column in enumerate(COLUMNS)
     for place, scenario in enumerate(ALL)
