@@ -113,7 +113,7 @@ def on_sigterm_during_start(end: Callable[[], None]) -> None:
 
 
 def prepare_embedded() -> None:
-    """The first step of ``start_embedded``. Ray reads these settings when it is imported."""
+    """Do what must precede the import of Ray, and ``start_embedded``."""
     _set(_COMMON)
     _set({"RAY_ENABLE_WINDOWS_OR_OSX_CLUSTER": "0"})
     choose_token_for_embedded()

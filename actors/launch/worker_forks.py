@@ -18,6 +18,7 @@ import gc
 import json
 import os
 import random
+import resource
 import runpy
 import signal
 import socket
@@ -192,6 +193,7 @@ def _become(request: dict[str, Any], files: list[int]) -> None:
         for number, file in enumerate(files):
             os.dup2(file, number)
         os.closerange(STANDARD_FILES, FILES_MAX)  # the fork server's own
+        resource.setrlimit(resource.RLIMIT_NOFILE, tuple(request["open_files"]))
         os.chdir(request["directory"])
         os.environ.clear()
         os.environ.update(request["environment"])

@@ -9,6 +9,7 @@ from __future__ import annotations
 
 import json
 import os
+import resource
 import socket
 import sys
 import time
@@ -47,6 +48,7 @@ def _fork(path: str, command: list[str]) -> bool:
         "command": command,
         "environment": dict(os.environ),
         "directory": os.getcwd(),
+        "open_files": resource.getrlimit(resource.RLIMIT_NOFILE),  # Ray has raised the limit
         "until": time.monotonic() + ANSWER_SECONDS_MAX,
     }
     try:

@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import json
 import os
+import resource
 import subprocess
 import sys
 from pathlib import Path
@@ -43,13 +44,14 @@ def forks(tmp_path, monkeypatch):
         server.process.kill()
 
 
-def start_worker(place, *usual):
+def start_worker(place, *usual, **options):
     return subprocess.run(
         [sys.executable, "-I", "-S", START, place / "socket", *usual],
         env={**os.environ, "MARK": "ä"},
         cwd=place,
         capture_output=True,
         timeout=60,
+        **options,
     )
 
 
@@ -64,6 +66,19 @@ def test_it_has_its_own_arguments_environment_directory_and_output(forks, tmp_pa
     found, parent = json.loads(started.stdout), forks.process.pid
     assert found == [["--a=b c"], "ä", str(tmp_path), True, parent, "__main__", [0, 1, 2, 3]]
     assert started.stderr == b"an error\n"
+
+
+@on_linux
+def test_it_has_the_limit_on_open_files_of_its_node(forks, tmp_path):
+    forks.listen(str(tmp_path / "socket"))
+    program = tmp_path / "worker.py"
+    program.write_text("from resource import *; print(getrlimit(RLIMIT_NOFILE)[0])")
+    limits = 777, resource.getrlimit(resource.RLIMIT_NOFILE)[1]
+
+    def limit():
+        resource.setrlimit(resource.RLIMIT_NOFILE, limits)
+
+    assert start_worker(tmp_path, "absent.py", program, PYTHON, preexec_fn=limit).stdout == b"777\n"
 
 
 @on_linux
