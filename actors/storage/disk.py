@@ -7,12 +7,14 @@ the real one. Any failure to write or to sync raises ``DiskFailure``; it is neve
 
 from __future__ import annotations
 
+import _thread
 import errno
 import fcntl
 import mmap
 import os
 import sys
 import weakref
+from contextlib import suppress
 from pathlib import Path
 from typing import Protocol
 
@@ -28,6 +30,7 @@ __all__ = [
     "sync_directory",
 ]
 
+LARGE_MAP_BYTES = 16 * 2**20
 FILE_MODE = 0o600
 DIRECTORY_MODE = 0o700
 
@@ -159,12 +162,26 @@ class _File:
             raise DiskFailure(f"close failed: {error}") from error
 
 
+class _LargeMap(mmap.mmap):
+    """A mapping that is closed in a thread of its own, whoever drops the last reference.
+
+    The system frees a removed file when its last mapping is closed. That takes a quarter of a
+    second for each gigabyte, and the state machine's thread is often the last to use a file.
+    """
+
+    def __del__(self) -> None:
+        # ``threading`` takes locks, which the code that a finalizer interrupts may hold.
+        with suppress(RuntimeError):  # without another thread, this one closes it
+            _thread.start_new_thread(self.close, ())
+
+
 class _Mapping:
     def __init__(self, descriptor: int) -> None:
         self._descriptor = descriptor
         weakref.finalize(self, os.close, descriptor)
-        is_empty = not os.fstat(descriptor).st_size  # such a file cannot be mapped
-        mapping = b"" if is_empty else mmap.mmap(descriptor, 0, access=mmap.ACCESS_READ)
+        size = os.fstat(descriptor).st_size  # an empty file cannot be mapped
+        kind = _LargeMap if size >= LARGE_MAP_BYTES else mmap.mmap
+        mapping = kind(descriptor, 0, access=mmap.ACCESS_READ) if size else b""
         self.view = memoryview(mapping)
 
     def read(self, offset: int, size: int) -> bytes:
