@@ -30,10 +30,11 @@ _OPTIONS = (
 
 
 def shipped_with_ray() -> str | None:
-    """Ray's library, if this Ray has one. To ask Ray would take the time of its import."""
+    """Where Ray keeps its library, if it has one. To ask Ray would take the time of its import."""
     found = find_spec("ray")
-    library = Path(found.origin or "").with_name("core") / "libjemalloc.so" if found else None
-    return str(library) if library and library.is_file() else None
+    if found is None or found.origin is None:
+        return None
+    return str(Path(found.origin).with_name("core") / "libjemalloc.so")
 
 
 def with_jemalloc(command: list[str], shipped: str | None) -> list[str]:

@@ -113,7 +113,7 @@ def on_sigterm_during_start(end: Callable[[], None]) -> None:
 
 
 def prepare_embedded() -> None:
-    """Do what must precede the import of Ray, and ``start_embedded``."""
+    """Configure a private Ray, and start its fork server. Call this before Ray is imported."""
     _set(_COMMON)
     _set({"RAY_ENABLE_WINDOWS_OR_OSX_CLUSTER": "0"})
     choose_token_for_embedded()
@@ -129,7 +129,7 @@ def start_embedded(servers: int) -> None:
     import ray
     from ray._private import ray_constants
 
-    # What the variable says, where Ray has read it already: the caller's program imported it.
+    # What the variable says, in case Ray was imported before it was set.
     ray_constants.ENABLE_RAY_CLUSTER = False
     for tries_left in reversed(range(NODE_START_TRIES)):
         try:

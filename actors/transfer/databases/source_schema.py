@@ -63,7 +63,7 @@ def read_schema(query: Query) -> Schema:
 
 def missing_schema(wanted: Schema, existing: Schema) -> Schema:
     """Return the statements of ``wanted`` that a graph with ``existing`` lacks and would take."""
-    # An import of files does not need the engine, and would start later.
+    # The engine is slow to load, and an import of files does not need it.
     from rayft.graph.engine import Engine, Transaction
     from rayft.graph.storage.store import IdAllocator, Root
 

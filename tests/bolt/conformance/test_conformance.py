@@ -2,6 +2,7 @@
 
 The newest line of each driver plays all of them. Older lines, and old versions of Bolt, play one in
 five here, each column other ones; ``make conformance`` has them play all.
+CI runs the drivers for Python and JavaScript, and ``make slow`` runs the others.
 """
 
 from __future__ import annotations
