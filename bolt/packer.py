@@ -2,14 +2,19 @@
 
 A packer is a table from ``type(value)`` to a function that returns bytes, so a scalar costs one
 lookup and one call, and a list is one ``join`` of its items' bytes. The bytes of small integers, of
-headers and of map keys are made once. Every value is written in its shortest form.
+headers and of map keys are made once. A column whose values are alike is packed without a call for
+each: maps with the same keys, and structures, field by field. Every value is written in its
+shortest form.
 
 Source: https://neo4j.com/docs/bolt/current/packstream/.
 """
 
 from __future__ import annotations
 
-from collections.abc import Callable, Mapping, Sequence
+from collections.abc import Callable, Iterable, Mapping, Sequence
+from functools import partial
+from itertools import chain, repeat
+from operator import add
 from struct import Struct
 from struct import pack as pack_struct
 from typing import Any
@@ -23,6 +28,8 @@ __all__ = ["FieldsFunction", "PackTable", "Packer", "list_header", "pack"]
 
 # Packs a value of one type; the second argument is how many levels of containers may still follow.
 PackFunction = Callable[[Any, int], bytes]
+# The same for a column of values of one type. None says that they are to be packed one by one.
+ColumnFunction = Callable[[Sequence[Any], int], list[bytes] | None]
 # A structure's fields, for a type that PackStream does not know.
 FieldsFunction = Callable[[Any], tuple[int, tuple[Any, ...]]]
 
@@ -92,7 +99,7 @@ def _pack_float(value: float, _depth: int) -> bytes:
 
 # From here on a list of floats, such as an embedding, is packed in one go.
 _FLOATS_MIN = 32
-_FLOAT, _INT = {float}, {int}
+_FLOAT, _STR = {float}, {str}
 
 
 def _pack_floats(values: Any) -> bytes:
@@ -141,6 +148,33 @@ def _pack_key(key: Any) -> bytes:
     return raw
 
 
+# Fewer maps or structures are sooner packed one by one than field by field.
+_ROWS_MIN = 4
+# A list with so many items is packed as a column.
+_COLUMN_ITEMS_MIN = 8
+
+
+def _int_column(values: Sequence[int], _depth: int) -> list[bytes]:
+    small = _SMALL_INTS
+    return [
+        small[value - _INT_LOW] if _INT_LOW <= value < _INT_HIGH else _pack_int(value, 0)
+        for value in values
+    ]
+
+
+def _str_column(values: Sequence[str], _depth: int) -> list[bytes] | None:
+    try:
+        raws = list(map(str.encode, values))
+        return list(map(add, map(_STRING_HEADERS.__getitem__, map(len, raws)), raws))
+    except (IndexError, UnicodeEncodeError):  # one is long, or cannot be sent
+        return None
+
+
+def _joined(columns: Iterable[Iterable[bytes]]) -> list[bytes]:
+    """Join the bytes of each row. Columns that repeat one value may be endless."""
+    return list(map(b"".join, zip(*columns, strict=False)))
+
+
 # Types of NumPy whose ``item()`` is something else than the value: an element, a count of units.
 _NO_SCALARS = ("ndarray", "datetime64", "timedelta64")
 
@@ -174,7 +208,7 @@ class Packer:
     Holds no state between calls; threads may share one.
     """
 
-    __slots__ = ("_table",)
+    __slots__ = ("_columns", "_table")
 
     def __init__(
         self,
@@ -197,8 +231,15 @@ class Packer:
                 UUID: _pack_uuid,
             }
         )
+        self._columns: dict[type, ColumnFunction] = {
+            int: _int_column,
+            str: _str_column,
+            tuple: self._names_column,
+            dict: self._map_column,
+        }
         for kind, fields_of in (structures or {}).items():
             self._table[kind] = self._by_fields(fields_of)
+            self._columns[kind] = partial(self._structure_column, fields_of)
         for kind, substitute in (substitutes or {}).items():
             self._table[kind] = self._by_substitute(substitute)
 
@@ -210,14 +251,38 @@ class Packer:
         """Encode each of ``values``, which may be a NumPy array."""
         if hasattr(values, "tolist"):
             values = values.tolist()
-        if set(map(type, values)) == _INT:
-            small = _SMALL_INTS  # without a call for each
-            return [
-                small[value - _INT_LOW] if _INT_LOW <= value < _INT_HIGH else _pack_int(value, 0)
-                for value in values
-            ]
-        table = self._table
-        return [table[type(value)](value, depth) for value in values]
+        kinds, table = set(map(type, values)), self._table
+        together = self._columns.get(kinds.pop()) if len(kinds) == 1 else None
+        packed = together(values, depth) if together else None
+        return packed or [table[type(value)](value, depth) for value in values]
+
+    def _names_column(self, values: Sequence[tuple[Any, ...]], depth: int) -> list[bytes] | None:
+        """Pack equal tuples of strings, such as the labels of nodes."""
+        if not _STR.issuperset(map(type, chain.from_iterable(values))) or len(set(values)) > 1:
+            return None
+        return [self._pack_list(values[0], depth)] * len(values)
+
+    def _map_column(self, values: Sequence[dict[Any, Any]], depth: int) -> list[bytes] | None:
+        keys = list(values[0])
+        if len(values) < _ROWS_MIN or depth <= 0 or not 0 < len(keys) < len(_MAP_HEADERS):
+            return None
+        if not all(map(keys.__eq__, map(list, values))):
+            return None
+        columns: list[Iterable[bytes]] = [repeat(_MAP_HEADERS[len(keys)])]
+        for key, items in zip(keys, zip(*map(dict.values, values), strict=True), strict=True):
+            columns += repeat(_KEYS.get(key) or _pack_key(key)), self.pack_column(items, depth - 1)
+        return _joined(columns)
+
+    def _structure_column(
+        self, fields_of: FieldsFunction, values: Sequence[Any], depth: int
+    ) -> list[bytes] | None:
+        if len(values) < _ROWS_MIN or depth <= 0:
+            return None
+        tags, rows = zip(*map(fields_of, values), strict=True)
+        if len(set(tags)) > 1:  # the tag says how many fields there are
+            return None
+        cells = [self.pack_column(fields, depth - 1) for fields in zip(*rows, strict=True)]
+        return _joined([[bytes((0xB0 + len(cells), tags[0]))] * len(values), *cells])
 
     def _pack_list(self, value: list[Any] | tuple[Any, ...], depth: int) -> bytes:
         if depth <= 0:
@@ -229,7 +294,10 @@ class Packer:
         ):
             return list_header(len(value)) + _pack_floats(value)
         table, below = self._table, depth - 1
-        items = [table[type(item)](item, below) for item in value]
+        if len(value) >= _COLUMN_ITEMS_MIN:
+            items = self.pack_column(value, below)
+        else:
+            items = [table[type(item)](item, below) for item in value]
         return list_header(len(value)) + b"".join(items)
 
     def _pack_map(self, value: dict[Any, Any], depth: int) -> bytes:
@@ -239,8 +307,7 @@ class Packer:
         size = len(value)
         parts = [_MAP_HEADERS[size] if size < 0x100 else _header(0xA0, 0xD8, size)]
         for key, item in value.items():
-            parts.append(keys.get(key) or _pack_key(key))
-            parts.append(table[type(item)](item, below))
+            parts += keys.get(key) or _pack_key(key), table[type(item)](item, below)
         return b"".join(parts)
 
     def _pack_structure(self, value: Structure, depth: int) -> bytes:

@@ -29,6 +29,7 @@ __all__ = [
     "encode_message",
     "encode_records",
     "encode_request",
+    "success_head",
     "unpack_message",
 ]
 
@@ -108,6 +109,14 @@ def encode_message(message: Success | Failure | Ignored, dialect: Dialect) -> by
             metadata["detail"] = message.detail
         return frame(_FAILURE + packer_for(dialect).pack(metadata))
     return frame(_IGNORED)
+
+
+def success_head(metadata: dict[str, Any], last_key: str, dialect: Dialect) -> bytes:
+    """A SUCCESS, not framed, up to the value of ``last_key``, which follows those of ``metadata``.
+
+    Raises as ``encode_message`` does.
+    """
+    return _SUCCESS + packer_for(dialect).pack({**metadata, last_key: None})[:-1]
 
 
 def encode_request(tag: RequestTag, *fields: bytes) -> bytes:

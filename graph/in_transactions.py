@@ -20,9 +20,11 @@ A call of ``apoc.periodic.iterate`` is such a piece, too. For each of its rows a
 from __future__ import annotations
 
 from collections.abc import Callable, Iterator, Mapping
-from dataclasses import asdict, dataclass, replace
+from dataclasses import dataclass, replace
 from functools import partial
 from typing import TYPE_CHECKING, Any
+
+from msgspec.structs import asdict
 
 from rayft.graph.cypher.analysis.remarks import notifications_of
 from rayft.graph.cypher.apoc.periodic import call_columns, statistics_of_batches, with_call_pieces

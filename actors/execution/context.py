@@ -4,9 +4,10 @@ from __future__ import annotations
 
 import threading
 from collections.abc import Callable
-from dataclasses import dataclass, field
 from enum import Enum
 from typing import Any, TypeVar
+
+from msgspec import Struct, field
 
 from rayft.actors.databases.positions import Position
 from rayft.actors.execution.database import Database, View
@@ -34,8 +35,7 @@ class Stage(Enum):
     EXECUTED = "Closing"  # its writes are being replicated, or have been
 
 
-@dataclass(slots=True, eq=False)
-class OpenTransaction:
+class OpenTransaction(Struct, eq=False):
     """A client's transaction, from its first request until its end is answered.
 
     An autocommit transaction has one statement, and ends with the last row of its result.
@@ -100,8 +100,7 @@ class OpenTransaction:
             raise self.aborted()
 
 
-@dataclass(slots=True, eq=False)
-class RequestContext:
+class RequestContext(Struct, eq=False):
     """A request with its gateway, its database and its deadline.
 
     Times are seconds of ``Runtime.clock``.

@@ -7,10 +7,10 @@ from, so it shows one state of the graph however late it is read.
 from __future__ import annotations
 
 from collections.abc import Callable, Sequence
-from dataclasses import fields as fields_of
 from functools import lru_cache
-from operator import attrgetter
 from typing import Any, NamedTuple
+
+from msgspec import structs
 
 from rayft.actors import limits
 from rayft.actors.bookmarks import bookmark_of
@@ -18,10 +18,11 @@ from rayft.actors.execution.context import OpenTransaction, RequestContext
 from rayft.actors.rpc.dialects import DIALECTS
 from rayft.actors.rpc.replies import Reply, Status
 from rayft.bolt.columns import encode_columns
+from rayft.bolt.framing import frame
 from rayft.bolt.hydration import unreadable
-from rayft.bolt.messages import Success
 from rayft.bolt.notifications import NO_ROWS, OMITTED, ROWS, ending, wanted
-from rayft.bolt.records import encode_message, encode_records
+from rayft.bolt.packer import pack
+from rayft.bolt.records import encode_records, success_head
 from rayft.graph.engine import Result
 from rayft.graph.errors import CypherArgumentError, CypherTypeError, GraphError
 from rayft.graph.notifications import UNKNOWN_TYPE, Notification
@@ -39,8 +40,8 @@ ENCODED_ROWS_MAX = 256
 ROWS_BEFORE_COLUMNS = 256
 # The most rows in one message of columns.
 COLUMNS_ROWS_MAX = 4_096
-# So many heads and summaries are kept. Their times and bookmarks are soon outdated, and each one
-# that was made beside large work keeps several pages of memory from being returned.
+# So many heads and summaries are kept, without their times. Bookmarks are soon outdated, and each
+# message that was made beside large work keeps several pages of memory from being returned.
 _CACHED_MESSAGES_MAX = 128
 
 
@@ -67,6 +68,7 @@ class Cursor:
         self.result = result
         self.finished = False
         self._statement = context.statement
+        self._database = context.transaction.database_name
         self._dialect = DIALECTS[self._statement.dialect]
         self._started = context.received
         self._index = index
@@ -90,10 +92,8 @@ class Cursor:
                 raise
             self._failure = error  # it belongs to the PULL
             reply = Reply(self.id, Status.PARTIAL, self._index)
-        milliseconds = int((clock() - self._started) * 1000)
-        database = self.transaction.database_name
-        fields = tuple(self.result.fields)
-        reply.head = _head(fields, statement.qid, milliseconds, database, statement.dialect)
+        head = _head(tuple(self.result.fields), statement.qid, self._database, statement.dialect)
+        reply.head = _timed(head, clock() - self._started)
         return reply
 
     def next_reply(
@@ -116,7 +116,7 @@ class Cursor:
             size += len(parts[-1])
         taken = self._given - given
         status = Status.DONE if self.finished else Status.MORE if taken == rows else Status.PARTIAL
-        tail = self._summary(int((clock() - self._started) * 1000)) if self.finished else b""
+        tail = _timed(self._summary(), clock() - self._started) if self.finished else b""
         return Reply(request, status, self._index, taken, b"", b"".join(parts), tail)
 
     def _advance(self, taken: int) -> bool:
@@ -165,17 +165,16 @@ class Cursor:
         self._by_columns = dialect.columns and self._given >= ROWS_BEFORE_COLUMNS
         return data
 
-    def _summary(self, milliseconds: int) -> bytes:
+    def _summary(self) -> bytes:
         result, statement, plan = self.result, self._statement, self.result.plan
         explained = plan is not None and not result.profiled  # it asked for no rows
         rows = ROWS if self._has_rows else NO_ROWS if result.fields and not explained else OMITTED
         notes = (*result.notifications, UNKNOWN_TYPE) if self._unreadable else result.notifications
         summary = _Summary(
             result.query_type,
-            milliseconds,
-            self.transaction.database_name,
+            self._database,
             self._index if self.transaction.autocommit else None,
-            None if result.counters is None else _counts(result.counters),
+            None if result.counters is None else structs.astuple(result.counters),
             rows,
             wanted(notes, statement.notifications) if notes else (),
             statement.dialect,
@@ -199,8 +198,9 @@ def reply_without_rows(context: RequestContext, index: int, **marks: bool) -> Re
     fields, dialect = context.prepared.fields, context.statement.dialect
     database, rows = context.database.name, NO_ROWS if fields else OMITTED
     reply = context.reply(Status.DONE, index)
-    reply.head = _head(fields, -1, 0, database, dialect)
-    reply.tail = _encode_summary(_Summary("w", 0, database, index, None, rows, (), dialect), marks)
+    summary = _Summary("w", database, index, None, rows, (), dialect)
+    reply.head = _timed(_head(fields, -1, database, dialect), 0)
+    reply.tail = _timed(_encode_summary(summary, marks), 0)
     return reply
 
 
@@ -208,23 +208,25 @@ def _cut(column: list[Any] | Vector, start: int, stop: int) -> Any:
     return column.slice(start, stop) if isinstance(column, Vector) else column[start:stop]
 
 
+def _timed(message: bytes, seconds: float) -> bytes:
+    """Complete a head or a summary with its time, and frame it."""
+    return frame(message + pack(int(seconds * 1000)))
+
+
 @lru_cache(maxsize=_CACHED_MESSAGES_MAX)
-def _head(
-    fields: tuple[str, ...], qid: int, milliseconds: int, database: str, dialect: int
-) -> bytes:
-    metadata: dict[str, Any] = {"fields": list(fields), "t_first": milliseconds}
+def _head(fields: tuple[str, ...], qid: int, database: str, dialect: int) -> bytes:
+    metadata: dict[str, Any] = {"fields": list(fields)}
     if qid >= 0:
         metadata["qid"] = qid
     elif DIALECTS[dialect].home_database:
         metadata["db"] = database
-    return encode_message(Success(metadata), DIALECTS[dialect])
+    return success_head(metadata, "t_first", DIALECTS[dialect])
 
 
 class _Summary(NamedTuple):
-    """The contents of a result's summary without its plan, as the key of a cache."""
+    """The contents of a result's summary without its time and plan, as the key of a cache."""
 
     query_type: str
-    milliseconds: int
     database: str
     bookmark: int | None
     counts: tuple[int, ...] | None
@@ -236,7 +238,6 @@ class _Summary(NamedTuple):
 def _encode_summary(summary: _Summary, more: dict[str, Any] | None = None) -> bytes:
     metadata: dict[str, Any] = {
         "type": summary.query_type,
-        "t_last": summary.milliseconds,
         "db": summary.database,
         "has_more": False,  # Memgraph's C client reads it without looking whether it is there
     }
@@ -246,8 +247,7 @@ def _encode_summary(summary: _Summary, more: dict[str, Any] | None = None) -> by
         metadata["stats"] = statistics_map(Counters(*summary.counts))
     dialect = DIALECTS[summary.dialect]
     metadata |= (more or {}) | ending(dialect, summary.rows, summary.notifications)
-    return encode_message(Success(metadata), dialect)
+    return success_head(metadata, "t_last", dialect)
 
 
 _cached_summary = lru_cache(maxsize=_CACHED_MESSAGES_MAX)(_encode_summary)
-_counts = attrgetter(*(counter.name for counter in fields_of(Counters)))

@@ -19,8 +19,9 @@ the batches in the log (``outcomes.py``).
 from __future__ import annotations
 
 from collections.abc import Callable
-from dataclasses import replace
 from functools import partial
+
+from msgspec.structs import replace
 
 from rayft.actors.execution.context import RequestContext, Stage
 from rayft.actors.execution.database import View

@@ -21,6 +21,7 @@ from typing import Any, NamedTuple
 
 import numpy as np
 import numpy.typing as npt
+from msgspec import Struct
 
 from rayft.graph.errors import CypherArgumentError, GraphError, LimitError
 from rayft.graph.limits import (
@@ -74,8 +75,7 @@ _NO_IDS: IntArray = np.empty(0, dtype=np.int64)
 _SHORT_NAME = NAME_BYTES_MAX // 4
 
 
-@dataclass(slots=True)
-class Counters:
+class Counters(Struct, gc=False):
     """What a write set changed, for the query's summary."""
 
     nodes_created: int = 0

@@ -8,10 +8,10 @@ made; without an index it reads the nodes of its rarest label once for all rows.
 from __future__ import annotations
 
 from collections.abc import Iterator, Mapping, Sequence
-from dataclasses import asdict
 from typing import Any
 
 import numpy as np
+from msgspec.structs import asdict
 
 from rayft.graph.cypher.apoc.support.definition import Namespace
 from rayft.graph.cypher.apoc.texts import camel_case

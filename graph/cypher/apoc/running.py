@@ -4,8 +4,9 @@ from __future__ import annotations
 
 import re
 from collections.abc import Callable, Iterator, Mapping, Sequence
-from dataclasses import asdict
 from typing import Any
+
+from msgspec.structs import asdict
 
 from rayft.graph.cypher.apoc.support.definition import Namespace, failure
 from rayft.graph.cypher.apoc.support.statements import run_statement
