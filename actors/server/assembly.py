@@ -356,6 +356,7 @@ class Assembly:
             new_worker=around.new_worker,
             spawn=around.spawn,
             clock=around.clock,
+            thread_time=around.thread_time,
             pause=around.pause,
             server_id=settings.server_id,
             neighbours=around.neighbours,

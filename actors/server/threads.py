@@ -243,6 +243,7 @@ class MachineThread:
         new_worker: NewWorker = Worker,
         spawn: Callable[[str, Task], None] = start_thread,
         clock: Callable[[], float] = time.monotonic,
+        thread_time: Callable[[], float] = time.thread_time,
         pause: Callable[[float], None] = lambda _: None,
         server_id: int = 0,
         neighbours: NeighbourFiles | None = None,
@@ -265,6 +266,7 @@ class MachineThread:
         self._wanted = 0  # somebody needs a snapshot of at least this index
         self._spawn = spawn
         self._clock = clock
+        self._thread_time = thread_time
         self._pause = pause
         self._has_image = newest is not None and not snapshots.meta(newest).is_checkpoint
         self._applied_at = clock()
@@ -298,20 +300,20 @@ class MachineThread:
         done = 0
         while done < len(entries):
             some = entries[done : done + 1] if self._awaits_whole else entries[done:]
-            started, done = self._clock(), done + len(some)
+            started, done = self._thread_time(), done + len(some)
             self.machine.apply(some)
             self._applied_at = self._clock()
-            self._compaction.work_seconds += self._applied_at - started
+            self._compaction.work_seconds += self._thread_time() - started
             self._compaction.applied(some)
             self._maybe_save()
 
     def _turn(self) -> float:
         """Let the state machine execute the waiting writes, and count their time."""
         replica = self.machine.replica
-        started, version = self._clock(), replica.version
+        started, version = self._thread_time(), replica.version
         wait = self.machine.turn()
         if replica.version != version:
-            self._compaction.work_seconds += self._clock() - started
+            self._compaction.work_seconds += self._thread_time() - started
         return wait
 
     def role_changed(self, state: SoftState) -> None:

@@ -6,9 +6,10 @@ that started together do not take theirs together: the first one comes earlier b
 threshold that depends on the server, so that a majority is undisturbed while one server writes.
 
 A checkpoint writes only what has changed, so it is due sooner: when the log behind the last one
-would take ``REPLAY_SECONDS`` to apply. The estimate is the time that its writes took at first.
-Where checkpoints take long, they come more rarely, so that they cost a tenth of that time at most.
-When writes have ended, or the server is to stop, one is due for far less.
+would take ``REPLAY_SECONDS`` to apply. The estimate is the processor time that its writes took at
+first: on a busy server they also wait for other threads, and at a start they do not. Where
+checkpoints take long, they come more rarely, so that they cost a tenth of that time at most. When
+writes have ended, or the server is to stop, one is due for far less.
 
 A witness copies its snapshots from the leader. So that this takes no more of the network than the
 log does, it also waits until the log is as large as the last snapshot, within
@@ -81,7 +82,7 @@ class Compaction:
         # What the server's memory allows the log since a snapshot, and the log kept behind one.
         self.bytes_max = self.kept_bytes_max = limits.LOG_BYTES_MAX
         self.incremental = False  # whether snapshots are this server's own checkpoints
-        self.work_seconds = 0.0  # that the writes took since the last snapshot was begun
+        self.work_seconds = 0.0  # processor time of the writes since the last snapshot began
         self.cost_seconds = 0.0  # that the last checkpoint took, without its pauses
         self.unarchived = 0  # what followed this index was dropped before it was archived
 

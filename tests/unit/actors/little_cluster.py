@@ -129,7 +129,7 @@ class Server:
             self.inbox,
             Surroundings(
                 run_reads=lambda task: task(),
-                thread_time=lambda: 0.0,  # a slow machine makes no write long
+                thread_time=lambda: cluster.processor_seconds,  # a slow machine makes no write long
                 fail=self.fail,
                 clock=lambda: cluster.now,
                 now=DateTime.utc_now,
@@ -241,6 +241,7 @@ class LittleCluster:
 
     def __init__(self, size: int = 3, disks: Any = None, **settings: Any) -> None:
         self.now = 1_000.0
+        self.processor_seconds = 0.0
         self.size = size
         self._settings = settings
         self.wire: deque[tuple[int, int, bytes]] = deque()

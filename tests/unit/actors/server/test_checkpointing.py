@@ -63,7 +63,7 @@ def test_a_checkpoint_is_due_when_the_log_would_take_long_to_apply() -> None:
     apply = server.machine.apply
 
     def slowly(entries: Any) -> None:
-        cluster.now += 0.3 * compaction.REPLAY_SECONDS
+        cluster.processor_seconds += 0.3 * compaction.REPLAY_SECONDS
         apply(entries)
 
     server.machine.apply = slowly
@@ -71,6 +71,21 @@ def test_a_checkpoint_is_due_when_the_log_would_take_long_to_apply() -> None:
         cluster.write("CREATE ()")
         assert is_up_to_date(server) == taken
     assert cluster.pass_time(compaction.IDLE_SECONDS + 0.2, lambda: is_up_to_date(server))
+
+
+def test_the_time_that_writes_wait_for_the_processor_makes_no_checkpoint_due() -> None:
+    cluster = new_cluster(1)
+    server = cluster.leader()
+    apply = server.machine.apply
+
+    def after_waiting(entries: Any) -> None:
+        cluster.now += 0.3 * compaction.REPLAY_SECONDS
+        apply(entries)
+
+    server.machine.apply = after_waiting
+    for _ in range(5):
+        cluster.write("CREATE ()")
+        assert not is_up_to_date(server)
 
 
 @pytest.mark.parametrize(("grown_mib", "taken"), [(5, False), (20, True)])
