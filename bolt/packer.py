@@ -152,6 +152,8 @@ def _pack_key(key: Any) -> bytes:
 _ROWS_MIN = 4
 # A list with so many items is packed as a column.
 _COLUMN_ITEMS_MIN = 8
+# So many values are packed together. No other thread runs within one step over all of them.
+_SLICE_VALUES = 512
 
 
 def _int_column(values: Sequence[int], _depth: int) -> list[bytes]:
@@ -165,9 +167,11 @@ def _int_column(values: Sequence[int], _depth: int) -> list[bytes]:
 def _str_column(values: Sequence[str], _depth: int) -> list[bytes] | None:
     try:
         raws = list(map(str.encode, values))
-        return list(map(add, map(_STRING_HEADERS.__getitem__, map(len, raws)), raws))
-    except (IndexError, UnicodeEncodeError):  # one is long, or cannot be sent
-        return None
+    except UnicodeEncodeError:
+        return None  # ``_pack_str`` words the error
+    if max(map(len, raws)) >= len(_STRING_HEADERS):
+        return [_header(0x80, 0xD0, len(raw)) + raw for raw in raws]
+    return list(map(add, map(_STRING_HEADERS.__getitem__, map(len, raws)), raws))
 
 
 def _joined(columns: Iterable[Iterable[bytes]]) -> list[bytes]:
@@ -251,6 +255,10 @@ class Packer:
         """Encode each of ``values``, which may be a NumPy array."""
         if hasattr(values, "tolist"):
             values = values.tolist()
+        if len(values) > _SLICE_VALUES:
+            starts = range(0, len(values), _SLICE_VALUES)
+            slices = [self.pack_column(values[at : at + _SLICE_VALUES], depth) for at in starts]
+            return list(chain.from_iterable(slices))
         kinds, table = set(map(type, values)), self._table
         together = self._columns.get(kinds.pop()) if len(kinds) == 1 else None
         packed = together(values, depth) if together else None

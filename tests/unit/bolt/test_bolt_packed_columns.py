@@ -45,6 +45,7 @@ COLUMNS = st.one_of(st.lists(kind, min_size=4, max_size=9) for kind in KINDS)
 @example([dict.fromkeys(map(str, range(256)), 1)] * 8, DIALECTS[0])
 @example([(1,), (True,), (1.0,)] * 3, DIALECTS[0])
 @example([("A",)] * 7 + [("B",)], DIALECTS[0])
+@example([{"a": n} for n in range(1_000)] + ["a", None] * 13, DIALECTS[0])
 @example(["", "é" * 127, "é" * 128, "x"] * 2, DIALECTS[0])
 def test_a_column_and_a_list_have_the_bytes_of_their_values(values, dialect):
     packer = packer_for(dialect)
