@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import time
 from collections.abc import Iterator
 from functools import partial
 from typing import Any
@@ -41,6 +42,11 @@ def cluster(monkeypatch: pytest.MonkeyPatch) -> Iterator[BoltCluster]:
     users = AuthenticationSettings(True, ("ada", passwords.hash_password("secret")))
     queries = QuerySettings(readers=1)
     with BoltCluster(1, users, queries=queries, log_size_snapshot_threshold=1_000) as cluster:
+        fleet = cluster.cluster.servers[cluster.leader()].assembly.fleet
+        deadline = time.monotonic() + 30
+        while not dict(cluster.do(fleet.storage_items))["readers"]:  # a sweep starts it
+            assert time.monotonic() < deadline, "no reader has started"
+            time.sleep(0.02)
         yield cluster
 
 
@@ -50,7 +56,7 @@ def test_a_reader_hides_what_a_user_may_not_see_from_the_next_statement_on(
     server = cluster.cluster.servers[cluster.leader()]
 
     def in_reader(driver: neo4j.Driver, query: str, **options: Any) -> list[Any]:
-        for _ in range(10):  # the server runs it while the reader is starting or behind
+        for _ in range(10):  # the server runs it while the reader is behind
             before = run_by_readers(server)
             records = driver.execute_query(query, **options).records
             if run_by_readers(server) > before:
