@@ -152,7 +152,7 @@ def _pack_key(key: Any) -> bytes:
 _ROWS_MIN = 4
 # A list with so many items is packed as a column.
 _COLUMN_ITEMS_MIN = 8
-# So many values are packed together. No other thread runs within one step over all of them.
+# A longer column is packed in slices of this size, so that other threads can run in between.
 _SLICE_VALUES = 512
 
 

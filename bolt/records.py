@@ -29,7 +29,7 @@ __all__ = [
     "encode_message",
     "encode_records",
     "encode_request",
-    "success_head",
+    "success_prefix",
     "unpack_message",
 ]
 
@@ -111,7 +111,7 @@ def encode_message(message: Success | Failure | Ignored, dialect: Dialect) -> by
     return frame(_IGNORED)
 
 
-def success_head(metadata: dict[str, Any], last_key: str, dialect: Dialect) -> bytes:
+def success_prefix(metadata: dict[str, Any], last_key: str, dialect: Dialect) -> bytes:
     """A SUCCESS, not framed, up to the value of ``last_key``, which follows those of ``metadata``.
 
     Raises as ``encode_message`` does.

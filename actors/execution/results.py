@@ -22,7 +22,7 @@ from rayft.bolt.framing import frame
 from rayft.bolt.hydration import unreadable
 from rayft.bolt.notifications import NO_ROWS, OMITTED, ROWS, ending, wanted
 from rayft.bolt.packer import pack
-from rayft.bolt.records import encode_records, success_head
+from rayft.bolt.records import encode_records, success_prefix
 from rayft.graph.engine import Result
 from rayft.graph.errors import CypherArgumentError, CypherTypeError, GraphError
 from rayft.graph.notifications import UNKNOWN_TYPE, Notification
@@ -220,7 +220,7 @@ def _head(fields: tuple[str, ...], qid: int, database: str, dialect: int) -> byt
         metadata["qid"] = qid
     elif DIALECTS[dialect].home_database:
         metadata["db"] = database
-    return success_head(metadata, "t_first", DIALECTS[dialect])
+    return success_prefix(metadata, "t_first", DIALECTS[dialect])
 
 
 class _Summary(NamedTuple):
@@ -247,7 +247,7 @@ def _encode_summary(summary: _Summary, more: dict[str, Any] | None = None) -> by
         metadata["stats"] = statistics_map(Counters(*summary.counts))
     dialect = DIALECTS[summary.dialect]
     metadata |= (more or {}) | ending(dialect, summary.rows, summary.notifications)
-    return success_head(metadata, "t_last", dialect)
+    return success_prefix(metadata, "t_last", dialect)
 
 
 _cached_summary = lru_cache(maxsize=_CACHED_MESSAGES_MAX)(_encode_summary)

@@ -57,16 +57,22 @@ def damage(server: Server) -> None:
     raise AssertionError("no file has the strings")
 
 
-def test_a_checkpoint_is_due_when_the_log_would_take_long_to_apply() -> None:
-    cluster = new_cluster(1)
+def slow_leader(cluster: LittleCluster, clock: str) -> Server:
+    """The leader, which advances the cluster's attribute ``clock`` whenever it applies entries."""
     server = cluster.leader()
     apply = server.machine.apply
 
     def slowly(entries: Any) -> None:
-        cluster.processor_seconds += 0.3 * compaction.REPLAY_SECONDS
+        setattr(cluster, clock, getattr(cluster, clock) + 0.3 * compaction.REPLAY_SECONDS)
         apply(entries)
 
     server.machine.apply = slowly
+    return server
+
+
+def test_a_checkpoint_is_due_when_the_log_would_take_long_to_apply() -> None:
+    cluster = new_cluster(1)
+    server = slow_leader(cluster, "processor_seconds")
     for taken in (False, False, False, True, False):
         cluster.write("CREATE ()")
         assert is_up_to_date(server) == taken
@@ -75,14 +81,7 @@ def test_a_checkpoint_is_due_when_the_log_would_take_long_to_apply() -> None:
 
 def test_the_time_that_writes_wait_for_the_processor_makes_no_checkpoint_due() -> None:
     cluster = new_cluster(1)
-    server = cluster.leader()
-    apply = server.machine.apply
-
-    def after_waiting(entries: Any) -> None:
-        cluster.now += 0.3 * compaction.REPLAY_SECONDS
-        apply(entries)
-
-    server.machine.apply = after_waiting
+    server = slow_leader(cluster, "now")
     for _ in range(5):
         cluster.write("CREATE ()")
         assert not is_up_to_date(server)
