@@ -11,6 +11,11 @@ holds on to a few pages at most. At other times Python does it, which is faster.
 
 A server has no transparent huge pages. NumPy asks for them under large arrays, and that outlasts an
 array. Linux would then fill 2 MiB around each survivor again, after they were returned.
+
+Python looks for cycles of references whenever 700 more objects live than before. The transactions
+in progress alone are more than that. Each search would walk the tables of chunks that they have
+copied, and call them old, which soon brings on a search of the whole heap. So a server waits for
+more objects. The memory pool collects at once when memory is short.
 """
 
 from __future__ import annotations
@@ -33,6 +38,7 @@ __all__ = ["ProcessMemory", "RealMemory", "cgroup_folders", "machine_bytes"]
 
 _M_ARENA_MAX = -8  # malloc.h of glibc
 _PURGE_ALL = b"arena.4096.purge"  # jemalloc(3): the number is MALLCTL_ARENAS_ALL
+_YOUNG_OBJECTS_MAX = 20_000
 _RAW, _MEM, _OBJ = range(3)  # PyMemAllocatorDomain of Python's C API
 _CGROUP_FILES = {1: "memory.limit_in_bytes", 2: "memory.max"}  # with the limit, by version
 
@@ -66,6 +72,7 @@ class RealMemory(ProcessMemory):
         self._page_bytes = os.sysconf("SC_PAGE_SIZE")
         self._trim = _prepare_malloc()
         refuse_huge_pages()
+        gc.set_threshold(_YOUNG_OBJECTS_MAX)
         self._statm = os.open("/proc/self/statm", os.O_RDONLY) if sys.platform == "linux" else None
         self._allocators = {} if self._trim is None else _object_allocators()
         self.allocate_returnably(True)  # for the snapshot and the log at the start

@@ -46,3 +46,34 @@ def test_a_server_gets_no_huge_pages() -> None:
     )
     done = subprocess.run([sys.executable, "-c", program], capture_output=True, timeout=120)
     assert b"THP_enabled:\t0" in done.stdout, done
+
+
+CYCLES = """
+import gc, runpy, sys, weakref
+
+runpy.run_path(sys.argv[1])["RealMemory"]()
+gc.collect()
+searches = []
+gc.callbacks.append(lambda phase, _: searches.append(phase))
+for _ in range(20):
+    in_progress = [[] for _ in range(5_000)]
+    del in_progress
+print(len(searches))
+
+class Cycle:
+    def __init__(self):
+        self.itself = self
+
+living = weakref.WeakSet()
+for _ in range(200_000):
+    living.add(Cycle())
+print(len(living))
+"""
+
+
+def test_passing_objects_cause_no_search_for_cycles_and_cycles_do_not_pile_up():
+    command = [sys.executable, "-I", "-c", CYCLES, process_memory.__file__]
+    done = subprocess.run(command, capture_output=True, text=True, timeout=120, check=True)
+    searches, cycles_left = map(int, done.stdout.split())
+    assert searches == 0
+    assert cycles_left < 40_000
