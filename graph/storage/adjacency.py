@@ -52,7 +52,7 @@ from rayft.graph.storage.relationships import RelationshipTable
 from rayft.graph.storage.spare_memory import SPARE_MEMORY
 from rayft.graph.storage.stored.blocks import Block, Extent
 from rayft.graph.storage.stored.page_tables import ListPage, ListPages
-from rayft.graph.storage.stored.tails import NO_ENTRIES, ByNode, Tail, by_node_of
+from rayft.graph.storage.stored.tails import NO_ENTRIES, ByNode, Tail
 from rayft.graph.values.vector import BoolArray, IntArray
 
 __all__ = [
@@ -257,10 +257,7 @@ class Group:
         if self.tail_count >= _TAIL_MAX:
             self._seal(NO_ENTRIES, alive)
         elif self.tail_count - self.older.count >= _LATEST_MAX:
-            by_node = self.older.by_node
-            if by_node is not None:
-                by_node = by_node | {node: self.in_tail(node) for node in self.latest}
-            self._set_tail(Tail(self.tail, by_node))
+            self._set_tail(Tail(self.tail))
         self.latest[local] = (*self.latest.get(local, ()), (relationship, neighbour))
         self.latest_table = None
         self.tail_count += 1
@@ -362,14 +359,18 @@ class Group:
             relationships, neighbours = relationships[order], neighbours[order]
         return relationships, neighbours
 
-    def in_tail(self, local: int) -> tuple[tuple[int, int], ...]:
+    def in_tail(self, local: int) -> Sequence[tuple[int, int]]:
         """One node's (relationship, neighbour) pairs in the group's tail, dead ones included."""
-        by_node = self.older.by_node
-        if by_node is None:
-            by_node = self.older.by_node = by_node_of(self.older.table)
+        offsets, order, relationships, neighbours = self.older.sorted or self.older.sort()
+        low, high = offsets[local], offsets[local + 1]
+        if low == high:
+            return self.latest.get(local, ())
+        pairs = []
+        for column in order[low:high]:  # mostly one, for which a comprehension is slower
+            pairs.append((relationships[column], neighbours[column]))  # noqa: PERF401
         if local in self.latest:
-            return by_node.get(local, ()) + self.latest[local]
-        return by_node.get(local, ())
+            pairs += self.latest[local]
+        return pairs
 
     def degrees(self, local: IntArray, alive: Alive) -> IntArray:
         """Count the live entries of each of the nodes ``local``."""
@@ -700,7 +701,10 @@ class Adjacency:
         if group is None:
             return 0
         local = node & CHUNK_MASK
-        total = len(group.in_tail(local)) if group.tail_count else 0
+        total = 0
+        if group.tail_count:
+            offsets = (group.older.sorted or group.older.sort())[0]
+            total = offsets[local + 1] - offsets[local] + len(group.latest.get(local, ()))
         for run in group.runs:
             offsets = run.views[0]
             total += offsets[local + 1] - offsets[local]

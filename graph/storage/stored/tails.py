@@ -6,13 +6,16 @@ from typing import Any
 
 import numpy as np
 
-from rayft.graph.storage.chunked import CHUNK_BITS
+from rayft.graph.storage.chunked import CHUNK_BITS, CHUNK_IDS
 from rayft.graph.storage.stored.blocks import Block, Extent, Source
 from rayft.graph.values.vector import IntArray
 
 __all__ = ["NO_ENTRIES", "ByNode", "Tail", "by_node_of", "table_of"]
 
 ByNode = dict[int, tuple[tuple[int, int], ...]]  # relationship and neighbour of each entry
+# Offsets as a run has them, but into a list of the table's columns; that list; and the table's
+# relationships and neighbours.
+Sorted = tuple[memoryview, memoryview, memoryview, memoryview]
 
 NO_ENTRIES: IntArray = np.empty((3, 0), dtype=np.int64)
 
@@ -23,6 +26,17 @@ def by_node_of(table: IntArray) -> ByNode:
     for node, relationship, neighbour in zip(*table.tolist(), strict=True):
         by_node[node] = (*by_node.get(node, ()), (relationship, neighbour))
     return by_node
+
+
+def _sorted_of(table: IntArray) -> Sorted:
+    """Order a table by node. A dictionary of its entries would take far more memory."""
+    nodes = table[0].astype(np.uint16)
+    offsets = np.bincount(nodes + 1, minlength=CHUNK_IDS + 1).cumsum(dtype=np.uint16)
+    order = nodes.argsort(kind="stable").astype(np.uint16)
+    return offsets.data, order.data, table[1].data, table[2].data
+
+
+_NONE_SORTED = _sorted_of(NO_ENTRIES)
 
 
 def table_of(data: bytes | memoryview, count: int) -> IntArray | None:
@@ -36,17 +50,17 @@ def table_of(data: bytes | memoryview, count: int) -> IntArray | None:
 class Tail:
     """An immutable table of ``count`` unsorted entries, in the heap or in ``block``.
 
-    The first read of a single node makes ``by_node`` of the table. ``page`` is kept for page
+    The first read of a single node has the table ``sorted``. ``page`` is kept for page
     tables: some runs, and where the lists lie that they and this table make together.
     """
 
-    __slots__ = ("__weakref__", "_extent", "_table", "block", "by_node", "count", "page")
+    __slots__ = ("__weakref__", "_extent", "_table", "block", "count", "page", "sorted")
 
-    def __init__(self, table: IntArray, by_node: ByNode | None = None) -> None:
+    def __init__(self, table: IntArray) -> None:
         self._table: IntArray | None = table
         self._extent: Extent | None = None  # where the table lies, if it is not in the heap
         self.count: int = table.shape[1]
-        self.by_node = by_node
+        self.sorted = None if self.count else _NONE_SORTED
         self.block: Block | None = None
         self.page: Any = None
 
@@ -55,6 +69,7 @@ class Tail:
         """A tail that reads its block at its first use."""
         tail = Tail(NO_ENTRIES)
         tail.block, tail.count, tail._extent, tail._table = block, count, block.extent, None
+        tail.sorted = None
         return tail
 
     @property
@@ -68,8 +83,12 @@ class Tail:
                 raise self.block.malformed()
         return table
 
+    def sort(self) -> Sorted:
+        found = self.sorted = _sorted_of(self.table)
+        return found
+
     def adopt(self, source: Source) -> None:
         """Read the table from its block from now on, if ``source`` has that."""
         block = self.block
         if block is not None and block.locate(source) and self._extent is not block.extent:
-            self._extent, self._table, self.by_node = block.extent, None, None
+            self._extent, self._table, self.sorted = block.extent, None, None

@@ -399,6 +399,24 @@ def test_adoption_frees_the_heap_and_reads_do_not_fill_it_again() -> None:
     assert root.outgoing[0].flat() is not None
 
 
+def test_reading_single_nodes_takes_little_memory_for_the_newest_relationships():
+    root, write_set, nodes = Root.empty(), WriteSet(), 32_768
+    write_set.create_nodes(np.arange(nodes), ("N",), {})
+    sources = np.random.default_rng(1).permutation(nodes)[:7_000]
+    write_set.create_relationships(np.arange(len(sources)), "R", sources, sources[::-1], {})
+    root.apply(write_set)
+    root = BlockStore().reopened(root)
+    outgoing = root.outgoing[0]
+    assert sum(group.tail_count for group in outgoing.groups.values()) == len(sources)
+    tracemalloc.start()
+    try:
+        for number, node in enumerate(sources.tolist()):
+            assert outgoing.incident(root.table, node) == ([number], [sources[-1 - number]])
+        assert tracemalloc.get_traced_memory()[0] < 30 * len(sources)
+    finally:
+        tracemalloc.stop()
+
+
 def test_adoption_lets_go_of_blocks_that_have_moved() -> None:
     store, rng = BlockStore(), Random(2)
     root = store.reopened(people())
