@@ -19,12 +19,11 @@ from __future__ import annotations
 import hashlib
 from bisect import bisect
 from collections.abc import Callable, Collection, Iterable, Iterator, Mapping, Sequence
-from dataclasses import dataclass, replace
 from functools import cached_property
 from itertools import chain, islice
 from math import inf
 
-from msgspec import structs
+from msgspec import Struct, structs
 
 from rayft.actors import limits
 from rayft.actors.databases.directory import (
@@ -63,8 +62,7 @@ _CLOSED_COMPARED = 4
 _CLOSED_AT_ONCE_MAX = 500
 
 
-@dataclass(frozen=True, slots=True)
-class View:
+class View(Struct, frozen=True):
     """The committed graph as of log index ``index``. Any thread may read it."""
 
     root: Root
@@ -334,7 +332,7 @@ class Database:
         if self.version == self.view_version:  # otherwise the next commit replaces the view
             self._view = None if self.ids is None else self.head.fork()
             if self.leader_view is not None:
-                self.leader_view = replace(self.leader_view, root=self.view())
+                self.leader_view = structs.replace(self.leader_view, root=self.view())
 
     def set_view_to_head(self) -> None:
         """Make the head the committed view."""

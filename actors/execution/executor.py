@@ -14,9 +14,10 @@ which is what drivers mostly send, queue in this way instead of failing at COMMI
 from __future__ import annotations
 
 from collections.abc import Callable, Mapping, Sequence
-from dataclasses import replace
 from functools import cache, partial
 from typing import Any
+
+from msgspec.structs import replace
 
 from rayft.actors import limits
 from rayft.actors.auth.users import Users

@@ -10,7 +10,7 @@ from collections.abc import Callable, Sequence
 from functools import lru_cache
 from typing import Any, NamedTuple
 
-from msgspec import structs
+from msgspec import Struct, structs
 
 from rayft.actors import limits
 from rayft.actors.bookmarks import bookmark_of
@@ -43,6 +43,7 @@ COLUMNS_ROWS_MAX = 4_096
 # So many heads and summaries are kept, without their times. Bookmarks are soon outdated, and each
 # message that was made beside large work keeps several pages of memory from being returned.
 _CACHED_MESSAGES_MAX = 128
+_PACKED_MS = [pack(ms) for ms in range(128)]
 
 
 class Cursor:
@@ -210,7 +211,8 @@ def _cut(column: list[Any] | Vector, start: int, stop: int) -> Any:
 
 def _timed(message: bytes, seconds: float) -> bytes:
     """Complete a head or a summary with its time, and frame it."""
-    return frame(message + pack(int(seconds * 1000)))
+    ms = int(seconds * 1000)
+    return frame(message + (_PACKED_MS[ms] if 0 <= ms < len(_PACKED_MS) else pack(ms)))
 
 
 @lru_cache(maxsize=_CACHED_MESSAGES_MAX)
@@ -223,7 +225,7 @@ def _head(fields: tuple[str, ...], qid: int, database: str, dialect: int) -> byt
     return success_prefix(metadata, "t_first", DIALECTS[dialect])
 
 
-class _Summary(NamedTuple):
+class _Summary(Struct, frozen=True, gc=False):
     """The contents of a result's summary without its time and plan, as the key of a cache."""
 
     query_type: str

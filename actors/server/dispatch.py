@@ -100,14 +100,15 @@ class Dispatcher:
             self._machine.reading.submit(reads)
 
     def _dispatch(self, context: RequestContext) -> Reply | None:
-        request = context.request
+        request: Any = context.request
+        kind = type(request)
         try:
-            if isinstance(request, _IN_TRANSACTION):  # first, so that a refusal closes it, too
+            if kind in _IN_TRANSACTION:  # first, so that a refusal closes it, too
                 context.transaction = self._transactions.find(context.gateway, request.transaction)
             self._executor.guard.check(request)
-            if isinstance(request, _IN_DATABASE):
+            if kind in _IN_DATABASE:
                 self._bind(context)
-            return _HANDLERS[type(request)](self, context)
+            return _HANDLERS[kind](self, context)
         except NotLeader:
             return context.reply(Status.NOT_LEADER, self._machine.replica.soft_state.term)
         except Exception as error:
@@ -460,9 +461,9 @@ def _own_bytes(branch: Database | None) -> int:
     return own_bytes(shared, branch.recent_root())
 
 
-_IN_TRANSACTION = (requests.Run, requests.Commit, requests.Rollback, requests.Release)
+_IN_TRANSACTION = {requests.Run, requests.Commit, requests.Rollback, requests.Release}
 _READS_A_GRAPH = (requests.Begin, requests.Backup)
-_IN_DATABASE = (
+_IN_DATABASE = {
     requests.Begin,
     requests.FindDatabase,
     requests.Settle,
@@ -470,7 +471,7 @@ _IN_DATABASE = (
     requests.Restore,
     requests.ChangeLog,
     requests.SetLanguage,
-)
+}
 # A handler returns the reply, or None if the request is answered later or not at all.
 _HANDLERS: dict[type[Request], Callable[[Dispatcher, RequestContext], Reply | None]] = {
     requests.Begin: Dispatcher._begin,

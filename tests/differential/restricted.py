@@ -15,10 +15,11 @@ import argparse
 import sys
 from collections import Counter
 from collections.abc import Iterator, Sequence
-from dataclasses import dataclass, field, replace
+from dataclasses import dataclass, field
 from random import Random
 from typing import Any, NamedTuple
 
+from msgspec import structs
 from neo4j.spatial import CartesianPoint
 
 from rayft.graph.cypher.codegen import ALWAYS, NEVER
@@ -356,7 +357,7 @@ def check_seed(seed: int, procedures: Sequence[str] = ()) -> Counter[str]:
         searches = any(name in texts[0] for name in searched)
         wanted = _run(other, copies[searches], texts, limits)
         _run(engine, root, texts, limits)  # what this leaves in caches must not reach the user
-        got = _run(engine, root, texts, replace(limits, restrictions=restrictions))
+        got = _run(engine, root, texts, structs.replace(limits, restrictions=restrictions))
         try:
             kinds[_judge(grants, root, wanted, got)] += 1
         except Difference as difference:

@@ -95,8 +95,14 @@ class Transaction:
 
     def run(self, statement: Statement) -> Steps[Result]:
         """Run a statement, and fetch the first rows that it asks for."""
+        self.used = True
         try:
-            return (yield from self._run(statement))
+            if not self.server:
+                reply = yield from self.open(statement)
+                if reply.head or self.begin.autocommit:  # servers of format 2 answer BEGIN alone
+                    return Result(reply, self.begin.id, reply.committed)
+            request = Run(transaction=self.begin.id, statement=statement)
+            return Result((yield from self._ask(request)), request.id)
         except RequestFailed as error:
             if error.detail != CHANGES_CATALOG or not self.begin.read_only:
                 raise
@@ -106,16 +112,7 @@ class Transaction:
         begin, self.server = self.begin, 0
         begin.read_only = begin.linearizable = begin.only_if_small = False
         begin.catalog_only = True
-        return (yield from self._run(statement))
-
-    def _run(self, statement: Statement) -> Steps[Result]:
-        self.used = True
-        if not self.server:
-            reply = yield from self.open(statement)
-            if reply.head or self.begin.autocommit:  # servers of format 2 answer BEGIN alone
-                return Result(reply, self.begin.id, reply.committed)
-        request = Run(transaction=self.begin.id, statement=statement)
-        return Result((yield from self._ask(request)), request.id)
+        return (yield from self.run(statement))
 
     def open(self, statement: Statement | None = None, *, away: bool = False) -> Steps[Reply]:
         """Have a server begin the transaction; with ``away``, a follower if there is one."""

@@ -18,9 +18,10 @@ from __future__ import annotations
 
 from collections.abc import Callable, Iterator
 from contextlib import contextmanager
-from dataclasses import dataclass
 from math import inf
 from typing import Any, NamedTuple, Protocol
+
+from msgspec import Struct
 
 from rayft.graph.errors import LimitError
 from rayft.graph.privileges import Restrictions
@@ -78,8 +79,7 @@ class Caller(NamedTuple):
     states: Callable[[], Iterator[tuple[Any, ...]]] | None = None
 
 
-@dataclass(slots=True, eq=False)  # a frozen one takes five times as long to make
-class QueryLimits:
+class QueryLimits(Struct, eq=False):
     """What one statement may use, and what it may call."""
 
     # Gives seconds that only grow (time.monotonic); None: no deadline.

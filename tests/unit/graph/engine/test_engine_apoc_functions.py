@@ -6,10 +6,9 @@ code of an error. ``apoc_procedures.tsv`` has statements, which run one after an
 
 from __future__ import annotations
 
-from dataclasses import replace
-
 import pytest
 from engine_support import Graph, answer_to, lines, shown
+from msgspec.structs import replace
 
 from rayft.graph.errors import GraphError
 from rayft.graph.storage.digest import digest
