@@ -1,6 +1,6 @@
-"""A program that embeds the database and spoils one server's memory; ``test_safety.py`` runs it.
+"""A program that joins a database's Ray and spoils a server's memory; ``test_safety.py`` runs it.
 
-    python safety_program.py DIRECTORY PORT
+    python safety_program.py RAY_ADDRESS DIRECTORY
 
 It runs in a process of its own, so that Ray never lives inside the process of the tests. The last
 line is ``ok`` if all went as it should.
@@ -19,6 +19,10 @@ import ray
 
 import rayft
 from rayft import Database
+from rayft.actors.launch.ray_node import connect_ray
+from rayft.graph.storage.digest import digest
+from rayft.graph.storage.write_set import WriteSet
+from rayft.graph.values.vector import Vector
 
 NODES = 500
 SECONDS = 150.0
@@ -33,65 +37,60 @@ def eventually(probe: Callable[[], Any], what: str) -> Any:
 
 
 def call(server_id: int, function: Callable[[Any], Any]) -> Any:
-    """Run a function in the server's process; the newest life of it."""
+    """Run a function on the ``Assembly`` of the server's newest life, in its process."""
     names = [a["name"] for a in ray.util.list_named_actors(all_namespaces=True)]
     name = max(n for n in names if n.startswith(f"server-{server_id}-"))
     actor = ray.get_actor(name, namespace="rayft")
-    return ray.get(actor.__ray_call__.remote(function), timeout=30)
+    answer = actor.__ray_call__.remote(lambda server: function(server._process._assembly))
+    return ray.get(answer, timeout=30)
 
 
-def compare_often(server: Any) -> None:
-    server._assembly.machine.watch._entries = 10
-    server._assembly.machine.watch._seconds = 0.5
+def compare_often(assembly: Any) -> None:
+    assembly.machine.watch._entries = 10
+    assembly.machine.watch._seconds = 0.5
 
 
-def spoil(server: Any) -> bool:
-    """A bit of one node's property flips, in memory that nobody writes to.
+def spoil(assembly: Any) -> bool:
+    """Change one node's property past the log.
 
     False if the nodes are not there yet: a majority had them when the client heard of them.
     """
-    machine = server._assembly.machine
     done: queue.SimpleQueue[bool] = queue.SimpleQueue()
 
-    def flip() -> None:
-        root = machine.replica.database.head
-        column = next((c for c in root.node_columns if c.count), None)
-        if column is None:
-            done.put(False)
-            return
-        own = column.own(0)[1] if column.epoch is root.epoch else None
-        cells = own if own is not None else column.chunks[0].arrays[1]
-        cells.setflags(write=True)
-        cells[7] ^= 1 << 20
-        column.chunks[0].digest = None
-        machine.replica.database._view = None
-        done.put(True)
+    def change() -> None:
+        database = assembly.machine.replica.databases.named("neo4j")
+        has_nodes = database.head.node_count >= NODES
+        if has_nodes:
+            write_set = WriteSet()
+            write_set.set_node_property([7], "x", Vector.from_values([-1]))
+            database.head.apply(write_set)
+            database._view = None
+        done.put(has_nodes)
 
-    server._assembly.machine_thread.worker.submit(flip)
+    assembly.machine_thread.worker.submit(change)
     return done.get(timeout=20)
 
 
-def found(server: Any) -> tuple[int, str, str]:
-    from rayft.graph.storage.digest import digest
-
-    machine = server._assembly.machine
-    replica = machine.replica
-    return replica.applied_index, digest(replica.database.view()).hex(), machine.health
+def found(assembly: Any) -> tuple[int, str, str]:
+    replica = assembly.machine.replica
+    graph = replica.databases.named("neo4j").view()
+    return replica.applied_index, digest(graph).hex(), assembly.machine.health
 
 
 def folders(directory: Path) -> list[Path]:
     return sorted(directory.glob("server_*/diverged-*"))
 
 
-def main(directory: str, port: int) -> None:
-    with rayft.connect(directory=directory, port=port) as db:
+def main(address: str, directory: Path) -> None:
+    connect_ray(address)
+    with rayft.connect(address) as db:
         db.query(f"UNWIND range(1, {NODES}) AS x CREATE (:N {{x: x}})")
         outcomes(db)
         leader = eventually(lambda: leader_of(db), "a leader")
         for server_id in (1, 2, 3):
             call(server_id, compare_often)
         for victim in (leader % 3 + 1, leader):
-            diverge(db, victim, Path(directory))
+            diverge(db, victim, directory)
     print("ok", flush=True)
 
 
@@ -138,4 +137,4 @@ def diverge(db: Database, victim: int, directory: Path) -> None:
 
 
 if __name__ == "__main__":
-    main(sys.argv[1], int(sys.argv[2]))
+    main(sys.argv[1], Path(sys.argv[2]))

@@ -18,6 +18,7 @@ import pytest
 from neo4j.exceptions import DriverError, Neo4jError, TransientError
 from running import (
     Cluster,
+    Commands,
     Place,
     connect,
     eventually,
@@ -115,13 +116,16 @@ def _write_once(driver: neo4j.Driver, name: str, told: dict[str, int]) -> None:
 @pytest.mark.slow
 def test_a_server_whose_memory_went_bad_takes_the_others_state() -> None:
     with Place() as place:
-        arguments = [str(place.data), str(free_ports(4))]
+        commands = Commands(place)
+        commands.start_all()
+        arguments = [f"127.0.0.1:{commands.rpc_port}", str(place.data)]
         program = place.run_program([sys.executable, str(PROGRAM), *arguments])
         status = program.wait(seconds=400)
         assert status == 0, "\n".join(
             [program.output, *map(_last_words, place.data.glob("server_*"))]
         )
         assert program.lines[-1] == "ok"
+        commands.stop_all()
 
 
 def _last_words(directory: Path) -> str:
