@@ -36,7 +36,7 @@ from rayft.actors.raft.state import Leadership, State
 
 pytestmark = pytest.mark.slow
 
-SEEDS = 200
+SEEDS = 500  # one seed in 45 finds ``vote_by_index_first``
 HARD = Faults(
     loss=0.05,
     duplication=0.05,
@@ -337,17 +337,7 @@ MEMBER_MUTATIONS: list[Callable[[Patch], None]] = [
 ]
 
 
-# Each takes dozens of seeds.
-RARE = (ids_used_again, promise_not_kept, removed_leader_stays, vote_by_index_first)
-
-
-@pytest.mark.parametrize(
-    "mutation",
-    [
-        pytest.param(m, id=m.__name__, marks=[pytest.mark.slow] if m in RARE else [])
-        for m in MUTATIONS + MEMBER_MUTATIONS
-    ],
-)
+@pytest.mark.parametrize("mutation", MUTATIONS + MEMBER_MUTATIONS)
 def test_the_simulation_finds(mutation: Callable[[Patch], None], monkeypatch: Patch) -> None:
     faults = HARD_MEMBERS if mutation in MEMBER_MUTATIONS else HARD
     if mutation is follower_reads_without_quorum:
