@@ -23,6 +23,8 @@ IDLE_SECONDS_MAX = 30 * 60.0
 SILENCE_SECONDS_MAX = 15
 # Drivers ask for a new routing table when theirs is so old (Neo4j: 300 s).
 ROUTING_TABLE_SECONDS = 300
+# For so long after the loss of a leader, a request for a routing table waits for the next one.
+ELECTION_WAIT_SECONDS = 3.0
 # When a gateway's own server has stepped down and no other leader is heard of for so long, drivers
 # that route are sent to other gateways. An election among connected servers takes less.
 ISOLATED_SECONDS = 1.0

@@ -354,6 +354,13 @@ class Delivery:
 
     # ----------------------------------------------------------------- leaders
 
+    def await_election(self) -> Steps[None]:
+        """Wait for a leader, but only while the last one's loss is so recent that one is likely."""
+        view = self.view
+        end = view.leaderless_at + limits.ELECTION_WAIT_SECONDS
+        while not (view.serving_leader or view.isolated) and (left := end - self._clock()) > 0:
+            yield Pause(min(left, POLL_SECONDS), for_leader=True)
+
     def _leader(
         self, client: Client, deadline: float, after: int = 0, *, with_graph: bool = True
     ) -> Steps[tuple[int, int]]:
@@ -380,7 +387,7 @@ class Delivery:
         """Clear the known leader after it has refused a request, and wait briefly for a new one."""
         view = self.view
         if view.leader == server and view.term == term:
-            view.leader = 0
+            view.forget_leader()
             if reply.index > term:  # it is in a later term, so it will never lead this one
                 view.vacant_term = term
         try:

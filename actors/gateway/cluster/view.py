@@ -40,6 +40,7 @@ class ClusterView:
         self.leaving = False  # this gateway is about to end, and begins nothing new
         self.table_seconds = limits.ROUTING_TABLE_SECONDS  # for which drivers keep a routing table
         self.leader = 0
+        self.leaderless_at = clock()  # when ``leader`` last became 0
         self.term = 0
         self.vacant_term = 0  # the newest term whose leader has stepped down
         self.servers: dict[int, Server] = {}  # those that live, by id
@@ -107,7 +108,13 @@ class ClusterView:
         del self.servers[gone.server_id]
         self.lost_at[gone.server_id] = self.clock()
         if self.leader == gone.server_id:
-            self.leader, self._lost_leader = 0, gone
+            self._lost_leader = gone
+            self.forget_leader()
+
+    def forget_leader(self) -> None:
+        """Record that no leader is known."""
+        if self.leader:
+            self.leader, self.leaderless_at = 0, self.clock()
 
     def on_announcement(self, server_id: int, term: int, leader: int, role: int) -> None:
         """Record the leader that a server in ``role`` has announced. A later term wins.
@@ -123,7 +130,8 @@ class ClusterView:
         elif server_id == self._term_leader and (
             term > self.term or (term == self.term and role != Role.CANDIDATE)
         ):
-            self.vacant_term, self.leader = self.term, 0
+            self.vacant_term = self.term
+            self.forget_leader()
         if server_id == self.home:
             if self._home_leads and leader != self.home:
                 self._deposed_at = self.clock()

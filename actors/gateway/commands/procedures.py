@@ -132,7 +132,9 @@ def _run(
 async def _routing_table(context: Context, routing: Any, database: str | None = None) -> Rows:
     """Return the routing table as a row, for drivers before Bolt 4.3, which lack ROUTE."""
     name = await resolved(context, requested_name(database))
-    table = routing_table(context.caller.view, name)
+    router = context.caller.router
+    await router.run(router.delivery.await_election())
+    table = routing_table(router.view, name)
     return [[table["ttl"], table["servers"]]]
 
 

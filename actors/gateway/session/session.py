@@ -274,6 +274,7 @@ class Session:
             database = yield from real_name(self._delivery, self.client, requested_name(request.db))
         except RequestFailed as error:
             raise RequestFailed(error.code, f"No routing table. {error.message}") from None
+        yield from self._delivery.await_election()
         # Drivers look the table up under the name that they have asked for.
         table = routing_table(self._delivery.view, request.db or database)
         self._succeed({"rt": table if request.db else home_routing_table(table, self._greeting)})

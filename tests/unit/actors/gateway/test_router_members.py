@@ -285,6 +285,45 @@ def meet_gateways(servers: Servers) -> list[Introduction]:
     return gateways
 
 
+async def served_writers(servers: Servers) -> list[str]:
+    call = "CALL dbms.routing.getRoutingTable($context)"
+    _, ((_, entries),) = await run_command(servers.caller, call, context={})
+    return entries[0]["addresses"]
+
+
+@pytest.mark.parametrize("how", ["dies", "steps down"])
+def test_a_routing_table_waits_for_an_election(how: str) -> None:
+    async def test(servers: Servers) -> None:
+        meet_gateways(servers)
+        servers.elect(2, 5)
+        await servers.skip(limits.ELECTION_WAIT_SECONDS)
+        if how == "dies":
+            servers.kill(2)
+        else:
+            servers.router.on_announcement(2, 5, 0)
+        writers = asyncio.create_task(served_writers(servers))
+        await servers.skip(limits.ELECTION_WAIT_SECONDS / 2)
+        servers.elect(3, 6)
+        assert await writers == ["host:3"]
+
+    run(test)
+
+
+def test_a_routing_table_does_not_wait_for_a_leader_that_is_long_gone() -> None:
+    async def test(servers: Servers) -> None:
+        meet_gateways(servers)
+        servers.elect(2, 5)
+        servers.router.on_announcement(2, 5, 0)
+        early = asyncio.create_task(served_writers(servers))
+        await servers.skip(limits.ELECTION_WAIT_SECONDS)
+        servers.router.on_announcement(2, 6, 0)  # it campaigns in vain
+        late = asyncio.create_task(served_writers(servers))
+        await servers.quiet()
+        assert early.result() == late.result() == []
+
+    run(test)
+
+
 def test_a_dead_server_beside_a_witness_is_not_the_only_reader() -> None:
     """Its host has lost power, so no connection breaks. Only the leader notices its silence."""
 

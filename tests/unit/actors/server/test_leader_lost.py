@@ -67,6 +67,13 @@ def test_a_transaction_fails_at_once(
         tx.close()
 
 
+def test_a_routing_driver_that_begins_during_an_election_writes(cluster: BoltCluster) -> None:
+    leader = cluster.leader()
+    with cluster.driver(leader, "neo4j") as driver, driver.session() as session:
+        cluster.kill(leader)
+        assert session.run("CREATE (:N)").consume().counters.nodes_created == 1
+
+
 def test_others_write_while_the_leader_has_no_gateway(cluster: BoltCluster) -> None:
     leader = cluster.leader()
     cluster.kill_gateway(leader)
