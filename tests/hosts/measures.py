@@ -59,7 +59,18 @@ def figures_of(history: Sequence[Operation], begun_ns: int, ended_ns: int) -> Fi
 
 
 class _Adding(Set):
-    """Nearly all steps are writes; now and then somebody reads the newest at any server."""
+    """Nearly all steps are writes; now and then somebody reads the newest at any server.
+
+    TCP may deliver a write of an earlier trial a minute after its client gave it up. So no element
+    is used twice, and those of earlier trials do not count.
+    """
+
+    _all_elements = itertools.count()
+
+    def __init__(self) -> None:
+        super().__init__()
+        self._elements = self._all_elements
+        self._first = next(self._elements)
 
     def setup(self, run: Ask) -> None:
         while run("MATCH (n) WITH n LIMIT 2000 DETACH DELETE n RETURN count(n)")[0][0]:
@@ -71,6 +82,9 @@ class _Adding(Set):
             self._read_newest(client)
         else:
             self._add(client)
+
+    def final(self, client: Client, ask: Ask) -> None:
+        super().final(client, lambda query: [row for row in ask(query) if row[0] > self._first])
 
 
 class _Door(Doors):
