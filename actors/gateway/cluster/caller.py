@@ -62,6 +62,10 @@ class Caller:
         request.database = request.database or self.database
         return _checked(await self.router.run(self._delivery.settle(self.client, request)))
 
+    async def routing_table(self, database: str) -> dict[str, Any]:
+        """Build the routing table that drivers keep under the name ``database``."""
+        return await self.router.run(self._delivery.routing_table(database))
+
     async def administer(self, request: Administer, *, changes: bool) -> Any:
         """Send a statement about servers to the leader, and return its columns and rows."""
         steps = self._delivery.administer(self.client, request, changes=changes)

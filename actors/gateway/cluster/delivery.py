@@ -21,6 +21,7 @@ from __future__ import annotations
 
 import itertools
 from math import ceil
+from typing import Any
 
 from msgspec import Struct, structs
 
@@ -30,6 +31,7 @@ from rayft.actors.execution.query_settings import DEFAULT_QUERIES, QuerySettings
 from rayft.actors.gateway.cluster import error_texts
 from rayft.actors.gateway.cluster.client import Client
 from rayft.actors.gateway.cluster.database_names import DatabaseNames
+from rayft.actors.gateway.cluster.routing_table import routing_table
 from rayft.actors.gateway.cluster.steps import AnswerLost, Ask, Pause, ServerLost, Steps
 from rayft.actors.gateway.cluster.suspects import Suspects
 from rayft.actors.gateway.cluster.view import ClusterView
@@ -354,12 +356,13 @@ class Delivery:
 
     # ----------------------------------------------------------------- leaders
 
-    def await_election(self) -> Steps[None]:
-        """Wait for a leader, but only while the last one's loss is so recent that one is likely."""
+    def routing_table(self, database: str) -> Steps[dict[str, Any]]:
+        """Build a routing table. If the leader was lost a moment ago, wait for the next one."""
         view = self.view
         end = view.leaderless_at + limits.ELECTION_WAIT_SECONDS
         while not (view.serving_leader or view.isolated) and (left := end - self._clock()) > 0:
             yield Pause(min(left, POLL_SECONDS), for_leader=True)
+        return routing_table(view, database)
 
     def _leader(
         self, client: Client, deadline: float, after: int = 0, *, with_graph: bool = True

@@ -15,7 +15,6 @@ from functools import partial
 from typing import TYPE_CHECKING, Any, Final, TypeAlias
 
 from rayft.actors.auth.users import CLUSTER
-from rayft.actors.gateway.cluster.routing_table import routing_table
 from rayft.actors.gateway.commands import connections
 from rayft.actors.gateway.commands.clients import call_actor, client_addresses
 from rayft.actors.gateway.commands.context import Context
@@ -132,9 +131,7 @@ def _run(
 async def _routing_table(context: Context, routing: Any, database: str | None = None) -> Rows:
     """Return the routing table as a row, for drivers before Bolt 4.3, which lack ROUTE."""
     name = await resolved(context, requested_name(database))
-    router = context.caller.router
-    await router.run(router.delivery.await_election())
-    table = routing_table(router.view, name)
+    table = await context.caller.routing_table(name)
     return [[table["ttl"], table["servers"]]]
 
 

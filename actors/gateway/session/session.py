@@ -26,7 +26,7 @@ from rayft.actors.databases.directory import SYSTEM_DATABASE
 from rayft.actors.gateway.cluster import error_texts
 from rayft.actors.gateway.cluster.client import NOBODY, Client
 from rayft.actors.gateway.cluster.delivery import Delivery
-from rayft.actors.gateway.cluster.routing_table import home_routing_table, routing_table
+from rayft.actors.gateway.cluster.routing_table import home_routing_table
 from rayft.actors.gateway.cluster.steps import Step, Steps
 from rayft.actors.gateway.session import options
 from rayft.actors.gateway.session.databases import (
@@ -274,9 +274,8 @@ class Session:
             database = yield from real_name(self._delivery, self.client, requested_name(request.db))
         except RequestFailed as error:
             raise RequestFailed(error.code, f"No routing table. {error.message}") from None
-        yield from self._delivery.await_election()
         # Drivers look the table up under the name that they have asked for.
-        table = routing_table(self._delivery.view, request.db or database)
+        table = yield from self._delivery.routing_table(request.db or database)
         self._succeed({"rt": table if request.db else home_routing_table(table, self._greeting)})
 
     # ----------------------------------------------------------------- transactions
