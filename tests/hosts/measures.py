@@ -61,7 +61,7 @@ def figures_of(history: Sequence[Operation], begun_ns: int, ended_ns: int) -> Fi
 class _Adding(Set):
     """Nearly all steps are writes; now and then somebody reads the newest at any server.
 
-    TCP may deliver a write of an earlier trial a minute after its client gave it up. So no element
+    TCP may deliver a write of an earlier trial long after its client gave it up. So no element
     is used twice, and those of earlier trials do not count.
     """
 
