@@ -25,7 +25,7 @@ import tempfile
 import threading
 import time
 from collections.abc import Callable, Iterator, Mapping, Sequence
-from contextlib import contextmanager
+from contextlib import AbstractContextManager, contextmanager
 from pathlib import Path
 from typing import IO, Any, TypeVar
 
@@ -51,6 +51,7 @@ __all__ = [
     "connect",
     "eventually",
     "free_ports",
+    "frozen",
     "kill_server",
     "new_place",
     "server_pid",
@@ -83,6 +84,17 @@ def eventually(probe: Callable[[], T], what: str, seconds: float = PATIENCE_SECO
         if now > deadline:
             raise AssertionError(f"not within {seconds:.0f} s: {what} (last answer: {answer!r})")
         time.sleep(min(max(0.05, 4 * (now - begun)), 1.0))
+
+
+@contextmanager
+def frozen(process: int | None) -> Iterator[None]:
+    """Stop a process with SIGSTOP, and let it go on at the end."""
+    assert process is not None
+    os.kill(process, signal.SIGSTOP)
+    try:
+        yield
+    finally:
+        os.kill(process, signal.SIGCONT)
 
 
 class Place:
@@ -356,6 +368,10 @@ class Cluster(Servers):
 
     def stop(self) -> None:
         assert self.command.stop() == 0, self.command.output
+
+    def without_restarts(self) -> AbstractContextManager[None]:
+        """Keep what is killed dead. Otherwise it may be back before a test has seen it missing."""
+        return frozen(self.command.process.pid)
 
 
 def new_place() -> Place:

@@ -3,16 +3,14 @@
 from __future__ import annotations
 
 import hashlib
-import os
 import random
-import signal
 from collections.abc import Iterator
 from pathlib import Path
 from typing import Any
 
 import neo4j
 import pytest
-from running import SERVERS, Cluster, Place, eventually, values, write_configuration
+from running import SERVERS, Cluster, Place, eventually, frozen, values, write_configuration
 
 pytestmark = [pytest.mark.cluster, pytest.mark.extended]
 
@@ -91,15 +89,10 @@ def test_a_server_that_fell_far_behind_is_filled_by_a_snapshot(cluster: Cluster)
     leader = cluster.wait_until_whole()
     asleep, other = (s for s in SERVERS if s != leader)
     process = cluster.pid(asleep)
-    assert process is not None
-    os.kill(process, signal.SIGSTOP)
-    try:
-        with cluster.driver(leader) as driver, driver.session() as session:
-            create_words(session, NODES)
-            write_some(session, 3 * THRESHOLD)
-            bookmarks = session.last_bookmarks()
-    finally:
-        os.kill(process, signal.SIGCONT)
+    with frozen(process), cluster.driver(leader) as driver, driver.session() as session:
+        create_words(session, NODES)
+        write_some(session, 3 * THRESHOLD)
+        bookmarks = session.last_bookmarks()
 
     def installed() -> bool:
         return "snapshot installed" in server_log(cluster, asleep)

@@ -309,8 +309,9 @@ def test_the_page_says_who_leads_after_its_server_was_killed(cluster: Cluster) -
     with opened_page() as page:
         page.goto(f"http://{cluster.address(leader)}/#cluster")
         page.get_by_text(f"3 of 3 servers are up. Server {leader} leads.").wait_for()
-        cluster.kill(leader)
-        successor = eventually(lambda: {cluster.leader()} - {0, leader}, "an election").pop()
+        with cluster.without_restarts():
+            cluster.kill(leader)
+            successor = eventually(lambda: {cluster.leader()} - {0, leader}, "an election").pop()
         page.get_by_text(f"3 of 3 servers are up. Server {successor} leads.").wait_for()
 
 

@@ -16,6 +16,7 @@ from running import (
     Commands,
     Place,
     eventually,
+    frozen,
     values,
 )
 
@@ -109,17 +110,12 @@ def test_probes_tell_of_the_hosts_own_server(commands: Commands) -> None:
         return found
 
     leader = commands.wait_until_whole()
-    frozen, other = (server for server in SERVERS if server != leader)
+    asleep, other = (server for server in SERVERS if server != leader)
     eventually(lambda: all(statuses(s) == [200] * 3 for s in SERVERS), "all are up to date")
-    process = commands.pid(frozen)
-    assert process is not None
-    os.kill(process, signal.SIGSTOP)
-    try:
-        assert statuses(frozen) == [200, 503, 503]
+    with frozen(commands.pid(asleep)):
+        assert statuses(asleep) == [200, 503, 503]
         eventually(lambda: statuses(other) == [200] * 3, "the other follower is up to date")
-    finally:
-        os.kill(process, signal.SIGCONT)
-    eventually(lambda: statuses(frozen) == [200] * 3, "it is up to date again")
+    eventually(lambda: statuses(asleep) == [200] * 3, "it is up to date again")
 
 
 def test_the_others_go_on_without_the_head_and_it_catches_up(commands: Commands) -> None:

@@ -2,8 +2,6 @@
 
 from __future__ import annotations
 
-import os
-import signal
 import sys
 from collections.abc import Iterator
 from concurrent.futures import ThreadPoolExecutor
@@ -11,7 +9,7 @@ from concurrent.futures import ThreadPoolExecutor
 import neo4j
 import pytest
 from neo4j.exceptions import DatabaseError
-from running import SERVERS, Cluster, eventually, new_place, raft_info, values
+from running import SERVERS, Cluster, eventually, frozen, new_place, raft_info, values
 
 pytestmark = [pytest.mark.cluster, pytest.mark.slow]
 
@@ -73,17 +71,12 @@ def test_a_function_that_holds_the_interpreter_causes_no_election(
 def test_nobody_vouches_for_a_stopped_leader(cluster: Cluster) -> None:
     leader, _ = leadership(cluster)
     others = [server for server in SERVERS if server != leader]
-    process = cluster.pid(leader)
-    assert process is not None
-    os.kill(process, signal.SIGSTOP)
-    try:
+    with frozen(cluster.pid(leader)):
         eventually(
             lambda: any((raft_info(cluster.address(s)) or (False,))[0] for s in others),
             "another server leads, well before a stall would be given up",
             seconds=20,
         )
-    finally:
-        os.kill(process, signal.SIGCONT)
 
 
 def test_a_statement_that_kills_its_server_does_so_twice(cluster: Cluster) -> None:

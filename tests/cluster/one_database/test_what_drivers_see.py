@@ -152,11 +152,13 @@ def seen(
         leader = cluster.wait_until_whole()
         folder = tmp_path_factory.mktemp(fault)
         playing = {d: c.play(steps_around(f"{folder}/{d}")) for d, c in clients.items()}
-        for driver in clients:
-            eventually((folder / f"{driver}.here").exists, "the driver is ready")
-        kill(cluster, leader)
-        for driver in clients:
-            (folder / f"{driver}.go").touch()
+        try:
+            for driver in clients:
+                eventually((folder / f"{driver}.here").exists, "the driver is ready")
+            kill(cluster, leader)
+        finally:  # a driver that stayed paused would make all later tests wait and fail
+            for driver in clients:
+                (folder / f"{driver}.go").touch()
         for driver, future in playing.items():
             answers = future.result()
             assert not [answer for answer in answers[: -len(BEFORE)] if "error" in answer]
@@ -189,7 +191,6 @@ def test_what_failed_was_not_done(
 
 def kill_gateway(cluster: Cluster, server: int) -> None:
     """Return when the others have noticed: until then they name it as the one that writes."""
-    os.kill(gateway_of(cluster, server), signal.SIGKILL)
     other = next(s for s in SERVERS if s != server)
     with cluster.driver(other) as driver, driver.session() as session:
         table = "CALL dbms.routing.getRoutingTable({})"
@@ -199,7 +200,9 @@ def kill_gateway(cluster: Cluster, server: int) -> None:
             (writers,) = [role["addresses"] for role in roles if role["role"] == "WRITE"]
             return writers != [cluster.address(server)]
 
-        eventually(noticed, "the gateway is missed")
+        with cluster.without_restarts():
+            os.kill(gateway_of(cluster, server), signal.SIGKILL)
+            eventually(noticed, "the gateway is missed")
 
 
 # --- The fault comes while a write is under way ---------------------------------------------------
