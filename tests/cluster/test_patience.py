@@ -7,15 +7,13 @@ has missed, so they are made a thousand times as frequent.
 
 from __future__ import annotations
 
-import os
 import shutil
-import signal
 import subprocess
 import sys
 from pathlib import Path
 
 import pytest
-from running import Command, Place, eventually, free_ports, write_configuration
+from running import Command, Place, eventually, free_ports, frozen, write_configuration
 
 pytestmark = pytest.mark.cluster
 
@@ -79,16 +77,17 @@ def test_neither_gives_up() -> None:
         raylet = process(2, "raylet")
 
         # The cable is out for longer than an hour.
-        os.kill(raylet, signal.SIGSTOP)
         logs = place.path.glob("rayft-*/session_*/logs/gcs_server.out")
         (log,) = {path.resolve() for path in logs}
         given_up = "Node is dead because the health check failed"
-        eventually(
-            lambda: given_up in log.read_text() or log.read_text().count(MISSED) > MISSED_CHECKS,
-            "checks are missed",
-        )
-        assert given_up not in log.read_text()
-        os.kill(raylet, signal.SIGCONT)
+        with frozen(raylet):
+            eventually(
+                lambda: (
+                    given_up in log.read_text() or log.read_text().count(MISSED) > MISSED_CHECKS
+                ),
+                "checks are missed",
+            )
+            assert given_up not in log.read_text()
 
         # The head is away for ten years.
         head.process.kill()
