@@ -28,6 +28,7 @@ format
 4        users' functions that require a right; addresses and nested metadata in the change log;
          typed requests between gateways and servers (``rpc/codec.py``); reports of memory;
          vouching; several databases; staged write sets
+5        what the constants below name
 =======  ===========================================================================================
 
 What travels as a Python object, because it holds handles of actors, is a dataclass whose fields are
@@ -81,7 +82,7 @@ __all__ = [
 _Class = TypeVar("_Class", bound=type)
 
 OLDEST = 1
-NEWEST = 4
+NEWEST = 5
 # From here on element ids have the long form: before, a server may run that does not read it.
 ELEMENT_IDS = 3
 # From here on a log's file holds records that say how far it is committed: a version before refuses

@@ -26,7 +26,8 @@ from running import ROOT, SERVERS, Command, Commands, connect, eventually, value
 
 pytestmark = [pytest.mark.cluster, pytest.mark.extended]
 
-RELEASES = [pytest.param("ee5872e", marks=pytest.mark.slow), "f5bc10c"]
+RELEASES = [pytest.param(commit, marks=pytest.mark.slow) for commit in ("ee5872e", "f5bc10c")]
+RELEASES += ["4560a8f"]
 VERSION = tomllib.loads((ROOT / "pyproject.toml").read_text())["project"]["version"]
 WRITERS = 3
 PAUSE_SECONDS = 0.1  # between two writes of a client: more would only slow the restarts down
@@ -132,6 +133,7 @@ def test_rolling_upgrade(place: Installation, tmp_path: Path) -> None:
     load = Load(commands)
     try:
         load.goes_on()
+        (older,) = set(versions(commands).values()) - {VERSION}
         pip_install(place.python, wheel)
         leader = commands.wait_until_whole()
         # The older server's task gets a worker of the newer version.
@@ -140,7 +142,7 @@ def test_rolling_upgrade(place: Installation, tmp_path: Path) -> None:
         first, second = (server for server in SERVERS if server != leader)
         replace(commands, "server", first)
         replace(commands, "gateway", second)
-        assert versions(commands) == {first: VERSION, second: "0.1.0", leader: "0.1.0"}
+        assert versions(commands) == {first: VERSION, second: older, leader: older}
         load.goes_on()
         assert commands.read(first, ALGORITHM) == [[1500]]
         commands.restart()
