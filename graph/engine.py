@@ -52,7 +52,6 @@ from rayft.graph.cypher.runtime.budget import QueryLimits
 from rayft.graph.cypher.runtime.evaluation import Context
 from rayft.graph.cypher.syntax import Mode, Query, ShowCommand
 from rayft.graph.cypher.syntax.commands import Command
-from rayft.graph.cypher.temporal.values import Moment
 from rayft.graph.errors import CypherError, CypherSemanticError
 from rayft.graph.gds.procedures import gds_procedures
 from rayft.graph.in_transactions import BatchedStatement, Step, pieces_of
@@ -61,6 +60,7 @@ from rayft.graph.rights import FUNCTION_SUFFIX, Right
 from rayft.graph.shared_runs import BatchOutcome, run_batch
 from rayft.graph.storage.store import Root
 from rayft.graph.transaction import Transaction
+from rayft.graph.values.temporal.values import Moment
 
 if TYPE_CHECKING:
     from random import Random

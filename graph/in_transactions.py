@@ -45,13 +45,13 @@ from rayft.graph.cypher.runtime.budget import (
 from rayft.graph.cypher.runtime.evaluation import Context, Scope, missing_parameter
 from rayft.graph.cypher.runtime.references import boxed
 from rayft.graph.cypher.syntax import Expression, InTransactions, Mode, Query
-from rayft.graph.cypher.temporal.values import Moment
 from rayft.graph.errors import CypherArgumentError, GraphError
 from rayft.graph.notifications import Notification
 from rayft.graph.restricted.view import restricted
 from rayft.graph.result import Result
 from rayft.graph.storage.store import Root
 from rayft.graph.storage.write_set import Counters
+from rayft.graph.values.temporal.values import Moment
 from rayft.graph.values.vector import Chunk, Kind, Vector
 
 if TYPE_CHECKING:

@@ -26,13 +26,13 @@ from rayft.graph.cypher.prepared import Executable, Prepared
 from rayft.graph.cypher.runtime.budget import QueryLimits, chunk_bytes
 from rayft.graph.cypher.runtime.references import materialise_column, tighten
 from rayft.graph.cypher.syntax import Mode
-from rayft.graph.cypher.temporal.values import Moment
 from rayft.graph.errors import CypherArgumentError, GraphError
 from rayft.graph.restricted.view import stored_root
 from rayft.graph.result import Batch, Result
 from rayft.graph.storage.store import IdAllocator, Root
 from rayft.graph.storage.write_set import Counters, CreateNodes, CreateRelationships, WriteSet
 from rayft.graph.transaction import Transaction, new_execution
+from rayft.graph.values.temporal.values import Moment
 from rayft.graph.values.vector import Chunk, IntArray, Kind, Vector
 
 if TYPE_CHECKING:

@@ -34,7 +34,6 @@ from rayft.graph.cypher.runtime.deleted_relationships import DeletedRelationship
 from rayft.graph.cypher.runtime.evaluation import Context, missing_parameter
 from rayft.graph.cypher.runtime.references import materialise_column
 from rayft.graph.cypher.syntax import Mode, SchemaCommand
-from rayft.graph.cypher.temporal.values import Moment
 from rayft.graph.errors import CypherArgumentError, GraphError
 from rayft.graph.in_transactions import BatchedStatement
 from rayft.graph.notifications import NO_DIMENSIONS, no_effect
@@ -45,6 +44,7 @@ from rayft.graph.storage.schema import VECTOR
 from rayft.graph.storage.single.overlay import Overlay
 from rayft.graph.storage.store import IdAllocator, Root
 from rayft.graph.storage.write_set import Counters, WriteSet
+from rayft.graph.values.temporal.values import Moment
 from rayft.graph.values.vector import Chunk, Kind
 
 if TYPE_CHECKING:

@@ -16,12 +16,12 @@ from neo4j.time import Duration
 
 from rayft.actors.data_frames.extras import needed
 from rayft.graph.cypher.functions.temporal_parse import parse_zone
-from rayft.graph.cypher.temporal.values import (
+from rayft.graph.values.temporal.values import (
     UNIX_EPOCH_ORDINAL,
     date_time_of_instant,
     time_of_ticks,
 )
-from rayft.graph.cypher.temporal.wide_dates import date_of_ordinal
+from rayft.graph.values.temporal.wide_dates import date_of_ordinal
 
 __all__ = ["array_values", "decimal_value", "durations", "moments"]
 

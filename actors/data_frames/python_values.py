@@ -22,7 +22,7 @@ from neo4j.spatial import Point
 from neo4j.time import Date, DateTime, Duration, Time
 
 from rayft.actors.data_frames.frame import Frame, cell_value, is_frame, series_values
-from rayft.graph.cypher.temporal.values import date_time_of_instant
+from rayft.graph.values.temporal.values import date_time_of_instant
 
 __all__ = ["plain"]
 

@@ -10,8 +10,8 @@ from neo4j.spatial import Point
 from neo4j.time import Date, DateTime, Duration, Time
 
 from rayft.graph.cypher.literals import cypher_name, point_text
-from rayft.graph.cypher.temporal.values import temporal_text
 from rayft.graph.values import Node, NumberVector, Path, Relationship
+from rayft.graph.values.temporal.values import temporal_text
 
 __all__ = ["scalar_text", "value_text"]
 

@@ -43,9 +43,9 @@ from rayft.actors.storage.backup_file import (
 from rayft.actors.storage.packed_blocks import split_names
 from rayft.graph.branches.sharing import unfilled_index
 from rayft.graph.cypher.syntax.privileges import PrivilegeAction
-from rayft.graph.cypher.temporal.values import date_time_of
 from rayft.graph.result import Batch, Result
 from rayft.graph.storage.store import Root
+from rayft.graph.values.temporal.values import date_time_of
 
 __all__ = ["Backups"]
 

@@ -16,10 +16,10 @@ from rayft.actors.execution.reader_pool import checkpoint
 from rayft.actors.execution.recording import Recording
 from rayft.actors.rpc.replies import Reply, Status
 from rayft.actors.rpc.requests import Request, Statement
-from rayft.graph.cypher.temporal.values import Moment
 from rayft.graph.engine import Prepared, Result, Transaction
 from rayft.graph.errors import GraphError
 from rayft.graph.storage.store import Root
+from rayft.graph.values.temporal.values import Moment
 
 __all__ = ["UNBOUND", "OpenTransaction", "RequestContext", "Stage"]
 

@@ -58,7 +58,6 @@ from rayft.actors.rpc.requests import (
 from rayft.bolt.records import decode_parameters
 from rayft.graph.cypher.runtime.budget import TERMINATED, Caller, QueryLimits
 from rayft.graph.cypher.syntax import Mode
-from rayft.graph.cypher.temporal.values import Moment
 from rayft.graph.engine import BatchOutcome, Engine, Prepared, Result, Transaction, run_batch
 from rayft.graph.errors import GraphError
 from rayft.graph.privileges import Restrictions
@@ -66,6 +65,7 @@ from rayft.graph.rights import Right
 from rayft.graph.storage.store import Root
 from rayft.graph.storage.write_set import WriteSet
 from rayft.graph.storage.writes.conflict_keys import conflict_keys, is_exclusive
+from rayft.graph.values.temporal.values import Moment
 
 __all__ = ["Executor"]
 

@@ -27,12 +27,12 @@ from rayft.bolt.records import decode_parameters, encode_records
 from rayft.bolt.versions import Dialect
 from rayft.graph.cypher.codegen import ALWAYS, NEVER
 from rayft.graph.cypher.runtime.budget import QueryLimits
-from rayft.graph.cypher.temporal.values import Moment
 from rayft.graph.engine import Engine, Prepared, Result, Transaction
 from rayft.graph.errors import ConflictError, GraphError, LimitError
 from rayft.graph.result import Batch
 from rayft.graph.storage.store import IdAllocator, Root
 from rayft.graph.storage.write_set import Counters, WriteSet
+from rayft.graph.values.temporal.values import Moment
 
 __all__ = ["Recording"]
 

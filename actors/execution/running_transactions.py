@@ -19,7 +19,7 @@ from rayft.actors.execution.failures import terminated
 from rayft.actors.rpc.requests import Request
 from rayft.actors.statements.transaction_rows import ENDED, NOT_FOUND, transaction_name
 from rayft.graph.cypher.syntax.privileges import PrivilegeAction
-from rayft.graph.cypher.temporal.values import date_time_of
+from rayft.graph.values.temporal.values import date_time_of
 
 __all__ = ["outcome", "terminate", "transaction_rows"]
 

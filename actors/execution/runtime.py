@@ -10,7 +10,7 @@ from typing import Any, NamedTuple
 
 from rayft.actors.clock import server_clock
 from rayft.actors.process_memory import ProcessMemory
-from rayft.graph.cypher.temporal.values import Moment
+from rayft.graph.values.temporal.values import Moment
 
 __all__ = ["Load", "Runtime", "Task"]
 

@@ -24,8 +24,8 @@ from rayft.actors.rpc.requests import Backup, Begin, Discard, Pull, ReadPart, Ru
 from rayft.actors.state_machine.replica import Replica
 from rayft.bolt import status as codes
 from rayft.graph.cypher.syntax import Mode
-from rayft.graph.cypher.temporal.values import NANOS_PER_DAY, UNIX_EPOCH_ORDINAL, Moment
 from rayft.graph.errors import GraphError
+from rayft.graph.values.temporal.values import NANOS_PER_DAY, UNIX_EPOCH_ORDINAL, Moment
 
 __all__ = ["Handover"]
 

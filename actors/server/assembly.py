@@ -58,9 +58,9 @@ from rayft.actors.storage.disk import Disk
 from rayft.actors.storage.neighbour_files import NeighbourFiles
 from rayft.actors.storage.snapshots import SnapshotMeta, SnapshotStore
 from rayft.actors.storage.wal import WriteAheadLog
-from rayft.graph.cypher.temporal.values import date_time_of
 from rayft.graph.engine import Engine
 from rayft.graph.errors import CorruptionError
+from rayft.graph.values.temporal.values import date_time_of
 
 __all__ = ["Assembly", "Directory", "Inbox", "Links", "Surroundings"]
 

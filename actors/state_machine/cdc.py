@@ -26,7 +26,6 @@ from rayft.actors.state_machine.replica import Replica
 from rayft.bolt.errors import BoltError
 from rayft.bolt.records import decode_parameters
 from rayft.graph.cypher.procedures.cdc_procedures import identifier
-from rayft.graph.cypher.temporal.values import date_time_of
 from rayft.graph.errors import CorruptionError, GraphError
 from rayft.graph.storage.cdc.change_capture import captured
 from rayft.graph.storage.cdc.change_log import OFF, LogSettings
@@ -34,6 +33,7 @@ from rayft.graph.storage.cdc.change_metadata import ChangeMetadata
 from rayft.graph.storage.store import Root
 from rayft.graph.storage.write_set import WriteSet
 from rayft.graph.storage.write_set_codec import decode, encode
+from rayft.graph.values.temporal.values import date_time_of
 
 __all__ = ["ChangeStream", "WriteSets"]
 

@@ -17,7 +17,7 @@ from neo4j.time import Date, DateTime, Duration, Time
 
 from rayft.actors.transfer.driver_values import is_vector, vector_type
 from rayft.graph.cypher.literals import CONTROLS, cypher_name, point_text
-from rayft.graph.cypher.temporal.values import temporal_text
+from rayft.graph.values.temporal.values import temporal_text
 
 __all__ = ["shown"]
 

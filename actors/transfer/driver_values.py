@@ -7,8 +7,8 @@ from typing import Any, Final
 
 from neo4j.time import DateTime
 
-from rayft.graph.cypher.temporal.values import date_time_of_instant, epoch_nanos, zone_name
 from rayft.graph.values.number_vectors import COORDINATE_TYPES, NumberVector
+from rayft.graph.values.temporal.values import date_time_of_instant, epoch_nanos, zone_name
 
 __all__ = ["is_vector", "own_value", "vector_type", "with_local_times"]
 

@@ -22,9 +22,9 @@ from rayft.actors.transfer.driver_values import is_vector, vector_type
 from rayft.graph.cypher.functions import temporal_parse
 from rayft.graph.cypher.functions.spatial import point
 from rayft.graph.cypher.literals import point_text, temporal_function
-from rayft.graph.cypher.temporal.values import temporal_text
 from rayft.graph.errors import GraphError
 from rayft.graph.values.number_vectors import COORDINATE_TYPES, NumberVector
+from rayft.graph.values.temporal.values import temporal_text
 
 __all__ = [
     "DEFAULT_READING",

@@ -10,9 +10,9 @@ from typing import Any, Final
 from neo4j.spatial import Point
 from neo4j.time import Date, DateTime, Duration, Time
 
-from rayft.graph.cypher.temporal.values import temporal_text
 from rayft.graph.values import UUID
 from rayft.graph.values.number_vectors import NumberVector
+from rayft.graph.values.temporal.values import temporal_text
 
 __all__ = [
     "CONTROLS",

@@ -13,12 +13,12 @@ from typing import Any
 from rayft.graph.cypher.operators.base import Execution
 from rayft.graph.cypher.runtime.budget import Budget
 from rayft.graph.cypher.runtime.evaluation import Context
-from rayft.graph.cypher.temporal.values import epoch_nanos
 from rayft.graph.errors import GraphError
 from rayft.graph.gds.configuration import refusal
 from rayft.graph.gds.projection import Projection
 from rayft.graph.storage.projections import Action, CatalogChange, StoredProjection
 from rayft.graph.storage.write_set import WriteSet
+from rayft.graph.values.temporal.values import epoch_nanos
 
 __all__ = ["UserCatalog", "alter", "create", "drop", "now_ms"]
 

@@ -8,7 +8,6 @@ from typing import Any
 import numpy as np
 
 from rayft.graph.cypher.procedures.procedures import Call
-from rayft.graph.cypher.temporal.values import date_time_of_instant
 from rayft.graph.gds import catalog, native_projection
 from rayft.graph.gds.catalog import UserCatalog
 from rayft.graph.gds.configuration import refusal
@@ -19,6 +18,7 @@ from rayft.graph.gds.projection import Projection
 from rayft.graph.gds.statistics import centrality_distribution
 from rayft.graph.gds.tables import CATALOG, Rows, procedure, readable_size
 from rayft.graph.storage.projections import StoredProjection
+from rayft.graph.values.temporal.values import date_time_of_instant
 
 __all__ = ["CATALOG_PROCEDURES"]
 

@@ -3,7 +3,7 @@
 ``key_of`` turns a value into a hashable Python object such that two values have equal keys
 exactly if Cypher's ``=`` says they are equal: 1 and 1.0 are one key, true and 1 are not, NaN has
 no key since it equals nothing, lists compare element by element, and zoned values are equal if
-they are the same moment in the same zone (``graph.cypher.temporal.values`` knows what that is;
+they are the same moment in the same zone (``graph.values.temporal.values`` knows what that is;
 ``rayft.graph.cypher.runtime.semantics`` builds ``=`` on the same functions). Text and point indexes
 rest on it; range indexes have keys that also have an order (``index/sort_keys.py``).
 
@@ -20,12 +20,12 @@ from typing import Any
 from neo4j.spatial import Point
 from neo4j.time import Date, DateTime, Duration, Time
 
-from rayft.graph.cypher.temporal.values import epoch_nanos, offset_seconds, time_key, zone_name
-from rayft.graph.cypher.temporal.wide_dates import refuse_wide
 from rayft.graph.errors import CypherArgumentError, CypherTypeError, LimitError
 from rayft.graph.limits import LIST_LENGTH_MAX, VALUE_BYTES_MAX
 from rayft.graph.storage.property_types import type_of
 from rayft.graph.values import UUID, NumberVector
+from rayft.graph.values.temporal.values import epoch_nanos, offset_seconds, time_key, zone_name
+from rayft.graph.values.temporal.wide_dates import refuse_wide
 
 __all__ = ["INT64_MAX", "INT64_MIN", "Key", "key_of", "property_value"]
 

@@ -12,9 +12,9 @@ from typing import Any
 from neo4j.spatial import Point
 from neo4j.time import Date, DateTime, Duration, Time
 
-from rayft.graph.cypher.temporal.values import temporal_text
 from rayft.graph.errors import SchemaError
 from rayft.graph.values import UUID, NumberVector
+from rayft.graph.values.temporal.values import temporal_text
 from rayft.graph.values.vector import Kind, Vector
 
 __all__ = ["first_of_other_type", "joined_types", "shown_value", "type_of"]

@@ -45,14 +45,14 @@ import pytz  # type: ignore[import-untyped]
 from neo4j.spatial import CartesianPoint, Point, WGS84Point
 from neo4j.time import Date, DateTime, Duration, Time
 
-from rayft.graph.cypher.temporal.values import (
+from rayft.graph.errors import CorruptionError, CypherArgumentError, CypherTypeError
+from rayft.graph.values import UUID, NumberVector
+from rayft.graph.values.temporal.values import (
     NANOS_PER_DAY,
     local_nanos,
     named_zone,
     offset_seconds,
 )
-from rayft.graph.errors import CorruptionError, CypherArgumentError, CypherTypeError
-from rayft.graph.values import UUID, NumberVector
 
 __all__ = ["decode_value", "encode_value", "read_value", "write_value"]
 

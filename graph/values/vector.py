@@ -184,9 +184,11 @@ class Vector:
     @staticmethod
     def concat(vectors: Sequence[Vector]) -> Vector:
         """Concatenate vectors. Mixed kinds give OBJECT; do not mix NODE with other kinds."""
-        if len(vectors) == 1:
-            return vectors[0]
-        kind = vectors[0].kind
+        return vectors[0] if len(vectors) == 1 else vectors[0]._concat(vectors)
+
+    def _concat(self, vectors: Sequence[Vector]) -> Vector:
+        """Concatenate vectors of which this one is the first."""
+        kind = self.kind
         if any(v.kind != kind for v in vectors):
             return Vector(Kind.OBJECT, np.concatenate([v.to_objects() for v in vectors]))
         data = np.concatenate([v.data for v in vectors])

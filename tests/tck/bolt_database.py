@@ -27,8 +27,8 @@ from neo4j.time import DateTime, Time
 
 import rayft
 from rayft.graph.cypher.procedures.procedures import Procedure
-from rayft.graph.cypher.temporal.values import UTC
 from rayft.graph.values import Node, Path, Relationship
+from rayft.graph.values.temporal.values import UTC
 from tests.tck.databases import (
     COMPILE_TIME,
     OBSERVED,

@@ -13,8 +13,8 @@ from typing import Any
 
 from neo4j.time import Duration
 
-from rayft.graph.cypher.temporal.values import temporal_text
 from rayft.graph.values import Node, Path, Relationship
+from rayft.graph.values.temporal.values import temporal_text
 
 __all__ = ["canonical", "parse_value", "plain"]
 

@@ -21,10 +21,10 @@ from neo4j.spatial import CartesianPoint, Point, WGS84Point
 from neo4j.time import Date, DateTime, Duration, Time
 
 from rayft.graph.cypher.runtime.value_arithmetic import float_text
-from rayft.graph.cypher.temporal.values import temporal_text, zone_name
 from rayft.graph.errors import GraphError
 from rayft.graph.values import UUID, Node, NumberVector, Path, Relationship
 from rayft.graph.values.element_ids import node_element_id
+from rayft.graph.values.temporal.values import temporal_text, zone_name
 
 __all__ = ["ValueRefused", "plain", "typed", "value_of"]
 

@@ -11,10 +11,10 @@ from rayft.graph.cypher.apoc.support.definition import Namespace
 from rayft.graph.cypher.apoc.support.values import text_of
 from rayft.graph.cypher.functions.temporal_parse import parse_date_time, parse_zone
 from rayft.graph.cypher.runtime.evaluation import Context
-from rayft.graph.cypher.temporal.arithmetic import plus
-from rayft.graph.cypher.temporal.patterns import Fields, date_pattern, fields_of, moment_of
-from rayft.graph.cypher.temporal.values import UTC, date_time_of_instant, epoch_nanos
-from rayft.graph.cypher.temporal.wide_dates import week_of
+from rayft.graph.values.temporal.arithmetic import plus
+from rayft.graph.values.temporal.patterns import Fields, date_pattern, fields_of, moment_of
+from rayft.graph.values.temporal.values import UTC, date_time_of_instant, epoch_nanos
+from rayft.graph.values.temporal.wide_dates import week_of
 
 __all__ = ["DATES"]
 

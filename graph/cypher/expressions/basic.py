@@ -25,10 +25,10 @@ from rayft.graph.cypher.runtime.evaluation import (
     with_nulls,
 )
 from rayft.graph.cypher.runtime.references import NodeRef, RelationshipRef, boxed, tighten
-from rayft.graph.cypher.temporal import values
 from rayft.graph.errors import CypherArgumentError, CypherTypeError
 from rayft.graph.storage.value_codes import Coded
 from rayft.graph.values import Node, Relationship
+from rayft.graph.values.temporal import values
 from rayft.graph.values.vector import BoolArray, Chunk, IntArray, Kind, Vector
 
 __all__ = [

@@ -33,9 +33,9 @@ from rayft.graph.cypher.runtime.value_arithmetic import (
     simple_text,
 )
 from rayft.graph.cypher.runtime.value_types import type_of
-from rayft.graph.cypher.temporal.values import epoch_nanos
 from rayft.graph.errors import CypherArgumentError, CypherTypeError
 from rayft.graph.values import UUID, NumberVector
+from rayft.graph.values.temporal.values import epoch_nanos
 from rayft.graph.values.vector import Kind, Vector
 
 __all__ = ["FAMILY"]

@@ -31,7 +31,8 @@ from rayft.graph.cypher.functions.temporal_fields import (
     usual_names,
 )
 from rayft.graph.cypher.runtime.evaluation import Context
-from rayft.graph.cypher.temporal.values import (
+from rayft.graph.errors import CypherTypeError
+from rayft.graph.values.temporal.values import (
     NANOS_PER_DAY,
     NANOS_PER_SECOND,
     UTC,
@@ -42,8 +43,7 @@ from rayft.graph.cypher.temporal.values import (
     time_of_ticks,
     zoned,
 )
-from rayft.graph.cypher.temporal.wide_dates import date_of_ordinal, make_date, week_of, week_start
-from rayft.graph.errors import CypherTypeError
+from rayft.graph.values.temporal.wide_dates import date_of_ordinal, make_date, week_of, week_start
 
 __all__ = ["FAMILY"]
 

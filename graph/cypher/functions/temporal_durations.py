@@ -24,8 +24,8 @@ from rayft.graph.cypher.functions.definition import (
 from rayft.graph.cypher.functions.temporal_fields import usual_names
 from rayft.graph.cypher.functions.temporal_parse import parse_duration
 from rayft.graph.cypher.functions.temporal_patterns import read_duration
-from rayft.graph.cypher.temporal import arithmetic
-from rayft.graph.cypher.temporal.values import (
+from rayft.graph.values.temporal import arithmetic
+from rayft.graph.values.temporal.values import (
     NANOS_PER_SECOND,
     SINGULARS,
     date_time_of_instant,
@@ -34,7 +34,7 @@ from rayft.graph.cypher.temporal.values import (
     with_offset,
     zoned,
 )
-from rayft.graph.cypher.temporal.wide_dates import date_of_ordinal
+from rayft.graph.values.temporal.wide_dates import date_of_ordinal
 
 __all__ = ["register"]
 

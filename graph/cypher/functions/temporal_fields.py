@@ -13,9 +13,9 @@ from typing import Any
 
 from neo4j.time import Date, Time
 
-from rayft.graph.cypher.temporal.values import component, field_name
-from rayft.graph.cypher.temporal.wide_dates import YEAR_MAX, date_of_ordinal, ordinal_of, week_start
 from rayft.graph.errors import CypherArgumentError, CypherTypeError
+from rayft.graph.values.temporal.values import component, field_name
+from rayft.graph.values.temporal.wide_dates import YEAR_MAX, date_of_ordinal, ordinal_of, week_start
 
 __all__ = [
     "CLOCK_FIELDS",

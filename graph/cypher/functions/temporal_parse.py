@@ -13,8 +13,9 @@ from typing import Any, TypeVar, cast
 from neo4j.time import Date, DateTime, Duration, Time
 
 from rayft.graph.cypher.functions.temporal_fields import date_from_fields
-from rayft.graph.cypher.temporal import arithmetic
-from rayft.graph.cypher.temporal.values import (
+from rayft.graph.errors import CypherArgumentError, CypherSyntaxError
+from rayft.graph.values.temporal import arithmetic
+from rayft.graph.values.temporal.values import (
     UTC,
     fixed_zone,
     named_zone,
@@ -22,7 +23,6 @@ from rayft.graph.cypher.temporal.values import (
     with_offset,
     zoned,
 )
-from rayft.graph.errors import CypherArgumentError, CypherSyntaxError
 
 __all__ = [
     "parse_date",

@@ -19,9 +19,10 @@ from rayft.graph.cypher.functions.definition import (
     expect_string,
     wrong_type,
 )
-from rayft.graph.cypher.temporal.arithmetic import duration_of
-from rayft.graph.cypher.temporal.patterns import TOKEN, Fields, date_pattern, fields_of
-from rayft.graph.cypher.temporal.values import (
+from rayft.graph.errors import CypherArgumentError, CypherSyntaxError, GraphError
+from rayft.graph.values.temporal.arithmetic import duration_of
+from rayft.graph.values.temporal.patterns import TOKEN, Fields, date_pattern, fields_of
+from rayft.graph.values.temporal.values import (
     NANOS_PER_SECOND,
     UTC,
     fixed_zone,
@@ -29,8 +30,7 @@ from rayft.graph.cypher.temporal.values import (
     temporal_text,
     zoned,
 )
-from rayft.graph.cypher.temporal.wide_dates import date_of_ordinal, make_date
-from rayft.graph.errors import CypherArgumentError, CypherSyntaxError, GraphError
+from rayft.graph.values.temporal.wide_dates import date_of_ordinal, make_date
 
 __all__ = ["read", "read_duration", "register"]
 

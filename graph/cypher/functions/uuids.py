@@ -16,8 +16,8 @@ from rayft.graph.cypher.functions.definition import (
     wrong_type,
 )
 from rayft.graph.cypher.runtime.evaluation import Context
-from rayft.graph.cypher.temporal.values import epoch_nanos
 from rayft.graph.values import UUID
+from rayft.graph.values.temporal.values import epoch_nanos
 
 __all__ = ["FAMILY", "random_bits"]
 

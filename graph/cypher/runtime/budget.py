@@ -299,7 +299,7 @@ class Budget:
 def vector_bytes(vector: Vector) -> int:
     """Estimated memory of a vector in bytes."""
     if vector.kind >= Kind.STRING:
-        return len(vector.data) * _OBJECT_BYTES
+        return len(vector) * _OBJECT_BYTES
     return vector.data.nbytes + (0 if vector.valid is None else vector.valid.nbytes)
 
 

@@ -16,9 +16,9 @@ from typing import Any, Protocol
 import numpy as np
 from neo4j.time import DateTime
 
-from rayft.graph.cypher.temporal.wide_dates import WideDate, refuse_wide
 from rayft.graph.errors import CypherArgumentError, too_large
 from rayft.graph.values import Node, Path, Relationship
+from rayft.graph.values.temporal.wide_dates import WideDate, refuse_wide
 from rayft.graph.values.vector import IntArray, Kind, Vector
 
 __all__ = [

@@ -24,16 +24,16 @@ from neo4j.spatial import Point, WGS84Point
 from neo4j.time import Date, DateTime, Duration, Time
 
 from rayft.graph.cypher.runtime.references import NodeRef, PathRef, RelationshipRef, Work
-from rayft.graph.cypher.temporal.values import (
+from rayft.graph.errors import CypherTypeError
+from rayft.graph.values import UUID, NumberVector
+from rayft.graph.values.temporal.values import (
     NANOS_PER_SECOND,
     local_nanos,
     offset_seconds,
     time_key,
     zone_name,
 )
-from rayft.graph.cypher.temporal.wide_dates import WideDate
-from rayft.graph.errors import CypherTypeError
-from rayft.graph.values import UUID, NumberVector
+from rayft.graph.values.temporal.wide_dates import WideDate
 
 __all__ = [
     "NAN_KEY",

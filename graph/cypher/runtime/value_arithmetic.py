@@ -18,9 +18,9 @@ from neo4j.spatial import Point
 from neo4j.time import Duration
 
 from rayft.graph.cypher.runtime import semantics
-from rayft.graph.cypher.temporal import arithmetic
-from rayft.graph.cypher.temporal.values import NANOS_PER_DAY, temporal_text
 from rayft.graph.errors import CypherArgumentError, CypherTypeError, too_large
+from rayft.graph.values.temporal import arithmetic
+from rayft.graph.values.temporal.values import NANOS_PER_DAY, temporal_text
 
 __all__ = [
     "ARITHMETIC_ERROR",

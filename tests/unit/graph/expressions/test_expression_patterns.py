@@ -3,8 +3,8 @@
 import pytest
 from expression_support import value
 
-from rayft.graph.cypher.temporal.values import temporal_text
 from rayft.graph.errors import GraphError
+from rayft.graph.values.temporal.values import temporal_text
 
 BERLIN = "datetime('2024-05-07T15:04:05.123456789[Europe/Berlin]')"
 LONG, SHORT = "duration('P14M40DT30H70M80S')", "duration('PT80.123456789S')"

@@ -19,8 +19,8 @@ from rayft.graph.cypher.runtime.semantics import (
     order_key,
     type_name,
 )
-from rayft.graph.cypher.temporal.values import fixed_zone, named_zone
 from rayft.graph.errors import CypherTypeError
+from rayft.graph.values.temporal.values import fixed_zone, named_zone
 
 NAN = math.nan
 

@@ -10,15 +10,15 @@ from hypothesis import strategies as st
 from neo4j.time import DateTime
 
 from rayft.graph.cypher.functions.temporal_durations import between, in_seconds
-from rayft.graph.cypher.temporal.arithmetic import plus
-from rayft.graph.cypher.temporal.values import (
+from rayft.graph.errors import CypherArgumentError, CypherTypeError
+from rayft.graph.values.temporal.arithmetic import plus
+from rayft.graph.values.temporal.values import (
     date_time_of_instant,
     epoch_nanos,
     fixed_zone,
     named_zone,
     temporal_text,
 )
-from rayft.graph.errors import CypherArgumentError, CypherTypeError
 
 STOCKHOLM = "Europe/Stockholm"
 

@@ -9,8 +9,10 @@ from expression_support import value
 from neo4j.time import Date, DateTime
 
 from rayft.graph.cypher.runtime.references import materialise
-from rayft.graph.cypher.temporal.values import named_zone, offset_seconds
-from rayft.graph.cypher.temporal.wide_dates import (
+from rayft.graph.errors import CypherArgumentError
+from rayft.graph.storage.keys import property_value
+from rayft.graph.values.temporal.values import named_zone, offset_seconds
+from rayft.graph.values.temporal.wide_dates import (
     date_of_ordinal,
     days_in_month,
     make_date,
@@ -18,8 +20,6 @@ from rayft.graph.cypher.temporal.wide_dates import (
     week_of,
     week_start,
 )
-from rayft.graph.errors import CypherArgumentError
-from rayft.graph.storage.keys import property_value
 
 VALUES = [
     ("toString(date('+999999999-12-31'))", "+999999999-12-31"),

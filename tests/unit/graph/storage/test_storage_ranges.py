@@ -17,8 +17,6 @@ from pytz import FixedOffset
 
 from rayft.graph.cypher.runtime.references import NodeRef
 from rayft.graph.cypher.runtime.semantics import compare, equals, order_key
-from rayft.graph.cypher.temporal.values import named_zone
-from rayft.graph.cypher.temporal.wide_dates import make_date
 from rayft.graph.errors import ConstraintError
 from rayft.graph.storage.index import reads, runs, sorted_entries, upkeep
 from rayft.graph.storage.index.ranges import RangeShape
@@ -28,6 +26,8 @@ from rayft.graph.storage.schema import ConstraintSpec, IndexInfo, IndexSpec
 from rayft.graph.storage.store import Root
 from rayft.graph.storage.write_set import WriteSet
 from rayft.graph.values import UUID, NumberVector
+from rayft.graph.values.temporal.values import named_zone
+from rayft.graph.values.temporal.wide_dates import make_date
 from rayft.graph.values.vector import Vector
 
 INTEGERS = [0, 1, -1, 2, 255, 256, -256, 2**53, 2**53 + 1, -(2**53) - 1, 2**63 - 1, -(2**63)]

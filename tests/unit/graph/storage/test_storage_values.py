@@ -13,7 +13,6 @@ from neo4j.spatial import CartesianPoint, WGS84Point
 from neo4j.time import Date, DateTime, Duration, Time
 from storage_model import same
 
-from rayft.graph.cypher.temporal.values import named_zone, temporal_text
 from rayft.graph.errors import (
     CorruptionError,
     CypherArgumentError,
@@ -25,6 +24,7 @@ from rayft.graph.limits import LIST_LENGTH_MAX, VALUE_BYTES_MAX
 from rayft.graph.storage.index.sort_keys import equality_key, equality_keys
 from rayft.graph.storage.keys import key_of, property_value
 from rayft.graph.storage.value_codec import decode_value, encode_value
+from rayft.graph.values.temporal.values import named_zone, temporal_text
 from rayft.graph.values.vector import Vector
 
 OFFSET = timezone(timedelta(hours=1, minutes=30))

@@ -18,7 +18,8 @@ from typing import Any
 
 from neo4j.time import Date, DateTime, Duration, Time
 
-from rayft.graph.cypher.temporal.values import (
+from rayft.graph.errors import CypherArgumentError, CypherTypeError
+from rayft.graph.values.temporal.values import (
     NANOS_PER_DAY,
     NANOS_PER_SECOND,
     date_time_of_instant,
@@ -28,8 +29,7 @@ from rayft.graph.cypher.temporal.values import (
     with_offset,
     zoned,
 )
-from rayft.graph.cypher.temporal.wide_dates import date_of_ordinal, days_in_month, make_date
-from rayft.graph.errors import CypherArgumentError, CypherTypeError
+from rayft.graph.values.temporal.wide_dates import date_of_ordinal, days_in_month, make_date
 
 __all__ = ["add_months", "duration_of", "fraction", "negative", "plus", "times", "with_whole_days"]
 

@@ -26,13 +26,13 @@ from zoneinfo import ZoneInfo
 import pytz  # type: ignore[import-untyped]
 from neo4j.time import Date, DateTime, Duration, Time
 
-from rayft.graph.cypher.temporal.wide_dates import (
+from rayft.graph.errors import CypherArgumentError
+from rayft.graph.values.temporal.wide_dates import (
     date_of_ordinal,
     like_ordinal,
     ordinal_of,
     week_of,
 )
-from rayft.graph.errors import CypherArgumentError
 
 __all__ = [
     "NANOS_PER_DAY",

@@ -22,7 +22,8 @@ from typing import Any, Final
 
 from neo4j.time import Date, DateTime, Time
 
-from rayft.graph.cypher.temporal.values import (
+from rayft.graph.errors import GraphError
+from rayft.graph.values.temporal.values import (
     fixed_zone,
     named_zone,
     offset_seconds,
@@ -30,8 +31,7 @@ from rayft.graph.cypher.temporal.values import (
     zone_name,
     zoned,
 )
-from rayft.graph.cypher.temporal.wide_dates import date_of_ordinal, make_date, week_of
-from rayft.graph.errors import GraphError
+from rayft.graph.values.temporal.wide_dates import date_of_ordinal, make_date, week_of
 
 __all__ = ["TOKEN", "Fields", "date_pattern", "fields_of", "moment_of"]
 

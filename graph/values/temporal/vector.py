@@ -1,0 +1,182 @@
+"""Dates, times and durations of one type as an array of integers.
+
+An object of ``neo4j.time`` takes microseconds to make. A ``TemporalVector`` is an OBJECT vector
+that makes its objects only when somebody reads ``data``. Code that knows the class computes with
+``cells`` instead, which has a row of four integers for each value:
+
+* a date, time or date-time: ``DAY`` since 1970-01-01 and ``TICKS`` (nanoseconds since midnight) on
+  its own clock, ``OFFSET`` in seconds east of Greenwich, and ``ZONE``, a position in ``zones``.
+  What the type lacks is 0.
+* a duration: ``MONTHS``, ``DAYS``, ``SECONDS`` and ``NANOS``, which is from 0 to 999,999,999.
+
+The row of a null is unspecified.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Sequence
+from datetime import tzinfo
+from enum import IntEnum
+from typing import Any
+
+import numpy as np
+import numpy.typing as npt
+from neo4j.time import Date, DateTime, Duration, Time
+
+from rayft.graph.values.temporal.values import (
+    NANOS_PER_DAY,
+    NANOS_PER_SECOND,
+    UNIX_EPOCH_ORDINAL,
+    local_nanos,
+    offset_seconds,
+)
+from rayft.graph.values.temporal.wide_dates import date_of_ordinal
+from rayft.graph.values.vector import BoolArray, IntArray, Kind, Vector
+
+__all__ = [
+    "DAY",
+    "DAYS",
+    "MONTHS",
+    "NANOS",
+    "OFFSET",
+    "SECONDS",
+    "TICKS",
+    "ZONE",
+    "TemporalType",
+    "TemporalVector",
+    "pack",
+    "temporal_type",
+]
+
+DAY, TICKS, OFFSET, ZONE = range(4)
+MONTHS, DAYS, SECONDS, NANOS = range(4)
+
+
+class TemporalType(IntEnum):
+    """Cypher's temporal types. The numbers may be stored."""
+
+    DATE = 0
+    LOCAL_TIME = 1
+    ZONED_TIME = 2
+    LOCAL_DATETIME = 3
+    ZONED_DATETIME = 4
+    DURATION = 5
+
+
+class TemporalVector(Vector):
+    """Temporal values of one type. ``present`` is false for nulls, and None if there are none."""
+
+    __slots__ = ("_objects", "cells", "present", "type", "zones")
+
+    def __init__(
+        self,
+        type: TemporalType,
+        cells: IntArray,
+        present: BoolArray | None = None,
+        zones: tuple[tzinfo | None, ...] = (None,),
+    ) -> None:
+        self.kind, self.valid = Kind.OBJECT, None
+        self.type = type
+        self.cells = cells
+        self.present = present
+        self.zones = zones
+        self._objects: npt.NDArray[Any] | None = None
+
+    @property
+    def data(self) -> npt.NDArray[Any]:  # type: ignore[override]  # no vector is ever changed
+        if self._objects is None:
+            objects = np.empty(len(self.cells), dtype=object)
+            rows = np.flatnonzero(~self.null_mask())
+            for row, cell in zip(rows.tolist(), self.cells[rows].tolist(), strict=True):
+                objects[row] = self._object(cell)
+            self._objects = objects
+        return self._objects
+
+    def value(self, row: int) -> Any:
+        """The value in one row, without making the others."""
+        if self.present is not None and not self.present[row]:
+            return None
+        return self._object(self.cells[row].tolist())
+
+    def _object(self, cell: list[int]) -> Any:
+        if self.type is TemporalType.DURATION:
+            nanos = cell[SECONDS] * NANOS_PER_SECOND + cell[NANOS]
+            return Duration(months=cell[MONTHS], days=cell[DAYS], nanoseconds=nanos)
+        date = date_of_ordinal(cell[DAY] + UNIX_EPOCH_ORDINAL)
+        if self.type is TemporalType.DATE:
+            return date
+        clock = Time.from_ticks(cell[TICKS], self.zones[cell[ZONE]])
+        return clock if self.type <= TemporalType.ZONED_TIME else DateTime.combine(date, clock)
+
+    def __len__(self) -> int:
+        return len(self.cells)
+
+    def null_mask(self) -> BoolArray:
+        return np.zeros(len(self), np.bool_) if self.present is None else ~self.present
+
+    def take(self, rows: Any) -> TemporalVector:
+        present = None if self.present is None else self.present[rows]
+        taken = TemporalVector(self.type, self.cells[rows], present, self.zones)
+        taken._objects = None if self._objects is None else self._objects[rows]
+        return taken
+
+    def slice(self, start: int, stop: int) -> TemporalVector:
+        return self.take(np.s_[start:stop])
+
+    def _concat(self, vectors: Sequence[Vector]) -> Vector:
+        alike = [v for v in vectors if isinstance(v, TemporalVector) and v.type is self.type]
+        if len(alike) < len(vectors):
+            return Vector._concat(self, vectors)
+        cells = np.concatenate([vector.cells for vector in alike])
+        zones = self.zones
+        if any(vector.zones != zones for vector in alike):
+            places: dict[tzinfo | None, int] = {}
+            moved = [[places.setdefault(zone, len(places)) for zone in v.zones] for v in alike]
+            pairs = zip(moved, alike, strict=True)
+            cells[:, ZONE] = np.concatenate(
+                [np.take(new, vector.cells[:, ZONE], mode="clip") for new, vector in pairs]
+            )
+            zones = tuple(places)
+        nulls = np.concatenate([vector.null_mask() for vector in alike])
+        return TemporalVector(self.type, cells, ~nulls if nulls.any() else None, zones)
+
+
+def temporal_type(value: Any) -> TemporalType | None:
+    """The type of a temporal value; None for any other value."""
+    if isinstance(value, DateTime):
+        return TemporalType.LOCAL_DATETIME if value.tzinfo is None else TemporalType.ZONED_DATETIME
+    if isinstance(value, Time):
+        return TemporalType.LOCAL_TIME if value.tzinfo is None else TemporalType.ZONED_TIME
+    if isinstance(value, Date):
+        return TemporalType.DATE
+    return TemporalType.DURATION if isinstance(value, Duration) else None
+
+
+def pack(values: Sequence[Any]) -> TemporalVector | None:
+    """The values as cells. None unless some are temporal, and all but the nulls have one type."""
+    type = temporal_type(next((value for value in values if value is not None), None))
+    if type is None:
+        return None
+    zones: dict[tzinfo | None, int] = {}
+    rows = []
+    for value in values:
+        if value is not None and temporal_type(value) is not type:
+            return None
+        rows.append((0, 0, 0, 0) if value is None else _cell(value, zones))
+    try:
+        cells = np.array(rows, dtype=np.int64)
+    except OverflowError:  # the parts of a duration may cancel each other
+        return None
+    present = np.array([value is not None for value in values], dtype=np.bool_)
+    return TemporalVector(type, cells, None if present.all() else present, tuple(zones) or (None,))
+
+
+def _cell(value: Any, zones: dict[tzinfo | None, int]) -> tuple[int, int, int, int]:
+    if isinstance(value, Duration):
+        carry, nanos = divmod(value.nanoseconds, NANOS_PER_SECOND)
+        return value.months, value.days, value.seconds + carry, nanos
+    if isinstance(value, Date):
+        return value.to_ordinal() - UNIX_EPOCH_ORDINAL, 0, 0, 0
+    nanos = value.ticks if isinstance(value, Time) else local_nanos(value)
+    day, ticks = divmod(nanos, NANOS_PER_DAY)
+    return day, ticks, offset_seconds(value) or 0, zones.setdefault(value.tzinfo, len(zones))
