@@ -5,24 +5,38 @@ which have files of their own (``event_file``), show texts only with their value
 
 The same line again within a minute is left out. The next one after that says how often it was so,
 as ``repeated``.
+
+Modules write to ``log``. A database that runs in a user's process must leave that program's logging
+alone, so its threads have a log of their own (``use_own_log``), which ``new_thread`` passes on.
 """
 
 from __future__ import annotations
 
 import json
 import logging
+import sys
 import threading
 import time
+import traceback
 from collections.abc import Callable
 from datetime import UTC, datetime
+from functools import partial
 from logging.handlers import RotatingFileHandler
 from pathlib import Path
-from typing import Any
+from typing import TYPE_CHECKING, Any
 
-import structlog
-from structlog.typing import EventDict
+if TYPE_CHECKING:
+    from structlog.typing import EventDict
 
-__all__ = ["Repetitions", "configure_logs", "event_file"]
+__all__ = [
+    "OwnLog",
+    "Repetitions",
+    "configure_logs",
+    "event_file",
+    "log",
+    "new_thread",
+    "use_own_log",
+]
 
 # Two old files and the current one: enough to look back some days, bounded.
 LOG_BYTES_MAX = 10 * 2**20
@@ -44,14 +58,15 @@ def event_file(
     path: Path, server_id: int, files_kept: int = LOG_FILES_KEPT
 ) -> Callable[[dict[str, Any]], None]:
     """Return a thread-safe function that appends an event to a rotating file as a line of JSON."""
-    handler = _rotating_file(path, files_kept)
+    return partial(_append, _rotating_file(path, files_kept), server_id)
 
-    def write(event: dict[str, Any]) -> None:
-        now = datetime.now(UTC).isoformat(timespec="milliseconds").replace("+00:00", "Z")
-        text = json.dumps({"timestamp": now, "server_id": server_id, **event}, ensure_ascii=False)
-        handler.handle(logging.makeLogRecord({"msg": text}))
 
-    return write
+def _append(file: RotatingFileHandler, server_id: int, event: dict[str, Any]) -> None:
+    now = datetime.now(UTC).isoformat(timespec="milliseconds").replace("+00:00", "Z")
+    fields = {"timestamp": now, "server_id": server_id, **event}
+    file.handle(
+        logging.makeLogRecord({"msg": json.dumps(fields, ensure_ascii=False, default=repr)})
+    )
 
 
 class Repetitions:
@@ -63,8 +78,16 @@ class Repetitions:
         self._said: dict[str, tuple[float, int]] = {}  # when, and how often since
 
     def __call__(self, _logger: Any, method: str, event: EventDict) -> EventDict:
+        if not self.admits(method, event):
+            from structlog import DropEvent
+
+            raise DropEvent
+        return event
+
+    def admits(self, method: str, event: EventDict) -> bool:
+        """Whether to write an event. If equal ones were left out, it gets their count."""
         if event.get("exc_info"):
-            return event  # the next one may be another error
+            return True  # the next one may be another error
         key = f"{method} {event!r}"
         now = self._clock()
         with self._lock:
@@ -73,15 +96,87 @@ class Repetitions:
             self._said[key] = (when, count + 1) if again else (now, 0)
             if len(self._said) > REPEATED_MAX:
                 del self._said[next(iter(self._said))]
-        if again:
-            raise structlog.DropEvent
-        if count:
+        if count and not again:
             event["repeated"] = count
-        return event
+        return not again
+
+
+class OwnLog:
+    """A log file that needs no configuration of the process. Thread-safe."""
+
+    def __init__(self, path: Path, server_id: int) -> None:
+        self._file = _rotating_file(path)
+        self._file.handleError = lambda record: None  # type: ignore[method-assign]  # it would print
+        self._server_id = server_id
+        self._repetitions = Repetitions()
+        self._closed = False
+
+    def append(self, event: dict[str, Any]) -> None:
+        """Write an event as it is."""
+        if not self._closed:  # the handler would open its file again
+            _append(self._file, self._server_id, event)
+
+    def write(self, level: str, event: str, /, **fields: Any) -> None:
+        """Write the line that structlog's method ``level`` would write."""
+        fields["event"] = event
+        if level == "exception":
+            level, fields = "error", {"exc_info": True, **fields}
+        if not self._repetitions.admits(level, fields):
+            return
+        if error := fields.pop("exc_info", None):
+            error = error if isinstance(error, BaseException) else sys.exception()
+            fields["exception"] = "".join(traceback.format_exception(error))
+        self.append({"level": level, **fields})
+
+    def close(self) -> None:
+        self._closed = True
+        self._file.close()
+
+
+class _Current(threading.local):
+    own_log: OwnLog | None = None
+
+
+class _Log:
+    """Has the methods of a logger of structlog, and writes to the calling thread's log."""
+
+    def __getattr__(self, level: str) -> Callable[..., None]:
+        if level.startswith("_"):
+            raise AttributeError(level)
+        own = _current.own_log
+        return partial(own.write, level) if own else getattr(_process_log(), level)
+
+
+def _process_log() -> Any:
+    import structlog
+
+    return structlog.get_logger()
+
+
+_current = _Current()
+log = _Log()
+
+
+def use_own_log(own_log: OwnLog | None) -> None:
+    """Send what the calling thread logs to ``own_log``, or with None to the log of the process."""
+    _current.own_log = own_log
+
+
+def new_thread(name: str, task: Callable[[], None]) -> threading.Thread:
+    """Make a daemon thread that logs where the calling thread does. It is not started yet."""
+    own_log = _current.own_log
+
+    def run() -> None:
+        use_own_log(own_log)
+        task()
+
+    return threading.Thread(target=run, name=name, daemon=True)
 
 
 def configure_logs(path: Path, server_id: int) -> None:
     """Send everything that structlog and logging say to ``path``."""
+    import structlog
+
     handler = _rotating_file(path)
     logging.basicConfig(level=logging.INFO, handlers=[handler], format="%(message)s", force=True)
     structlog.configure(

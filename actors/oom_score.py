@@ -13,11 +13,10 @@ from __future__ import annotations
 import os
 from pathlib import Path
 
-import structlog
+from rayft.actors.logs import log
 
 __all__ = ["take_oom_score_of_parent"]
 
-log = structlog.get_logger()
 
 _PROC = Path("/proc")
 

@@ -27,6 +27,7 @@ import re
 import sys
 import sysconfig
 import tracemalloc
+import weakref
 from collections.abc import Callable, Iterator
 from contextlib import suppress
 from functools import partial
@@ -34,7 +35,7 @@ from pathlib import Path
 
 from rayft.actors.prctl import refuse_huge_pages
 
-__all__ = ["ProcessMemory", "RealMemory", "cgroup_folders", "machine_bytes"]
+__all__ = ["MeasuredMemory", "ProcessMemory", "RealMemory", "cgroup_folders", "machine_bytes"]
 
 _M_ARENA_MAX = -8  # malloc.h of glibc
 _PURGE_ALL = b"arena.4096.purge"  # jemalloc(3): the number is MALLCTL_ARENAS_ALL
@@ -64,19 +65,15 @@ class ProcessMemory:
         """Choose between an allocator whose memory ``trim`` can return, and the fastest one."""
 
 
-class RealMemory(ProcessMemory):
-    """The memory of this process. Thread-safe."""
+class MeasuredMemory(ProcessMemory):
+    """The memory of a user's process, which is measured and otherwise left alone. Thread-safe."""
 
     def __init__(self) -> None:
         self.machine_bytes = machine_bytes()
         self._page_bytes = os.sysconf("SC_PAGE_SIZE")
-        self._trim = _prepare_malloc()
-        refuse_huge_pages()
-        gc.set_threshold(_YOUNG_OBJECTS_MAX)
         self._statm = os.open("/proc/self/statm", os.O_RDONLY) if sys.platform == "linux" else None
-        self._allocators = {} if self._trim is None else _object_allocators()
-        self.allocate_returnably(True)  # for the snapshot and the log at the start
-        self.empty_bytes, self.shared_bytes = self.resident_bytes(), _shared_bytes()
+        if self._statm is not None:
+            weakref.finalize(self, os.close, self._statm).atexit = False
 
     def resident_bytes(self) -> int:
         if self._statm is not None:
@@ -85,6 +82,19 @@ class RealMemory(ProcessMemory):
         import psutil
 
         return int(psutil.Process().memory_info().rss)
+
+
+class RealMemory(MeasuredMemory):
+    """The memory of a process that is the database's own. Thread-safe."""
+
+    def __init__(self) -> None:
+        super().__init__()
+        self._trim = _prepare_malloc()
+        refuse_huge_pages()
+        gc.set_threshold(_YOUNG_OBJECTS_MAX)
+        self._allocators = {} if self._trim is None else _object_allocators()
+        self.allocate_returnably(True)  # for the snapshot and the log at the start
+        self.empty_bytes, self.shared_bytes = self.resident_bytes(), _shared_bytes()
 
     def trim(self) -> None:
         if self._trim is not None:

@@ -28,12 +28,12 @@ from contextlib import contextmanager, suppress
 from typing import Any
 
 import ray
-import structlog
 from ray.exceptions import RayError
 from ray.util.scheduling_strategies import NodeAffinitySchedulingStrategy
 
 from rayft.actors import limits
 from rayft.actors.execution.engine_factory import NewEngine
+from rayft.actors.logs import log
 from rayft.graph.algorithms.catalogue import Job, run_here
 from rayft.graph.algorithms.procedures import algorithm_procedures
 from rayft.graph.cypher.runtime.budget import Budget, QueryLimits
@@ -43,7 +43,6 @@ from rayft.graph.gds.procedures import gds_procedures
 
 __all__ = ["TaskRunner", "engine_with_tasks"]
 
-log = structlog.get_logger()
 
 # The interval at which a waiting statement checks its deadline.
 POLL_SECONDS = 0.05

@@ -5,9 +5,8 @@ from __future__ import annotations
 import traceback
 import uuid
 
-import structlog
-
 from rayft.actors.execution.database import READ_ONLY
+from rayft.actors.logs import log
 from rayft.actors.rpc.replies import Reply, Status
 from rayft.actors.rpc.requests import Request
 from rayft.bolt import status as codes
@@ -24,8 +23,6 @@ __all__ = [
     "timed_out",
     "transaction_gone",
 ]
-
-log = structlog.get_logger()
 
 
 def failure(request: Request, error: BaseException) -> Reply:

@@ -29,11 +29,10 @@ from math import inf
 from typing import Any, TypeVar
 from weakref import WeakSet
 
-import structlog
-
 from rayft.actors.execution.context import OpenTransaction, RequestContext, Stage
 from rayft.actors.execution.failures import no_room
 from rayft.actors.execution.open_transactions import OpenTransactions
+from rayft.actors.logs import log
 from rayft.actors.process_memory import ProcessMemory
 from rayft.graph.errors import GraphError
 
@@ -46,7 +45,6 @@ __all__ = [
     "default_limit",
 ]
 
-log = structlog.get_logger()
 
 T = TypeVar("T")
 

@@ -26,6 +26,7 @@ from math import inf
 
 from rayft.actors import limits
 from rayft.actors.execution.runtime import Load, Task
+from rayft.actors.logs import new_thread
 from rayft.bolt import status as codes
 from rayft.graph.errors import LimitError
 
@@ -122,9 +123,16 @@ class ReaderPool:
         self._idle: list[_Reader] = []
         self._threads = 0
         self._long = 0
+        self._stopped = False
 
     def start(self) -> None:
-        threading.Thread(target=self._watch, name="turns", daemon=True).start()
+        new_thread("turns", self._watch).start()
+
+    def stop(self) -> None:
+        """End the thread that watches the turns. Reader threads end once they are idle."""
+        with self._lock:
+            self._stopped = True
+            self._changed.notify()
 
     def submit(self, task: Task) -> None:
         """Run a task soon. Tasks begin in the order in which they come."""
@@ -165,7 +173,7 @@ class ReaderPool:
             return None
         reader = _Reader(self, self._first)
         try:
-            threading.Thread(target=self._serve, args=(reader,), name="reader", daemon=True).start()
+            new_thread("reader", lambda: self._serve(reader)).start()
         except RuntimeError:  # the system allows no more
             return None
         self._threads += 1
@@ -182,7 +190,7 @@ class ReaderPool:
     def _watch(self) -> None:
         """Take the turn away from tasks that keep other tasks waiting for too long."""
         with self._lock:
-            while True:
+            while not self._stopped:
                 now, until = time.monotonic(), inf
                 for level in filter(self._waiting, self._levels):
                     if now >= level.since + level.patience:

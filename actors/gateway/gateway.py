@@ -11,11 +11,10 @@ import itertools
 import os
 import secrets
 import time
-from functools import cached_property, partial
+from functools import partial
 from pathlib import Path
-from typing import TYPE_CHECKING, Any
+from typing import Any
 
-import structlog
 from ray.exceptions import ActorUnavailableError
 
 from rayft.actors import driver_without_pandas, formats, limits  # noqa: F401  # before neo4j
@@ -36,19 +35,14 @@ from rayft.actors.gateway.cluster.server_channel import ServerChannel
 from rayft.actors.gateway.cluster.termination import stop_retries
 from rayft.actors.gateway.cluster.view import Server
 from rayft.actors.gateway.cluster.vouching import vouch_for
-from rayft.actors.gateway.connections.admission import Admission, Visitor, descriptors_for
-from rayft.actors.gateway.connections.bolt_protocol import BoltProtocol, Services
-from rayft.actors.gateway.connections.listener import Listener, has_body, is_http
-from rayft.actors.gateway.connections.metrics import Metrics
-from rayft.actors.gateway.connections.pages import Pages
+from rayft.actors.gateway.connections.admission import Admission, descriptors_for
+from rayft.actors.gateway.connections.listener import Listener
+from rayft.actors.gateway.frontend import Frontend
 from rayft.actors.gateway.security.audit import AuditLog, AuditTrail, open_audit_log
 from rayft.actors.gateway.security.handle_access import (
-    HandleAuthenticator,
     HandleListener,
-    SocketKind,
-    new_secret,
 )
-from rayft.actors.logs import configure_logs
+from rayft.actors.logs import configure_logs, log
 from rayft.actors.oom_score import take_oom_score_of_parent
 from rayft.actors.rpc.codec import decode_replies
 from rayft.actors.rpc.introduction import Introduction
@@ -56,12 +50,8 @@ from rayft.actors.rpc.pulse import PulseReader
 from rayft.actors.rpc.ray_registry import Entry, uses_tls
 from rayft.actors.rpc.transport import LOOK_AGAIN_SECONDS
 
-if TYPE_CHECKING:
-    from rayft.actors.gateway.http.query_api import QueryApi
-
 __all__ = ["Gateway"]
 
-log = structlog.get_logger()
 
 DRAIN_POLL_SECONDS = 0.02
 # With fewer processors, a client, its gateway and the leader leave none to a follower.
@@ -94,19 +84,11 @@ class Gateway:
             key=self.key,
         )
         self._view = self._router.view
-        self._secret = new_secret()
-        self._authenticators = {
-            door: HandleAuthenticator(self._router, bolt.authentication, self._secret, door)
-            for door in SocketKind
-        }
-        self._authenticator = self._authenticators[SocketKind.BOLT]
-        self._metrics = Metrics(self._router)
-        self._pages = Pages(
-            self._router, self._authenticator, self._metrics, open_metrics=bolt.open_metrics
+        self._frontend = Frontend(self._router, bolt)
+        self._sessions = self._frontend.sessions
+        self._first_handles = FirstHandleEndpoint(
+            self._router, lambda: next(self._frontend.numbers)
         )
-        self._sessions: set[BoltProtocol] = set()
-        self._numbers = itertools.count(1)
-        self._first_handles = FirstHandleEndpoint(self._router, lambda: next(self._numbers))
         self._view.table_seconds = bolt.routing_table_seconds
         self._bolt = bolt
         self._audit: AuditLog | None = None  # only if authentication is on
@@ -139,7 +121,7 @@ class Gateway:
             # Several processes cannot rotate one file.
             name = f"audit-{process}.log" if process else "audit.log"
             self._audit = open_audit_log(Path(self._directory) / "log" / name, self._home)
-            self._pages.audit = self._audit
+            self._frontend.audit = self._audit
         take_oom_score_of_parent()
         strangers_max, clients_max = descriptors_for(self._bolt.connections_max)
         if clients_max < self._bolt.connections_max:
@@ -150,7 +132,7 @@ class Gateway:
             clients_per_address_max=self._bolt.connections_per_address_max,
         )
         try:
-            self._listener = Listener(self._bolt, admission, self._greet)
+            self._listener = Listener(self._bolt, admission, self._frontend.greet)
             await self._listener.open(host, port, shared=self._bolt.processes > 1, first=first)
         except ConfigurationError as error:
             return {"refused": str(error)}
@@ -159,12 +141,12 @@ class Gateway:
             return {
                 "refused": f"{reason}. Stop the program that uses it, or choose another --port."
             }
-        self._handles = HandleListener(admission, self._greet_handle)
+        self._handles = HandleListener(admission, self._frontend.greet_handle)
         self._handles.open_local(Path(self._directory).parent, port)
         certificate = ""
         if not self._bolt.plain:
             certificate = Path(self._bolt.certificate_file).read_text("ascii")
-        self._router.access = advertised, self._secret, certificate
+        self._router.access = advertised, self._frontend.secret, certificate
         self._background(self._housekeeping())
         self._background(self._make_administrator())
         log.info("listening", host=host, port=port)
@@ -354,69 +336,8 @@ class Gateway:
                 )
                 return False
 
-    def _greet(self, visitor: Visitor, first: bytes, encrypted: bool) -> asyncio.Protocol:
-        """Choose the protocol for a new connection, Bolt or HTTP, by its first bytes."""
-
-        def new_session() -> BoltProtocol:
-            return self._new_session(visitor, self._authenticator)
-
-        if not is_http(first):
-            return new_session()
-        # Many gateways never see a browser, or anybody else who speaks HTTP.
-        if has_body(first):
-            from rayft.actors.gateway.http.exchange import Exchange
-
-            return Exchange(visitor, encrypted, self._query_api.answer)
-        from rayft.actors.gateway.connections.websocket import WebSocket
-
-        return WebSocket(
-            new_session,
-            trusted=lambda: visitor.authenticated,
-            lost=visitor.leave,
-            pages=self._pages,
-            # Where there are passwords, a page can do nothing without one.
-            origins=("*",) if self._bolt.authentication.enabled else self._bolt.origins,
-            encrypted=encrypted,
-        )
-
-    @cached_property
-    def _query_api(self) -> QueryApi:
-        from rayft.actors.gateway.http.origins import Origins
-        from rayft.actors.gateway.http.query_api import QueryApi
-
-        def new_session(visitor: Visitor) -> BoltProtocol:
-            return self._new_session(visitor, self._authenticator, has_socket=False)
-
-        address, _, _ = self._router.access
-        login = self._bolt.authentication.enabled
-        origins = Origins(login=login, advertised=address, allowed=self._bolt.origins)
-        return QueryApi(new_session, origins)
-
-    def _greet_handle(self, visitor: Visitor, local: bool) -> asyncio.Protocol:
-        """Make the Bolt protocol for a connection to one of the sockets for Python handles."""
-        return self._new_session(
-            visitor, self._authenticators[SocketKind.LOCAL if local else SocketKind.RAY]
-        )
-
-    def _new_session(
-        self, visitor: Visitor, authenticator: HandleAuthenticator, *, has_socket: bool = True
-    ) -> BoltProtocol:
-        """Make a Bolt session. With ``has_socket``, its end also releases the visitor's slot."""
-
-        def closed(session: BoltProtocol) -> None:
-            self._sessions.discard(session)
-            if has_socket:
-                visitor.leave()
-
-        services = Services(
-            self._router, authenticator, self._metrics.requests.answered, self._audit
-        )
-        session = BoltProtocol(next(self._numbers), services, closed, visitor)
-        self._sessions.add(session)
-        return session
-
     async def _make_administrator(self) -> None:
-        self.notice = await self._authenticator.make_administrator()
+        self.notice = await self._frontend.authenticator.make_administrator()
         if self.notice:
             log.warning("first administrator", notice=self.notice)
         elif self._audit is not None and (named := self._bolt.authentication.administrator):
@@ -432,15 +353,7 @@ class Gateway:
         assert self._listener is not None
         while True:
             await asyncio.sleep(1.0)
-            self._listener.sweep()
-            if self._audit is not None:
-                self._audit.sweep()
-            now = self._view.clock()
-            for session in list(self._sessions):
-                if reason := session.overdue(now, self._bolt.idle_seconds_max):
-                    self._listener.ended(reason, session.visitor)
-                    session.abort()
-                session.keep_alive(now)
+            self._frontend.sweep(self._listener)
             try:
                 os.kill(self._supervisor_pid, 0)
             except ProcessLookupError:

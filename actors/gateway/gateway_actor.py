@@ -15,17 +15,15 @@ from collections.abc import Coroutine
 from typing import Any
 
 import ray
-import structlog
 from ray.util import get_node_ip_address
 
 from rayft.actors.execution.query_settings import DEFAULT_QUERIES, QuerySettings
 from rayft.actors.gateway.bolt_settings import DEFAULT_BOLT, BoltSettings
+from rayft.actors.logs import log
 from rayft.actors.rpc.introduction import Introduction
 from rayft.actors.rpc.ray_registry import Entry, publish
 
 __all__ = ["GatewayActor"]
-
-log = structlog.get_logger()
 
 
 class GatewayActor:

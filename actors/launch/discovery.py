@@ -17,17 +17,16 @@ from dataclasses import replace
 from typing import Any
 
 import ray
-import structlog
 from ray.exceptions import RayError
 
 from rayft.actors.addresses import parse_address, write_host_port
 from rayft.actors.launch.channel_ports import PeerPorts
+from rayft.actors.logs import log
 from rayft.actors.rpc.bridge import RemoteActor, as_seen_from_afar
 from rayft.actors.rpc.introduction import Introduction
 
 __all__ = ["Discovery"]
 
-log = structlog.get_logger()
 
 ANSWER_SECONDS_MAX = 5.0
 

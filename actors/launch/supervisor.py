@@ -24,7 +24,6 @@ from dataclasses import dataclass, replace
 from typing import Any
 
 import ray
-import structlog
 from ray.exceptions import RayError
 from ray.util.scheduling_strategies import NodeAffinitySchedulingStrategy
 
@@ -38,6 +37,7 @@ from rayft.actors.launch.discovery import Discovery
 from rayft.actors.launch.head_watch import HeadWatch
 from rayft.actors.launch.options import LaunchPlan, ServerPlan
 from rayft.actors.launch.readiness import OPEN_SECONDS_MAX, wait_until_applied
+from rayft.actors.logs import log
 from rayft.actors.rpc.introduction import Introduction
 from rayft.actors.server.server_actor import ServerActor
 from rayft.actors.server.server_settings import ServerSettings
@@ -45,7 +45,6 @@ from rayft.actors.storage.data_directory import DataDirectory
 
 __all__ = ["Supervisor"]
 
-log = structlog.get_logger()
 
 # For an actor's first answer.
 START_SECONDS_MAX = 120.0

@@ -6,11 +6,10 @@ import threading
 from contextlib import suppress
 from functools import partial
 
-import structlog
-
 from rayft.actors import formats, limits
 from rayft.actors.errors import DirectoryRefused
 from rayft.actors.execution.memory_pool import QUERIES_PART
+from rayft.actors.logs import log
 from rayft.actors.readers.handover import Handover
 from rayft.actors.readers.link import Link, NewReader
 from rayft.actors.readers.messages import (
@@ -29,7 +28,6 @@ from rayft.graph.errors import CorruptionError
 
 __all__ = ["Fleet"]
 
-log = structlog.get_logger()
 
 # Of log entries in one message, which the server loop encodes.
 ENTRIES_BYTES_MAX = 2**20

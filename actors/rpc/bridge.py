@@ -27,7 +27,6 @@ from contextlib import suppress
 from dataclasses import dataclass, replace
 from typing import Any
 
-import structlog
 from ray.exceptions import ActorDiedError, ActorUnavailableError, RayError
 
 from rayft.actors.pickled_names import BETWEEN_SERVERS
@@ -39,7 +38,6 @@ from rayft.actors.rpc.ray_registry import ray_token
 
 __all__ = ["RemoteActor", "Switchboard", "as_seen_from_afar", "bridge_secret"]
 
-log = structlog.get_logger()
 
 #: What may be called, of servers and gateways.
 METHODS = frozenset(

@@ -21,9 +21,8 @@ from collections import deque
 from collections.abc import Callable, Sequence
 from typing import Protocol
 
-import structlog
-
 from rayft.actors.addresses import write_host_port
+from rayft.actors.logs import log
 from rayft.actors.rpc.codec import encode_replies
 from rayft.actors.rpc.connection import (
     HAS_UNIX_SOCKETS,
@@ -52,7 +51,6 @@ from rayft.actors.rpc.replies import Reply, lost_replies
 
 __all__ = ["Channels", "Mailbox", "receive_frames"]
 
-log = structlog.get_logger()
 
 LOOPBACK = "127.0.0.1"
 # Who has connected and not proven anything yet: so many at once, for so long. When there are more

@@ -5,14 +5,11 @@ from __future__ import annotations
 import socket
 from collections.abc import Sequence
 
-import structlog
-
+from rayft.actors.logs import log
 from rayft.actors.rpc.connection import Connection, Encryption, is_tls_wanted, open_socket
 from rayft.actors.rpc.frames import ANSWER_BYTES, Greeting, HandshakeError
 
 __all__ = ["dial"]
-
-log = structlog.get_logger()
 
 
 def dial(endpoints: Sequence[str], secret: bytes, greeting: Greeting) -> Connection | None:

@@ -23,7 +23,7 @@ from typing import Protocol
 
 from rayft.actors.rpc.connection import Connection
 
-__all__ = ["Work", "leave_to_receiver", "receive_all"]
+__all__ = ["Work", "leave_to_receiver", "receive_all", "receive_one"]
 
 
 class Work(Protocol):
@@ -51,6 +51,21 @@ def leave_to_receiver(work: Work) -> bool:
     if work not in works:
         works.append(work)
     return True
+
+
+def receive_one(take: Callable[[], None], own: Work) -> None:
+    """Call ``take`` as a receiver that has no second thread, and so runs no work but ``own``."""
+    works: list[Work] = []
+    _left.works = works
+    try:
+        take()
+    finally:
+        _left.works = None
+    for work in works:
+        if work is not own:
+            work.wake()
+    if own in works:
+        own.run_here()
 
 
 def receive_all(

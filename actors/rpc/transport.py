@@ -20,10 +20,10 @@ from collections.abc import Callable, Sequence
 from concurrent.futures import Future
 from typing import Any
 
-import structlog
 from ray.exceptions import ActorUnavailableError, RayError
 
 from rayft.actors import formats
+from rayft.actors.logs import log
 from rayft.actors.rpc.channels import Channels
 from rayft.actors.rpc.codec import encode_replies
 from rayft.actors.rpc.introduction import Introduction
@@ -31,7 +31,6 @@ from rayft.actors.rpc.replies import Reply, lost_replies
 
 __all__ = ["FOREIGN", "LOST", "OUTDATED", "REMOVED", "Transport"]
 
-log = structlog.get_logger()
 
 # Between two looks for a peer to which the connection broke.
 LOOK_AGAIN_SECONDS = 0.5

@@ -27,11 +27,10 @@ from __future__ import annotations
 from collections.abc import Callable, Mapping
 from dataclasses import dataclass, field
 
-import structlog
-
 from rayft.actors import formats
 from rayft.actors.addresses import Place
 from rayft.actors.formats import installed_version
+from rayft.actors.logs import log
 from rayft.actors.raft.core import RaftCore
 from rayft.actors.raft.membership import MemberRole, Membership
 from rayft.actors.raft.messages import (
@@ -77,7 +76,6 @@ __all__ = [
     "PeerRefused",
 ]
 
-log = structlog.get_logger()
 
 # How long a statement waits for a change before it, and for a server to be started: less than the
 # gateway waits for its answer.

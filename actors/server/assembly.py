@@ -18,14 +18,13 @@ from dataclasses import dataclass, field
 from functools import partial
 from typing import Any, NoReturn, Protocol
 
-import structlog
-
 from rayft.actors import formats, limits
 from rayft.actors.addresses import Place
 from rayft.actors.errors import DAMAGED, DirectoryRefused, Diverged, Restart
 from rayft.actors.execution.engine_factory import NewEngine
 from rayft.actors.execution.executor import Executor
 from rayft.actors.execution.runtime import Runtime, Task
+from rayft.actors.logs import log
 from rayft.actors.raft.config import CoreConfig, Randomness
 from rayft.actors.raft.core import RaftCore
 from rayft.actors.raft.membership import Membership
@@ -63,8 +62,6 @@ from rayft.graph.errors import CorruptionError
 from rayft.graph.values.temporal.values import date_time_of
 
 __all__ = ["Assembly", "Directory", "Inbox", "Links", "Surroundings"]
-
-log = structlog.get_logger()
 
 
 class Directory(Protocol):

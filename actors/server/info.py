@@ -2,15 +2,19 @@
 
 from __future__ import annotations
 
+import os
+from collections.abc import Mapping
 from contextlib import suppress
 from typing import Any
 
+from rayft.actors.addresses import Place
 from rayft.actors.databases.directory import SYSTEM_DATABASE
 from rayft.actors.raft.core import RaftCore
 from rayft.actors.raft.ready import Role
 from rayft.actors.readers.fleet import Fleet
 from rayft.actors.rpc.replies import Reply, Status
 from rayft.actors.rpc.requests import Request
+from rayft.actors.server.assembly import Assembly
 from rayft.actors.state_machine.log_only import LogOnlyReplica
 from rayft.actors.state_machine.replica import Replica
 from rayft.actors.state_machine.state_machine import StateMachine
@@ -22,7 +26,7 @@ from rayft.graph.storage.growth import data_bytes
 
 _PACKER = Packer()
 
-__all__ = ["raft_info", "restarting", "storage_info"]
+__all__ = ["raft_info", "restarting", "server_status", "storage_info"]
 
 # Each one becomes two series of metrics.
 LARGEST_DATABASES = 20
@@ -35,6 +39,33 @@ def raft_info(request: Request, core: RaftCore, replica: Replica) -> Reply:
     """
     leads = core.role is Role.LEADER and replica.leading_term == core.term
     return Reply(request.id, Status.DONE, body=_PACKER.pack([leads, core.term]))
+
+
+def server_status(assembly: Assembly, refused_by: Mapping[int, str]) -> dict[str, Any]:
+    """The status of a server for its supervisor and for the handle."""
+    status = assembly.core.status()
+    return {
+        "server_id": status.server_id,
+        "role": status.role.name,
+        "term": status.term,
+        "leader": status.leader,
+        "commit_index": status.commit_index,
+        "applied_index": status.applied_index,
+        "last_index": status.last_index,
+        "first_index": status.first_index,
+        "cluster_id": assembly.sender.cluster_id,
+        "incarnation": assembly.sender.incarnation,
+        "pid": os.getpid(),
+        "refused_peers": dict(assembly.server.refused_peers),
+        "refused_by": dict(refused_by),
+        "wanted": dict(assembly.administrator.wanted),
+        "members": [
+            (m.server_id, m.role.name, Place.of(m.address).address)
+            for m in status.membership.members
+        ],
+        "dropped": status.dropped,
+        "health": assembly.machine.health or "ok",
+    }
 
 
 def restarting(request: Request, server_id: int) -> Reply:

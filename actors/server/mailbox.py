@@ -10,8 +10,7 @@ import threading
 import time
 from collections.abc import Callable, Sequence
 
-import structlog
-
+from rayft.actors.logs import log
 from rayft.actors.raft.messages import Tick, Unreachable
 from rayft.actors.rpc.codec import decode_requests
 from rayft.actors.rpc.message_order import Receiver
@@ -20,8 +19,6 @@ from rayft.actors.server.assembly import Assembly, Links
 from rayft.actors.server.event_loop import FromPeer
 
 __all__ = ["ServerMailbox"]
-
-log = structlog.get_logger()
 
 
 class ServerMailbox:

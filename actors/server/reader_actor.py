@@ -10,8 +10,6 @@ from contextlib import suppress
 from pathlib import Path
 from typing import NoReturn
 
-import structlog
-
 from rayft.actors import driver_without_pandas  # noqa: F401  # before neo4j
 from rayft.actors.errors import RayftError
 from rayft.actors.execution.algorithms import engine_with_tasks
@@ -19,7 +17,7 @@ from rayft.actors.execution.query_settings import QuerySettings
 from rayft.actors.execution.reader_pool import SWITCH_INTERVAL_SECONDS, ReaderPool
 from rayft.actors.execution.runtime import Runtime
 from rayft.actors.formats import installed_version
-from rayft.actors.logs import configure_logs
+from rayft.actors.logs import configure_logs, log
 from rayft.actors.process_memory import RealMemory
 from rayft.actors.readers.reader import Reader
 from rayft.actors.rpc.connection import Connection
@@ -32,7 +30,6 @@ from rayft.graph.storage.stored.values import DECODED
 
 __all__ = ["ReaderActor"]
 
-log = structlog.get_logger()
 
 # Servers and gateways go first where cores are short: nice(2).
 NICENESS = 3

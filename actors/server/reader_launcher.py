@@ -17,19 +17,17 @@ from pathlib import Path
 from typing import Any
 
 import ray
-import structlog
 from ray.util.scheduling_strategies import NodeAffinitySchedulingStrategy
 
 from rayft.actors.execution.query_settings import QuerySettings
 from rayft.actors.formats import installed_version
+from rayft.actors.logs import log
 from rayft.actors.rpc.channels import Channels, receive_frames
 from rayft.actors.rpc.connection import Connection
 from rayft.actors.rpc.frames import Frame, FrameKind, encode_frame
 from rayft.actors.server.reader_actor import ReaderActor
 
 __all__ = ["ReaderLauncher"]
-
-log = structlog.get_logger()
 
 
 class _Process:

@@ -13,6 +13,8 @@ import queue
 import threading
 from collections.abc import Callable
 
+from rayft.actors.logs import new_thread
+
 __all__ = ["ServerLoop"]
 
 # The most turns that a thread runs after posting an event, since it has other work.
@@ -44,8 +46,14 @@ class ServerLoop:
 
     def start(self) -> None:
         """Start the loop's own thread, which first takes the events that are already queued."""
-        threading.Thread(target=self._run, name="server", daemon=True).start()
+        new_thread("server", self._run).start()
         self._calls.put(None)
+
+    def stop(self) -> None:
+        """End the loop and its thread, and wait for the turn that is under way."""
+        self._ended.set()
+        with self._inside:
+            self._calls.put(None)
 
     def posted(self) -> None:
         """Run the loop for a new event unless it is running. Any thread may call this."""

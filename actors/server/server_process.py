@@ -18,7 +18,6 @@ from pathlib import Path
 from typing import Any
 
 import ray
-import structlog
 
 from rayft.actors import driver_without_pandas  # noqa: F401  # before neo4j
 from rayft.actors.addresses import Place
@@ -26,7 +25,7 @@ from rayft.actors.errors import DirectoryRefused, DiskFailure, Outdated, Restart
 from rayft.actors.execution.algorithms import engine_with_tasks
 from rayft.actors.execution.reader_pool import SWITCH_INTERVAL_SECONDS, ReaderPool
 from rayft.actors.formats import installed_version, outdated_text
-from rayft.actors.logs import configure_logs, event_file
+from rayft.actors.logs import configure_logs, event_file, log
 from rayft.actors.oom_score import take_oom_score_of_parent
 from rayft.actors.process_memory import RealMemory
 from rayft.actors.raft.messages import PeerDown, TransferLeadership, Unreachable
@@ -43,7 +42,7 @@ from rayft.actors.rpc.requests import Request
 from rayft.actors.rpc.transport import FOREIGN, LOST, OUTDATED, REMOVED, Transport
 from rayft.actors.server.administration_server import GatewayGone, GatewayMet, PeerMet, PeerRefused
 from rayft.actors.server.assembly import Assembly, Inbox, Surroundings
-from rayft.actors.server.info import raft_info, restarting, storage_info
+from rayft.actors.server.info import raft_info, restarting, server_status, storage_info
 from rayft.actors.server.mailbox import ServerMailbox
 from rayft.actors.server.reader_launcher import ReaderLauncher
 from rayft.actors.server.server_loop import ServerLoop
@@ -57,7 +56,6 @@ from rayft.graph.storage.spare_memory import SPARE_MEMORY
 
 __all__ = ["ServerProcess"]
 
-log = structlog.get_logger()
 
 EXIT_STATUS_FAILURE = 70  # sysexits.h: internal software error
 EXIT_STATUS_RESTART = 75  # sysexits.h: temporary, try again
@@ -310,30 +308,7 @@ class ServerProcess:
         """The server's status for the supervisor and the handle; ``None`` before its start."""
         if not self._incarnation:
             return None
-        assembly = self._assembly
-        status = assembly.core.status()
-        return {
-            "server_id": status.server_id,
-            "role": status.role.name,
-            "term": status.term,
-            "leader": status.leader,
-            "commit_index": status.commit_index,
-            "applied_index": status.applied_index,
-            "last_index": status.last_index,
-            "first_index": status.first_index,
-            "cluster_id": assembly.sender.cluster_id,
-            "incarnation": assembly.sender.incarnation,
-            "pid": os.getpid(),
-            "refused_peers": dict(assembly.server.refused_peers),
-            "refused_by": dict(self._refused_by),
-            "wanted": dict(assembly.administrator.wanted),
-            "members": [
-                (m.server_id, m.role.name, Place.of(m.address).address)
-                for m in status.membership.members
-            ],
-            "dropped": status.dropped,
-            "health": assembly.machine.health or "ok",
-        }
+        return server_status(self._assembly, self._refused_by)
 
     # ----------------------------------------------------------------- threads
 

@@ -13,11 +13,10 @@ from functools import partial
 from math import inf
 from typing import Any
 
-import structlog
-
 from rayft.actors import formats, limits
 from rayft.actors.errors import DirectoryRefused, NoDiskRoom, Restart
 from rayft.actors.execution.database import Databases
+from rayft.actors.logs import log, new_thread
 from rayft.actors.raft.errors import CodecError
 from rayft.actors.raft.messages import (
     Entry,
@@ -51,7 +50,6 @@ from rayft.graph.storage.index.vectors import VectorIndex
 
 __all__ = ["LogThread", "MachineThread", "start_thread"]
 
-log = structlog.get_logger()
 
 # The delay after the last append before the commit index is written by itself.
 NOTE_SECONDS = 0.1
@@ -72,7 +70,7 @@ NEIGHBOURS_RETRY_SECONDS = 600.0
 
 def start_thread(name: str, task: Task) -> None:
     """Run ``task`` in a thread of its own, which ends with the process."""
-    threading.Thread(target=task, name=name, daemon=True).start()
+    new_thread(name, task).start()
 
 
 def _vector_indexes(databases: Databases, saved: set[int]) -> dict[int, list[VectorIndex]]:

@@ -11,6 +11,7 @@ from collections.abc import Callable
 from math import inf
 
 from rayft.actors.clock import server_clock
+from rayft.actors.logs import new_thread
 
 __all__ = ["Timer"]
 
@@ -26,10 +27,16 @@ class Timer:
         self._clock = clock
         self._deadline = inf
         self._sleeps_until = -inf
+        self._stopped = False
         self._changed = threading.Condition()
 
     def start(self) -> None:
-        threading.Thread(target=self._run, name="timer", daemon=True).start()
+        new_thread("timer", self._run).start()
+
+    def stop(self) -> None:
+        with self._changed:
+            self._stopped = True
+            self._changed.notify()
 
     def arm(self, deadline_ms: int) -> None:
         """Set the deadline of the next tick."""
@@ -41,6 +48,8 @@ class Timer:
     def _run(self) -> None:
         while True:
             with self._changed:
+                if self._stopped:
+                    return
                 self._sleeps_until = inf  # whoever arms it from here on wakes it
                 wait = self._deadline - self._clock()
                 if wait > 0:

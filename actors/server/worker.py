@@ -16,6 +16,7 @@ from collections.abc import Callable
 from math import inf
 from typing import Protocol
 
+from rayft.actors.logs import new_thread
 from rayft.actors.rpc.receiver_threads import leave_to_receiver
 
 __all__ = ["PUT_OFF_SECONDS", "NewWorker", "Task", "Tasks", "Worker"]
@@ -79,7 +80,7 @@ class Worker:
         self._sleeps_until = inf
         self._calls: queue.SimpleQueue[None] = queue.SimpleQueue()
         self._is_called = False
-        self._thread = threading.Thread(target=self._run, name=name, daemon=True)
+        self._thread = new_thread(name, self._run)
 
     def start(self) -> None:
         self._running.release()
@@ -105,6 +106,10 @@ class Worker:
         self._tasks.append(None)
         self.wake()
         self._thread.join(timeout=STOP_SECONDS_MAX)
+
+    def is_alive(self) -> bool:
+        """Whether the worker's thread has started and not ended."""
+        return self._thread.is_alive()
 
     def wake(self) -> None:
         """Wake the worker's own thread."""

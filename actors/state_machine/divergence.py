@@ -30,9 +30,8 @@ from collections.abc import Callable, Collection, Sequence
 from dataclasses import dataclass
 from math import inf
 
-import structlog
-
 from rayft.actors import limits
+from rayft.actors.logs import log
 from rayft.actors.rpc.peer_messages import DigestFound
 from rayft.actors.state_machine.log_commands import DigestAgreed
 from rayft.actors.storage.roots import StoredRoot, opened
@@ -42,7 +41,6 @@ from rayft.graph.storage.store import Root
 
 __all__ = ["DigestWatch", "Divergence"]
 
-log = structlog.get_logger()
 
 # Digests that are remembered; a verdict comes long before that many more are asked for.
 KEPT_MAX = 8

@@ -10,9 +10,8 @@ from __future__ import annotations
 from collections.abc import Callable
 from typing import Any
 
-import structlog
-
 from rayft.actors.errors import DirectoryRefused
+from rayft.actors.logs import log
 from rayft.actors.raft.messages import Entry, EntryKind
 from rayft.actors.raft.ready import SoftState
 from rayft.actors.rpc.peer_messages import ImageChunk, ImageWanted, SendNote
@@ -25,7 +24,6 @@ from rayft.actors.storage.snapshots import SnapshotMeta, SnapshotStore
 
 __all__ = ["LogOnlyMachine", "LogOnlyReplica", "SnapshotFetch"]
 
-log = structlog.get_logger()
 
 # After so long without an answer a piece is asked for again.
 RETRY_SECONDS = 2.0

@@ -26,14 +26,13 @@ from collections.abc import Callable
 from dataclasses import dataclass, field
 from functools import partial
 
-import structlog
-
 from rayft.actors import formats, limits
 from rayft.actors.execution.context import RequestContext
 from rayft.actors.execution.database import Database
 from rayft.actors.execution.executor import Executor
 from rayft.actors.execution.failures import no_room
 from rayft.actors.execution.memory_pool import QUERIES_PART
+from rayft.actors.logs import log
 from rayft.actors.rpc.replies import Status
 from rayft.actors.rpc.requests import Restore
 from rayft.actors.state_machine import log_commands
@@ -65,7 +64,6 @@ from rayft.graph.storage.store import Root
 
 __all__ = ["Restorer"]
 
-log = structlog.get_logger()
 
 _PACKER = Packer()
 

@@ -23,8 +23,6 @@ from collections.abc import Callable, Collection
 from dataclasses import dataclass
 from math import inf
 
-import structlog
-
 from rayft.actors import formats, limits
 from rayft.actors.execution.database import Database
 from rayft.actors.execution.failures import no_room
@@ -34,6 +32,7 @@ from rayft.actors.execution.memory_pool import (
     SMALL_WRITES_PART,
     MemoryPool,
 )
+from rayft.actors.logs import log
 from rayft.actors.rpc.peer_messages import DiskRoom, MemoryRoom
 from rayft.actors.state_machine.host import Host
 from rayft.actors.state_machine.log_commands import FRAGMENT_BYTES
@@ -45,7 +44,6 @@ from rayft.graph.storage.write_set import WriteSet
 
 __all__ = ["RoomWatch"]
 
-log = structlog.get_logger()
 
 # How long a server's report counts.
 HEARD_SECONDS = 6.0

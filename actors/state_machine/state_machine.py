@@ -12,12 +12,11 @@ from collections.abc import Mapping, Sequence
 from math import inf
 from typing import NoReturn
 
-import structlog
-
 from rayft.actors import limits
 from rayft.actors.errors import Diverged
 from rayft.actors.execution.executor import Executor
 from rayft.actors.execution.scheduler import Replies
+from rayft.actors.logs import log
 from rayft.actors.raft.messages import Entry, EntryKind, TransferLeadership
 from rayft.actors.raft.ready import RefusalReason, Role, SoftState
 from rayft.actors.rpc.peer_messages import (
@@ -48,8 +47,6 @@ __all__ = ["StateMachine"]
 
 # What another server has said of its health is shown for so long.
 UNHEALTHY_SECONDS = 6.0
-
-log = structlog.get_logger()
 
 
 class StateMachine:

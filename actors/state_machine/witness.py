@@ -12,8 +12,7 @@ from __future__ import annotations
 
 from collections.abc import Callable, Sequence
 
-import structlog
-
+from rayft.actors.logs import log
 from rayft.actors.raft.messages import Entry, EntryKind
 from rayft.actors.raft.ready import Role, SoftState
 from rayft.actors.rpc.peer_messages import DiskRoom, ImageChunk, ImageWanted, Note, SendNote
@@ -27,7 +26,6 @@ from rayft.actors.storage.snapshots import SnapshotMeta, SnapshotStore, mark_of
 
 __all__ = ["WitnessMachine", "WitnessReplica"]
 
-log = structlog.get_logger()
 
 _FETCHED = "fetched"  # folder for files that are on their way
 

@@ -27,8 +27,6 @@ from dataclasses import dataclass, field
 from functools import partial
 from math import inf
 
-import structlog
-
 from rayft.actors import formats, limits
 from rayft.actors.execution.context import OpenTransaction, RequestContext, Stage
 from rayft.actors.execution.database import Database
@@ -38,6 +36,7 @@ from rayft.actors.execution.long_writes import Attempt, LongWrite, LongWrites
 from rayft.actors.execution.projections import changes_only_catalog
 from rayft.actors.execution.results import reply_without_rows
 from rayft.actors.execution.scheduler import Replies
+from rayft.actors.logs import log
 from rayft.actors.raft.ready import RefusalReason, Role
 from rayft.actors.rpc.replies import Reply, Status
 from rayft.actors.rpc.requests import Begin, ChangeLog, Settle
@@ -70,7 +69,6 @@ from rayft.graph.values import UUID, NumberVector
 
 __all__ = ["NEVER", "Writer", "done", "transaction_id"]
 
-log = structlog.get_logger()
 
 # The status code of a transaction that arrives after it was declared "not committed". Drivers do
 # not retry it.

@@ -56,6 +56,7 @@ _IDENTITY = "identity.json"
 _LOCK = "lock"
 _PID = "server.pid"
 _RESTART = "restart"
+_BEGAN_ALONE = "began-alone"
 # What may be left of a start that did not get as far as the identity.
 _PASSING = (_LOCK, _PID, _IDENTITY + ".tmp", "log")
 
@@ -123,6 +124,15 @@ class DataDirectory:
     def holds_identity(path: Path) -> bool:
         """Whether a server has run on that directory."""
         return (path / _IDENTITY).is_file()
+
+    @staticmethod
+    def began_alone(path: Path) -> bool:
+        """Whether the cluster began with this server alone, whatever a coordination file says."""
+        return (path / _BEGAN_ALONE).is_file()
+
+    def begin_alone(self) -> None:
+        """Durably record that this server begins a cluster of one."""
+        self.disk.replace(_BEGAN_ALONE, b"Other servers can only join this one.\n")
 
     @staticmethod
     def open(path: Path, server_id: int) -> DataDirectory:
@@ -216,6 +226,17 @@ class DataDirectory:
         """
         return _take_lock(path)
 
+    def is_in_place(self) -> bool:
+        """Whether the path still leads to this directory, which may have been removed or moved."""
+        try:
+            return os.path.samestat(os.fstat(self._lock), os.stat(self.path / _LOCK))
+        except (FileNotFoundError, NotADirectoryError):
+            return False
+
+    def unlock(self) -> None:
+        """Give up the lock at once, even if a forked child still has its descriptor."""
+        fcntl.flock(self._lock, fcntl.LOCK_UN)
+
     def close(self) -> None:
         os.close(self._lock)
 
@@ -255,10 +276,24 @@ def _take_lock(path: Path) -> int:
     except OSError as error:
         os.close(lock)
         raise DirectoryRefused(
-            f"{path} is in use by another running server. Stop that one first, or name another "
-            "--durability_directory."
+            f"{path} is in use by another running server. Stop that one first, or "
+            f"name another --durability_directory.{_holder(path)}"
         ) from error
     return lock
+
+
+def _holder(path: Path) -> str:
+    """A sentence that names the process that has locked a directory; empty if it is not known."""
+    import psutil
+
+    try:
+        process = psutil.Process(int((path / _PID).read_text("ascii")))
+        # Further arguments may hold secrets.
+        words = [os.path.basename(word) for word in process.cmdline()[:3]]
+        program = " ".join(words if words[1:2] == ["-m"] else words[:2]).strip()
+    except (OSError, ValueError, psutil.Error):
+        return ""
+    return f" Process {process.pid} ({program}) has it open."
 
 
 def _checked(path: Path, server_id: int) -> Identity:

@@ -23,10 +23,10 @@ from pathlib import Path
 from typing import Any, Final
 
 import numpy as np
-import structlog
 import voyager
 
 from rayft.actors import limits
+from rayft.actors.logs import log
 from rayft.actors.storage.disk import DIRECTORY_MODE, FILE_MODE
 from rayft.actors.storage.snapshot_file import FileReader, file_pieces
 from rayft.graph.errors import CorruptionError
@@ -37,7 +37,6 @@ from rayft.graph.storage.schema import IndexInfo
 
 __all__ = ["NeighbourFiles"]
 
-log = structlog.get_logger()
 
 # Graphs of version 1 may hold copies of a vector, which spoil searches: they are built anew.
 FORMAT_VERSION: Final = 2

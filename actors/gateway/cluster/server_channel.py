@@ -13,8 +13,7 @@ import ssl
 from collections.abc import Callable
 from typing import Any
 
-import structlog
-
+from rayft.actors.logs import log
 from rayft.actors.rpc.connection import (
     CONNECT_SECONDS_MAX,
     dialing_context,
@@ -36,7 +35,6 @@ from rayft.actors.rpc.message_order import Sender
 
 __all__ = ["ServerChannel"]
 
-log = structlog.get_logger()
 
 # The pauses between attempts to connect.
 RETRY_SECONDS = (0.1, 0.5, 1.0, 2.0)

@@ -15,17 +15,15 @@ import asyncio
 from collections.abc import Callable
 from typing import Protocol
 
-import structlog
-
 from rayft.actors import formats, limits
 from rayft.actors.gateway.cluster.router import Router
+from rayft.actors.logs import log
 from rayft.actors.rpc.introduction import Introduction
 from rayft.actors.rpc.pulse import Beat
 from rayft.actors.rpc.requests import Vouch
 
 __all__ = ["PulseSource", "vouch_for"]
 
-log = structlog.get_logger()
 
 # Between two looks at the pulse of a server whose loop has not begun.
 FIRST_LOOK_MS = 100

@@ -13,14 +13,12 @@ import ssl
 from datetime import UTC, datetime, timedelta
 from typing import NoReturn
 
-import structlog
-
 from rayft.actors.config import ConfigurationError, refuse_flag
 from rayft.actors.gateway.bolt_settings import CERT_FLAG, KEY_FLAG
+from rayft.actors.logs import log
 
 __all__ = ["CertificateFiles"]
 
-log = structlog.get_logger()
 
 # The operator is warned this long before a certificate expires.
 EXPIRY_NOTICE = timedelta(days=14)

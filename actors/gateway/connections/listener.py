@@ -15,16 +15,14 @@ from collections import Counter
 from collections.abc import Callable
 from typing import Any, cast
 
-import structlog
-
 from rayft.actors import limits
 from rayft.actors.gateway.bolt_settings import BoltSettings
 from rayft.actors.gateway.connections.admission import Admission, Visitor
 from rayft.actors.gateway.connections.certificates import CertificateFiles
+from rayft.actors.logs import log
 
 __all__ = ["Listener", "has_body", "is_http"]
 
-log = structlog.get_logger()
 
 BACKLOG = 1_024
 # Connections accepted in one turn of the loop, between which those that are there are served.

@@ -10,8 +10,6 @@ names are shown only to a client that may use them.
 from __future__ import annotations
 
 import asyncio
-import time
-from bisect import bisect_left
 from collections.abc import Iterable
 from itertools import accumulate
 from typing import Any
@@ -28,14 +26,13 @@ from rayft.actors.gateway.cluster.client import Client, Login
 from rayft.actors.gateway.cluster.router import Router
 from rayft.actors.gateway.cluster.steps import ServerLost
 from rayft.actors.gateway.commands.servers import administer
+from rayft.actors.gateway.connections.request_times import SECONDS, RequestTimes
 from rayft.actors.limits import INFORMATION_SECONDS_MAX
 from rayft.actors.rpc import requests
 from rayft.graph.cypher.syntax.commands import ShowServers
 from rayft.graph.errors import GraphError
 
 __all__ = ["Metrics"]
-
-SECONDS = (0.001, 0.003, 0.01, 0.03, 0.1, 0.3, 1.0, 3.0, 10.0, 30.0, 100.0)
 
 _VOTERS = ("leader", "follower", "witness")  # roles in SHOW SERVERS
 
@@ -70,46 +67,35 @@ _STORAGE = {
 }
 
 
-class RequestTimes(Collector):
-    """A histogram that one thread fills: the library's own takes two locks for each request."""
+class _RequestHistogram(Collector):
+    """Presents ``RequestTimes`` to Prometheus."""
 
-    def __init__(self) -> None:
-        # By request and outcome: how many are in each bucket and in none, and their seconds.
-        self._kinds: dict[tuple[str, str], list[float]] = {}
-        self._created: dict[tuple[str, str], float] = {}
-
-    def answered(self, request: str, outcome: str, seconds: float) -> None:
-        """Record the latency of a Bolt request under its message's name and its outcome."""
-        numbers = self._kinds.get((request, outcome))
-        if numbers is None:
-            numbers = self._kinds[request, outcome] = [0] * (len(SECONDS) + 2)
-            self._created[request, outcome] = time.time()
-        numbers[bisect_left(SECONDS, seconds)] += 1
-        numbers[-1] += seconds
+    def __init__(self, times: RequestTimes) -> None:
+        self._times = times
 
     def collect(self) -> Iterable[HistogramMetricFamily]:
         name, labels = "rayft_bolt_request_seconds", ("request", "outcome")
         family = HistogramMetricFamily(name, "From a Bolt request to its answer", labels=labels)
         bounds = [*map(str, SECONDS), "+Inf"]
-        for kind, (*counts, seconds) in self._kinds.items():
+        for kind, (*counts, seconds) in self._times.kinds.items():
             family.add_metric(kind, list(zip(bounds, accumulate(counts), strict=True)), seconds)
             named = dict(zip(labels, kind, strict=True))
-            family.add_sample(f"{name}_created", named, self._created[kind])
+            family.add_sample(f"{name}_created", named, self._times.created[kind])
         return [family]
 
 
 class Metrics:
     """The Prometheus metrics of one gateway. It belongs to the gateway's event loop."""
 
-    def __init__(self, router: Router) -> None:
+    def __init__(self, router: Router, times: RequestTimes | None = None) -> None:
         self._router = router
         self._caller = Caller(router)
         self._registry = CollectorRegistry()
         self._clients = Gauge(
             "rayft_bolt_clients", "Bolt connections of this gateway", registry=self._registry
         )
-        self.requests = RequestTimes()
-        self._registry.register(self.requests)
+        self.requests = times or RequestTimes()
+        self._registry.register(_RequestHistogram(self.requests))
         self._up = self._gauge("rayft_server_up", "Whether the server answers")
         self._ails = self._gauge("rayft_server_ailing", "Whether it has no good graph at present")
         self._leads = self._gauge("rayft_leader", "Whether the server leads")

@@ -15,14 +15,12 @@ from http import HTTPStatus
 from typing import Any, cast
 
 import h11
-import structlog
 
 from rayft.actors import limits
 from rayft.actors.gateway.connections.admission import Visitor
+from rayft.actors.logs import log
 
 __all__ = ["Exchange", "Refused"]
-
-log = structlog.get_logger()
 
 
 class Refused(Exception):

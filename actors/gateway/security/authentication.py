@@ -29,8 +29,6 @@ from collections.abc import Callable, Mapping
 from dataclasses import dataclass, fields
 from typing import TYPE_CHECKING, Any
 
-import structlog
-
 from rayft.actors.auth.authentication_settings import (
     NO_AUTHENTICATION,
     AuthenticationSettings,
@@ -46,6 +44,7 @@ from rayft.actors.gateway.cluster.router import Router
 from rayft.actors.gateway.cluster.steps import ServerLost
 from rayft.actors.gateway.connections.admission import address_key
 from rayft.actors.gateway.session.failures import RequestFailed
+from rayft.actors.logs import log
 from rayft.actors.rpc.requests import ChangeUsers, Identify, ShowUsers, StateRequest
 from rayft.bolt import status as codes
 from rayft.bolt.packer import Packer
@@ -56,7 +55,6 @@ if TYPE_CHECKING:
 
 __all__ = ["NOT_NEEDED", "NO_ADMINISTRATOR", "Authenticator", "LoginFailures", "LoginRefused"]
 
-log = structlog.get_logger()
 
 _PACKER = Packer()
 

@@ -23,20 +23,18 @@ from enum import Enum, auto
 from pathlib import Path
 from typing import Any
 
-import structlog
-
 from rayft.actors.auth.authentication_settings import AuthenticationSettings
 from rayft.actors.gateway.cluster.client import TRUSTED, Login
 from rayft.actors.gateway.cluster.router import Router
 from rayft.actors.gateway.connections.admission import Admission, Visitor
 from rayft.actors.gateway.security.authentication import Authenticator
 from rayft.actors.gateway.session.failures import RequestFailed
+from rayft.actors.logs import log
 from rayft.actors.rpc.local_sockets import socket_path
 from rayft.bolt import status as codes
 
 __all__ = ["SECRET_SCHEME", "HandleAuthenticator", "HandleListener", "SocketKind", "new_secret"]
 
-log = structlog.get_logger()
 
 SECRET_SCHEME = "rayft"  # noqa: S105  # the name of the scheme
 BACKLOG = 1_024

@@ -18,14 +18,12 @@ from http.client import HTTPException
 from typing import Any, Final, TypeAlias
 from urllib.parse import urlsplit
 
-import structlog
-
 from rayft.actors.auth.authentication_settings import OidcSettings, url_problem
 from rayft.actors.errors import NotDone
+from rayft.actors.logs import log
 
 __all__ = ["IssuerKeys", "Key"]
 
-log = structlog.get_logger()
 
 Key: TypeAlias = Mapping[str, Any]  # a JSON Web Key (RFC 7517)
 

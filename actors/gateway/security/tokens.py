@@ -14,7 +14,6 @@ from collections.abc import Callable, Iterable, Mapping
 from typing import Any, Final
 
 import jwt
-import structlog
 
 from rayft.actors.auth.authentication_settings import OidcSettings
 from rayft.actors.auth.roles import PUBLIC
@@ -22,12 +21,12 @@ from rayft.actors.auth.users import NOBODY, name_problem
 from rayft.actors.gateway.cluster.client import Login
 from rayft.actors.gateway.security.issuer_keys import IssuerKeys, Key
 from rayft.actors.gateway.session.failures import RequestFailed
+from rayft.actors.logs import log
 from rayft.actors.rpc.requests import TokenUser
 from rayft.bolt import status as codes
 
 __all__ = ["TokenVerifier"]
 
-log = structlog.get_logger()
 
 # Only those with public keys: with a shared secret, whoever knows a key could sign.
 ALGORITHMS: Final = (

@@ -12,18 +12,15 @@ from __future__ import annotations
 
 from typing import Any
 
-import structlog
-
 from rayft.actors.errors import NoLeader, NotDone, OutcomeUnknown, Overloaded, RayftError
 from rayft.actors.gateway.cluster import error_texts
+from rayft.actors.logs import log
 from rayft.bolt import status as codes
 from rayft.bolt.errors import BoltError
 from rayft.bolt.messages import Commit, Discard, Failure, Ignored, Pull, Run
 from rayft.graph.errors import GraphError
 
 __all__ = ["RequestFailed", "failure_of", "interrupted", "leader_switched", "rows_lost"]
-
-log = structlog.get_logger()
 
 
 class RequestFailed(Exception):

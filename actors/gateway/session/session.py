@@ -18,8 +18,6 @@ from collections.abc import Callable, Generator
 from functools import lru_cache
 from typing import Any
 
-import structlog
-
 from rayft.actors import formats, limits
 from rayft.actors.bookmarks import bookmark_of
 from rayft.actors.databases.directory import SYSTEM_DATABASE
@@ -48,6 +46,7 @@ from rayft.actors.gateway.session.events import (
 from rayft.actors.gateway.session.failures import RequestFailed, failure_of, interrupted
 from rayft.actors.gateway.session.table_reply import table_reply, without_database
 from rayft.actors.gateway.session.transaction import Result, Transaction
+from rayft.actors.logs import log
 from rayft.actors.rpc.dialects import DIALECTS, dialect_number
 from rayft.actors.rpc.replies import Reply, Status
 from rayft.actors.rpc.requests import Cancel, Request, Statement
@@ -70,7 +69,6 @@ from rayft.graph.cypher.syntax.commands import (
 
 __all__ = ["NEO4J_VERSION", "Session"]
 
-log = structlog.get_logger()
 
 # The version for which tools take us. Drivers refuse an agent that does not begin with "Neo4j/".
 NEO4J_VERSION = "5.26.0"

@@ -1,0 +1,28 @@
+"""Counts the latencies of a gateway's Bolt requests, which ``metrics.py`` shows."""
+
+from __future__ import annotations
+
+import time
+from bisect import bisect_left
+
+__all__ = ["SECONDS", "RequestTimes"]
+
+SECONDS = (0.001, 0.003, 0.01, 0.03, 0.1, 0.3, 1.0, 3.0, 10.0, 30.0, 100.0)
+
+
+class RequestTimes:
+    """A histogram that one thread fills. That of Prometheus takes two locks for each request."""
+
+    def __init__(self) -> None:
+        # By request and outcome: how many are in each bucket and in none, and their seconds.
+        self.kinds: dict[tuple[str, str], list[float]] = {}
+        self.created: dict[tuple[str, str], float] = {}
+
+    def answered(self, request: str, outcome: str, seconds: float) -> None:
+        """Record the latency of a Bolt request under its message's name and its outcome."""
+        numbers = self.kinds.get((request, outcome))
+        if numbers is None:
+            numbers = self.kinds[request, outcome] = [0] * (len(SECONDS) + 2)
+            self.created[request, outcome] = time.time()
+        numbers[bisect_left(SECONDS, seconds)] += 1
+        numbers[-1] += seconds
