@@ -1,16 +1,23 @@
 """Writes a server's data directory and a backup with the version that is installed.
 
+``tenants.tar.xz`` has a second directory, with several databases, branches, a past and roles; a
+folder of its backups; and what that version answered in each of these states.
+
 python tests/released/record.py tests/released/COMMIT
 """
 
 from __future__ import annotations
 
+import hashlib
 import json
 import shutil
 import socket
 import subprocess
 import sys
 import tempfile
+import time
+from collections.abc import Iterator
+from contextlib import contextmanager
 from pathlib import Path
 
 import rayft
@@ -32,12 +39,47 @@ STATEMENTS = [
     "MATCH (p:Person{n} {{name: 'p7'}}) DETACH DELETE p",
 ]
 
+# Several chunks of nodes, with frequent and rare names, and a hub.
+SHOP = [
+    "CREATE CONSTRAINT item FOR (i:Item) REQUIRE i.id IS UNIQUE",
+    "UNWIND range(0, 8999) AS i CREATE (n:Item {id: i, name: 'item ' + i % 500, price: i % 7 / 2.0,"
+    " at: datetime('2020-01-01T00:00+01:00') + duration({hours: i % 90})}) "
+    "SET n:$('L' + i % 30), n['k' + i % 40] = [i % 9, 'x', date('2001-02-03'), [1, 2]][i % 4]",
+    "MATCH (a:Item), (b:Item {id: a.id * 7 % 9000}) CREATE (a)-[:$('T' + a.id % 50) {w: 1}]->(b)",
+    "MATCH (a:Item), (b:Item {id: 0}) WHERE a.id % 3 = 0 CREATE (a)-[:IN]->(b)",
+]
+SMALL_WRITES = [
+    "MATCH (n:Item {id: $n}) DETACH DELETE n",
+    "MATCH (n:Item {id: $n + 5000}) SET n.price = 'free', n:Sale REMOVE n.name",
+    "MATCH (n:Item {id: $n + 100}) CREATE (n)-[:T1 {took: duration('PT1H')}]->(:Order {n: $n})",
+]
+RIGHTS = [
+    "CREATE ROLE clerk",
+    "DENY READ {price} ON GRAPH shop TO clerk",
+    "CREATE USER bob SET PASSWORD 'analytical' CHANGE NOT REQUIRED",
+    "GRANT ROLE reader, clerk TO bob",
+]
+QUESTIONS = [
+    "MATCH (n) UNWIND labels(n) AS label RETURN id(n), label",
+    "MATCH (n) UNWIND keys(n) AS key RETURN id(n), key, n[key]",
+    "MATCH (n) WITH n SKIP 0 MATCH (n)-[r]-(m) RETURN id(n), id(r), type(r), id(m), r.w, r.took",
+    "MATCH (n:Item) WHERE n.id < 20 RETURN n.id, COUNT { (n)<-[:IN]-() }",
+]
+
+
+def answers(db: rayft.Database) -> list[str]:
+    """For each question, the number of its rows and their hash, in any order."""
+    results = (sorted(str(list(map(str, row))) for row in db.query(text)) for text in QUESTIONS)
+    return [f"{len(rows)} {hashlib.sha256(str(rows).encode()).hexdigest()}" for rows in results]
+
 
 def kind(value):  # type: ignore[no-untyped-def]
     return type(value).__name__, isinstance(value, rayft.Node)
 
 
-def record(target: Path, scratch: Path) -> None:
+@contextmanager
+def recording(target: Path, scratch: Path) -> Iterator[str]:
+    """Gives the address of a new server, and then copies its directory into ``target``."""
     with socket.create_server(("127.0.0.1", 0)) as free:
         port = min(free.getsockname()[1], 50_000)
     raft = json.loads((Path(__file__).parents[2] / "raft.json").read_text())
@@ -50,21 +92,64 @@ def record(target: Path, scratch: Path) -> None:
     with subprocess.Popen(command, cwd=scratch, stdout=subprocess.PIPE, text=True) as server:
         try:
             assert any(line.startswith("ready: ") for line in server.stdout or ())
-            with rayft.connect(f"127.0.0.1:{port + 1}") as db:
-                db.query("ALTER DATABASE neo4j SET OPTION txLogEnrichment 'FULL'")
-                db.register(kind, "released.kind")
-                db.query("CREATE USER ada SET PASSWORD 'analytical' CHANGE NOT REQUIRED")
-                for number in (1, 2):
-                    for statement in STATEMENTS:
-                        db.query(statement.format(n=number))
-                db.backup(target / "graph.backup")
+            yield f"127.0.0.1:{port + 1}"
         finally:
             server.kill()  # a clean stop could put all of the log into a snapshot
-    for part in ("raft", "snapshots"):
-        shutil.copytree(scratch / "data/server_1" / part, target / "server_1" / part)
-    shutil.copy(scratch / "data/server_1/identity.json", target / "server_1")
+    ignored = shutil.ignore_patterns("lock", "*.lock", "*.log", "*.pid")
+    shutil.copytree(scratch / "data/server_1", target / "server_1", ignore=ignored)
+
+
+def await_checkpoint(db: rayft.Database, scratch: Path) -> None:
+    """Write to the log until there is a new checkpoint."""
+    folder = scratch / "data/server_1/snapshots"
+    before = set(folder.glob("*.snapshot"))
+    for _ in range(300):
+        db.query("CREATE (:Filler)")
+        time.sleep(0.3)
+        if set(folder.glob("*.snapshot")) - before:
+            return
+    raise TimeoutError("the server has made no checkpoint")
+
+
+def record(target: Path, scratch: Path) -> None:
+    with recording(target, scratch) as address, rayft.connect(address) as db:
+        db.query("ALTER DATABASE neo4j SET OPTION txLogEnrichment 'FULL'")
+        db.register(kind, "released.kind")
+        db.query("CREATE USER ada SET PASSWORD 'analytical' CHANGE NOT REQUIRED")
+        for number in (1, 2):
+            for statement in STATEMENTS:
+                db.query(statement.format(n=number))
+            if number == 1:
+                await_checkpoint(db, scratch)
+        db.backup(target / "graph.backup")
+
+
+def record_tenants(target: Path, scratch: Path) -> None:
+    folder = scratch / "tenants"
+    with recording(folder, scratch) as address, rayft.connect(address) as db:
+        db.query("CREATE DATABASE shop OPTIONS {pastRetention: '5000 weeks'}")
+        shop, states = db.use("shop"), ["shop"]
+        for statement in RIGHTS + SHOP:
+            shop.query(statement)
+        backup = [Path(sys.executable).with_name("memgraph_ha"), "backup", f"{folder}/backups/"]
+        bolt_port = int(address.partition(":")[2]) - 1
+        subprocess.run([*backup, f"--address=127.0.0.1:{bolt_port}"], check=True)
+        said = {"backup": answers(shop)}
+        for number in range(1, 7):
+            db.query(f"CREATE BRANCH trial{number} FROM shop")
+            for statement in SMALL_WRITES:
+                db.use(f"shop@trial{number}").query(statement, n=number + 10)
+                shop.query(statement, n=number)
+            if number in (1, 4):
+                await_checkpoint(db, scratch)
+            if number in (1, 4, 6):
+                states += [f"shop@trial{number}", f"shop@rayft:v1:{shop.bookmark}"]
+        said |= {state: answers(db.use(state)) for state in states}
+        (folder / "answers.json").write_text(json.dumps(said, indent=1))
+    shutil.make_archive(str(target / "tenants"), "xztar", folder)
 
 
 if __name__ == "__main__":
-    with tempfile.TemporaryDirectory() as directory:
-        record(Path(sys.argv[1]).absolute(), Path(directory))
+    for part in (record, record_tenants):
+        with tempfile.TemporaryDirectory() as directory:
+            part(Path(sys.argv[1]).absolute(), Path(directory))

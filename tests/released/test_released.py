@@ -31,7 +31,6 @@ from rayft.actors.storage.backup_file import load_backup
 from rayft.actors.storage.disk import FileDisk
 from rayft.actors.storage.snapshots import SnapshotStore
 from rayft.graph.storage.digest import digest
-from rayft.graph.storage.snapshot import read_snapshot
 from tests.released.samples import samples
 
 HERE = Path(__file__).parent
@@ -177,9 +176,8 @@ def test_the_data_of_a_release_opens_whole(release: str, tmp_path: Path) -> None
     snapshots = SnapshotStore(FileDisk(tmp_path / "server_1"))
     newest = snapshots.newest()
     assert newest is not None
-    meta, stream = snapshots.load(newest)
     replica = Replica()
-    replica.restore(meta, {0: read_snapshot(stream)})
+    replica.restore(*snapshots.read(newest))
     backup = load_backup([(HERE / release / "graph.backup").read_bytes()])
     assert digest(replica.database.view()) == digest(backup)
     assert [user.name for user in replica.users.all()] == ["ada"]
