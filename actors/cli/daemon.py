@@ -145,7 +145,7 @@ def start(arguments: Sequence[str]) -> int:
 
     0 also if it runs already. 1: it is not there yet, or cannot be; the lines before say why.
     """
-    if "--help" in arguments:
+    if {"-h", "--help"} & set(arguments):
         print(_START_HELP, end="")
         return 0
     always = at_boot.FLAG in arguments
@@ -253,7 +253,7 @@ def _wait_until_there(files: DaemonFiles, there: str, *, show: bool) -> int:
 
 def stop(arguments: Sequence[str]) -> int:
     """``memgraph_ha stop``: end what ``start`` started on this host; the exit status."""
-    if "--help" in arguments:
+    if {"-h", "--help"} & set(arguments):
         print(_STOP_HELP, end="")
         return 0
     root = parse(arguments).durability_directory

@@ -96,6 +96,8 @@ def main(argv: Sequence[str] | None = None) -> None:
 def _run(argv: Sequence[str] | None) -> None:
     environment = dict(os.environ)
     arguments = list(sys.argv[1:] if argv is None else argv)
+    if arguments[:1] == ["help"]:
+        arguments = [*arguments[1:2], "--help"]
     if arguments and arguments[0] in SUBCOMMANDS:
         module, function = SUBCOMMANDS[arguments[0]].split(":")
         with without_pandas():

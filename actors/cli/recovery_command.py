@@ -34,7 +34,7 @@ Do this only if a majority of these servers is lost for good, and if none of the
 """
 
 
-@click.command(name="recover", context_settings={"help_option_names": ["--help"]})
+@click.command(name="recover")
 @click.argument("directory", type=click.Path(path_type=Path, file_okay=False))
 @click.option(
     "--yes-lose-data",

@@ -9,6 +9,8 @@ from contextlib import suppress
 
 import click
 
+from rayft.actors.launch.help_page import program_name
+
 __all__ = ["COMMAND_NAMES", "NOT_DONE_STATUS", "PROGRAM", "run_subcommand"]
 
 COMMAND_NAMES = ("memgraph_ha", "rayft")  # pyproject.toml installs the command under both
@@ -54,8 +56,11 @@ def _drop_output() -> None:
 
 
 def _run(command: click.Command, name: str, arguments: Sequence[str], aborted: str) -> int:
+    name = name.replace("memgraph_ha", program_name())
     try:
-        with command.make_context(name, list(arguments)) as context:
+        with command.make_context(
+            name, list(arguments), help_option_names=["-h", "--help"]
+        ) as context:
             command.invoke(context)
     except click.exceptions.Exit as end:
         return int(end.exit_code)

@@ -65,6 +65,7 @@ from rayft.actors.launch.authentication_options import (
 from rayft.actors.launch.bolt_options import bolt_options, bolt_warnings, read_bolt_options
 from rayft.actors.launch.channel_ports import channel_option, channel_port, with_channel_ports
 from rayft.actors.launch.flags import read_directory, read_file
+from rayft.actors.launch.help_page import GroupedHelp, program_name
 from rayft.actors.launch.query_options import (
     check_import_directory,
     query_options,
@@ -240,19 +241,6 @@ Then start server 1 on the first host, and servers 2 and 3 on the others:
     memgraph_ha --server_id 1 --coordination_config_file coordination.json
                 --raft_config_file raft.json
 
-\b
-Commands for the data in a running cluster:
-    shell  import  export
-Commands for a running cluster:
-    status  ping  servers  add-server  remove-server  replace-server
-    promote-server  demote-server  transfer-leadership  restart
-    backup  restore  follow
-Commands that start and stop servers on many hosts, or in the background:
-    config  check  start  stop
-Command for the data directory of a stopped server, when a majority is lost for good:
-    recover
-"memgraph_ha COMMAND --help" describes each.
-
 Flags may be written with dashes or underscores. This command has two names,
 memgraph_ha and rayft.
 """
@@ -266,9 +254,11 @@ def _show_version(context: click.Context, _parameter: click.Parameter, wanted: b
 
 
 @click.command(
+    cls=GroupedHelp,
     help=_HELP,
     context_settings={
         "token_normalize_func": lambda flag: flag.replace("-", "_"),
+        "help_option_names": ["-h", "--help"],
         "max_content_width": 100,
     },
 )
@@ -416,7 +406,7 @@ def parse(argv: Sequence[str] | None = None) -> Options:
     """
     arguments = list(sys.argv[1:] if argv is None else argv)
     try:
-        with _command.make_context("memgraph_ha", arguments) as context:
+        with _command.make_context(program_name(), arguments) as context:
             options = _command.invoke(context)
     except click.exceptions.Exit as end:
         raise SystemExit(end.exit_code) from None

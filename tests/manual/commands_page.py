@@ -18,6 +18,7 @@ from unittest import mock
 import click
 
 from rayft.actors.cli.main import SUBCOMMANDS
+from rayft.actors.launch.help_page import COMMANDS
 from rayft.actors.launch.options import parse
 from tests.manual.markdown import block, prose, table
 
@@ -44,8 +45,10 @@ def commands_page() -> str:
             entry_point = getattr(importlib.import_module(module), function)
             commands[f"memgraph_ha {word}"] = _command_of(entry_point)
     connection = _rows(commands["memgraph_ha ping"])  # it has no other flags
-    words = [name.split()[-1] for name in commands][1:]
-    parts = [INTRODUCTION, ", ".join(f"[{word}](#memgraph_ha-{word})" for word in words)]
+    listed = [row for group in COMMANDS.values() for row in group.items()]
+    assert {word for word, _ in listed} == SUBCOMMANDS.keys() - INTERNAL
+    links = [(f"[{word}](#memgraph_ha-{word})", job) for word, job in listed]
+    parts = [INTRODUCTION, table(("command", "job"), links)]
     for name, command in commands.items():
         parts += [f"## {name}", *_section(name, command, connection)]
     return "\n\n".join([*parts, CONNECTION, table(HEADER, connection)])

@@ -182,3 +182,21 @@ def test_a_command_goes_on_when_nobody_reads_it() -> None:
         command.stdout.close()
         command.stdin.close()
         assert command.wait(60) == 0
+
+
+@pytest.mark.parametrize("word", ["", "shell", "import", "backup", "start", "stop", "check"])
+def test_help_is_asked_for_in_the_usual_ways(word, capsys) -> None:
+    printed = set()
+    for form in ("{} --help", "{} -h", "help {}"):
+        with pytest.raises(SystemExit) as end:
+            main(form.format(word).split())
+        assert end.value.code == 0
+        printed.add(capsys.readouterr().out)
+    assert len(printed) == 1 and f"memgraph_ha {word}" in printed.pop()
+
+
+def test_the_help_has_the_name_that_was_called_and_the_commands_first() -> None:
+    text = subprocess.check_output([sys.executable, "-m", "rayft", "-h"], text=True, timeout=60)
+    assert text.startswith("Usage: rayft ")
+    parts = ["  shell ", "  recover ", "  --port ", "Flags for logins", "  --auth_enabled  "]
+    assert sorted(parts, key=text.index) == parts

@@ -1,0 +1,78 @@
+"""The layout of ``memgraph_ha --help``: the commands first, and then the flags by subject."""
+
+from __future__ import annotations
+
+import re
+import sys
+from pathlib import Path
+
+import click
+
+__all__ = ["COMMANDS", "GroupedHelp", "program_name"]
+
+COMMANDS = {
+    "Commands for data": {
+        "shell": "Run Cypher at a prompt, or from a file",
+        "import": "Load files, or another database, into the graph",
+        "export": "Write the graph, or the result of a query, to files",
+        "backup": "Save databases, once or on a schedule",
+        "restore": "Load a backup, or go back to a moment",
+        "follow": "Keep a standby cluster up to date",
+    },
+    "Commands for a running cluster": {
+        "status": "Show whether the cluster is healthy",
+        "ping": "Check that the database answers",
+        "servers": "List the servers and their roles",
+        "restart": "Restart one server, or all in turn",
+        "transfer-leadership": "Make another server the leader",
+        "add-server": "Add a server",
+        "remove-server": "Remove a server",
+        "replace-server": "Put a new server in the place of a lost one",
+        "promote-server": "Make a learner a voter",
+        "demote-server": "Make a voter a learner",
+    },
+    "Commands for hosts": {
+        "config": "Write cluster.yaml for ray up",
+        "check": "Check that the hosts agree with cluster.yaml",
+        "start": "Start this host's server in the background",
+        "stop": "Stop the server that runs in the background",
+        "recover": "Go on with one server when a majority is lost for good",
+    },
+}
+# A flag belongs to the first subject that matches the beginning of its name.
+_SUBJECTS = {
+    "General flags": "port|durability|servers|check_only|version|help",
+    "Flags for the cluster": "server_id|coordination|raft|join|channel|preferred",
+    "Flags for connections": "bolt",
+    "Flags for logins": "auth|insecure",
+    "Flags for LOAD CSV": "import",
+    "Flags for queries and databases": "",
+}
+
+
+def program_name() -> str:
+    """The one of its two names by which the command was called."""
+    called = Path(sys.argv[0])
+    name = called.parent.name if called.name == "__main__.py" else called.name
+    return "rayft" if name == "rayft" else "memgraph_ha"
+
+
+class GroupedHelp(click.Command):
+    """The command that starts servers. Its help lists the other commands, too."""
+
+    def format_help(self, ctx: click.Context, formatter: click.HelpFormatter) -> None:
+        name = ctx.command_path
+        formatter.write(f"Usage: {name} [FLAGS]          start servers\n")
+        formatter.write(f"       {name} COMMAND [FLAGS]  run a command\n")
+        formatter.write(f"       {name} help COMMAND     describe a command\n")
+        for title, commands in COMMANDS.items():
+            with formatter.section(title):
+                formatter.write_dl(list(commands.items()))
+        with formatter.section("Without a command"):
+            formatter.write_text((self.help or "").replace("memgraph_ha --", f"{name} --"))
+        flags = self.get_params(ctx)
+        for title, pattern in _SUBJECTS.items():
+            own = [flag for flag in flags if re.match(pattern, flag.name or "")]
+            flags = [flag for flag in flags if flag not in own]
+            with formatter.section(title):
+                formatter.write_dl([row for flag in own if (row := flag.get_help_record(ctx))])
