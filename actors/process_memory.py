@@ -41,7 +41,8 @@ _M_ARENA_MAX = -8  # malloc.h of glibc
 _PURGE_ALL = b"arena.4096.purge"  # jemalloc(3): the number is MALLCTL_ARENAS_ALL
 _YOUNG_OBJECTS_MAX = 20_000
 _RAW, _MEM, _OBJ = range(3)  # PyMemAllocatorDomain of Python's C API
-_CGROUP_FILES = {1: "memory.limit_in_bytes", 2: "memory.max"}  # with the limit, by version
+# The files with limits, by version. Above memory.high, Linux slows a process almost to a halt.
+_CGROUP_FILES = {1: ("memory.limit_in_bytes",), 2: ("memory.max", "memory.high")}
 
 
 class ProcessMemory:
@@ -164,8 +165,9 @@ def machine_bytes(root: Path = Path("/")) -> int:
 
 def _cgroup_limits(root: Path) -> Iterator[int]:
     for version, folder in cgroup_folders("memory", root):
-        with suppress(OSError, ValueError):  # "max" is no limit
-            yield int((folder / _CGROUP_FILES[version]).read_text())
+        for name in _CGROUP_FILES[version]:
+            with suppress(OSError, ValueError):  # "max" is no limit
+                yield int((folder / name).read_text())
 
 
 def cgroup_folders(controller: str, root: Path) -> Iterator[tuple[int, Path]]:

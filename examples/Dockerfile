@@ -8,6 +8,7 @@
 
 FROM python:3.12-slim
 
+COPY examples/docker-entrypoint.sh /
 COPY . /source
 RUN pip install --no-cache-dir "/source[s3]" && rm -r /source \
     && useradd --uid 10001 --no-create-home --home-dir /nonexistent rayft \
@@ -20,5 +21,4 @@ EXPOSE 7687
 STOPSIGNAL SIGTERM
 
 ENV RAYFT_DURABILITY_DIRECTORY=/data
-ENTRYPOINT ["memgraph_ha"]
-CMD ["--bolt_address=0.0.0.0", "--bolt_advertised_address=localhost:7687", "--auth_enabled"]
+ENTRYPOINT ["sh", "/docker-entrypoint.sh"]

@@ -38,6 +38,19 @@ spec:
   selector: {app: rayft}
   ports: [{name: bolt, port: 7687}]
 ---
+# Ray's ports and the servers' channels are for the servers alone. Everybody may reach Bolt.
+apiVersion: networking.k8s.io/v1
+kind: NetworkPolicy
+metadata:
+  name: rayft
+spec:
+  podSelector:
+    matchLabels: {app: rayft}
+  policyTypes: [Ingress]
+  ingress:
+    - from: [{podSelector: {matchLabels: {app: rayft}}}]
+    - ports: [{port: 7687}]
+---
 apiVersion: policy/v1
 kind: PodDisruptionBudget
 metadata:
@@ -119,6 +132,7 @@ spec:
             failureThreshold: 12
           resources:
             requests: {cpu: "1", memory: 2Gi}
+            limits: {memory: 2Gi}  # the server derives its own limit from this one
           securityContext:
             allowPrivilegeEscalation: false
             readOnlyRootFilesystem: true

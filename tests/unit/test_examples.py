@@ -66,16 +66,36 @@ def test_the_image_gets_nothing_that_git_ignores() -> None:
     assert git <= docker
 
 
-def test_the_image_starts_servers(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
+def _through_the_entrypoint(folder: Path, arguments: list[str]) -> list[str]:
+    """What ``memgraph_ha`` is given in the image."""
+    (folder / "memgraph_ha").write_text('#!/bin/sh\nprintf "%s\\n" "$@"')
+    (folder / "memgraph_ha").chmod(0o755)
+    shell, script = json.loads(_dockerfile()["ENTRYPOINT"])
+    command = [shell, f"{EXAMPLES}{script}", *arguments]
+    return subprocess.check_output(command, env={"PATH": f"{folder}:/bin"}, text=True).splitlines()
+
+
+@pytest.mark.parametrize(
+    ("flags", "address", "asks_for_passwords"),
+    [
+        ([], "0.0.0.0", True),
+        (["--memory_limit", "900"], "0.0.0.0", True),
+        (["--bolt_address=::"], "::", True),
+        (["--insecure-bolt-without-authentication"], "0.0.0.0", False),
+    ],
+)
+def test_the_image_starts_servers(
+    tmp_path, monkeypatch, flags, address, asks_for_passwords
+) -> None:
     """As far as can be said without an engine for containers: its flags make a plan."""
     image = _dockerfile()
     variable, _, data = image["ENV"].partition("=")
     assert image["USER"] == "10001" and image["VOLUME"] == data == "/data"
     monkeypatch.setenv(variable, str(tmp_path))
-    program, *arguments = json.loads(image["ENTRYPOINT"]) + json.loads(image["CMD"])
-    plan = plan_launch(parse(arguments))
-    assert (program, plan.durability_directory) == ("memgraph_ha", tmp_path)
-    assert len(plan.servers) == 3 and plan.bolt.authentication.enabled
+    plan = plan_launch(parse(_through_the_entrypoint(tmp_path, flags)))
+    assert (len(plan.servers), plan.durability_directory) == (3, tmp_path)
+    assert (plan.bolt_address, plan.bolt.advertised_host) == (address, "localhost")
+    assert plan.bolt.authentication.enabled == asks_for_passwords
 
 
 @pytest.mark.parametrize("server_id", [1, 2, 3])
@@ -97,7 +117,7 @@ def test_each_pod_starts_its_server(tmp_path: Path, server_id: int) -> None:
     values = {"SERVER_ID": str(server_id), "POD": name, "NAMESPACE": "default"}
     assert {*values, "RAY_AUTH_TOKEN"} == {variable["name"] for variable in container["env"]}
     arguments = []
-    for argument in container["args"]:
+    for argument in _through_the_entrypoint(tmp_path, container["args"]):
         for variable, value in values.items():
             argument = argument.replace(f"$({variable})", value)
         argument = re.sub(r"=/(config|administrator)/", f"={tmp_path}/", argument)
@@ -124,12 +144,21 @@ def test_pods_take_the_image_that_was_built_and_no_other() -> None:
         assert (container["image"], container["imagePullPolicy"]) == (f"rayft:{version}", "Never")
 
 
-def test_the_cron_job_reaches_the_backup_command(capsys: pytest.CaptureFixture[str]) -> None:
-    _, *arguments = json.loads(_dockerfile()["ENTRYPOINT"]) + _containers()[1]["args"]
+def test_the_cron_job_reaches_the_backup_command(tmp_path, capsys) -> None:
+    arguments = _through_the_entrypoint(tmp_path, _containers()[1]["args"])
     with pytest.raises(SystemExit) as end:
         main([*arguments, "--help"])  # an unknown flag is refused before help is shown
     assert end.value.code == 0
     assert capsys.readouterr().out.startswith("Usage: memgraph_ha backup")
+
+
+def test_a_pod_has_a_limit_on_memory_and_opens_only_bolt_to_strangers() -> None:
+    resources = _containers()[0]["resources"]
+    assert resources["limits"]["memory"] == resources["requests"]["memory"]
+    specs = {document["kind"]: document.get("spec") for document in _documents()}
+    policy, servers = specs["NetworkPolicy"], specs["StatefulSet"]["selector"]
+    assert policy["podSelector"] == servers
+    assert policy["ingress"] == [{"from": [{"podSelector": servers}]}, {"ports": [{"port": 7687}]}]
 
 
 def test_probes_ask_about_the_pods_own_server() -> None:

@@ -94,4 +94,4 @@ def test_the_manifest_is_taken_without_a_warning(kubectl: list[str]) -> None:
     options += [f"--filename={manifest}" for manifest in MANIFESTS]
     applied = run(kubectl, "apply", "--dry-run=server", *options)
     assert (applied.returncode, applied.stderr) == (0, "")
-    assert applied.stdout.count("created (server dry run)") == 6
+    assert applied.stdout.count("created (server dry run)") == 7

@@ -452,6 +452,8 @@ def test_an_image_is_not_loaded_beside_a_large_graph(
     [
         ("0::/a/b", {"a/b/memory.max": "max", "a/memory.max": 300 * MIB}, 300),
         ("0::/a/b", {"a/b/memory.max": 200 * MIB, "a/memory.max": 300 * MIB}, 200),
+        ("0::/a", {"a/memory.max": "max", "a/memory.high": 250 * MIB}, 250),
+        ("0::/a", {"a/memory.max": 200 * MIB, "a/memory.high": "max"}, 200),
         ("0::/not/in/the/container", {"memory.max": 400 * MIB}, 400),
         ("4:cpu,memory:/a\n0::/", {"memory/a/memory.limit_in_bytes": 500 * MIB}, 500),
         ("4:memory:/", {"memory/memory.limit_in_bytes": 2**63 - 4096}, None),
