@@ -18,12 +18,7 @@ from pathlib import Path
 from typing import Any
 
 from rayft.actors.launch.quiet_agent import ADDRESS, DASHBOARD_PORTS, ENVIRONMENT_PORTS, PORT
-from rayft.actors.launch.worker_forks import (
-    PREPARED,
-    PREPARED_FOR_TASKS,
-    ForkServer,
-    can_fork_workers,
-)
+from rayft.actors.launch.worker_forks import PREPARED, ForkServer, can_fork_workers
 
 __all__ = ["leave_out_dashboard", "with_quiet_agent"]
 
@@ -46,7 +41,7 @@ def leave_out_dashboard(*, alone: bool = False) -> None:
     ``alone``: they run nothing but the database, so no task needs an environment of its own.
     Call it before Ray is imported: the fork server then imports at the same time.
     """
-    forks = ForkServer(PREPARED if alone else PREPARED_FOR_TASKS) if can_fork_workers() else None
+    forks = ForkServer(PREPARED) if can_fork_workers() else None
     from ray._private import node, services, utils
 
     usual = services.start_ray_process

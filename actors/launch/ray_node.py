@@ -38,6 +38,7 @@ from rayft.actors.launch.former_nodes import sign_off_former_nodes
 from rayft.actors.launch.lean_ray import leave_out_dashboard
 from rayft.actors.launch.preflight import check_room
 from rayft.actors.launch.ray_token import choose_token, choose_token_for_embedded, keep_token
+from rayft.actors.launch.worker_start import JOB_FILE
 from rayft.actors.pickled_names import use_released_names
 from rayft.actors.prctl import end_with_parent
 
@@ -78,6 +79,8 @@ _COMMON = {
     "RAY_DEDUP_LOGS": "0",
     "RAY_GRACEFUL_SHUTDOWN_DRAIN_TIMEOUT_S": "0",
 }
+# A worker that is started ahead belongs to no job yet, so it could not be forked for the database.
+_WORKERS_ON_DEMAND = {"RAY_enable_worker_prestart": "0", "RAY_prestart_worker_first_driver": "0"}
 # Ray has no word for "never" in either. The first is an unsigned number of 32 bits, in seconds, and
 # the second one of 64, in health checks at least 3 s apart: both are 68 years or more.
 _NEVER = str(2**31 - 1)
@@ -288,7 +291,7 @@ class RayNode:
         _check_tls(os.environ)
         _ask_for_token()
         choose_token(gcs_directory.parent)
-        environment = {**os.environ, **_COMMON, **_PATIENT}
+        environment = {**os.environ, **_COMMON, **_PATIENT, **_WORKERS_ON_DEMAND}
         _set(_PATIENT)
         mark = f"rayft_{uuid.uuid4().hex}"
         check_room(Path(tempfile.gettempdir()))
@@ -297,6 +300,7 @@ class RayNode:
             check_room(gcs_directory)
         temporary = Path(tempfile.mkdtemp(prefix="rayft-"))
         output = temporary / "ray-start.log"
+        environment[JOB_FILE] = str(temporary / "job")
         command = _command(member, head, temporary, mark)
         if member.server_id != head.server_id:
             sign_off_former_nodes(_gcs_address(head), address_of(member.host), member.rpc_port)
@@ -336,6 +340,7 @@ class RayNode:
         connect_ray(_gcs_address(head), _temp_dir=str(self.temporary))
         import ray
 
+        (self.temporary / "job").write_text(ray.get_runtime_context().get_job_id(), "ascii")
         deadline = time.monotonic() + NODE_START_SECONDS_MAX
         while True:
             for node in ray.nodes():  # type: ignore[no-untyped-call]

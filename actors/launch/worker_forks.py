@@ -34,7 +34,7 @@ from typing import Any
 
 from rayft.actors.launch.jemalloc import shipped_with_ray, with_jemalloc
 
-__all__ = ["PREPARED", "PREPARED_FOR_TASKS", "ForkServer", "can_fork_workers"]
+__all__ = ["PREPARED", "ForkServer", "can_fork_workers"]
 
 RAY_THAT_FORKS = (2, 61)  # the first that was tried so
 
@@ -46,8 +46,6 @@ PREPARED = (
     "rayft.actors.gateway.gateway_actor",
     "rayft.actors.gateway.gateway",
 )
-# Servers import the driver without pandas, and users' tasks would inherit it so.
-PREPARED_FOR_TASKS = ("neo4j", *PREPARED)
 LOOK_SECONDS = 2.0  # between two looks whether the fork server's parent has ended
 LISTEN_POLL_SECONDS = 0.01
 WAITING_MAX = 128

@@ -1,8 +1,9 @@
 """The command that Ray runs for each worker: has it forked off the node's fork server.
 
 Arguments: that server's socket, Ray's program that sets a worker up, and that program's arguments.
-Ray's program runs as usual where the worker needs an environment of its own (``runtime_env``), or
-where nobody answers. Imports little, as it runs once for each worker: see ``worker_forks.py``.
+Ray's program runs as usual where the worker needs an environment of its own (``runtime_env``),
+where nobody answers, and for users' jobs, which must not inherit the database's allocator and
+modules. Imports little, as it runs once for each worker: see ``worker_forks.py``.
 """
 
 from __future__ import annotations
@@ -14,12 +15,14 @@ import socket
 import sys
 import time
 
-__all__ = ["worker_command"]
+__all__ = ["JOB_FILE", "worker_command"]
 
 # The fork server answers once it has imported everything.
 ANSWER_SECONDS_MAX = 30.0
 CONTEXT = "--serialized-runtime-env-context="
 LANGUAGE = "--language="
+# On a node that users' jobs may share, this variable names the file with the database's job id.
+JOB_FILE = "RAYFT_JOB_FILE"
 
 
 def worker_command(arguments: list[str]) -> list[str] | None:
@@ -40,6 +43,16 @@ def worker_command(arguments: list[str]) -> list[str] | None:
         return None
     usual = context.pop("py_executable", None) in (None, sys.executable)
     return command if usual and not any(context.values()) else None
+
+
+def _is_for_the_database() -> bool:
+    if JOB_FILE not in os.environ:
+        return True
+    try:
+        with open(os.environ[JOB_FILE], encoding="ascii") as file:
+            return file.read() == os.environ.get("RAY_JOB_ID")
+    except OSError:
+        return False
 
 
 def _fork(path: str, command: list[str]) -> bool:
@@ -67,5 +80,5 @@ def _fork(path: str, command: list[str]) -> bool:
 if __name__ == "__main__":
     server, *usual = sys.argv[1:]
     forked = worker_command(usual[1:])
-    if forked is None or not _fork(server, forked):
+    if forked is None or not _is_for_the_database() or not _fork(server, forked):
         os.execv(sys.executable, [sys.executable, *usual])  # noqa: S606  # Ray's own command

@@ -12,7 +12,7 @@ from tests.hosts import Rig, why_not
 from tests.hosts.cluster import RPC_PORT, RayCluster
 
 pytestmark = [
-    pytest.mark.slow,
+    pytest.mark.extended,
     pytest.mark.cluster,
     pytest.mark.timeout(600),  # five servers are started, each with Ray
     pytest.mark.skipif(bool(why_not()), reason=f"no hosts here: {why_not()}"),
@@ -39,8 +39,22 @@ if not ray.is_initialized():
     ray.init(address="auto")
 print(ray.get(age.remote("Bob")), asyncio.run(count()))
 """
+USERS_TASK = """
+import ray, rayft
+
+@ray.remote
+def task():
+    rayft.connect().query("RETURN 1").single()
+    return "libjemalloc" in open("/proc/self/maps").read()
+
+rayft.connect()
+ray.init(address="auto")
+print("jemalloc:", ray.get(task.remote()))
+"""
+LEADER = "SHOW SERVERS YIELD id, role WHERE role = 'leader' RETURN id"
 
 
+@pytest.mark.slow
 def test_up_again_and_down() -> None:
     with Rig(hosts=3) as rig:
         cluster = RayCluster(rig)
@@ -76,6 +90,7 @@ def test_up_again_and_down() -> None:
         cluster.down()
 
 
+@pytest.mark.slow
 def test_a_host_that_is_missing_keeps_no_other_one_from_starting() -> None:
     with Rig(hosts=3) as rig:
         cluster = RayCluster(rig)
@@ -88,19 +103,28 @@ def test_a_host_that_is_missing_keeps_no_other_one_from_starting() -> None:
         assert cluster.ask(1, "MATCH (p:Person) RETURN p.name") == "[['Ada']]"
 
 
-def test_a_host_that_reboots_is_back_by_itself() -> None:
+def test_the_leaders_host_is_lost_and_is_back_by_itself_after_a_reboot() -> None:
     with Rig(hosts=3) as rig:
         cluster = RayCluster(rig)
-        cluster.up()
-        before = [cluster.processes(host) for host in rig.hosts]
+        assert "all 3 hosts run" in cluster.up()
+        server = cluster.processes(rig[2])["ray::ServerActo"]
+        assert "jemalloc" in rig[2].run("cat", f"/proc/{server}/maps")
+        assert rig[2].run("python3", "-c", USERS_TASK).splitlines()[-1] == "jemalloc: False"
+
+        cluster.ask(1, "SET SERVER 3 TO LEADER", "CREATE (:Person {name: 'Ada'})")
+        assert cluster.ask(1, LEADER) == "[[3]]"
+        before = [cluster.processes(host)["ray::ServerActo"] for host in rig.hosts[:2]]
         rig[3].cut_power()
         cluster.ask(1, "CREATE (:Person {name: 'Bob'})")
         rig[3].switch_on()
         cluster.boot(rig[3])
-        assert cluster.ask(3, "MATCH (p:Person) RETURN count(p)") == "[[1]]"
-        assert [cluster.processes(host) for host in rig.hosts[:2]] == before[:2]
+        assert cluster.ask(3, "MATCH (p:Person) RETURN count(p)") == "[[2]]"
+        assert [cluster.processes(host)["ray::ServerActo"] for host in rig.hosts[:2]] == before
+        assert "all is well" in cluster.run("memgraph_ha", "check")
+        cluster.down()
 
 
+@pytest.mark.slow
 def test_hosts_that_do_not_fit() -> None:
     """Each is named with what is the matter, and nothing is started or written."""
     clocks = {2: 3600.0} if not why_not(clocks=True) else {}
