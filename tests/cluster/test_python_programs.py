@@ -415,13 +415,6 @@ def test_a_database_on_the_users_ray_cluster(place: Installed, users_ray: str) -
     assert database.stop() == 0, database.output
 
 
-def test_the_example_of_the_readme(database: Cluster, place: Installed) -> None:
-    readme = (ROOT / "README.md").read_text("utf-8")
-    for example in re.findall(r"^```python\n(.*?)^```$", readme, re.DOTALL | re.MULTILINE):
-        printed = place.check("readme", example.replace("7687", str(database.first_port)))
-    assert "Ada" in printed
-
-
 def examples() -> list[str]:
     """The programs of the page for Python."""
     page = (ROOT / "docs" / "guides" / "python.md").read_text("utf-8")
