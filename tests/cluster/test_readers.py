@@ -15,7 +15,7 @@ import pytest
 from neo4j.exceptions import ClientError, DatabaseError
 from running import PATIENCE_SECONDS, SERVERS, Cluster, eventually, new_place, values
 
-pytestmark = [pytest.mark.cluster, pytest.mark.slow]
+pytestmark = [pytest.mark.cluster, pytest.mark.extended]
 
 REGISTER = """
 import os, time, rayft

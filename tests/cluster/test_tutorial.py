@@ -9,7 +9,7 @@ import pytest
 from page_examples import examples
 from running import SERVERS, Servers, new_place
 
-pytestmark = [pytest.mark.cluster, pytest.mark.slow]
+pytestmark = [pytest.mark.cluster, pytest.mark.extended]
 
 
 def test_the_tutorial() -> None:

@@ -83,6 +83,7 @@ _PYMGCLIENT = frozenset(
         "access modes",
         "bookmarks",
         "databases",
+        "error codes",
         "transaction settings",
         "session users",
         "summaries",

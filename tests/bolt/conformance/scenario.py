@@ -123,8 +123,10 @@ def _words(step: Step) -> set[str]:
 # --- Comparison -----------------------------------------------------------------------------------
 
 
-def differences(scenario: Scenario, observed: Sequence[Mapping[str, Any]]) -> list[str]:
-    """What did not come as expected, a line each."""
+def differences(
+    scenario: Scenario, observed: Sequence[Mapping[str, Any]], *, has_codes: bool = True
+) -> list[str]:
+    """What did not come as expected, a line each. Some drivers' errors have no codes."""
     found = []
     for number, (step, seen) in enumerate(zip(scenario.steps, observed, strict=True), 1):
         call = {key: value for key, value in step.call.items() if key != "do"}
@@ -134,7 +136,7 @@ def differences(scenario: Scenario, observed: Sequence[Mapping[str, Any]]) -> li
             continue
         for key, expected in step.expected.items():
             value = seen.get(key)
-            if (key, value) == ("error", ""):  # the driver does not tell codes
+            if (key, value) == ("error", "") and not has_codes:
                 continue
             if not _same(expected, value, raw=key not in ("rows", "sum")):
                 found.append(f"{place}: {key} is {value!r}, expected {expected!r}")

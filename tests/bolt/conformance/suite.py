@@ -120,7 +120,8 @@ class Suite:
         for _ in range(ATTEMPTS):
             self._empty()
             seen = self._run(scenario, column)
-            if not (found := differences(scenario, seen)) or not _moved(seen):
+            found = differences(scenario, seen, has_codes="error codes" not in column.lacks)
+            if not found or not _moved(seen):
                 break
         return found
 

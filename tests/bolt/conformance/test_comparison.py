@@ -58,7 +58,7 @@ def test_rows(expected: Any, seen: Any, same: bool) -> None:
         ({}, {"error": "Neo.X", "message": "m"}, False),
         ({"error": "Neo.X"}, {"error": "Neo.X", "message": "m"}, True),
         ({"error": "Neo.X"}, {"error": "Neo.Y", "message": "m"}, False),
-        ({"error": "Neo.X"}, {"error": "", "message": "m"}, True),
+        ({"error": "Neo.X"}, {"error": "", "message": "m"}, False),
         ({"error": "Neo.X"}, {"rows": []}, False),
         ({"counters": {"nodes_created": 1}}, {"counters": {"nodes_created": 2}}, False),
     ],
@@ -71,3 +71,9 @@ def test_errors_and_summaries(expected: dict[str, Any], seen: dict[str, Any], sa
 @pytest.mark.parametrize("value", [0, -(2**63), 0.1, "ü", b"\x00\xff", [None, {"a": [True]}]])
 def test_values_survive_the_wire(value: Any) -> None:
     assert decode(encode(value)) == value
+
+
+def test_a_driver_without_codes_must_still_fail() -> None:
+    scenario = Scenario("", (run("", error="Neo.X"),))
+    assert not differences(scenario, [{"error": "", "message": "m"}], has_codes=False)
+    assert differences(scenario, [{"rows": []}], has_codes=False)

@@ -2,7 +2,7 @@
 
 The newest line of each driver plays all of them. Older lines, and old versions of Bolt, play one in
 five here, each column other ones; ``make conformance`` has them play all.
-CI runs the drivers for Python and JavaScript, and ``make slow`` runs the others.
+CI runs the drivers for Python, JavaScript and Java, and ``make slow`` runs the others.
 """
 
 from __future__ import annotations
@@ -23,7 +23,7 @@ ALL = [scenario for scenarios in SCENARIOS.values() for scenario in scenarios]
 PART = 5
 # Each line of a driver takes its time to install, and Go compiles for over a minute.
 SLOW_LINE = "5.28"
-QUICK_DRIVERS = ("Python", "JavaScript")
+QUICK_DRIVERS = ("Python", "JavaScript", "Java")
 CELLS = [
     pytest.param(
         column,
@@ -49,7 +49,9 @@ def suite() -> Iterator[Suite]:
 def test_scenario(suite: Suite, column: Column, scenario: Scenario) -> None:
     try:
         problems = suite.check(scenario, column)
-    except (Missing, NotApplicable) as error:
+    except NotApplicable as error:
+        pytest.skip(f"not applicable to {column.name}: {error}")
+    except Missing as error:
         pytest.skip(f"{column.name}: {error}")
     assert not problems, "\n".join(problems)
 

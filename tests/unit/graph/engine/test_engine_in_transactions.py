@@ -2,13 +2,15 @@
 
 from __future__ import annotations
 
+from random import Random
 from typing import Any
 
 import pytest
-from engine_support import Graph, plain
+from engine_support import NOW, Graph, plain
 
 from rayft.graph.engine import QueryLimits
 from rayft.graph.errors import CypherArgumentError, CypherError, GraphError, LimitError
+from rayft.graph.in_transactions import BatchedStatement
 
 _BATCH = "UNWIND $values AS x CALL (x) { CREATE (n:N {v: 6 / x}) RETURN n } IN TRANSACTIONS"
 _STATUS = "RETURN x, n.v, s.started, s.committed, s.errorMessage IS NULL AS fine"
@@ -68,14 +70,20 @@ def test_counters_are_those_of_all_batches() -> None:
     assert (statistics["nodes-created"], statistics["labels-added"]) == (6, 6)
 
 
-def test_an_error_fails_the_statement() -> None:
+def test_an_error_fails_the_statement_and_later_batches_do_not_run() -> None:
     graph = Graph()
+    prepared = graph.engine.prepare(f"{_BATCH} OF 1 ROW RETURN x")
+    values = {"values": [1, 0, 2]}
+    run = BatchedStatement(prepared, values, now=NOW, random=Random(3), limits=graph.limits)
     with pytest.raises(CypherArgumentError, match="by zero"):
-        graph.run(f"{_BATCH} OF 1 ROW RETURN x", values=[1, 0])
-    assert graph.run("MATCH (n:N) RETURN n") in (
-        [],
-        [(n,) for n in graph.column("MATCH (n) RETURN n")],
-    )
+        while (step := run.next(lambda: graph.root)) is not None:
+            transaction = graph.transaction()
+            try:
+                run.done(transaction.run(step.prepared, step.parameters), "batch")
+                graph.root = transaction.root
+            except CypherArgumentError as error:
+                run.failed(error, "batch")
+    assert graph.value("MATCH (n:N) RETURN count(n)") == 1
 
 
 @pytest.mark.parametrize("size", [0, -1, 1.5, "a", None, True])

@@ -1,0 +1,36 @@
+"""A plugin for CI (``-p tests.no_skips``): a test that is skipped fails, unless it is meant to be.
+
+Otherwise a missing program would silently take its tests out of CI.
+"""
+
+from __future__ import annotations
+
+import re
+
+import pytest
+
+# The reasons for which CI may skip a test.
+EXPECTED = (
+    "not applicable",  # a scenario that a driver has no means to play
+    "openCypher TCK|no etcd test data",  # data that is not in this repository
+    "names no Neo4j|kube-apiserver|s3fs|systemd-analyze",  # other products, for runs by hand
+)
+
+
+def _fail_if_unexpected(report):
+    if report.skipped and not hasattr(report, "wasxfail"):
+        reason = report.longrepr[2]
+        if not re.search("|".join(EXPECTED), reason):
+            report.outcome = "failed"
+            report.longrepr = f"CI must run this test (see tests/no_skips.py). {reason}"
+    return report
+
+
+@pytest.hookimpl(wrapper=True, tryfirst=True)
+def pytest_runtest_makereport():
+    return _fail_if_unexpected((yield))
+
+
+@pytest.hookimpl(wrapper=True, tryfirst=True)
+def pytest_make_collect_report():
+    return _fail_if_unexpected((yield))
