@@ -35,7 +35,7 @@ def test_the_command_runs_twice_and_the_examples_work() -> None:
     examples = re.findall(r"^```python\n(.*?)^```$", README, re.DOTALL | re.MULTILINE)
     assert any("rayft.connect(" in example for example in examples)
     first_time = [("python", "-c", example) for example in examples]
-    second_time = [("rayft", "shell", "MATCH (p:Person) RETURN p.name")]
+    second_time = [("rayft", "shell", "-c", "MATCH (p:Person) RETURN p.name")]
     with new_place() as place:
         copy_of_checkout(place.path / "clone")
         if os.getuid() == 0:
