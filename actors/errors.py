@@ -21,6 +21,7 @@ from __future__ import annotations
 
 import errno
 import os
+import re
 
 __all__ = [
     "DAMAGED",
@@ -39,6 +40,7 @@ __all__ = [
     "Restart",
     "ServerRemoved",
     "explain_disk_error",
+    "for_python",
 ]
 
 
@@ -118,6 +120,12 @@ class DiskFailure(RayftError):
     The process ends, and the next one starts from what is on the disk (PostgreSQL's fsync lesson,
     2018).
     """
+
+
+def for_python(text: str) -> str:
+    """Reword a message about the start of a server, so that it names arguments instead of flags."""
+    text = text.replace("--durability_directory", "directory")
+    return re.sub(r"(?<!\S)--(port|readers|allow_user_functions)\b", r"\1", text)
 
 
 def explain_disk_error(error: BaseException) -> str:

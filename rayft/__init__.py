@@ -1,4 +1,7 @@
-"""Rayft, a highly available property-graph database on Ray: ``db = rayft.connect(...)``.
+"""Rayft, a highly available property-graph database on Ray.
+
+``rayft.connect(...)`` returns a handle to a cluster, and ``rayft.open(...)`` one to a database in
+this process.
 
 The public names are loaded at their first use. Servers and commands import this package, too, on
 their way to ``rayft.actors``, and would otherwise load the whole client at each start.
@@ -30,7 +33,9 @@ if TYPE_CHECKING:
         Transaction,
         connect,
     )
+    from rayft.actors.client.public_names import open as open
 
+# ``open`` is public, too. It is left out so that ``from rayft import *`` does not hide Python's.
 __all__ = [
     "Branch",
     "ConfigurationError",
@@ -55,15 +60,15 @@ __all__ = [
 
 
 def __dir__() -> list[str]:
-    return sorted({*globals(), *__all__})
+    return sorted({*globals(), *__all__, "open"})
 
 
 if not TYPE_CHECKING:  # a type checker would accept any name
 
     def __getattr__(name: str) -> object:
-        if name not in __all__:
+        if name not in __all__ and name != "open":
             raise AttributeError(f"module 'rayft' has no attribute {name!r}")
         from rayft.actors.client import public_names
 
-        globals().update({public: getattr(public_names, public) for public in __all__})
+        globals().update({public: getattr(public_names, public) for public in public_names.__all__})
         return globals()[name]

@@ -1,4 +1,4 @@
-"""Fixtures for pytest that give each test its own branch of a prepared graph.
+"""Fixtures for pytest that give each test its own database, or its own branch of a prepared graph.
 
 A project asks for them in its top ``conftest.py``::
 
@@ -16,10 +16,30 @@ import pytest
 
 import rayft
 
-__all__ = ["rayft_branch", "rayft_connection", "rayft_empty_database", "rayft_graph"]
+__all__ = [
+    "rayft_bolt_address",
+    "rayft_branch",
+    "rayft_connection",
+    "rayft_db",
+    "rayft_empty_database",
+    "rayft_graph",
+]
 
 # The branch of a run that was killed stays so long. It leaves time for a pause in a debugger.
 BRANCH_SECONDS = 3600.0
+
+
+@pytest.fixture
+def rayft_db() -> Iterator[rayft.Database]:
+    """An empty temporary database in this process, for this test alone. It needs no server."""
+    with rayft.open(allow_user_functions=True) as db:
+        yield db
+
+
+@pytest.fixture
+def rayft_bolt_address(rayft_db: rayft.Database) -> str:
+    """The ``bolt://`` address of ``rayft_db``, at a free port. Any login is accepted there."""
+    return rayft_db.serve()
 
 
 @pytest.fixture(scope="session")

@@ -10,6 +10,7 @@ import time
 from collections import deque
 from collections.abc import Callable
 from dataclasses import replace
+from pathlib import Path
 from typing import Any
 
 from rayft.actors.addresses import parse_address
@@ -17,6 +18,7 @@ from rayft.actors.client.bolt_connection import BoltConnection, ConnectionLost, 
 from rayft.actors.client.discovery import AnyOf, Fixed, Place, refused
 from rayft.actors.client.errors import NotReachable
 from rayft.actors.errors import RayftError
+from rayft.actors.rpc.local_sockets import port_of
 
 __all__ = ["ConnectionPool"]
 
@@ -86,6 +88,21 @@ class ConnectionPool:
             places = (self.place, Fixed((endpoint,))) if endpoint is not None else (self.place,)
             self._portable = self._last, AnyOf(places)
         return self._portable[1]
+
+    @property
+    def location(self) -> str:
+        """Where the database is, for people; empty before the first connection."""
+        last = self._last
+        if last is None:
+            return ""
+        return f"bolt://{last}" if last.port else f"port {port_of(Path(last.host))} of this host"
+
+    def serve(self, port: int) -> str:
+        """Have a database of this process listen at a port, and return its address."""
+        raise RayftError(
+            "serve() is for a database of rayft.open. This handle's servers have their Bolt "
+            "ports already: servers() shows each bolt_address."
+        )
 
     def check_open(self) -> None:
         """Raise ``RayftError`` if the pool has been closed."""

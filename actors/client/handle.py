@@ -32,13 +32,12 @@ from typing import TYPE_CHECKING, Any, Concatenate, Literal, ParamSpec, TypeVar,
 from rayft.actors.backup.files import receive_backup
 from rayft.actors.backup.restoring import Choice, restore_backup
 from rayft.actors.backup.saved import SavedBackup
-from rayft.actors.client import embedded_registry
 from rayft.actors.client.asynchronous import Aside
 from rayft.actors.client.batch_writer import write_frame
 from rayft.actors.client.bolt_connection import Endpoint
 from rayft.actors.client.cdc import Changes
 from rayft.actors.client.connection_pool import ConnectionPool
-from rayft.actors.client.discovery import HostPlace, Place, find, secret_endpoint
+from rayft.actors.client.discovery import Place, secret_endpoint
 from rayft.actors.client.errors import QueryError
 from rayft.actors.client.handle_result import Record, Result
 from rayft.actors.client.import_summary import ImportSummary
@@ -65,7 +64,7 @@ if TYPE_CHECKING:
 
     from rayft.actors.client.branch import Branch
 
-__all__ = ["Database", "Transaction", "connect"]
+__all__ = ["Database", "Transaction", "checked_name"]
 
 # How long a transaction is retried after retryable errors.
 RETRY_SECONDS_MAX = 30.0
@@ -78,7 +77,7 @@ End = tuple[str, str | Sequence[str] | Mapping[str, str]]
 
 
 class Database:
-    """A handle to a running database, as ``connect`` returns it.
+    """A handle to a running database, as ``connect`` and ``open`` return it.
 
     Threads may share a handle. It can be passed to Ray's tasks and actors, which then open
     connections of their own. Methods that wait for the database have an asynchronous version whose
@@ -88,16 +87,18 @@ class Database:
     _pool: ConnectionPool
     _aside: Aside
     _runner: QueryRunner
-    _owned: Any
+    _owned: Callable[[], None] | None
     _origin: Database | None = None  # the handle whose connections this one shares
 
     @classmethod
-    def _made(cls, pool: ConnectionPool, name: str | None = None, owned: Any = None) -> Database:
+    def _made(
+        cls, pool: ConnectionPool, name: str | None = None, owned: Callable[[], None] | None = None
+    ) -> Database:
         self = cls()
         self._pool = pool
         self._aside = Aside()
         self._runner = QueryRunner(pool, self._aside, name)
-        self._owned = owned  # an embedded database to be stopped with the handle
+        self._owned = owned  # releases the servers that were started for this handle
         return self
 
     @property
@@ -124,7 +125,7 @@ class Database:
         self.check_open()
         other = kind()
         other._pool, other._aside, other._origin = self._pool, self._aside, self._origin or self
-        other._runner = QueryRunner(self._pool, self._aside, _checked_name(name))
+        other._runner = QueryRunner(self._pool, self._aside, checked_name(name))
         return other
 
     def as_of(self, position: datetime | int | str) -> Database:
@@ -601,8 +602,17 @@ class Database:
         assert not isinstance(statement, ShowServers)
         return str(self.query(str(statement)).single()["result"])
 
+    def serve(self, port: int = 0) -> str:
+        """Serve a database of ``open`` to other clients, and return its ``bolt://`` address.
+
+        Neo4j's drivers, the commands and browsers (``http://``) then reach it at that port of
+        127.0.0.1, by default a free one, until it is closed. They need no password. A second call
+        returns the same address. Raises ``ConfigurationError`` if the port cannot be used.
+        """
+        return self._pool.serve(port)
+
     def close(self) -> None:
-        """Close the handle's connections, and stop the database if ``connect`` started it.
+        """Close the handle's connections. A database of this program stops with its last handle.
 
         A handle that ``use`` has returned has no connections of its own, so this does nothing.
         """
@@ -612,8 +622,7 @@ class Database:
         self._aside.close()
         owned, self._owned = self._owned, None
         if owned is not None:
-            embedded_registry.unregister(owned.name)
-            owned.stop()
+            owned()
 
     def __enter__(self) -> Database:
         return self
@@ -869,6 +878,10 @@ class Database:
         """Change the leader as ``transfer_leadership`` does, without blocking the event loop."""
         return await self._aside.aside(lambda: self.transfer_leadership(server_id))
 
+    async def aserve(self, port: int = 0) -> str:
+        """Open a port as ``serve`` does, without blocking the event loop."""
+        return await self._aside.aside(lambda: self.serve(port))
+
     async def aclose(self) -> None:
         """Close the handle as ``close`` does, without blocking the event loop."""
         await asyncio.to_thread(self.close)
@@ -901,60 +914,8 @@ def _reconnected(place: Place, bookmark: int, name: str | None = None) -> Databa
     return database
 
 
-def _checked_name(name: str | None) -> str | None:
+def checked_name(name: str | None) -> str | None:
     """Refuse an empty name, which Bolt would take for the home database."""
     if name is not None and not (isinstance(name, str) and name):
         raise ValueError(f"{name!r} is not the name of a database; None means the home database")
     return name
-
-
-def connect(
-    address: str | None = None,
-    *,
-    auth: Any = None,
-    database: str | None = None,
-    directory: str | Path | None = None,
-    port: int = 7687,
-    namespace: str = "rayft",
-    allow_user_functions: bool = False,
-    readers: int | None = None,
-) -> Database:
-    """Connect to a database, or start an embedded one, and return a handle to it.
-
-    Without arguments, the database is looked for in this order: at the address in the environment
-    variable RAYFT_ADDRESS; in this program, if it has an embedded database; on the Ray cluster that
-    this program is part of; at the address in NEO4J_URI; on this host.
-
-    Args:
-        address: ``bolt://host:port`` or ``neo4j://host:port`` of a server (``+s`` and ``+ssc`` as
-            with Neo4j's drivers), or host:port of the Ray cluster that the database runs on.
-        auth: (user, password), where the database asks for them. By default they are read from
-            NEO4J_USERNAME and NEO4J_PASSWORD. Programs of the user who runs it need none on its
-            own host, nor do programs inside its Ray cluster. For OIDC, give a function that
-            returns a token; it is called for each new connection.
-        database: the name of the database to use, if the cluster has several. By default it is the
-            user's home database, which is ``neo4j`` unless it was changed. See ``Database.use``.
-        directory: start a database inside this program instead, three servers with their data
-            there; it is stopped by ``close``, and when the program ends.
-        port: of the embedded servers: Bolt listens on 127.0.0.1 at this port and the next two.
-        namespace: is ignored; it is accepted for older programs.
-        allow_user_functions: whether the embedded servers run what ``register`` gives them.
-        readers: the number of processes that run long reads beside each embedded server. By
-            default it follows the cores of the machine and the load.
-
-    Raises:
-        NotReachable: no database was found; the message lists where it was looked for.
-        QueryError: the database rejected the login.
-        ConfigurationError, DirectoryRefused: the embedded database cannot be started.
-    """
-    name = _checked_name(database)
-    if directory is None:
-        place, connection = find(address, auth)
-        return Database._made(ConnectionPool(place, connection), name)
-    if address is not None:
-        raise TypeError("connect takes an address or a directory, not both")
-    from rayft.actors.launch.embedded import EmbeddedDatabase
-
-    embedded = EmbeddedDatabase(directory, port, allow_user_functions, readers)
-    embedded_registry.register(embedded.name)
-    return Database._made(ConnectionPool(HostPlace(embedded.name)), name, embedded)

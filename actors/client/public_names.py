@@ -8,8 +8,9 @@ defined. Every release has these names; what only servers send one another is in
 from __future__ import annotations
 
 from rayft.actors.client.branch import Branch
+from rayft.actors.client.connecting import connect, open
 from rayft.actors.client.errors import MergeConflictError, NotReachable, QueryError, ResultError
-from rayft.actors.client.handle import Database, Transaction, connect
+from rayft.actors.client.handle import Database, Transaction
 from rayft.actors.client.handle_result import Record, Result
 from rayft.actors.client.import_summary import ImportSummary
 from rayft.actors.client.parameters import ParameterError
@@ -39,6 +40,7 @@ __all__ = [
     "ResultError",
     "Transaction",
     "connect",
+    "open",
 ]
 
 for _name in __all__:

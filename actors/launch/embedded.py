@@ -16,7 +16,7 @@ import time
 from pathlib import Path
 
 from rayft.actors.config import ConfigurationError
-from rayft.actors.errors import RayftError
+from rayft.actors.errors import DirectoryRefused, RayftError, for_python
 from rayft.actors.launch.options import LaunchPlan, parse, plan_launch
 from rayft.actors.launch.readiness import OPEN_SECONDS_MAX
 from rayft.actors.rpc.local_sockets import database_name
@@ -52,11 +52,18 @@ class EmbeddedDatabase:
         flags = [f"--durability_directory={root}", f"--port={port}"]
         flags += ["--allow_user_functions"] if allow_user_functions else []
         flags += [] if readers is None else [f"--readers={readers}"]
-        _check_free(plan_launch(parse(flags)))
+        try:
+            _check_free(plan_launch(parse(flags)))
+        except ConfigurationError as error:
+            texts = map(for_python, (error.entry, error.message, error.remedy))
+            raise ConfigurationError("rayft.connect", *texts) from None
+        except DirectoryRefused as error:
+            raise type(error)(for_python(str(error))) from None
+        self.arguments = port, allow_user_functions, readers
         root.mkdir(mode=0o700, parents=True, exist_ok=True)
         self.name = database_name(root)
         self._owner = os.getpid()
-        log = root / LOG
+        self._log = log = root / LOG
         with log.open("wb") as output:
             self._process = subprocess.Popen(  # noqa: S603  # our own argument list, no shell
                 [sys.executable, "-P", "-m", "rayft.actors.cli.child", str(self._owner), *flags],
@@ -72,6 +79,11 @@ class EmbeddedDatabase:
         except BaseException:
             self.stop()
             raise
+
+    @property
+    def is_running(self) -> bool:
+        """Whether the command still runs, and its directory is still there."""
+        return self._process.poll() is None and self._log.exists()
 
     def _wait_until_ready(self, log: Path) -> None:
         deadline = time.monotonic() + START_SECONDS_MAX

@@ -72,6 +72,8 @@ class CoreConfig:
     pre_vote: bool = True
     # After a start, ask for pre-votes at once and often: all servers may have been away.
     hurries_at_start: bool = False
+    # No other server of the cluster runs: there is no leader to wait for, and no promise to keep.
+    alone: bool = False
     # Stand for election. Off for a server that votes and keeps its log but has no state to serve.
     campaign: bool = True
     # This server has no state: it leads only to bring the others up to date (``handover.py``).

@@ -197,6 +197,8 @@ class State:
         self.snapshot_chunks: list[SnapshotChunk] = []
         self.snapshot_requests: list[SnapshotWanted] = []
         self.reset_election_deadline()
+        if config.alone and not self.other_voters:
+            self.promised_until_ms = self.election_deadline_ms = now_ms
 
     def move_outgoing(self, ready: Ready) -> None:
         """Put what has piled up into a Ready. Most lists are empty most of the time."""

@@ -203,6 +203,7 @@ class Administrator:
         self._preferred = preferred or PreferredLeader((), silent_ms, bool)
         me = PeerRecord(place, alive=True, incarnation=incarnation, version=installed_version())
         self.met: dict[int, PeerRecord] = {core.server_id: me}
+        self.refusal = ""  # why no statement may change the servers, if that is so
         # The addresses, by id, of servers to be added that have not started.
         self.wanted: dict[int, str] = {}
         self._pending: dict[int, _Pending] = {}  # by token
@@ -261,6 +262,9 @@ class Administrator:
             statement = parse_server_action(request.query)
         except CypherSyntaxError as error:
             self._fail(event.gateway, request, str(error), codes.STATEMENT_SYNTAX_ERROR)
+            return
+        if self.refusal and not isinstance(statement, ShowServers):
+            self._fail(event.gateway, request, self.refusal, codes.UNSUPPORTED_COMMAND)
             return
         if len(self._pending) >= STATEMENTS_MAX:
             self._answer(event.gateway, request, Status.OVERLOADED)

@@ -49,7 +49,7 @@ class Listener:
         self.certificates: CertificateFiles | None = None
         if settings.certificate_file:
             self.certificates = CertificateFiles(settings.certificate_file, settings.key_file)
-        self._listening: list[socket.socket] = []
+        self.sockets: list[socket.socket] = []
         self._ended: Counter[str] = Counter()
 
     async def open(self, host: str, port: int, *, shared: bool = False, first: bool = True) -> int:
@@ -69,16 +69,16 @@ class Listener:
                     place, family=family, backlog=BACKLOG, reuse_port=shared
                 )
                 listening.setblocking(False)
-                self._listening.append(listening)
+                self.sockets.append(listening)
                 loop.add_reader(listening, self._accept, listening)
         except OSError:
             self.close()
             raise
-        return int(self._listening[0].getsockname()[1])
+        return int(self.sockets[0].getsockname()[1])
 
     def close(self) -> None:
         """Stop accepting connections. Open ones stay as they are."""
-        listening, self._listening = self._listening, []
+        listening, self.sockets = self.sockets, []
         for one in listening:
             asyncio.get_running_loop().remove_reader(one)
             one.close()
@@ -125,7 +125,7 @@ class Listener:
             _Arrival(self, accepted, str(peer[0]))
 
     def _accept_again(self, listening: socket.socket) -> None:
-        if listening in self._listening:
+        if listening in self.sockets:
             asyncio.get_running_loop().add_reader(listening, self._accept, listening)
 
 

@@ -1,0 +1,1 @@
+"""A cluster of one server inside the calling process: what ``rayft.open`` starts."""
