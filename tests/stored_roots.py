@@ -40,7 +40,7 @@ class _Reopener:
 
 
 def pytest_configure() -> None:
-    chunks._PATCH_CELLS_MAX = chunks._LONE_CELLS_MAX = adjacency._TAIL_MAX = 2
+    chunks.PATCH_CELLS_MAX = chunks._LONE_CELLS_MAX = adjacency._TAIL_MAX = 2
     groups._SHORT_TAIL_MAX = heaps._UNHASHED_MAX = 1
     begin, reopener = Transaction.__init__, _Reopener()
 

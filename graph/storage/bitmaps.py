@@ -39,6 +39,8 @@ class Bitmap(Chunked):
         chunk = self.chunks.get(member >> CHUNK_BITS)
         if chunk is None:
             return False
+        if not chunk.is_read:
+            chunk.load()
         offset, edits = member & CHUNK_MASK, chunk.edits
         return edits[offset][0] if offset in edits else chunk.views[0][offset]  # type: ignore[return-value]
 

@@ -24,7 +24,7 @@ rent equals the price, this costs at most about twice what the best schedule wou
 
 *Stored chunks.* The arrays of a chunk may be read-only views of a block (``stored/chunks.py``).
 Such a chunk keeps its edits beside them for good. Once an array has been stored, its flat form is a
-page table that points at the chunks where they lie (``stored/page_tables.py``), and copies nothing.
+page table that points at the chunks where they lie (``cells/page_table.py``).
 
 *Threads.* Only readers build a flat form, and a reader's root is not written to meanwhile. The
 build replaces chunks by views with equal contents and then publishes the flat form in one
@@ -35,28 +35,34 @@ call ``own`` immediately before it writes and must not gather in between.
 from __future__ import annotations
 
 import mmap
+import threading
 from collections.abc import Callable, Hashable
+from functools import cache
 from itertools import pairwise
 from typing import Any, NamedTuple
 
 import numpy as np
 import numpy.typing as npt
 
+from rayft.graph.storage.cells.page_table import CellPages
 from rayft.graph.storage.spare_memory import SPARE_MEMORY
 from rayft.graph.storage.stored.blocks import Block, Extent
-from rayft.graph.storage.stored.page_tables import CellPages
 from rayft.graph.values.vector import IntArray
 
 __all__ = [
     "CHUNK_BITS",
     "CHUNK_IDS",
     "CHUNK_MASK",
+    "PATCH_CELLS_MAX",
+    "ZEROS",
     "CellChunk",
     "Chunked",
     "Epoch",
     "Piece",
     "StoredChunk",
+    "base_chunk",
     "is_scattered",
+    "patch_dtype",
     "pieces",
     "sorted_by_chunk",
     "worth_reading",
@@ -75,6 +81,8 @@ _DENSE_PART = 0.8
 _PAGES_SPARSENESS_MAX = 256
 # The edits of a chunk are copied by its first write in each epoch.
 _EDITS_MAX = 48
+# A patch becomes the edits of its chunk, and must leave room for more.
+PATCH_CELLS_MAX = 32
 # More ids are never handled one by one, during which no deadline is checked.
 _SCATTERED_MAX = 2_048
 # So many ids are read one by one in the time that a gather takes for one chunk.
@@ -216,12 +224,11 @@ class CellChunk:
 
     A reader of one id takes its cells from ``edits``, by offset, or else from ``views``, which are
     memoryviews of the arrays. It must look in this order, since another reader may merge the two.
+    Before that it must ``load`` a chunk of which ``is_read`` is false.
 
     ``stored`` says how this chunk was stored, and ``origin`` the same of this chunk or an ancestor.
     ``extent`` is where the arrays lie, if they are not in the heap.
     """
-
-    is_read = True  # False for a stored chunk whose block nobody has looked at
 
     __slots__ = (
         "__weakref__",
@@ -232,6 +239,7 @@ class CellChunk:
         "edits",
         "epoch",
         "extent",
+        "is_read",
         "origin",
         "stored",
         "views",
@@ -250,10 +258,42 @@ class CellChunk:
         self.origin: StoredChunk | None = None
         self.stored: StoredChunk | None = None
         self.extent: Extent | None = None
+        self.is_read = True
+
+    @staticmethod
+    def unread(stored: StoredChunk) -> CellChunk:
+        """A stored chunk whose block has not been looked at."""
+        chunk = CellChunk(None, ())
+        chunk.stored, chunk.origin, chunk.extent = stored, stored, stored.base.extent
+        chunk.is_read = False
+        return chunk
+
+    def load(self) -> None:
+        """Read the block of a stored chunk, or raise ``CorruptionError`` and stay unread."""
+        stored = self.stored
+        if self.is_read or stored is None:
+            return
+        plain, dtype = base_chunk(stored.base, stored.layout), patch_dtype(stored.layout)
+        if len(stored.patch) % dtype.itemsize:
+            raise stored.base.malformed()
+        edits = {row[0]: row[1:] for row in np.frombuffer(stored.patch, dtype).tolist()}
+        if max(edits, default=0) >= CHUNK_IDS:
+            raise stored.base.malformed()
+        if len(edits) > PATCH_CELLS_MAX:
+            plain = CellChunk(None, plain.copied_arrays())
+            _enter(edits, plain.views)
+            edits.clear()
+        with _loading:
+            if not self.is_read:  # or else another thread was faster
+                self._arrays, self.views, self.extent = plain._arrays, plain.views, plain.extent
+                self.edits = edits or _NO_EDITS
+                self.is_read = True
 
     @property
     def arrays(self) -> Arrays:
         """The chunk's arrays, one for each field of its cells, with all edits applied."""
+        if not self.is_read:
+            self.load()
         if edits := self.edits:
             arrays = self.copied_arrays()
             views = tuple([array.data for array in arrays])
@@ -276,6 +316,8 @@ class CellChunk:
 
     def layers(self) -> tuple[dict[int, Cells], Arrays]:
         """The chunk's edits, and the arrays that they apply to."""
+        if not self.is_read:
+            self.load()
         return self.edits, self._arrays
 
     def with_arrays(self, arrays: Arrays) -> CellChunk:
@@ -295,7 +337,7 @@ class CellChunk:
         edits[offset] = cells
         twin.epoch, twin._arrays, twin.views = epoch, self._arrays, self.views
         twin.digest = twin.codes = twin.counts = twin.stored = None
-        twin.origin, twin.extent = self.origin, self.extent
+        twin.origin, twin.extent, twin.is_read = self.origin, self.extent, True
         return twin
 
     def is_empty(self, offset: int) -> bool:
@@ -306,6 +348,50 @@ class CellChunk:
         if np.count_nonzero(self._arrays[0]) > len(edits):
             return False
         return not np.count_nonzero(self.arrays[0])
+
+
+_loading = threading.Lock()
+
+
+class _Zeros:
+    """The extent of the base that is not stored."""
+
+    moved = False
+    _data = np.zeros(3 * CHUNK_IDS, dtype=np.int64).view(np.uint8).data.toreadonly()
+
+    def read(self) -> memoryview:
+        return self._data
+
+
+ZEROS = Block(b"", _Zeros())
+
+
+@cache
+def patch_dtype(layout: Layout) -> np.dtype[Any]:
+    return np.dtype([("", "<u2"), *[("", dtype) for dtype, _ in layout]])
+
+
+def _arrays_of(base: Block, data: memoryview, layout: Layout) -> Arrays:
+    """Views of the arrays in the bytes of a base."""
+    size = CHUNK_IDS * (patch_dtype(layout).itemsize - 2)
+    if len(data) != size and base is not ZEROS:
+        raise base.malformed()
+    arrays, start = [], 0
+    for dtype, _ in layout:
+        arrays.append(np.frombuffer(data, dtype, CHUNK_IDS, start))
+        start += arrays[-1].nbytes
+    return tuple(arrays)
+
+
+def base_chunk(base: Block, layout: Layout) -> CellChunk:
+    """The cells of a base that has a place. All chunks on that base borrow the same arrays."""
+    extent, plain = base.extent, base.parsed
+    if plain is None or plain.extent is not extent or len(plain.views) != len(layout):
+        assert extent is not None
+        plain = CellChunk(None, _arrays_of(base, extent.read(), layout))
+        plain.extent, base.parsed = extent, plain
+    found: CellChunk = plain
+    return found
 
 
 def _enter(edits: dict[int, Cells], views: tuple[Any, ...]) -> None:
@@ -400,7 +486,7 @@ class Chunked:
             if self.on_new_chunk is not None:
                 self.on_new_chunk(number)
         elif chunk.epoch is not self.epoch or chunk.extent is not None:
-            edits, origin = chunk.edits, chunk.origin
+            edits, origin = chunk.layers()[0], chunk.origin
             chunk = self.chunks[number] = CellChunk(self.epoch, chunk.copied_arrays())
             chunk.origin = origin
             _enter(edits, chunk.views)
@@ -414,6 +500,8 @@ class Chunked:
         """Write the cells of one id. A chunk whose first cells all become zero is dropped."""
         number, offset = owner >> CHUNK_BITS, owner & CHUNK_MASK
         chunk = self.chunks.get(number)
+        if chunk is not None and not chunk.is_read:
+            chunk.load()
         if chunk is None or len(chunk.edits) >= _EDITS_MAX:
             self.own(number)
             chunk = self.chunks[number]
@@ -515,6 +603,9 @@ class Chunked:
 
     def _gather_singly(self, ids: IntArray) -> Arrays:
         chunks = list(map(self.chunks.get, (ids >> CHUNK_BITS).tolist()))
+        for chunk in chunks:
+            if chunk is not None and not chunk.is_read:
+                chunk.load()
         offsets = (ids & CHUNK_MASK).tolist()
         out = []
         for place, (dtype, fill) in enumerate(self.layout):

@@ -38,6 +38,8 @@ class RelationshipTable(Chunked):
         chunk = self.chunks.get(relationship >> CHUNK_BITS)
         if chunk is None:
             return False
+        if not chunk.is_read:
+            chunk.load()
         offset, edits = relationship & CHUNK_MASK, chunk.edits
         type_cell: int = edits[offset][0] if offset in edits else chunk.views[0][offset]
         return type_cell != DEAD
@@ -54,6 +56,8 @@ class RelationshipTable(Chunked):
         chunk = self.chunks.get(relationship >> CHUNK_BITS)
         if chunk is None:
             return None
+        if not chunk.is_read:
+            chunk.load()
         offset, edits = relationship & CHUNK_MASK, chunk.edits
         if offset in edits:
             type_cell, source, target = edits[offset]

@@ -11,7 +11,7 @@ from functools import partial
 
 import numpy as np
 
-from rayft.graph.storage.columns import Heap, HeapBlocks
+from rayft.graph.storage.cells.heap import Heap, HeapBlocks
 from rayft.graph.storage.stored.blocks import Block, Directory, Listing, Sink, Source, Steps, put
 from rayft.graph.storage.stored.hashes import BLOCK_ENTRIES, Entries, HashRun, entries_of
 from rayft.graph.storage.stored.values import PAGE_VALUES_MAX, Page, encode_page

@@ -20,7 +20,7 @@ from neo4j.time import Date
 from test_storage_snapshot import sample
 
 from rayft.graph.errors import CorruptionError
-from rayft.graph.storage import adjacency, columns
+from rayft.graph.storage import adjacency
 from rayft.graph.storage.cdc.change_log import FULL, LogSettings
 from rayft.graph.storage.columns import Heap
 from rayft.graph.storage.compaction import compact
@@ -221,7 +221,7 @@ def test_a_root_comes_back_from_the_blocks_that_it_lists() -> None:
 def test_a_heap_that_has_grown_much_since_waits_for_the_next_blocks(
     monkeypatch: pytest.MonkeyPatch,
 ) -> None:
-    monkeypatch.setattr(columns, "_ENTERED_ANEW_MAX", 10)
+    monkeypatch.setattr("rayft.graph.storage.cells.heap._ENTERED_ANEW_MAX", 10)
     root, store = Root.empty(), BlockStore()
 
     def create(ids: range) -> None:

@@ -25,7 +25,7 @@ from hypothesis.stateful import (
 from storage_model import Model, assert_same
 
 from rayft.graph.errors import ConflictError, ConstraintError
-from rayft.graph.storage import adjacency, chunked, columns
+from rayft.graph.storage import adjacency, chunked
 from rayft.graph.storage.digest import digest, quick_digest
 from rayft.graph.storage.index import entries as index_entries
 from rayft.graph.storage.index import sorted_entries, text_keys
@@ -90,7 +90,7 @@ class StorageMachine(RuleBasedStateMachine):
         self.patch.setattr(adjacency, "_DEAD_SPARE", 1)
         self.patch.setattr(adjacency, "_ENTRIES_PER_PIECE", 10**9)
         self.patch.setattr(chunked, "_FLAT_SPARE_CHUNKS", 2)
-        self.patch.setattr(columns, "_GARBAGE_SPARE", 3)
+        self.patch.setattr("rayft.graph.storage.cells.tagged_cells._GARBAGE_SPARE", 3)
         self.patch.setattr(index_entries, "GARBAGE_SPARE", 3)
         self.patch.setattr(index_upkeep, "GARBAGE_SPARE", 3)
         self.patch.setattr(sorted_entries, "_RECENT_MAX", 3)

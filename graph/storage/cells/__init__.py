@@ -1,0 +1,1 @@
+"""Properties and labels: columns for frequent names, and rows for rare ones."""

@@ -1,0 +1,256 @@
+"""Heaps: the strings and objects to which cells refer by number.
+
+The heap is shared by all roots that share the column and only grows: equal strings are kept
+once, other objects are appended. Values that were overwritten or deleted, and those of aborted
+transactions, stay in it as garbage. ``Column.compact`` moves a root to a new heap without them;
+other roots keep the old one as long as they live. Objects in the heap are never changed.
+
+Lists of floats, as embeddings are, lie there as arrays: 4 bytes a number where that loses nothing,
+else 8. In a Python list each number takes 32 bytes. Whoever reads a value gets a list.
+
+A heap that has been stored keeps only its newest values as objects. The others are decoded from
+blocks when they are read (``stored/values.py``), and found by their hashes (``stored/hashes.py``).
+
+Threads: appends to a heap take its lock, since roots in several threads may share it. A reader
+needs none: a value is in the array before its number is in any cell.
+"""
+
+from __future__ import annotations
+
+import sys
+import threading
+from array import array
+from itertools import compress, repeat
+from operator import is_
+from typing import Any, NamedTuple
+
+import numpy as np
+import numpy.typing as npt
+
+from rayft.graph.storage.layers import SLICE_KEYS, Layers
+from rayft.graph.storage.stored.hashes import HashRun, StoredCodes
+from rayft.graph.storage.stored.values import Page, StoredValues
+from rayft.graph.values.vector import BoolArray, IntArray
+
+__all__ = ["Heap", "HeapBlocks", "ObjectArray", "unpacked", "value_bytes"]
+
+# What a value takes in a heap besides its contents: its object, and its place in the dictionary.
+_ENTRY_BYTES = 150
+# Shorter lists of floats take no less as arrays.
+_PACKED_MIN = 8
+# The interpreter lock is given up between slices of this many objects when a heap grows.
+_COPY_SLICE = 65_536
+# To enter so many strings in a heap's dictionary takes about 50 ms.
+_ENTERED_ANEW_MAX = 100_000
+
+ObjectArray = npt.NDArray[Any]
+
+
+class HeapBlocks(NamedTuple):
+    """The blocks of a heap: pages of its values from number 1 on, and the hashes of its strings."""
+
+    pages: tuple[Page, ...] = ()
+    runs: tuple[HashRun, ...] = ()
+
+    @property
+    def count(self) -> int:  # type: ignore[override]
+        """The first number that no page has."""
+        return self.pages[-1].first + self.pages[-1].count if self.pages else 1
+
+    @property
+    def hashed(self) -> int:
+        """The first number that no run of hashes covers."""
+        return self.runs[-1].stop if self.runs else 1
+
+
+class Heap:
+    """A column's strings and objects by number. It only grows, and number 0 is null.
+
+    ``written`` has the blocks that it was last written to, and ``adopted`` those that it reads.
+    """
+
+    __slots__ = (
+        "_entered",
+        "_first",
+        "_lock",
+        "_objects",
+        "adopted",
+        "codes",
+        "count",
+        "packs",
+        "retired",
+        "size_bytes",
+        "values",
+        "written",
+    )
+
+    def __init__(self) -> None:
+        self._lock = threading.Lock()
+        self.codes: Layers[str | None, int] | StoredCodes = Layers()
+        self.codes.add(None, 0)
+        # The values from number ``_first`` on.
+        self._first, self._objects = 0, np.full(64, None, dtype=object)
+        self.values: ObjectArray | StoredValues = self._objects
+        self.count = 1
+        self._entered = 0  # how often strings were added: raised when ``codes`` has them
+        self.packs = False  # whether some values are packed lists
+        self.size_bytes = 0  # an estimate
+        self.retired = False  # it has forgotten ``codes``, so equal strings may have two numbers
+        self.written = self.adopted = HeapBlocks()
+
+    def retire(self) -> None:
+        """Free the dictionary of strings, to make room for the heap that replaces this one."""
+        codes: Layers[str | None, int] = Layers()
+        codes.add(None, 0)
+        with self._lock:
+            if self.adopted.pages:  # it has no dictionary to speak of
+                return
+            self.retired = True
+            self.codes = codes
+            self._entered += 1
+
+    def filled(self) -> int:
+        """The number of values, without those that another thread is adding."""
+        with self._lock:
+            return self.count
+
+    def peek(self, numbers: IntArray) -> ObjectArray:
+        """The values with these numbers, for a reader that will not ask for them again."""
+        values = self.values
+        return values.peek(numbers) if isinstance(values, StoredValues) else values.take(numbers)
+
+    def adopt(self, blocks: HeapBlocks) -> None:
+        """Read the first values from ``blocks``, which have places, and free their objects.
+
+        The later values are entered anew, which holds up writes. So where a large write has come
+        since the blocks were written, this is left to the next checkpoint.
+        """
+        with self._lock:
+            first = blocks.count
+            entered_max = max(_ENTERED_ANEW_MAX, (first - self._first) // 4)
+            if first < self._first or self.count - first > entered_max:
+                return
+            self.count = max(self.count, first)
+            objects = self._objects[first - self._first : self.count - self._first].copy()
+            values = self.values
+            if isinstance(values, StoredValues):
+                values.set_pages(blocks.pages, objects)
+            else:
+                values = StoredValues(blocks.pages, objects)
+            if not self.retired:
+                codes = StoredCodes(blocks.runs, values, range(blocks.hashed, first))
+                for number, value in enumerate(objects.tolist(), first):
+                    if type(value) is str:
+                        codes.add(value, number)
+                self.codes = codes
+            self._first, self._objects, self.values = first, objects, values
+            self.adopted = blocks
+
+    def string(self, text: str) -> int:
+        """Return the heap number of a string, adding the string if it is new."""
+        code = self.codes.get(text)
+        if code is None:
+            with self._lock:
+                code = self.codes.get(text)
+                if code is None:
+                    code = self._append(text)
+                    self.codes.add(text, code)
+                    self._entered += 1
+        return code
+
+    def strings(self, texts: list[str | None]) -> IntArray:
+        """The heap numbers of many strings, which are added if new. Null has number 0."""
+        if len(texts) > SLICE_KEYS:  # other threads run between two slices
+            starts = range(0, len(texts), SLICE_KEYS)
+            return np.concatenate([self.strings(texts[at : at + SLICE_KEYS]) for at in starts])
+        entered = self._entered
+        found = self.codes.get_many(texts)
+        if None in found:
+            with self._lock:
+                if self._entered != entered:  # somebody else may have added them meanwhile
+                    found = self.codes.get_many(texts)
+                missing = list(dict.fromkeys(compress(texts, map(is_, found, repeat(None)))))
+                codes = self._enter(missing)
+            if len(missing) == len(texts):
+                return np.arange(codes.start, codes.stop, dtype=np.int64)
+            found = list(map(dict(zip(missing, codes, strict=True)).get, texts, found))
+        return np.array(found, dtype=np.int64)
+
+    def _enter(self, texts: list[str | None]) -> range:
+        """Add strings that the heap does not have, and return their numbers."""
+        first = self.count
+        self.count += len(texts)
+        self._make_room()
+        self.size_bytes += _ENTRY_BYTES * len(texts) + sum(map(len, filter(None, texts)))
+        codes = range(first, self.count)
+        self._objects[first - self._first : self.count - self._first] = texts
+        self.codes.add_many(texts, codes)
+        self._entered += 1
+        return codes
+
+    def add(self, value: Any) -> int:
+        """Append an object that is not a string."""
+        if type(value) is list and len(value) >= _PACKED_MIN and set(map(type, value)) == {float}:
+            value = _packed(value)
+        if type(value) is array:
+            self.packs = True
+        with self._lock:
+            return self._append(value)
+
+    def _append(self, value: Any) -> int:
+        number = self.count
+        self.count = number + 1
+        self._make_room()
+        self._objects[number - self._first] = value
+        self.size_bytes += value_bytes(value)
+        return number
+
+    def extend(self, values: ObjectArray, are_strings: BoolArray) -> None:
+        """Fill a new, unshared heap with values, whose strings must be distinct."""
+        first = self.count
+        self.count += len(values)
+        self._make_room()
+        self._objects[first : self.count] = values
+        rows = np.flatnonzero(are_strings)
+        texts = values[rows].tolist()
+        self.codes.add_many(texts, (rows + first).tolist())
+        self.size_bytes += _ENTRY_BYTES * len(texts) + sum(map(len, texts))
+        self.size_bytes += sum(map(value_bytes, values[~are_strings].tolist()))
+
+    def _make_room(self) -> None:
+        """Grow the array of values so that it can hold ``count`` of them."""
+        size, needed = len(self._objects), self.count - self._first
+        if needed <= size:
+            return
+        grown = np.full(max(2 * size, needed, 64), None, dtype=object)
+        for start in range(0, size, _COPY_SLICE):
+            stop = min(start + _COPY_SLICE, size)
+            grown[start:stop] = self._objects[start:stop]
+        self._objects = grown
+        if isinstance(self.values, StoredValues):
+            self.values.set_newest(grown)
+        else:
+            self.values = grown
+
+
+def value_bytes(value: Any) -> int:
+    if type(value) is str:
+        return _ENTRY_BYTES + len(value)
+    if type(value) is list and value:
+        return _ENTRY_BYTES + len(value) * (8 + sys.getsizeof(value[-1]))
+    return _ENTRY_BYTES + sys.getsizeof(value)
+
+
+def _packed(numbers: list[float]) -> array[float]:
+    wide = array("d", numbers)
+    with np.errstate(over="ignore"):
+        narrow = np.frombuffer(wide).astype(np.float32)
+    return array("f", narrow.tobytes()) if (narrow == np.frombuffer(wide)).all() else wide
+
+
+def unpacked(values: ObjectArray) -> ObjectArray:
+    """Replace the packed arrays among a heap's values by lists of floats, in place."""
+    for row, value in enumerate(values.tolist()):
+        if type(value) is array:
+            values[row] = value.tolist()
+    return values

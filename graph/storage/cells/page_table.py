@@ -1,0 +1,162 @@
+"""A page table: the cells of many ids are read from many blocks at once, and no block is copied.
+
+NumPy gathers from one array only. So the chunks of an array that lie in one buffer, which is a
+mapped file as a rule, are read through one *window*: a view of that buffer from the first of them
+to the last. The table has the window of each chunk, and the chunk's position in it. A gather takes
+a few calls for each window, and NumPy checks every position against the window's length.
+
+A position is an entry of the table plus the low bits of an id, so it lies in that id's chunk.
+Nothing that is read from a block goes into it. An id that no chunk has is led to zeros.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Mapping, Sequence
+from functools import cache
+from itertools import pairwise
+from typing import Any
+
+import numpy as np
+import numpy.typing as npt
+
+from rayft.graph.storage.spare_memory import SPARE_MEMORY
+from rayft.graph.values.vector import IntArray
+
+__all__ = ["CellPages"]
+
+Array = npt.NDArray[Any]
+Layers = tuple[Mapping[int, tuple[int, ...]], Sequence[Array]]  # edits by offset, and arrays
+# For each field an array, and the position in it of each chunk's cells, by the chunk's number.
+_Window = list[tuple[Array, dict[int, int]]]
+
+# The filter for edited ids has so many places for each edit, or more.
+_FILTER_PLACES = 32
+# More chunks that lie in the heap are copied into one window, if there is room.
+_LOOSE_CHUNKS_MAX = 4
+
+
+@cache
+def _zeros(dtype: np.dtype[Any], length: int) -> Array:
+    return np.zeros(length, dtype)
+
+
+def _buffer_of(array: Array) -> Any:
+    """The file or bytes that a stored chunk's array lies in; None for an array in the heap."""
+    view: Any = array.base
+    return view.obj if isinstance(view, memoryview) and view.readonly else None
+
+
+def _view_over(buffer: Any, arrays: dict[int, Array]) -> tuple[Array, dict[int, int]]:
+    """The shortest view of ``buffer`` that has all ``arrays``, and their positions in it."""
+    whole, one = np.frombuffer(buffer, np.uint8), next(iter(arrays.values()))
+    origin = whole.ctypes.data
+    starts = {number: array.ctypes.data - origin for number, array in arrays.items()}
+    low, high = min(starts.values()), max(starts.values()) + one.nbytes
+    assert 0 <= low < high <= len(whole), "the arrays lie in the buffer"
+    assert not any((start - low) % one.itemsize for start in starts.values()), "blocks are aligned"
+    positions = {number: (start - low) // one.itemsize for number, start in starts.items()}
+    return whole[low:high].view(one.dtype), positions
+
+
+def _windows(chunks: Mapping[int, Layers], bits: int) -> list[_Window]:
+    """Windows for all chunks, beginning with the one that has most."""
+    groups: dict[int, dict[int, Sequence[Array]]] = {}
+    for number, (_, arrays) in chunks.items():
+        groups.setdefault(id(_buffer_of(arrays[0])), {})[number] = arrays
+    windows: list[_Window] = []
+    for group in groups.values():
+        fields = list(zip(*group.values(), strict=True))
+        size_bytes = len(group) * sum([field[0].nbytes for field in fields])
+        if (buffer := _buffer_of(fields[0][0])) is not None:
+            windows.append([_view_over(buffer, dict(zip(group, f, strict=True))) for f in fields])
+        elif len(group) > _LOOSE_CHUNKS_MAX and SPARE_MEMORY.has_room(size_bytes):
+            positions = {number: place << bits for place, number in enumerate(group)}
+            windows.append([(np.concatenate(field), positions) for field in fields])
+        else:
+            windows += [[(array, {n: 0}) for array in arrays] for n, arrays in group.items()]
+    return sorted(windows, key=lambda window: -len(window[0][1]))
+
+
+class _Exceptions:
+    """Finds the few ids whose values are not where a page table points. ``ids`` ascend."""
+
+    __slots__ = ("_filter", "_ids")
+
+    def __init__(self, ids: IntArray) -> None:
+        self._ids = ids
+        self._filter = np.zeros(1 << (_FILTER_PLACES * len(ids)).bit_length(), dtype=np.bool_)
+        self._filter[ids & (len(self._filter) - 1)] = True
+
+    def among(self, ids: IntArray) -> tuple[IntArray, IntArray] | None:
+        """The rows of ``ids`` that are exceptions, and their places among all exceptions."""
+        if not len(self._ids):
+            return None
+        rows = self._filter.take(ids & (len(self._filter) - 1)).nonzero()[0]
+        if not len(rows):
+            return None
+        suspects = ids.take(rows)
+        places = self._ids.searchsorted(suspects)
+        hits = self._ids.take(places, mode="clip") == suspects
+        return rows[hits], places[hits]
+
+
+class CellPages:
+    """The cells of a chunked array, whose chunks have ``2 ** bits`` ids each."""
+
+    __slots__ = ("_bits", "_edited", "_edits", "_fields", "_window_of")
+
+    def __init__(self, dtypes: Sequence[Any], chunks: Mapping[int, Layers], bits: int) -> None:
+        self._bits = bits
+        windows = _windows(chunks, bits)
+        windows.append([(_zeros(np.dtype(dtype), 1 << bits), {}) for dtype in dtypes])
+        # The index of a table is a chunk's number plus one. Both of its ends stand for no chunk.
+        length = max(chunks, default=0) + 3
+        self._window_of = np.full(length, len(windows) - 1, np.min_scalar_type(len(windows)))
+        self._fields: list[tuple[list[Array], IntArray]] = []
+        for field in zip(*windows, strict=True):
+            table = np.zeros(length, dtype=np.int64)
+            for place, (_, positions) in enumerate(field[:-1]):
+                indexes = np.array(list(positions)) + 1
+                self._window_of[indexes], table[indexes] = place, list(positions.values())
+            self._fields.append(([array for array, _ in field], table))
+        ids: list[int] = []
+        cells: list[tuple[int, ...]] = []
+        for number, (edits, _) in chunks.items():
+            if edits:
+                ids += [(number << bits) + offset for offset in edits]
+                cells += edits.values()
+        edited = np.array(ids, dtype=np.int64)
+        order = np.argsort(edited)
+        self._edited = _Exceptions(edited[order])
+        self._edits = np.array(cells, dtype=np.int64).reshape(-1, len(dtypes))[order].T
+
+    def gather(self, ids: IntArray) -> tuple[Array, ...]:
+        """Read the cells at ``ids`` into one new array for each field."""
+        numbers = ids >> self._bits
+        numbers += 1
+        offsets = ids & ((1 << self._bits) - 1)
+        windows = self._window_of.take(numbers, mode="clip")
+        others = (windows != 0).nonzero()[0]  # the rows that the first window does not have
+        spans = []
+        if len(others):
+            windows = windows.take(others)
+            order = windows.argsort(kind="stable")
+            others, windows = others.take(order), windows.take(order)
+            cuts = [0, *((windows[1:] != windows[:-1]).nonzero()[0] + 1).tolist(), len(others)]
+            spans = [(windows.item(start), slice(start, stop)) for start, stop in pairwise(cuts)]
+        out = []
+        for arrays, table in self._fields:
+            positions = table.take(numbers, mode="clip")
+            positions += offsets
+            if spans:
+                elsewhere = positions.take(others)
+                positions[others] = 0
+            out.append(arrays[0].take(positions))
+            if spans:
+                parts = [arrays[window].take(elsewhere[span]) for window, span in spans]
+                out[-1][others] = np.concatenate(parts)
+        if (edited := self._edited.among(ids)) is not None:
+            rows, places = edited
+            for target, cells in zip(out, self._edits, strict=True):
+                target[rows] = cells[places]
+        return tuple(out)

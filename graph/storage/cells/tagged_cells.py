@@ -1,0 +1,291 @@
+"""Values as cells, and the collection of a heap's garbage.
+
+A cell is a one-byte tag (null, boolean, integer, float, string, object) and eight bytes: the value
+itself, or, for strings and objects, its number in a heap (``heap.py``). So any mixture of types is
+ordinary. Counts for each tag tell a read which single type it deals with, as nearly always.
+"""
+
+from __future__ import annotations
+
+from array import array
+from collections.abc import Iterator
+from struct import Struct
+from typing import Any
+
+import numpy as np
+import numpy.typing as npt
+
+from rayft.graph.storage.cells.heap import Heap, ObjectArray, unpacked, value_bytes
+from rayft.graph.storage.layers import SLICE_KEYS
+from rayft.graph.storage.spare_memory import SPARE_MEMORY
+from rayft.graph.values.vector import BoolArray, IntArray, Kind, Vector
+
+__all__ = [
+    "BOOLEAN",
+    "FLOAT",
+    "INTEGER",
+    "KINDS",
+    "NULL",
+    "OBJECT",
+    "STRING",
+    "TAGS",
+    "TAG_OF_TYPE",
+    "TagArray",
+    "TaggedCells",
+    "encode_vector",
+]
+
+NULL, BOOLEAN, INTEGER, FLOAT, STRING, OBJECT = range(6)
+TAGS = 6
+
+# The cell of a float is the integer with the same bytes.
+_pack_float, _unpack_float = Struct("=d").pack, Struct("=d").unpack
+_pack_cell, _unpack_cell = Struct("=q").pack, Struct("=q").unpack
+
+KINDS = {
+    NULL: Kind.OBJECT,
+    BOOLEAN: Kind.BOOL,
+    INTEGER: Kind.INT,
+    FLOAT: Kind.FLOAT,
+    STRING: Kind.STRING,
+    OBJECT: Kind.OBJECT,
+}
+TAG_OF_TYPE: dict[type, int] = {
+    type(None): NULL,
+    bool: BOOLEAN,
+    int: INTEGER,
+    float: FLOAT,
+    str: STRING,
+}
+# A write rebuilds a heap that has this many values more than twice its column's.
+_GARBAGE_SPARE = 4_096
+# A heap is not searched for less garbage than this.
+_GARBAGE_BYTES_MIN = 256 * 1024
+# A stored heap with fewer live bytes is rebuilt even if memory is short.
+_SMALL_HEAP_BYTES = 1024 * 1024
+TagArray = npt.NDArray[np.uint8]
+
+
+class TaggedCells:
+    """The heap and the counts of some cells. A subclass says where the cells lie."""
+
+    def __init__(self) -> None:
+        self.heap = Heap()
+        self.counts = [0] * TAGS  # cells by tag; that of NULL is not kept
+        # Since the heap was last searched for garbage: the cells that have lost one of its values,
+        # and the size that it had.
+        self._lost = self._searched_bytes = 0
+
+    def _share_heap(self, other: TaggedCells) -> None:
+        self.heap, self.counts = other.heap, other.counts.copy()
+        self._lost, self._searched_bytes = other._lost, other._searched_bytes
+
+    def _all_cells(self) -> Iterator[tuple[TagArray, IntArray]]:
+        """Yield the tags and the cells of each chunk."""
+        raise NotImplementedError
+
+    def _renumber(self, numbers: IntArray) -> None:
+        """Replace each heap number in a cell by its entry in ``numbers``."""
+        raise NotImplementedError
+
+    @property
+    def suspicion(self) -> tuple[int, int]:
+        """What ``may_have_garbage`` goes by, so that it can be stored with the column."""
+        return self._lost, self._searched_bytes
+
+    @suspicion.setter
+    def suspicion(self, numbers: tuple[int, int]) -> None:
+        self._lost, self._searched_bytes = numbers
+
+    @property
+    def count(self) -> int:
+        """The number of cells that are not null."""
+        return sum(self.counts[1:])
+
+    def value_of(self, tag: int, cell: int) -> Any:
+        """Decode one cell."""
+        if tag == STRING:
+            return self.heap.values[cell]
+        if tag == INTEGER:
+            return cell
+        if tag == FLOAT:
+            return _unpack_float(_pack_cell(cell))[0]
+        if tag == OBJECT:
+            value = self.heap.values[cell]
+            return value.tolist() if type(value) is array else value
+        return None if tag == NULL else cell != 0
+
+    def cell_of(self, value: Any) -> tuple[int, int]:
+        """Encode one value as a tag and a cell. A new string or object goes to the heap."""
+        tag = TAG_OF_TYPE.get(type(value), OBJECT)
+        if tag == INTEGER:
+            return tag, value
+        if tag == STRING:
+            return tag, self.heap.string(value)
+        if tag == FLOAT:
+            return tag, _unpack_cell(_pack_float(value))[0]
+        if tag == OBJECT:
+            return tag, self.heap.add(value)
+        return tag, 1 if value else 0
+
+    def vector_of(self, tags: TagArray, cells: IntArray) -> Vector:
+        """Decode cells to a vector of the tightest kind."""
+        present = [tag for tag in range(1, TAGS) if self.counts[tag]]
+        if len(present) > 1:
+            seen = np.bincount(tags, minlength=TAGS)
+            present = [tag for tag in present if seen.item(tag)]
+            if len(present) > 1:
+                return Vector(Kind.OBJECT, self.decode(tags, cells))
+        if not present:
+            return Vector.nulls(Kind.OBJECT, len(tags))
+        return self.typed(present[0], tags != NULL, cells)
+
+    def typed(self, tag: int, valid: BoolArray, cells: IntArray) -> Vector:
+        """Decode cells that all have the type ``tag`` to a vector, with null
+        where not ``valid``.
+        """
+        if tag >= STRING:
+            return Vector(KINDS[tag], self._taken(tag, cells))
+        mask = None if valid.all() else valid
+        if tag == INTEGER:
+            return Vector(Kind.INT, cells, mask)
+        if tag == FLOAT:
+            return Vector(Kind.FLOAT, cells.view(np.float64), mask)
+        return Vector(Kind.BOOL, cells != 0, mask)
+
+    def _taken(self, tag: int, cells: IntArray) -> ObjectArray:
+        values: ObjectArray = self.heap.values.take(cells)
+        return unpacked(values) if tag == OBJECT and self.heap.packs else values
+
+    def decode(self, tags: TagArray, cells: IntArray) -> ObjectArray:
+        """Decode cells to Python objects, with None for null."""
+        out: ObjectArray = np.full(len(tags), None, dtype=object)
+        for tag in range(1, TAGS):
+            if not self.counts[tag]:
+                continue
+            rows = np.flatnonzero(tags == tag)
+            if not rows.size:
+                continue
+            part = cells[rows]
+            if tag >= STRING:
+                out[rows] = self._taken(tag, part)
+            elif tag == FLOAT:
+                out[rows] = part.view(np.float64).astype(object)
+            else:
+                out[rows] = (part if tag == INTEGER else part != 0).astype(object)
+        return out
+
+    def _count_change(self, old: int, tag: int) -> None:
+        """Account for a cell whose tag was ``old``, and that has just been written."""
+        if tag != old:
+            counts = self.counts
+            counts[tag] += tag != NULL
+            counts[old] -= old != NULL
+        if old >= STRING:
+            self._lost += 1
+        if tag >= STRING:
+            self._sweep()
+
+    def _sweep(self) -> None:
+        """Rebuild the heap if most of it is garbage, even though nobody compacts this root."""
+        live = self.counts[STRING] + self.counts[OBJECT]
+        if self.heap.count > 2 * live + _GARBAGE_SPARE and self._has_room_to_rebuild():
+            self._rebuild_heap(self._used(), retire=False)
+
+    def _has_room_to_rebuild(self) -> bool:
+        """Garbage in blocks takes no memory, while a new heap does until it is stored."""
+        heap, live = self.heap, min(self.counts[STRING] + self.counts[OBJECT], self.heap.count)
+        size = heap.size_bytes * live // heap.count
+        return not heap.adopted.pages or size < _SMALL_HEAP_BYTES or SPARE_MEMORY.has_room(size)
+
+    def may_have_garbage(self, part: float) -> bool:
+        """Whether more than the fraction ``part`` of the heap may be garbage by now."""
+        heap = self.heap
+        cells = self.counts[STRING] + self.counts[OBJECT] + self._lost
+        lost_bytes = self._searched_bytes * self._lost // max(cells, 1)
+        suspect = heap.size_bytes - self._searched_bytes + lost_bytes
+        if not part and self._lost:
+            suspect = heap.size_bytes
+        is_suspect = heap.retired or suspect > max(part * heap.size_bytes, _GARBAGE_BYTES_MIN)
+        return is_suspect and self._has_room_to_rebuild()
+
+    def compact(self, part: float) -> None:
+        """Move the values to a new heap if more than the fraction ``part`` of it is garbage."""
+        heap, size = self.heap, self.heap.size_bytes
+        used = self._used()
+        unused = np.flatnonzero(used == NULL)[1:]
+        sample = heap.peek(unused[:: len(unused) // SLICE_KEYS + 1]).tolist()
+        garbage = sum(map(value_bytes, sample)) * len(unused) // max(len(sample), 1)
+        if heap.retired or garbage > part * size:
+            self._rebuild_heap(used, retire=True)
+        else:  # the garbage that was found stays under suspicion, by half
+            self._lost, self._searched_bytes = 0, size - garbage // 2
+
+    def _used(self) -> TagArray:
+        """For each number of the heap, the tag of the cells that have it; NULL if none does."""
+        used = np.zeros(self.heap.count, dtype=np.uint8)
+        for tags, cells in self._all_cells():
+            rows = np.flatnonzero(tags >= STRING)
+            used[cells[rows]] = tags[rows]
+        return used
+
+    def _rebuild_heap(self, used: TagArray, *, retire: bool) -> None:
+        """Build a new heap of the ``used`` values. ``retire``: roots with the old one end soon."""
+        old, heap = self.heap, Heap()
+        numbers = np.zeros(len(used), dtype=np.int64)
+        kept = np.flatnonzero(used)
+        repeated = old.retired
+        if retire:
+            old.retire()
+        for start in range(0, len(kept), SLICE_KEYS):
+            some = kept[start : start + SLICE_KEYS]
+            values, are_strings = old.peek(some), used[some] == STRING
+            if repeated:
+                numbers[some] = _encode_objects(values.tolist(), heap)[1]
+                continue
+            numbers[some] = np.arange(heap.count, heap.count + len(some))
+            heap.extend(values, are_strings)
+        heap.packs = old.packs
+        self._renumber(numbers)
+        self.heap = heap
+        self._lost, self._searched_bytes = 0, heap.size_bytes
+
+
+def encode_vector(vector: Vector, heap: Heap) -> tuple[TagArray | int, IntArray]:
+    """Encode a vector as cells and type tags, or one tag for all. New values go to ``heap``."""
+    kind = vector.kind
+    if kind is Kind.STRING:
+        codes = heap.strings(vector.data.tolist())
+        tags: TagArray | int = STRING
+        if not codes.all():
+            tags = np.where(codes == 0, NULL, STRING).astype(np.uint8)
+        return tags, codes
+    if kind is Kind.OBJECT:
+        return _encode_objects(vector.data.tolist(), heap)
+    if kind is Kind.INT:
+        cells, tag = vector.data, INTEGER
+    elif kind is Kind.FLOAT:
+        cells, tag = np.ascontiguousarray(vector.data).view(np.int64), FLOAT
+    elif kind is Kind.BOOL:
+        cells, tag = vector.data.astype(np.int64), BOOLEAN
+    else:
+        raise TypeError(f"a {kind.name} vector cannot be stored as a property")
+    if vector.valid is None or vector.valid.all():
+        return tag, cells
+    return (vector.valid * np.uint8(tag)).astype(np.uint8), np.where(vector.valid, cells, 0)
+
+
+def _encode_objects(values: list[Any], heap: Heap) -> tuple[TagArray, IntArray]:
+    tags = np.array([TAG_OF_TYPE.get(type(v), OBJECT) for v in values], dtype=np.uint8)
+    cells = np.zeros(len(values), dtype=np.int64)
+    floats = cells.view(np.float64)
+    for row, (tag, value) in enumerate(zip(tags.tolist(), values, strict=True)):
+        if tag in (INTEGER, BOOLEAN):
+            cells[row] = value
+        elif tag == FLOAT:
+            floats[row] = value
+        elif tag == STRING:
+            cells[row] = heap.string(value)
+        elif tag == OBJECT:
+            cells[row] = heap.add(value)
+    return tags, cells
