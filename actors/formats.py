@@ -51,6 +51,7 @@ from typing import Any, TypeVar
 from rayft.graph.errors import GraphError
 
 __all__ = [
+    "BACKUP_MANIFESTS",
     "CHANGE_LOG",
     "CHANGE_METADATA",
     "CHECKPOINTS",
@@ -69,6 +70,7 @@ __all__ = [
     "SEARCHED_INDEXES",
     "SERIALIZABLE_TRANSACTIONS",
     "STAGED_WRITES",
+    "STANDBY_REPORTS",
     "TIMED_ENTRIES",
     "TYPED_MESSAGES",
     "VOUCHING",
@@ -129,6 +131,10 @@ PROJECTIONS = 4
 CHECKPOINTS = 4
 # From here on a large write set may come in parts between other entries (``staging.py``).
 STAGED_WRITES = 4
+# From here on a backup has a manifest, and users and branches can be saved and restored.
+BACKUP_MANIFESTS = 5
+# From here on the log and snapshots may say how far a standby is behind.
+STANDBY_REPORTS = 5
 
 
 def require(needed: int, in_force: int, what: str) -> None:

@@ -21,6 +21,7 @@ import secrets
 __all__ = [
     "NO_PASSWORD",
     "PASSWORD_BYTES_MAX",
+    "blank_hashes",
     "hash_password",
     "is_allowed",
     "is_hash",
@@ -52,6 +53,15 @@ def hash_password(password: str) -> str:
 def is_hash(text: str) -> bool:
     """Whether a text has the form of a password hash."""
     return _HASH.match(text) is not None
+
+
+def blank_hashes(data: bytes) -> bytes:
+    """Overwrite the salt and digest of each hash in ``data`` with zeros, keeping its length."""
+    return re.sub(
+        rb"(\$scrypt\$ln=\d+,r=\d+,p=\d+)\$([\w+/-]+)\$([\w+/-]+)",
+        lambda found: b"$".join((found[1], b"A" * len(found[2]), b"A" * len(found[3]))),
+        data,
+    )
 
 
 def is_own_hash(text: str) -> bool:

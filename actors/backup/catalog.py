@@ -1,14 +1,9 @@
-"""Which cluster each file in a location belongs to, and so which files may be deleted.
+"""Reads what the files in a location say about themselves, without reading their data.
 
 A location may hold the files of several clusters, for instance when a cluster was lost and an empty
-one has started at its address. Its backups must never push out those of the lost one.
-
-A backup names the cluster in which its graph began, and that id survives a restore. A log file
-names the cluster that wrote it, and the backup that it leads on from. A backup counts as another
-cluster's if either says so. A file whose head cannot be read is never deleted.
-
-Backups of one chosen database count as a cluster of their own (``BackupHead.series``), so they
-never push out those of all databases.
+one has started at its address. A backup's head names the cluster in which its graph began, and that
+id survives a restore. A log file names the cluster that wrote it, and the backup that it leads on
+from. Backups of one chosen database count as a cluster of their own (``BackupHead.series``).
 """
 
 from __future__ import annotations
@@ -16,17 +11,23 @@ from __future__ import annotations
 from collections.abc import Callable, Mapping, Sequence
 from concurrent.futures import ThreadPoolExecutor
 from dataclasses import dataclass
+from functools import partial
 from typing import Generic, TypeVar
 
-from rayft.actors.backup.file_names import made_at
 from rayft.actors.backup.files import HEAD_BYTES_MAX, BackupRefused
 from rayft.actors.backup.locations import Location
-from rayft.actors.storage.backup_file import MAGIC, BackupHead, read_backup_head
+from rayft.actors.storage.backup_file import (
+    MAGIC,
+    BackupHead,
+    Contents,
+    read_backup_head,
+    read_outline,
+)
 from rayft.actors.storage.log_file import LogHead, read_log_head
-from rayft.actors.storage.snapshot_file import FileReader, read_parts
+from rayft.actors.storage.snapshot_file import FileReader
 from rayft.graph.errors import CorruptionError
 
-__all__ = ["Heads", "backup_heads", "clusters_of", "expired_files", "log_heads"]
+__all__ = ["Heads", "backup_heads", "backup_outlines", "clusters_of", "log_heads", "outline_of"]
 
 READS_AT_ONCE = 16
 
@@ -44,27 +45,52 @@ class Heads(Generic[Head]):
 def backup_heads(location: Location) -> Heads[BackupHead]:
     """Read the heads of a location's backups. Raises ``BackupRefused`` if listing fails."""
 
-    def parse(data: bytes) -> BackupHead:
-        return read_backup_head(FileReader(*read_parts([data]), MAGIC))
+    def read(name: str) -> BackupHead:
+        return read_backup_head(_reader(location, name))
 
-    return _read_heads(location, location.names(), parse)
+    return _read_heads(location, location.names(), read)
+
+
+def backup_outlines(location: Location) -> Heads[Contents]:
+    """Like ``backup_heads``, with each backup's directory and manifest."""
+    return _read_heads(location, location.names(), partial(outline_of, location))
+
+
+def outline_of(location: Location, name: str) -> Contents:
+    """A backup's head, directory and manifest. Raises ``BackupRefused`` or ``CorruptionError``."""
+    return read_outline(_reader(location, name))
+
+
+def _reader(location: Location, name: str) -> FileReader:
+    start = location.read(name, HEAD_BYTES_MAX)
+
+    def read(offset: int, size: int) -> bytes:
+        if offset + size <= len(start) or len(start) < HEAD_BYTES_MAX:
+            return start[offset : offset + size]
+        return location.read(name, size, offset)
+
+    return FileReader(read, None, MAGIC)
 
 
 def log_heads(location: Location) -> Heads[LogHead]:
     """Read the heads of a location's log files. Raises ``BackupRefused`` if listing fails."""
-    return _read_heads(location, location.log_names(), read_log_head)
+    return _read_heads(
+        location,
+        location.log_names(),
+        lambda name: read_log_head(location.read(name, HEAD_BYTES_MAX)),
+    )
 
 
 def _read_heads(
-    location: Location, names: Sequence[str], parse: Callable[[bytes], Head]
+    location: Location, names: Sequence[str], read_head: Callable[[str], Head]
 ) -> Heads[Head]:
     heads: Heads[Head] = Heads({}, {})
     with ThreadPoolExecutor(READS_AT_ONCE) as pool:
-        reads = [pool.submit(location.read, name, HEAD_BYTES_MAX) for name in names]
+        reads = [pool.submit(read_head, name) for name in names]
         try:
             for name, read in zip(names, reads, strict=True):
                 try:
-                    heads.readable[name] = parse(read.result())
+                    heads.readable[name] = read.result()
                 except CorruptionError as error:
                     heads.unreadable[name] = f"{name} is damaged: {error.message}"
                 except BackupRefused as error:
@@ -81,30 +107,3 @@ def clusters_of(backups: Mapping[str, BackupHead]) -> dict[str, list[str]]:
     for name, head in backups.items():
         clusters.setdefault(head.series, []).append(name)
     return clusters
-
-
-def expired_files(
-    backups: Mapping[str, BackupHead],
-    logs: Mapping[str, LogHead],
-    newest: str,
-    keep: int,
-    log_cluster_id: str,
-) -> list[str]:
-    """The files of one cluster that its last ``keep`` backups do not need.
-
-    Args:
-        newest: the backup that was just made. It says which cluster is meant, and is always kept.
-        log_cluster_id: the cluster whose log is archived behind that backup; empty for none.
-    """
-    foreign = {head.backup for head in logs.values() if head.cluster_id != log_cluster_id}
-    same_graph = clusters_of(backups)[backups[newest].series]
-    own = [name for name in same_graph if name != newest and name not in foreign] + [newest]
-    expired, oldest_kept = own[:-keep], min(own[-keep:])
-    remaining = backups.keys() - set(expired)
-    older_logs = [
-        name
-        for name, head in logs.items()
-        if head.cluster_id == log_cluster_id and made_at(name) < made_at(oldest_kept)
-    ]
-    # The last of them was still being written while the oldest backup was made.
-    return expired + [name for name in older_logs[:-1] if logs[name].backup not in remaining]

@@ -7,7 +7,8 @@ that begin at once, at least one sees the other. Nobody waits:
 * Pruning deletes nothing while another lease is alive.
 
 A lease outlives a crash by ``LIFE_SECONDS``. Its holder gives up after half of that time without a
-renewal, so the clocks of two hosts may differ by the other half.
+renewal, so the clocks of two hosts may differ by the other half. An empty lease has ended: that
+is how it is given up where files cannot be deleted.
 """
 
 from __future__ import annotations
@@ -19,6 +20,7 @@ import time
 from collections.abc import Callable, Iterable
 from contextlib import suppress
 from datetime import datetime, timedelta
+from math import inf
 
 import msgspec
 from msgspec import structs
@@ -54,8 +56,11 @@ class Lease:
         return self
 
     def __exit__(self, *_: object) -> None:
-        with suppress(BackupRefused):  # it expires
+        try:
             self.location.remove(self._name)
+        except BackupRefused:
+            with suppress(BackupRefused):  # it expires
+                self.location.write(self._name, b"")
 
     def renew(self) -> None:
         """Keep the lease alive. Call this often, and before each step that relies on it."""
@@ -103,9 +108,11 @@ class Lease:
 
     def _others(self) -> dict[str, _Intent]:
         location, others = self.location, {}
-        for name in filter(_NAME.fullmatch, location.sizes().keys() - {self._name}):
+        sizes = location.sizes()
+        for name in filter(_NAME.fullmatch, sizes.keys() - {self._name}):
             try:
-                others[name] = msgspec.json.decode(location.read(name), type=_Intent)
+                data = location.read(name) if sizes[name] else b""
+                others[name] = msgspec.json.decode(data, type=_Intent) if data else _Intent(-inf)
             except msgspec.DecodeError:
                 raise BackupRefused(f"{location.describe(name)} is damaged. Delete it") from None
             except BackupRefused:

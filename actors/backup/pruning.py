@@ -57,7 +57,8 @@ def prune(lease: Lease) -> bool:
 
 def _backup_files(location: Location) -> set[str]:
     """The files that may be backups. A user may have renamed one to keep it."""
-    return {name for name in location.sizes() if ".backup" in name and not name.endswith(".part")}
+    filled = (name for name, size in location.sizes().items() if size)
+    return {name for name in filled if ".backup" in name and not name.endswith(".part")}
 
 
 def _needs(location: Location, name: str) -> Iterable[bytes]:

@@ -2,6 +2,7 @@
 
 An *object store* (S3, GCS, Azure) has no folders, replaces an object atomically, and has a client
 that threads may share and that reconnects by itself. Asking it for a folder would create a bucket.
+It renames by copying and deleting, and a policy may forbid deleting. So nothing is renamed there.
 
 A *file server* (SFTP, FTP) needs its folders made, and overwrites a file in place, so a file is
 written under another name and renamed. Its connection serves one thread at a time, and is dead for
@@ -149,7 +150,7 @@ class RemoteFolder:
         path, end = f"{self._path}/{name}", None if size is None else offset + size
         if self._connections.is_sftp:
             return self._call(name, partial(_read_ahead, path, offset, end))
-        return bytes(self._call(name, lambda files: files.cat_file(path, start=offset, end=end)))
+        return self._call(name, partial(_read_range, path, offset, end))
 
     def remove(self, name: str) -> None:
         def delete(files: Any) -> None:
@@ -163,8 +164,15 @@ class RemoteFolder:
         """A path to write to, which gets the name if the block ends well."""
         final = f"{self._path}/{name}"
         part = f"{final}.part"
-        if not _is_object_store(files):
-            files.makedirs(final.rpartition("/")[0] or "/", exist_ok=True)
+        if _is_object_store(files):
+            try:
+                yield final
+            except BackupRefused:  # it was read back, and is damaged
+                with suppress(Exception):
+                    files.rm_file(final)
+                raise
+            return
+        files.makedirs(final.rpartition("/")[0] or "/", exist_ok=True)
         try:
             if self._connections.is_sftp:  # only the owner may read it, as on this machine
                 with files.ftp.open(part, "wb") as file, suppress(OSError):  # some know no modes
@@ -272,6 +280,17 @@ class _Connections:
         silent = "no answer in time" if isinstance(error, TimeoutError) else type(error).__name__
         text = getattr(error, "strerror", None) or str(error) or silent
         return text.replace(f":{self._password}@", ":***@").rstrip(".")
+
+
+def _read_range(path: str, start: int, end: int | None, files: Any) -> bytes:
+    """Read a part of a file. Object stores refuse a range behind the end, as of an empty object."""
+    try:
+        return bytes(files.cat_file(path, start=start, end=end))
+    except OSError:
+        files.invalidate_cache()
+        if files.size(path) > start:
+            raise
+        return b""
 
 
 def _read_ahead(path: str, start: int, end: int | None, files: Any) -> bytes:

@@ -129,5 +129,10 @@ class SavedBackup:
         if not isinstance(head, DatabasesHead):
             return write_graph(roots[FIRST.number], place, head.created)
         return write_databases(
-            self.contents.directory, lambda one: roots[one.number], place, head.created, head.only
+            self.contents.directory,
+            lambda one: roots[one.number],
+            place,
+            head.created,
+            head.only,
+            self.contents.manifest,
         )

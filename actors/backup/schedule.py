@@ -2,7 +2,7 @@
 
 The schedule follows the names of the backups that are there. So a command that is started anew goes
 on where the last one was, and one that starts again and again does not push the old ones out. Old
-backups are deleted only after a new one was checked, and never another cluster's (``catalog.py``).
+backups are deleted only after a new one was checked, and as ``retention.py`` decides.
 Then the blocks go that only those needed (``pruning.py``).
 """
 
@@ -15,14 +15,19 @@ from datetime import UTC, datetime, timedelta
 from prometheus_client import CollectorRegistry, Counter, Gauge, start_http_server
 
 from rayft.actors.addresses import parse_address
-from rayft.actors.backup.catalog import backup_heads, clusters_of, expired_files, log_heads
+from rayft.actors.backup.catalog import (
+    backup_outlines,
+    log_heads,
+)
 from rayft.actors.backup.file_names import made_at
 from rayft.actors.backup.files import BackupRefused
 from rayft.actors.backup.leases import Lease
 from rayft.actors.backup.locations import Location
 from rayft.actors.backup.log_archive import LogArchiver
 from rayft.actors.backup.pruning import prune
+from rayft.actors.backup.retention import Policy, decide_retention
 from rayft.actors.storage.backup_file import BackupHead
+from rayft.actors.storage.backup_manifest import Job
 
 __all__ = ["BackupMetrics", "Schedule"]
 
@@ -30,7 +35,7 @@ __all__ = ["BackupMetrics", "Schedule"]
 RETRY = timedelta(minutes=5)
 
 # Makes a backup of that name under a lease on the location, or raises ``BackupRefused``.
-Make = Callable[[str, Lease], BackupHead]
+Make = Callable[[str, Lease, Job], BackupHead]
 
 
 class BackupMetrics:
@@ -87,6 +92,7 @@ class Schedule:
         keep: int,
         *,
         report: Callable[[str], None],
+        forget_dropped: bool = False,
         metrics: BackupMetrics | None = None,
         archiver: LogArchiver | None = None,
         now: Callable[[], datetime] = lambda: datetime.now(UTC),
@@ -95,6 +101,7 @@ class Schedule:
         self._location = location
         self._make = make
         self._keep = keep
+        self._forget_dropped = forget_dropped
         self._report = report
         self._metrics = metrics or BackupMetrics()
         self._archiver = archiver
@@ -102,63 +109,62 @@ class Schedule:
         self._sleep = sleep
         self.failing = False  # the last attempt failed
 
-    def once(self) -> BackupHead:
+    def once(self, every: timedelta = timedelta(), *, is_extra: bool = False) -> BackupHead:
         """Make a backup, and delete those that are too many. Raises as ``make`` does."""
         self._location.names()  # a wrong location is noticed before anything is sent
         archiver = self._archiver
         if archiver is not None:
             archiver.before_backup()
+        job = Job(int(every.total_seconds()), archiver is not None, is_extra)
         with Lease(self._location) as lease:
             name = lease.claim_name(self._now())
-            head = self._make(name, lease)
+            head = self._make(name, lease, job)
             self._metrics.newest(name)
             log_cluster_id = "" if archiver is None else archiver.backup_made(name, head)
             if self._keep:
-                self._free_space(lease, name, head, log_cluster_id)
+                policy = Policy(self._keep, job, log_cluster_id, self._forget_dropped)
+                self._free_space(lease, name, policy)
         return head
 
-    def _free_space(self, lease: Lease, newest: str, made: BackupHead, log_cluster_id: str) -> None:
+    def _free_space(self, lease: Lease, newest: str, policy: Policy) -> None:
         what = "old backups could not be deleted"
         try:
-            self._delete_expired(newest, made, log_cluster_id)
+            self._delete_expired(newest, policy)
             what = "the space of deleted backups was not freed"
             if not prune(lease):
                 self._report(f"{what} yet, because another backup is being made or has crashed")
         except BackupRefused as error:
             self._report(f"{what}: {error}")
 
-    def _delete_expired(self, newest: str, made: BackupHead, log_cluster_id: str) -> None:
-        heads = backup_heads(self._location)
-        backups = {**heads.readable, newest: made}
-        for reason in heads.unreadable.values():
+    def _delete_expired(self, newest: str, policy: Policy) -> None:
+        backups, logs = backup_outlines(self._location), log_heads(self._location)
+        for reason in (*backups.unreadable.values(), *logs.unreadable.values()):
             self._report(f"{reason}. It is not deleted, because its cluster is unknown")
-        for cluster_id in clusters_of(backups).keys() - {made.series}:
-            self._report(
-                f"{self._location.describe()} also holds backups of another "
-                f"{'database' if '@' in cluster_id else 'cluster'}, {cluster_id}. "
-                "They are not deleted"
-            )
-        logs = {} if self._archiver is None else log_heads(self._location).readable
-        for name in expired_files(backups, logs, newest, self._keep, log_cluster_id):
+        if newest not in backups.readable:
+            raise BackupRefused(f"{newest}, which is to replace them, cannot be read")
+        verdict = decide_retention(backups.readable, logs.readable, newest, policy)
+        for reason in verdict.reasons:
+            self._report(reason)
+        for name in verdict.expired:
             self._location.remove(name)
 
     def repeat(self, every: timedelta) -> None:
         """Make a backup whenever one is due, for ever. A failure is reported and retried."""
-        due = self._first_due(every)
+        due = attempt = self._first_due(every)
         while True:
             # In small steps, because clocks are set and machines sleep.
-            while (rest := (due - self._now()).total_seconds()) > 0 and not self._wanted():
+            while (rest := (attempt - self._now()).total_seconds()) > 0 and not self._wanted():
                 self._sleep(min(rest, 60.0))
             begun = self._now()
             try:
-                self.once()
+                self.once(every, is_extra=begun < due)
                 self.failing = False
-                due = begun + every
+                due = attempt = due if begun < due else begun + every
             except BackupRefused as error:
                 self.failing = True
                 self._metrics.failed()
-                due = self._now() + min(every, RETRY)
-                again = f"The next attempt is at {due:%H:%M} UTC"
+                attempt = self._now() + min(every, RETRY)
+                again = f"The next attempt is at {attempt:%H:%M} UTC"
                 self._report(f"no backup was made: {str(error).rstrip('.')}. {again}")
 
     def _wanted(self) -> bool:
@@ -167,8 +173,10 @@ class Schedule:
         return wants and not self.failing
 
     def _first_due(self, every: timedelta) -> datetime:
-        """When the next backup is due, by the newest one there. Raises ``BackupRefused``."""
-        names = self._location.names()
+        """When the next backup is due, by this schedule's newest. Raises ``BackupRefused``."""
+        job = Job(int(every.total_seconds()), self._archiver is not None)
+        backups = backup_outlines(self._location).readable.items()
+        names = [name for name, one in backups if not one.manifest or one.manifest.holds.job == job]
         now = self._now()
         if not names:
             return now

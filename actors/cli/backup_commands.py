@@ -51,6 +51,7 @@ from rayft.actors.cli.command_client import Failed, HostPort, Unknown, address_o
 from rayft.actors.cli.subcommand import NOT_DONE_STATUS, run_subcommand
 from rayft.actors.databases.directory import SYSTEM_DATABASE
 from rayft.actors.storage.backup_file import BackupHead, BlocksHead, DatabasesHead
+from rayft.actors.storage.backup_manifest import Job, Wanted
 from rayft.bolt import status as codes
 
 __all__ = ["backup", "restore"]
@@ -181,7 +182,9 @@ def _backup(
         raise Failed(
             f"{location.describe(name)} exists already; choose another name, or add --force"
         )
-    with _rows([address], database) if source is None else _copied(source) as (rows, show):
+    with (
+        _rows([address], database, Wanted()) if source is None else _copied(source) as (rows, show)
+    ):
         head = location.receive(name, rows, show)
     click.echo(f"{location.describe(name)}: {_described(head)}")
 
@@ -278,12 +281,15 @@ class _FolderBackups:
     repeats: bool
     archiver: LogArchiver | None = None
 
-    def make(self, name: str, lease: Lease) -> BackupHead:
+    def make(self, name: str, lease: Lease, job: Job) -> BackupHead:
         location, archived = lease.location, self.archiver.archived if self.archiver else 0
         shared = None if self.self_contained else IncrementalBackup(lease, _warn)
         known = None if shared is None else shared.known
         try:
-            with _rows(self.addresses, self.database, archived, known) as (rows, show):
+            with _rows(self.addresses, self.database, Wanted(job=job), archived, known) as (
+                rows,
+                show,
+            ):
                 head = (shared or location).receive(name, rows, show)
         except click.ClickException as error:
             if not self.repeats:
@@ -396,7 +402,11 @@ def _first_that_answers(addresses: Sequence[str]) -> str:
 
 @contextmanager
 def _rows(
-    addresses: Sequence[str], database: str, archived: int = 0, known: bytes | None = None
+    addresses: Sequence[str],
+    database: str,
+    wanted: Wanted,
+    archived: int = 0,
+    known: bytes | None = None,
 ) -> Iterator[tuple[Iterator[bytes], ShowProgress]]:
     """The parts of a new backup, from the first server that answers; and a progress bar.
 
@@ -410,7 +420,9 @@ def _rows(
 
         def begin(name: str | None) -> tuple[neo4j.Session, neo4j.Result]:
             session = driver.session(database=name, fetch_size=FETCH_ROWS, **access)
-            return sessions.enter_context(session), session.run("BACKUP DATABASE", known=known)
+            return sessions.enter_context(session), session.run(
+                "BACKUP DATABASE", wanted.parameters(), known=known
+            )
 
         try:
             session, records = begin(database)

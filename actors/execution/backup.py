@@ -2,8 +2,10 @@
 
 ``BACKUP DATABASE`` is answered by the server behind the gateway that is asked, leader or not, with
 rows of bytes; one after another they are a backup file (``storage/backup_file.py``). It holds the
-database of its session. On ``system``, or if the session names no database, it holds all of them,
-but no branches: each would be a whole copy of its parent.
+database of its session. On ``system``, or if the session names no database, it holds all of them.
+
+With the parameter ``$contents`` (``backup_manifest.Wanted``), the file has a manifest with the
+denials on its databases, and on request all users and roles, or the branches.
 
 With the parameter ``$known``, the joined names of the blocks that the client has, the file lists
 the graphs' blocks, and only the others are sent. While the log has an older format, and on a server
@@ -11,8 +13,8 @@ of an older release, the parameter has no effect.
 
 Graphs are roots, so nobody waits for a backup and a backup waits for nobody: it shows one moment,
 at which its bookmark had been applied, however long the client takes to fetch it. The rows are made
-as they are fetched. A backup lacks what belongs to the cluster: users, members, and the outcomes of
-transactions.
+as they are fetched. A backup lacks what belongs to the cluster: members, users' functions, and the
+outcomes of transactions.
 """
 
 from __future__ import annotations
@@ -20,12 +22,14 @@ from __future__ import annotations
 import threading
 import weakref
 from collections.abc import Callable, Iterable, Iterator
-from dataclasses import replace
+from dataclasses import dataclass, replace
 from functools import partial
 
-from msgspec import structs
+from msgspec import ValidationError, convert, structs
 
 from rayft.actors import formats, limits
+from rayft.actors.auth.saved_access import denials_on, encode_access
+from rayft.actors.auth.users import Users
 from rayft.actors.databases.directory import FIRST, DatabaseRecord, Directory
 from rayft.actors.execution.context import RequestContext, Stage
 from rayft.actors.execution.database import open_graph
@@ -40,9 +44,12 @@ from rayft.actors.storage.backup_file import (
     write_databases,
     write_graph,
 )
+from rayft.actors.storage.backup_manifest import Manifest, Wanted
 from rayft.actors.storage.packed_blocks import split_names
+from rayft.bolt import status as codes
 from rayft.graph.branches.sharing import unfilled_index
 from rayft.graph.cypher.syntax.privileges import PrivilegeAction
+from rayft.graph.errors import GraphError
 from rayft.graph.result import Batch, Result
 from rayft.graph.storage.store import Root
 from rayft.graph.values.temporal.values import date_time_of
@@ -51,12 +58,35 @@ __all__ = ["Backups"]
 
 # The size of a row of a backup: large enough to be efficient, small enough for any driver.
 ROW_BYTES = 128 * 1024
+_P = PrivilegeAction
 
 
 def _rows(file: Iterable[bytes]) -> Iterator[Batch]:
     """Cut the bytes of a backup file into rows."""
     for row in in_pieces(file, ROW_BYTES):
         yield 1, [[row]]
+
+
+@dataclass(frozen=True, slots=True)
+class _Selection:
+    """The databases of one backup, and what else the cluster had at that moment."""
+
+    cluster_id: str
+    directory: Directory
+    branches: tuple[DatabaseRecord, ...]  # of those databases
+    parent: DatabaseRecord | None  # if a branch was chosen
+    users: Users
+
+    def manifest(self, wanted: Wanted) -> Manifest:
+        users, guarded = self.users, [self.parent] if self.parent else list(self.directory)
+        return Manifest(
+            self.cluster_id,
+            wanted,
+            encode_access(users if wanted.users else denials_on(users, guarded)),
+            branches=self.branches if wanted.branches else (),
+            omitted_branches=() if wanted.branches else tuple(one.name for one in self.branches),
+            parent=self.parent,
+        )
 
 
 class Backups:
@@ -75,13 +105,21 @@ class Backups:
         This runs in the state machine's thread, at the log position ``place``.
         """
         databases = self._executor.databases
-        directory, only = databases.directory.without_branches(), ""
+        directory, only, parent = databases.directory.without_branches(), "", None
         if context.request.database and context.database is not databases.system:
             only = context.database.name
+            parent = context.database.parent.record if context.database.parent else None
             # A copy of a branch stands alone.
             chosen = structs.replace(context.database.record, parent=None, parent_names=())
             directory = Directory((chosen,), inherited=directory.inherited)
-        found = (databases.get(record.number) for record in directory)
+        numbers = {record.number for record in directory}
+        branches = tuple(
+            b for b in databases.directory.branches if b.parent in numbers and not past
+        )
+        users = self._executor.guard.users
+        selection = _Selection(place.cluster_id, directory, branches, parent, users)
+        numbers.update(number for one in branches for number in (one.number, ~one.number))
+        found = map(databases.get, numbers)
         graphs = {one.record.number: past or one.committed() for one in found if one is not None}
         first = databases.directory.numbered(FIRST.number)
         if first is not None and first.uuid:  # this id survives a restore into another cluster
@@ -99,16 +137,33 @@ class Backups:
 
         def file(created: str) -> Iterator[bytes]:
             known = self._executor.parameters(context).get("known")
+            wanted = self._wanted(context, log_format)
+            manifest = None if wanted is None else selection.manifest(wanted)
             if isinstance(known, bytes | bytearray) and log_format >= formats.CHECKPOINTS:
                 names = set(split_names(bytes(known)))
-                return write_blocks(directory, graph_of, place, created, only, names)
-            if is_one_graph or log_format < formats.DATABASES:
+                return write_blocks(directory, graph_of, place, created, only, names, manifest)
+            if (is_one_graph and manifest is None) or log_format < formats.DATABASES:
                 return write_graph(graph_of(directory.default), place, created)
-            return write_databases(directory, graph_of, place, created, only)
+            return write_databases(directory, graph_of, place, created, only, manifest)
 
         self._executor.scheduler.long(
             partial(self._first_reply, directory, bool(only), file, place), context
         )
+
+    def _wanted(self, context: RequestContext, log_format: int) -> Wanted | None:
+        """What the client asks for; None if the backup gets no manifest. Raises ``GraphError``."""
+        try:
+            given = self._executor.parameters(context).get("contents")
+            wanted = None if given is None else convert(given, Wanted)
+        except ValidationError as error:
+            text = f"$contents is not valid: {error}. Nothing was done."
+            raise GraphError(text, code=codes.STATEMENT_ARGUMENT_ERROR) from None
+        if wanted and wanted.users:  # as for SHOW USERS AS COMMANDS, which has the hashes, too
+            for action in (_P.ALL_DBMS, _P.SHOW_USER, _P.SHOW_PRIVILEGE):
+                self._executor.guard.require(context.request, action)
+        if wanted and (wanted.users or wanted.branches):
+            formats.require(formats.BACKUP_MANIFESTS, log_format, "A backup of users or branches")
+        return wanted if log_format >= formats.BACKUP_MANIFESTS else None
 
     def _first_reply(
         self,

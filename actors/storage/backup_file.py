@@ -22,6 +22,9 @@ Format 3 holds no graphs, but lists their blocks, which lie beside it (``backup/
 
 On the way from a server, sections with the number -2 come between those. They hold the blocks that
 the client lacks (``packed_blocks.py``).
+
+Formats 4 and 5 are formats 2 and 3 with a manifest (``backup_manifest.py``), which has the number
+-3 and follows the directory. They may also hold the graphs of branches and of their bases.
 """
 
 from __future__ import annotations
@@ -29,12 +32,15 @@ from __future__ import annotations
 import hashlib
 import struct
 from collections.abc import Callable, Iterable, Iterator, Mapping, Sequence
-from dataclasses import asdict, dataclass, field
+from dataclasses import asdict, dataclass, field, replace
 from itertools import groupby
 from typing import Any, Final
 from uuid import UUID
 
+from msgspec import structs
+
 from rayft.actors.databases.directory import FIRST, DatabaseRecord, Directory
+from rayft.actors.storage.backup_manifest import Manifest, graph_records
 from rayft.actors.storage.packed_blocks import BlockPacker, PackedBlock, RecordSplitter, split_names
 from rayft.actors.storage.snapshot_file import FileReader, file_pieces, read_parts, typed_head
 from rayft.graph.errors import CorruptionError
@@ -59,6 +65,7 @@ __all__ = [
     "read_contents",
     "read_graph_file",
     "read_in_order",
+    "read_outline",
     "take_blocks",
     "uuid_of",
     "write_blocks",
@@ -68,9 +75,11 @@ __all__ = [
 
 MAGIC: Final = b"RFTBACK1"
 ONE_GRAPH, DATABASES, BLOCKS = 1, 2, 3  # the formats
+_WITH_MANIFEST: Final = {DATABASES: 4, BLOCKS: 5}
 
 _NUMBER: Final = struct.Struct("<q")
-_DIRECTORY, _BLOCKS = -1, -2
+_DIRECTORY, _BLOCKS, _MANIFEST = -1, -2, -3
+_BASES: Final = 2**32  # the sections of a base have its branch's number plus this
 _GRAPH: Final = struct.Struct(f"<{DIGEST_BYTES}s16s")
 _SECTION_BYTES: Final = 2**20
 
@@ -151,6 +160,7 @@ class Contents:
     directory: Directory
     sizes: Mapping[int, int]  # of each graph's file of format 1, by the number of its database
     lists: Mapping[int, BlockList] = field(default_factory=dict)  # in place of such files
+    manifest: Manifest | None = None
 
 
 # --- writing --------------------------------------------------------------------------------------
@@ -177,19 +187,21 @@ def write_databases(
     place: LogPlace,
     created: str,
     only: str = "",
+    manifest: Manifest | None = None,
 ) -> Iterator[bytes]:
-    """Yield the bytes of a file of format 2. No two graphs are asked for at a time."""
+    """Yield the bytes of a file of format 2 or 4. No two graphs are asked for at a time."""
     fields = _head_fields(directory, graph_of, place, digest)
     head = DatabasesHead(**fields, created=created, only=only)
+    records = graph_records(directory, manifest)
 
     def stream() -> Iterator[bytes]:
-        yield from _numbered(_DIRECTORY, [directory.encode().encode()])
-        for record in directory:
+        yield from _outline(directory, manifest)
+        for record in records:
             root = graph_of(record)
-            hashed = head.digest if len(directory) == 1 else digest(root).hex()
-            yield from _numbered(record.number, _graph_file(root, place, created, hashed))
+            hashed = head.digest if len(records) == 1 else digest(root).hex()
+            yield from _numbered(_section_of(record), _graph_file(root, place, created, hashed))
 
-    yield from file_pieces(MAGIC, asdict(head), stream())
+    yield from file_pieces(MAGIC, _stored_head(head, manifest), stream())
 
 
 def write_blocks(
@@ -199,22 +211,41 @@ def write_blocks(
     created: str,
     only: str,
     known: set[bytes],
+    manifest: Manifest | None = None,
 ) -> Iterator[bytes]:
-    """Yield the bytes of a file of format 3, with the blocks that are not ``known``."""
+    """Yield the bytes of a file of format 3 or 5, with the blocks that are not ``known``."""
     fields = _head_fields(directory, graph_of, place, quick_digest)
     head = BlocksHead(**fields, created=created, only=only)
+    records = graph_records(directory, manifest)
 
     def stream() -> Iterator[bytes]:
-        yield from _numbered(_DIRECTORY, [directory.encode().encode()])
+        yield from _outline(directory, manifest)
         packer = BlockPacker(known)
-        for record in directory:
+        for record in records:
             root = graph_of(record)
             yield from _numbered(_BLOCKS, (block.record for block in packer.pack(root)))
-            hashed = bytes.fromhex(head.digest) if len(directory) == 1 else quick_digest(root)
+            hashed = bytes.fromhex(head.digest) if len(records) == 1 else quick_digest(root)
             graph = _GRAPH.pack(hashed, bytes.fromhex(_origin(root, place)))
-            yield from _numbered(record.number, [graph, *packer.names])
+            yield from _numbered(_section_of(record), [graph, *packer.names])
 
-    yield from file_pieces(MAGIC, asdict(head), stream())
+    yield from file_pieces(MAGIC, _stored_head(head, manifest), stream())
+
+
+def _stored_head(head: DatabasesHead, manifest: Manifest | None) -> dict[str, Any]:
+    return asdict(replace(head, format=_WITH_MANIFEST[head.format]) if manifest else head)
+
+
+def _outline(directory: Directory, manifest: Manifest | None) -> Iterator[bytes]:
+    yield from _numbered(_DIRECTORY, [directory.encode().encode()])
+    yield from _numbered(_MANIFEST, [manifest.encode()] if manifest else [])
+
+
+def _section_of(record: DatabaseRecord) -> int:
+    return record.number if record.number >= 0 else _BASES + ~record.number
+
+
+def _graph_number(section: int) -> int:
+    return section if section < _BASES else ~(section - _BASES)
 
 
 def _head_fields(
@@ -259,31 +290,47 @@ def read_backup_head(reader: FileReader) -> BackupHead:
     found = reader.head().get("format")
     if found == ONE_GRAPH:
         return typed_head(reader, BackupHead, ONE_GRAPH)
-    if found == DATABASES:
-        return typed_head(reader, DatabasesHead, DATABASES)
-    return typed_head(reader, BlocksHead, BLOCKS)
+    if found in (DATABASES, _WITH_MANIFEST[DATABASES]):
+        return typed_head(reader, DatabasesHead, found)
+    return typed_head(reader, BlocksHead, BLOCKS if found == BLOCKS else _WITH_MANIFEST[BLOCKS])
+
+
+def read_outline(reader: FileReader) -> Contents:
+    """Read only a backup's head, directory and manifest."""
+    return _read_outline(read_backup_head(reader), _sections(reader))
+
+
+def _read_outline(head: BackupHead, sections: Iterator[tuple[int, Iterator[bytes]]]) -> Contents:
+    def take(expected: int) -> bytes:
+        number, pieces = next(sections, (0, iter(())))
+        return b"".join(pieces) if number == expected else b""
+
+    if not isinstance(head, DatabasesHead):
+        return Contents(
+            head, Directory([structs.replace(FIRST, uuid=uuid_of(head.cluster_id))]), {}
+        )
+    try:
+        directory = Directory.decode(take(_DIRECTORY).decode())
+    except ValueError as error:
+        raise CorruptionError("its directory of databases cannot be read") from error
+    manifest = None if head.format in _WITH_MANIFEST else Manifest.decode(take(_MANIFEST))
+    return Contents(head, directory, {}, manifest=manifest)
 
 
 def read_contents(reader: FileReader) -> Contents:
     """Verify a backup's checksums, and find out what it holds, without loading a graph."""
-    head = read_backup_head(reader)
-    if not isinstance(head, DatabasesHead):
-        sizes = [(number, sum(map(len, pieces))) for number, pieces in graph_files(reader)]
-        return Contents(head, Directory(), dict(sizes))
-    sections = _sections(reader)
-    number, pieces = next(sections, (0, iter(())))
-    try:
-        directory = Directory.decode(b"".join(pieces).decode() if number == _DIRECTORY else "")
-    except ValueError as error:
-        raise CorruptionError("its directory of databases cannot be read") from error
+    head, sections = read_backup_head(reader), _sections(reader)
+    outline = _read_outline(head, sections)
     sizes, lists = [], {}
-    for number, pieces in sections:
+    for section, pieces in sections if isinstance(head, DatabasesHead) else graph_files(reader):
+        number = _graph_number(section)
         if isinstance(head, BlocksHead):
             lists[number] = _block_list(b"".join(pieces))
         sizes.append((number, sum(map(len, pieces))))
-    if not sizes or [number for number, _ in sizes] != [record.number for record in directory]:
+    records = graph_records(outline.directory, outline.manifest)
+    if not sizes or [number for number, _ in sizes] != [record.number for record in records]:
         raise CorruptionError("its graphs are not those that its directory lists")
-    return Contents(head, directory, dict(sizes), lists)
+    return replace(outline, sizes=dict(sizes), lists=lists)
 
 
 def _block_list(data: bytes) -> BlockList:
@@ -314,7 +361,7 @@ def graph_files(reader: FileReader) -> Iterator[tuple[int, Iterator[bytes]]]:
     Those bytes can be read only until the next database is asked for.
     """
     if isinstance(read_backup_head(reader), DatabasesHead):
-        yield from (found for found in _sections(reader) if found[0] != _DIRECTORY)
+        yield from ((_graph_number(n), pieces) for n, pieces in _sections(reader) if n >= 0)
     else:
         yield FIRST.number, file_pieces(MAGIC, reader.head(), reader.stream())
 
@@ -373,6 +420,8 @@ def read_backup(
             check()
 
     contents = read_contents(reader)
+    if contents.manifest is not None and len(contents.sizes) == 1 and not contents.lists:
+        raise CorruptionError("it may hold denials, and needs `memgraph_ha restore`")
     if len(contents.sizes) > 1 or contents.lists:
         what = "only a list of blocks" if contents.lists else "several databases"
         raise CorruptionError(f"it holds {what}, and needs `memgraph_ha restore`")

@@ -101,7 +101,8 @@ class BlockPacker:
         for _ in write_root(root, self):
             yield from self._take()
         yield from self._take()
-        self.names = list(self._used)
+        # A root also asks for blocks whose bytes it no longer has, and then writes others instead.
+        self.names = [name for name in self._used if name in self._known]
 
     def _take(self) -> list[PackedBlock]:
         ready, self._ready = self._ready, []

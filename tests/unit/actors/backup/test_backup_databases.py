@@ -24,6 +24,7 @@ from rayft.actors.cli.backup_commands import backup, restore
 from rayft.actors.cli.export_command import export
 from rayft.actors.cli.import_command import import_files
 from rayft.actors.storage.backup_file import BackupHead
+from rayft.actors.storage.backup_manifest import Job
 
 Capture = pytest.CaptureFixture[str]
 RELEASED = Path(__file__).parents[3] / "released"
@@ -216,7 +217,7 @@ def test_a_moment_of_all_databases(
         time.sleep(0.002)  # the log has times in milliseconds
         return moment.isoformat()
 
-    def make(name: str, lease: Lease) -> BackupHead:
+    def make(name: str, lease: Lease, job: Job) -> BackupHead:
         shared = IncrementalBackup(lease, print)
         rows = db.use("system").query("BACKUP DATABASE", known=shared.known)
         return shared.receive(name, (row["part"] for row in rows), lambda *_: None)

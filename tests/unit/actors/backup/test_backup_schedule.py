@@ -16,6 +16,7 @@ from rayft.actors.backup.leases import Lease
 from rayft.actors.backup.locations import location_of, resolve
 from rayft.actors.backup.schedule import BackupMetrics, Schedule
 from rayft.actors.storage.backup_file import BackupHead, LogPlace, write_graph
+from rayft.actors.storage.backup_manifest import Job
 from rayft.graph.storage.store import Root
 
 HOUR = timedelta(hours=1)
@@ -48,7 +49,7 @@ def run(place: str, hours: float, keep: int = 0, failing: tuple[int, ...] = ()) 
     clock, said, attempts = Clock(hours), [], []
     kept = location_of(place)
 
-    def make(name: str, lease: Lease) -> BackupHead:
+    def make(name: str, lease: Lease, job: Job) -> BackupHead:
         attempts.append(clock.now)
         if len(attempts) in failing:
             raise BackupRefused("no server answers")
@@ -77,6 +78,24 @@ def test_a_day(tmp_path: Path, place: str) -> None:
     # Whoever starts the command anew gets no backup before it is due, and loses none.
     assert run(place, 1, keep=3)[2] == []
     assert location_of(place).names() == names
+
+
+def test_a_backup_for_the_log_moves_no_scheduled_one(tmp_path: Path) -> None:
+    clock, place, made = Clock(13), location_of(str(tmp_path)), []
+
+    class Archiver:
+        before_backup = backup_made = staticmethod(lambda *_: "")
+        wants_backup = property(lambda _: clock.now == START + 7 * HOUR and len(made) == 2)
+
+    def make(name: str, lease: Lease, job: Job) -> BackupHead:
+        made.append(((clock.now - START) / HOUR, job.is_extra))
+        return place.receive(name, rows(), lambda *_: None)
+
+    times = {"now": lambda: clock.now, "sleep": clock.sleep}
+    with pytest.raises(Ended):
+        Schedule(place, make, 2, report=print, archiver=Archiver(), **times).repeat(6 * HOUR)
+    assert made == [(0, False), (6, False), (7, True), (12, False)]
+    assert [name[15:17] for name in place.names()] == ["12", "13", "18"]
 
 
 def test_failures_are_said_and_tried_again(tmp_path: Path) -> None:
@@ -110,7 +129,7 @@ def test_a_backup_of_the_same_second_is_not_replaced(tmp_path: Path) -> None:
     location = location_of(str(tmp_path))
     for cluster_id in ("ab" * 16, "cd" * 16):
 
-        def make(name: str, lease: Lease, cluster_id: str = cluster_id) -> BackupHead:
+        def make(name: str, lease: Lease, job: Job, cluster_id: str = cluster_id) -> BackupHead:
             return location.receive(name, rows(9, cluster_id), lambda *_: None)
 
         Schedule(location, make, 1, report=print, now=lambda: START).once()

@@ -145,6 +145,16 @@ def test_only_what_has_changed_is_sent_and_stored(folder: Folder, graphs: list[R
     assert sorted(folder.path.iterdir()) == [folder.path / "blocks", same, changed]
 
 
+def test_blocks_that_only_another_folder_has(folder: Folder, tmp_path: Path) -> None:
+    machines = Machines(1)
+    machines.lead(1)
+    machines.done(machines.write("UNWIND range(1, 4500) AS x CREATE ({x: x})-[:R]->()"))
+    Folder(tmp_path / "other").back_up(machines.leader.database.view())
+    machines.done(machines.write("MATCH (n {x: 7}) SET n.x = 0 CREATE (n)-[:R]->(n)"))
+    root = machines.leader.database.view()
+    assert holds(folder.back_up(root), root)
+
+
 def test_space_comes_back_but_not_that_of_a_renamed_backup(
     folder: Folder, graphs: list[Root], tmp_path: Path
 ) -> None:

@@ -16,7 +16,7 @@ from machines import Machines
 from rayft.actors import limits
 from rayft.actors.auth.users import User, UserChange
 from rayft.actors.backup import log_archive
-from rayft.actors.backup.catalog import backup_heads, expired_files, log_heads
+from rayft.actors.backup.catalog import backup_outlines, log_heads
 from rayft.actors.backup.file_names import name_at
 from rayft.actors.backup.files import BackupRefused, inspect_backup
 from rayft.actors.backup.leases import Lease
@@ -31,6 +31,7 @@ from rayft.actors.backup.point_in_time import (
     spans_text,
     write_replayed,
 )
+from rayft.actors.backup.retention import Policy, decide_retention
 from rayft.actors.backup.saved import SavedBackup
 from rayft.actors.backup.schedule import Schedule
 from rayft.actors.backup.scratch import Scratch
@@ -45,6 +46,7 @@ from rayft.actors.state_machine.committed_entries import EntriesAsked, find_entr
 from rayft.actors.state_machine.log_archiving import LATE_SECONDS
 from rayft.actors.state_machine.log_commands import TransactionId, UsersChanged, encode_users, split
 from rayft.actors.storage.backup_file import BackupHead, LogPlace, write_graph
+from rayft.actors.storage.backup_manifest import Job
 from rayft.actors.storage.log_file import read_log_file
 from rayft.bolt.limits import RESULTS
 from rayft.bolt.packstream import unpack
@@ -103,7 +105,7 @@ class World:
         self.time += timedelta(seconds=1)
         names = []
 
-        def make(name: str, lease: Lease) -> BackupHead:
+        def make(name: str, lease: Lease, job: Job) -> BackupHead:
             replica = self.machines.servers[2].machine.replica
             index, term = replica.command_index, replica.applied_term
             created = self.time.replace(tzinfo=None).isoformat()
@@ -174,8 +176,9 @@ def test_any_moment_with_a_change_of_leader(world: World, monkeypatch: pytest.Mo
     # Of what is older than the oldest backup no log is kept.
     before = world.place.log_names()
     logs = log_heads(world.place).readable
-    heads = backup_heads(world.place).readable
-    for name in expired_files(heads, logs, backups[2], 1, logs[before[0]].cluster_id):
+    heads = backup_outlines(world.place).readable
+    policy = Policy(1, Job(archives_log=True), logs[before[0]].cluster_id)
+    for name in decide_retention(heads, logs, backups[2], policy).expired:
         world.place.remove(name)
     assert world.place.names() == backups[2:]
     assert 0 < len(world.place.log_names()) < len(before)

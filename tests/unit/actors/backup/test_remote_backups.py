@@ -95,6 +95,30 @@ def test_what_is_written_at_a_url_is_read_there(
     assert "word" not in "".join(capsys.readouterr())
 
 
+def test_a_bucket_without_the_right_to_delete(s3: str, cluster: list[str], capsys: Capture) -> None:
+    from moto.s3.exceptions import S3AccessDeniedError
+    from moto.s3.models import S3Backend
+
+    def deny(*_: Any, **__: Any) -> None:
+        raise S3AccessDeniedError
+
+    folder = f"{s3}/folder"
+    with pytest.MonkeyPatch.context() as patch:
+        patch.setattr(S3Backend, "delete_object", deny)
+        for target in (f"{s3}/friday.backup", folder, folder):
+            assert backup([target, *cluster]) == backup([target, "--verify"]) == 0
+        assert backup([folder, "--keep=1", *cluster]) == 0
+    said = capsys.readouterr().err
+    assert "could not be deleted" in said and "Nothing was done" not in said
+    location = location_of(folder)
+    assert len(location.names()) == 3
+    empty = ["rayft-20200101T000000Z.backup", "upload.backup", LOG]
+    for name in (*empty, "rayft-0123456789abcdef.lease"):
+        location.write(name, b"")
+    assert backup([folder, "--keep=1", "--self_contained", *cluster]) == 0
+    assert len(location.sizes().keys() - empty) == 1 and not location.sizes("blocks")
+
+
 def test_no_bucket_is_created(s3: str, cluster: list[str], capsys: Capture) -> None:
     for flags in (
         ["s3://mistyped/rayft", "--every=1h"],
