@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import time
 from collections.abc import Iterator
+from contextlib import nullcontext
 from datetime import UTC, datetime
 from pathlib import Path
 from typing import Any
@@ -185,7 +186,8 @@ def test_a_backup_of_a_release(file: Path, db: rayft.Database) -> None:
     db.query("CREATE DATABASE allowed")
     db.restore(file)
     assert len(values(db, "neo4j")) == nodes
-    with pytest.raises(rayft.QueryError, match="LightRAG"):
+    had_one_database = inspect_backup(file).format == 1
+    with pytest.raises(rayft.QueryError, match="LightRAG") if had_one_database else nullcontext():
         db.query("CREATE DATABASE `chunk-entity-relation` IF NOT EXISTS")
 
 
