@@ -5,7 +5,7 @@ PYTHON ?= python
 # How long what runs for a while does so.
 SECONDS ?= 60
 
-.PHONY: verify fix reference test slow libraries conformance differential restricted both-ways referee fuzz fuzz-bolt simulate mutations nemesis soak bad-neighbours hosts screenshots bench stored
+.PHONY: verify fix reference test slow libraries conformance differential restricted both-ways referee fuzz fuzz-bolt simulate life mutations nemesis soak bad-neighbours hosts screenshots bench stored
 
 verify:
 	$(PYTHON) -m ruff format --check .
@@ -100,6 +100,10 @@ FIRST ?= 0
 JOBS ?= 2
 simulate:
 	@$(PYTHON) -m tests.simulation --seeds $(SEEDS) --first $(FIRST) --jobs $(JOBS) $(WITNESS)
+
+# All features together against a plain model, for SEEDS lives of a cluster.
+life:
+	$(PYTHON) -m tests.life --seeds $(SEEDS) --first $(FIRST)
 
 # Known bugs, put in one at a time: the simulator must find each within 200 seeds.
 mutations:

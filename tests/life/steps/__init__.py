@@ -1,0 +1,1 @@
+"""The steps and checks of a life. Each module here is loaded."""
