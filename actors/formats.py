@@ -60,7 +60,9 @@ __all__ = [
     "DATABASES",
     "DEFAULT_LANGUAGE",
     "ELEMENT_IDS",
+    "IDENTITIES",
     "MEMORY_REPORTS",
+    "MERGE_CONFLICTS",
     "NEWEST",
     "OLDEST",
     "PROJECTIONS",
@@ -131,6 +133,11 @@ PROJECTIONS = 4
 CHECKPOINTS = 4
 # From here on a large write set may come in parts between other entries (``staging.py``).
 STAGED_WRITES = 4
+# From here on users have ids, roles keep their former names, homes follow their databases, and a
+# change names the user who has impersonated another (``auth/identities.py``).
+IDENTITIES = 5
+# From here on a leader describes the conflicts of a merge in full, and can let one side win.
+MERGE_CONFLICTS = 5
 # From here on a backup has a manifest, and users and branches can be saved and restored.
 BACKUP_MANIFESTS = 5
 # From here on the log and snapshots may say how far a standby is behind.

@@ -103,9 +103,10 @@ class Allowed:
 
 
 class Permissions:
-    """What the holder of some roles may do."""
+    """What the holder of some roles may do. With ``home_dropped``, no grant ON HOME counts."""
 
-    def __init__(self, roles: Sequence[Role]) -> None:
+    def __init__(self, roles: Sequence[Role], home_dropped: bool = False) -> None:
+        self._home_dropped = home_dropped
         self._roles = roles
         self._places = {place for role in roles for place in role.by_database}
         self._allowed: dict[tuple[int, bool], Allowed] = {}
@@ -145,7 +146,10 @@ class Permissions:
 
     def _sum(self, places: Collection[int]) -> Allowed:
         lists = (role.by_database.get(place, ()) for role in self._roles for place in places)
-        return Allowed(privilege for each in lists for privilege in each)
+        held = (privilege for each in lists for privilege in each)
+        if self._home_dropped:
+            return Allowed(each for each in held if each.denied or each.database != HOME_DATABASE)
+        return Allowed(held)
 
 
 def _covers(action: PrivilegeAction, names: Collection[str], name: str) -> bool:

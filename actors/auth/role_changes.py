@@ -108,7 +108,8 @@ def _create(change: CreateRole, users: Users, directory: Directory) -> UserChang
         if len(users.roles) >= ROLES_MAX:
             raise refused(f"There are already {ROLES_MAX} roles, which is the maximum")
     copied = () if change.original is None else role_named(users, change.original).privileges
-    created = RoleChange(change.name, _living(copied, directory))
+    former = users.roles[change.name].former_names if exists else ()
+    created = RoleChange(change.name, _living(copied, directory), former_names=former)
     if not exists:
         return UserChange(roles=(created,))
     return UserChange(_members(users, change.name), roles=(created,), dropped_roles=(change.name,))
@@ -122,9 +123,10 @@ def _rename(change: RenameRole, users: Users, directory: Directory) -> UserChang
     if change.new_name == change.name:
         return None
     _check_new_name(change.new_name, users)
+    former = tuple(name for name in (*role.former_names, change.name) if name != change.new_name)
     return UserChange(
         _members(users, change.name, change.new_name),
-        roles=(RoleChange(change.new_name, _living(role.privileges, directory)),),
+        roles=(RoleChange(change.new_name, _living(role.privileges, directory), (), former),),
         dropped_roles=(change.name,),
     )
 

@@ -58,12 +58,13 @@ class Privilege(Struct, frozen=True, array_like=True, gc=False):
     key: str = ""
 
 
-class RoleChange(Struct, frozen=True, array_like=True, gc=False):
+class RoleChange(Struct, frozen=True, array_like=True, gc=False, omit_defaults=True):
     """What one log entry adds to a role and removes from it. It creates a role that is missing."""
 
     name: str
     added: tuple[Privilege, ...] = ()
     removed: tuple[Privilege, ...] = ()
+    former_names: tuple[str, ...] = ()  # to add
 
 
 def encode_privileges(privileges: Iterable[Privilege]) -> str:
@@ -80,9 +81,15 @@ def decode_privileges(text: str) -> tuple[Privilege, ...]:
 
 
 class Role:
-    """The privileges of one role, in the order in which they were given. It never changes."""
+    """The privileges of one role, in the order in which they were given. It never changes.
 
-    def __init__(self, privileges: Iterable[Privilege] = ()) -> None:
+    A token that has one of the ``former_names`` gets the role's denials (``identities.py``).
+    """
+
+    def __init__(
+        self, privileges: Iterable[Privilege] = (), former_names: Iterable[str] = ()
+    ) -> None:
+        self.former_names = tuple(dict.fromkeys(former_names))
         self.privileges: Mapping[Privilege, None] = dict.fromkeys(privileges)
 
     @cached_property
@@ -102,7 +109,7 @@ class Role:
         privileges = dict(self.privileges)
         for privilege in change.removed:
             privileges.pop(privilege, None)
-        return Role([*privileges, *change.added])
+        return Role([*privileges, *change.added], (*self.former_names, *change.former_names))
 
 
 def _granted(*actions: PrivilegeAction) -> Role:

@@ -14,7 +14,7 @@ from collections.abc import Callable, Iterable, Mapping
 from dataclasses import asdict, dataclass, replace
 from typing import Any, TypeAlias, get_args
 
-from rayft.actors.auth import role_changes
+from rayft.actors.auth import identities, role_changes
 from rayft.actors.auth.passwords import is_hash
 from rayft.actors.auth.role_changes import RoleRequest, refused, role_named
 from rayft.actors.auth.roles import PUBLIC
@@ -190,18 +190,19 @@ _PRIVILEGES: Mapping[type[Any], PrivilegeAction] = {
 
 
 def decide(
-    change: Change, users: Users, directory: Directory, asker: User | None = None
+    change: Change, users: Users, directory: Directory, asker: User | None = None, unique: str = ""
 ) -> UserChange | None:
     """Decide a change that ``asker`` requests; ``None`` if it changes nothing.
 
+    ``unique`` is a random text for the id of a new user, and empty while the log cannot hold ids.
     Raises ``GraphError``: it is refused.
     """
-    decided = _decided(change, users, directory, asker)
+    decided = _decided(change, users, directory, asker, unique)
     if decided is None:
         return None
     after = users.changed(decided, 0)
     if after.roles_bytes > max(ROLES_BYTES_MAX, users.roles_bytes):
-        decided = _with_room(change, users, directory, asker)
+        decided = _with_room(change, users, directory, asker, unique)
         after = users.changed(decided, 0)
         if after.roles_bytes > ROLES_BYTES_MAX:
             raise refused(
@@ -217,19 +218,27 @@ def decide(
 
 
 def _decided(
-    change: Change, users: Users, directory: Directory, asker: User | None
+    change: Change, users: Users, directory: Directory, asker: User | None, unique: str
 ) -> UserChange | None:
     if isinstance(change, RoleRequest):
         return role_changes.DECIDERS[type(change)](change, users, directory)
-    return _DECIDERS[type(change)](change, users, asker)
+    decided = _DECIDERS[type(change)](change, users, asker)
+    if decided is None:
+        return None
+    if isinstance(change, RenameUser):
+        return identities.renamed(decided, users, has_ids=bool(unique))
+    is_new = isinstance(change, FirstAdministrator) and users.named(change.name) is None
+    if is_new or isinstance(change, CreateUser | DropUser):
+        return identities.replaced(decided, users, unique)
+    return decided
 
 
 def _with_room(
-    change: Change, users: Users, directory: Directory, asker: User | None
+    change: Change, users: Users, directory: Directory, asker: User | None, unique: str
 ) -> UserChange:
     """Decide a change together with the removal of all privileges on dropped databases."""
     removal = role_changes.without_dropped_databases(users, directory)
-    decided = _decided(change, users.changed(removal, 0), directory, asker) or UserChange()
+    decided = _decided(change, users.changed(removal, 0), directory, asker, unique) or UserChange()
     return replace(
         decided,
         users=(*(u for u in removal.users if u.name not in decided.dropped), *decided.users),
@@ -269,7 +278,7 @@ def _alter(change: AlterUser, users: Users, asker: User | None) -> UserChange | 
     if change.suspended is not None:
         after = replace(after, suspended=change.suspended)
     if change.home is not None:
-        after = replace(after, home=_checked_home(change.home))
+        after = replace(after, home=_checked_home(change.home), home_dropped=False)
     return UserChange((after,)) if after != before else None
 
 
@@ -308,8 +317,10 @@ def _first(change: FirstAdministrator, users: Users, asker: User | None) -> User
         return None
     before = users.named(change.name)
     roles = tuple(sorted({"admin", *(before.roles if before is not None else ())}))
-    home = "" if before is None else before.home
-    return UserChange((User(change.name, change.password, roles=roles, home=home),))
+    user = User(change.name, change.password, roles=roles)
+    if before is not None:
+        user = replace(user, home=before.home, id=before.id, home_dropped=before.home_dropped)
+    return UserChange((user,))
 
 
 def _own(change: OwnPassword, users: Users, asker: User | None) -> UserChange | None:

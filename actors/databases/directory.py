@@ -62,7 +62,7 @@ class DatabaseRecord(Struct, frozen=True, array_like=True, gc=False):
     # The other fields are those of a branch.
     parent: int | None = None  # the number of the database that it was forked from
     parent_names: tuple[str, ...] = ()  # which say whose home database the parent is
-    owner: str = ""  # the user who created it
+    owner: str = ""  # the ``User.identity`` of its creator
     expires_ms: int = 0  # since 1970; 0 for never
     key_scope: int = 0  # the earlier number under which its idempotency keys still count
 

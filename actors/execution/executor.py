@@ -141,7 +141,7 @@ class Executor:
         """Set the users as of a log index, and abort the transactions that have lost a right."""
         before = self.guard.users
         changed = users is not before
-        self.guard.set_users(users, index)
+        self.guard.set_users(users, index, self._directory)
         self.names_version += changed
         for transaction in self.transactions.all() if changed else ():
             request, database = transaction.request, transaction.database.record

@@ -22,7 +22,7 @@ from collections.abc import Callable, Iterable
 from rayft.actors.auth.permissions import Allowed, Permissions
 from rayft.actors.auth.roles import BUILT_IN
 from rayft.actors.auth.users import CLUSTER, NOBODY, User, Users
-from rayft.actors.databases.directory import DEFAULT_DATABASE, SYSTEM, DatabaseRecord
+from rayft.actors.databases.directory import DEFAULT_DATABASE, SYSTEM, DatabaseRecord, Directory
 from rayft.actors.errors import NotLeader
 from rayft.actors.execution.failures import terminated
 from rayft.actors.execution.needs import (
@@ -67,11 +67,21 @@ class _Admitted:
     Tokens and impersonations are checked anew with each request.
     """
 
-    def __init__(self, users: Users) -> None:
+    def __init__(self, users: Users, directory: Directory | None = None) -> None:
         self.users = users
+        self.directory = directory  # as of the same log index
         self.logins: set[int] = set()  # may send ``_OF_QUERIES``
         # By login and number of a database. An altered database has another record.
         self.allowed: dict[tuple[int, int], tuple[DatabaseRecord, Allowed]] = {}
+
+    def allowed_to(self, user: User, database: DatabaseRecord | None) -> Allowed:
+        """What a user may do in a database, by the names that it had in this state.
+
+        A database gets its new name a moment before the guard hears that homes have followed it.
+        """
+        if database is not None and self.directory is not None:
+            database = self.directory.numbered(database.number) or database
+        return _allowed(self.users.permissions(user), user, database)
 
     def in_database(self, request: Request, database: DatabaseRecord) -> Allowed | None:
         found = self.allowed.get((request.login, database.number))
@@ -97,10 +107,10 @@ class Guard:
         self._index = 0
         self._admitted = _Admitted(self.users)
 
-    def set_users(self, users: Users, index: int) -> None:
+    def set_users(self, users: Users, index: int, directory: Directory | None = None) -> None:
         """Replace the users and roles by those as of the log index ``index``."""
-        if users is not self.users:
-            self._admitted = _Admitted(users)
+        if users is not self.users or directory is not self._admitted.directory:
+            self._admitted = _Admitted(users, directory)
         self.users, self._index = users, index
 
     # ----------------------------------------------------------------- checks
@@ -177,7 +187,7 @@ class Guard:
         users = admitted.users
         user = self._user(request, users)
         _check_password(request, user)
-        allowed = _allowed(users.permissions(user), user, database)
+        allowed = admitted.allowed_to(user, database)
         if database is not SYSTEM:
             admitted.add(request, database, allowed)
             if (need, name) in allowed.passed:
@@ -293,6 +303,18 @@ class Guard:
         user = self.user(request)
         return "" if user is None else user.name
 
+    def identity(self, request: Request) -> str:
+        """What stands for a request's user as an owner; empty if the request has no user."""
+        user = self.user(request)
+        return "" if user is None else user.identity
+
+    def impersonator(self, request: Request) -> str | None:
+        """The name of the user who has logged on, if a request impersonates another one."""
+        if not request.impersonated:
+            return None
+        user = _logged_in(request, self.users)
+        return "" if user is None else user.name
+
     def user(self, request: Request) -> User | None:
         """The user of a request, without any check; None if it has none."""
         if request.impersonated:
@@ -330,12 +352,12 @@ class Guard:
 
     def _allowed(self, request: Request, database: DatabaseRecord | None) -> Allowed:
         """What a request's user may do; nothing if the request has no valid user."""
-        users = self.users
+        admitted = self._admitted
         try:
-            user = self._user(request, users)
+            user = self._user(request, admitted.users)
         except (GraphError, NotLeader):
             return _NOTHING
-        return _allowed(users.permissions(user), user, database)
+        return admitted.allowed_to(user, database)
 
     def _user(self, request: Request, users: Users) -> User:
         """The valid user of a request, which is not the cluster's own."""
@@ -385,7 +407,7 @@ def _logged_in(request: Request, users: Users) -> User | None:
     token = request.token_user
     if token is None:
         return users.logged_in(request.login)
-    return User(token.name, "", NOBODY, token.roles)
+    return users.of_token(token.name, token.roles)
 
 
 def _impersonated(name: str, asker: User | None, users: Users) -> User:
@@ -418,7 +440,7 @@ def _allowed(permissions: Permissions, user: User, database: DatabaseRecord | No
     if database.parent is None:
         return permissions.in_database(database.number, is_home)
     allowed = permissions.in_database(database.parent, is_home)
-    return allowed.in_own_branch if database.owner == user.name else allowed
+    return allowed.in_own_branch if database.owner == user.identity else allowed
 
 
 def _check_password(request: Request, user: User) -> None:
@@ -453,6 +475,11 @@ def _forbidden(needs: str, user: User, users: Users) -> GraphError:
         else " No user of this cluster is an administrator, who could grant roles. To create one, "
         "restart a server with --auth_administrator_file."
     )
+    if user.home_dropped and users.permissions(user).has_home_privileges:
+        advice += (
+            " The user's home database was dropped, so grants ON HOME do not hold until ALTER USER "
+            "... SET HOME DATABASE names one again."
+        )
     return GraphError(
         f"{needs}; '{user.name}' {has}. Nothing was done.{advice}", code=codes.FORBIDDEN
     )

@@ -372,7 +372,9 @@ class Dispatcher:
                 records = directory.branches_of(parent)
             seen = [record for record in records if self._executor.guard.may_see(request, record)]
             sizes = [_own_bytes(databases.get(record.number)) for record in seen]
-            return _packed(context, {"records": encode_records(seen), "bytes": sizes}, index)
+            name_of = self._executor.guard.users.name_of
+            shown = [structs.replace(record, owner=name_of(record.owner)) for record in seen]
+            return _packed(context, {"records": encode_records(shown), "bytes": sizes}, index)
 
         long = self._executor.scheduler.long
         self._read(context, lambda _, view: long(partial(answer, view.index), context))

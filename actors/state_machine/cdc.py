@@ -67,10 +67,10 @@ class ChangeStream:
         runtime = self._executor.runtime
         now = date_time_of(runtime.now())
         began = now - timedelta(seconds=max(0.0, runtime.clock() - began_at))
-        user = self._executor.guard.name(request)
+        guard = self._executor.guard
         mode = before.changes.mode
         metadata = ChangeMetadata(
-            user,
+            guard.name(request),
             self._server_id,
             mode,
             began,
@@ -78,6 +78,7 @@ class ChangeStream:
             _client_metadata(request) if isinstance(request, Begin) else {},
             getattr(request, "client_address", ""),
             getattr(request, "gateway_address", ""),
+            guard.impersonator(request) if self._replica.format >= formats.IDENTITIES else None,
         )
         format_4 = self._replica.format >= formats.CHANGE_METADATA
         write_set.capture = captured(before, write_set, metadata.values(format_4=format_4))

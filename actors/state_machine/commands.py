@@ -139,9 +139,10 @@ class CommandQueue:
         if isinstance(request, (Register, SetLanguage)):
             payload: bytes | None = engine_change(context, replica, executor.settings)
         else:
-            payload = users_change(context, replica, executor.guard)
-        if payload is None:
-            executor.reply(context, context.reply(Status.DONE, replica.applied_index))
+            payload = users_change(context, replica, executor.guard, self._host.new_id())
+        if not payload:
+            body = _UNCHANGED if payload is None else b""
+            executor.reply(context, context.reply(Status.DONE, replica.applied_index, body))
         else:
             self._writer.propose(payload, [done(context)])
 
@@ -151,7 +152,7 @@ class CommandQueue:
             str(UUID(self._host.new_id())),
             int(executor.runtime.time_of_day() * 1000),
             executor.settings.databases_max,
-            executor.guard.name(context.request),
+            executor.guard.identity(context.request),
         )
 
     def _change_databases(self, context: RequestContext, change: DatabaseChange) -> None:

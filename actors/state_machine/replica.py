@@ -26,6 +26,7 @@ from uuid import UUID
 from msgspec import structs
 
 from rayft.actors import formats
+from rayft.actors.auth.identities import moved_homes
 from rayft.actors.auth.users import Users
 from rayft.actors.databases.directory import FIRST, Directory, DirectoryChange
 from rayft.actors.errors import Outdated
@@ -308,6 +309,8 @@ class Replica:
         if change.as_of and change.stored and change.stored[0].parent is not None:
             parent = self._numbered(change.stored[0].parent)
             origin = self.pasts.root_at(parent.record, change.as_of, parent.view())
+        if self.format >= formats.IDENTITIES:
+            self.users = moved_homes(self.users, self.databases.directory, change)
         self.databases.change(change, origin)
         for record in change.stored:
             if bool(record.past_seconds) != (self.pasts.get(record.number) is not None):

@@ -31,11 +31,18 @@ __all__ = ["identity", "shown_users", "users_change"]
 _USERS_SINCE = 2  # the format (``formats.py``) that users came with
 
 
-def users_change(context: RequestContext, replica: Replica, guard: Guard) -> bytes | None:
-    """The log's command for a change of users or roles; None if it changes nothing."""
+def users_change(
+    context: RequestContext, replica: Replica, guard: Guard, unique: str
+) -> bytes | None:
+    """The log's command for a change of users or roles; None if it changes nothing.
+
+    ``unique`` is a random text. For a dry run that would change something, the command is empty.
+    """
     request, users = context.request, replica.users
     assert isinstance(request, (requests.ChangeUsers, requests.ChangeOwnPassword))
-    change = change_from(decode_parameters(request.change, DIALECTS[0]))
+    record = decode_parameters(request.change, DIALECTS[0])
+    is_dry_run = record.pop("dry_run", False)
+    change = change_from(record)
     if isinstance(change, OwnPassword) is not isinstance(request, requests.ChangeOwnPassword):
         raise ValueError("a change of users came by the wrong way")
     if request.impersonated:
@@ -46,12 +53,17 @@ def users_change(context: RequestContext, replica: Replica, guard: Guard) -> byt
         )
     for action in privileges_for(change):
         guard.require(request, action)
-    decided = decide(change, users, replica.databases.directory, users.logged_in(request.login))
+    asker, has_ids = users.logged_in(request.login), replica.format >= formats.IDENTITIES
+    decided = decide(change, users, replica.databases.directory, asker, unique if has_ids else "")
     if decided is None:
         return None
     formats.require(_USERS_SINCE, replica.format, "Users")
     if decided.needs_format_4:
         formats.require(formats.ROLES, replica.format, "Roles, privileges and home databases")
+    if any(role.former_names for role in decided.roles):
+        formats.require(formats.IDENTITIES, replica.format, "The new name of a role")
+    if is_dry_run:
+        return b""
     return log_commands.encode_users(UsersChanged(decided, transaction_id(context)))
 
 

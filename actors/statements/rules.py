@@ -86,7 +86,7 @@ RULES: Final[Mapping[type[c.Action], Rule]] = {
     c.RestartServer: replace(_OF_SERVERS, executor=ExecutedBy.ONE_SERVER),
     c.ShowRaftInfo: Rule(ExecutedBy.ONE_SERVER, Right.READ),
     c.ShowStorageInfo: Rule(ExecutedBy.ALL_SERVERS, Right.READ),
-    c.FreeMemory: Rule(ExecutedBy.ALL_SERVERS, OpenTo.USER),
+    c.FreeMemory: Rule(ExecutedBy.ALL_SERVERS, _P.SERVER_MANAGEMENT),
     c.ShowVersion: _FOR_EVERYBODY,
     c.CreateUser: replace(_DEFERRED, need=_P.CREATE_USER),
     c.AlterUser: replace(_DEFERRED, need=_P.ALTER_USER),
@@ -132,7 +132,7 @@ RULES: Final[Mapping[type[c.Action], Rule]] = {
     c.CreateBranch: replace(_DEFERRED, need=_P.BRANCH),
     c.ResetBranch: replace(_DEFERRED, need=_P.BRANCH),
     c.DropBranch: replace(_DEFERRED, need=_P.BRANCH),
-    c.MergeBranch: replace(_DEFERRED, need=Right.WRITE),
+    c.MergeBranch: replace(_DEFERRED, need=_P.BRANCH),  # and the privileges for its changes
     c.ShowBranchConflicts: Rule(ExecutedBy.LEADER, Right.READ),
     c.ShowBranches: Rule(ExecutedBy.LEADER, OpenTo.USER),
     c.ShowPast: Rule(ExecutedBy.LEADER, OpenTo.USER),

@@ -29,6 +29,7 @@ class Caller:
         self.router = router
         self.view = router.view
         self.client = client or Client(login=CLUSTER)
+        self.written_index = 0  # the log index of the last write, for the client's bookmark
         self._delivery = router.delivery
 
     async def write(self, request: Request) -> Reply:
@@ -37,7 +38,8 @@ class Caller:
         request.database = request.database or self.database
         answer = await self.router.run(self._delivery.write(self.client, request))
         self._delivery.database_names.clear()  # the request may have changed what a name means
-        return _checked(answer.reply)
+        self.written_index = _checked(answer.reply).index
+        return answer.reply
 
     async def read(self, request: StateRequest) -> Any:
         """Send a read request to the leader, or any server if allowed, and return its value."""

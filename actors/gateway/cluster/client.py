@@ -97,6 +97,7 @@ def connections_of(clients: dict[int, Client]) -> list[dict[str, Any]]:
             "connected": client.connected,
             "connector": client.connector,
             "user": client.login.name,
+            "login": client.login.number,
             "agent": client.agent,
             "gateway_address": client.gateway_address,
             "address": client.address,

@@ -10,7 +10,7 @@ import asyncio
 from datetime import UTC, datetime
 from typing import Any, Final
 
-from rayft.actors.gateway.cluster.client import close_clients, connections_of
+from rayft.actors.gateway.cluster.client import Client, close_clients, connections_of
 from rayft.actors.gateway.commands.clients import call_actor
 from rayft.actors.gateway.commands.context import Context
 from rayft.actors.gateway.commands.user_tables import own_name_unless_administrator
@@ -41,8 +41,15 @@ async def _visible(context: Context) -> dict[str, _Connection]:
         connection_name(gateway.key if gateway else caller.view.key, row["number"]): (row, gateway)
         for gateway, rows in gateways
         for row in rows or ()
-        if only_of in (None, row["user"])
+        if only_of is None or _is_own(row, only_of, caller.client)
     }
+
+
+def _is_own(row: dict[str, Any], name: str, client: Client) -> bool:
+    """Whether a connection is of a client's user, and not of an earlier user with that name."""
+    login = client.login.number
+    is_same = bool(client.impersonated) or row.get("login", login) == login  # older ones do not say
+    return is_same and row["user"] == name
 
 
 async def list_connections(context: Context) -> Rows:

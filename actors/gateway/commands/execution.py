@@ -9,6 +9,7 @@ from typing import Any, Final
 
 from msgspec import structs
 
+from rayft.actors.bookmarks import bookmark_of
 from rayft.actors.gateway.cluster.caller import Caller
 from rayft.actors.gateway.cluster.steps import ServerLost
 from rayft.actors.gateway.commands import (
@@ -103,16 +104,27 @@ async def _execute(context: Context) -> Reply | requests.Statement:
     reply = partial(
         table_reply, dialect=dialect, qid=statement.qid, database=context.step.shown_database
     )
+    summary = _summary(context)
     if table is None:
-        return reply(([], []), more=_SYSTEM_UPDATE)
+        return reply(([], []), more=summary | _SYSTEM_UPDATE)
     shown = SHOWN_COLUMNS["databases"] if isinstance(action, c.ShowDatabases) else ()
     table = await select(command.selection, table, context.parameters, shown)
     if command.name == "SHOW DATABASE" and action == c.ShowDatabases() and not command.selection:
         table = current_database.with_current(table, context.step.shown_database)
     if command.mode is Mode.RUN:
-        return reply(table)
+        return reply(table, more=summary)
     rows = table[1] if command.mode is Mode.PROFILE else []
-    return reply((table[0], rows), more=plan_summary(command, table))
+    return reply((table[0], rows), more=summary | plan_summary(command, table))
+
+
+def _summary(context: Context) -> dict[str, Any]:
+    """The type and the bookmark of a command that has been executed, if it is one that writes."""
+    summary = {}
+    if any(rule.transaction is InTransaction.DEFERRED for rule in rules_of(context.step.command)):
+        summary["type"] = "s"
+    if context.caller.written_index and not context.step.explicit:  # or COMMIT gives it
+        summary["bookmark"] = bookmark_of(context.caller.written_index)
+    return summary
 
 
 def _check_place(step: Execute, rule: Rule) -> None:

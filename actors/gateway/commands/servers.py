@@ -3,7 +3,6 @@
 from __future__ import annotations
 
 import asyncio
-from contextlib import suppress
 from typing import Any, Final, get_args
 
 from rayft.actors import limits
@@ -22,7 +21,12 @@ from rayft.graph.errors import GraphError
 __all__ = ["FUNCTIONS", "administer", "ask_all"]
 
 
-async def ask_all(caller: Caller, request: type[requests.Request], **fields: Any) -> dict[int, Any]:
+async def ask_all(
+    caller: Caller,
+    request: type[requests.Request],
+    seconds: float = limits.INFORMATION_SECONDS_MAX,
+    **fields: Any,
+) -> dict[int, Any]:
     """Send a request to all servers, and return each answer; None if silent or too old.
 
     Raises ``GraphError`` if the client may not ask.
@@ -30,7 +34,7 @@ async def ask_all(caller: Caller, request: type[requests.Request], **fields: Any
 
     async def ask(server: int) -> Any:
         try:
-            return await caller.ask(server, request(**fields))
+            return await caller.ask(server, request(**fields), seconds)
         except (ServerLost, TimeoutError):
             return None
         except GraphError as error:
@@ -91,13 +95,7 @@ async def _storage_info(context: Context, action: c.ShowStorageInfo) -> Table:
 
 async def _free_memory(context: Context, action: c.FreeMemory) -> Table:
     """Execute FREE MEMORY on all servers but those that are down or too old to know it."""
-    caller = context.caller
-
-    async def free(server: int) -> None:
-        with suppress(ServerLost, TimeoutError, GraphError):
-            await caller.ask(server, requests.FreeMemory(), limits.ADMINISTRATION_SECONDS_MAX)
-
-    await asyncio.gather(*map(free, sorted(caller.view.servers)))
+    await ask_all(context.caller, requests.FreeMemory, limits.ADMINISTRATION_SECONDS_MAX)
     return [], []
 
 

@@ -8,7 +8,6 @@ from __future__ import annotations
 
 from contextlib import suppress
 from dataclasses import replace
-from functools import partial
 from typing import Any, Final
 
 from rayft.actors import formats
@@ -18,11 +17,13 @@ from rayft.actors.auth.password_worker import hash_aside, matches_aside
 from rayft.actors.auth.passwords import PASSWORD_BYTES_MAX, is_allowed, is_own_hash
 from rayft.actors.auth.role_changes import refused
 from rayft.actors.auth.user_changes import Change, change_record, is_new_in_format_4
-from rayft.actors.errors import OLDER
+from rayft.actors.errors import OLDER, NotDone, OutcomeUnknown
 from rayft.actors.gateway.cluster.caller import Caller
 from rayft.actors.gateway.commands.context import Context
 from rayft.actors.gateway.commands.servers import ask_all
+from rayft.actors.gateway.commands.tables import Table
 from rayft.actors.rpc import requests
+from rayft.actors.rpc.replies import Reply
 from rayft.bolt import status as codes
 from rayft.bolt.packer import Packer
 from rayft.graph.cypher.syntax import commands as c
@@ -33,8 +34,35 @@ __all__ = ["FUNCTIONS", "catch_up"]
 _PACKER = Packer()
 
 
-async def _change_users(context: Context, action: c.Action) -> None:
-    await context.apply(partial(_send, context.caller, await _change(context, action)))
+async def _change_users(context: Context, action: c.Action) -> Table | None:
+    return await _apply(context, await _change(context, action))
+
+
+async def _apply(context: Context, change: Change) -> Table | None:
+    """Make a change, now or at COMMIT. Returns a table without rows if it has no effect."""
+    has_effect = context.step.held is None or await _would_have_effect(context.caller, change)
+
+    async def send() -> int:
+        nonlocal has_effect
+        reply = await _send(context.caller, change)
+        has_effect = not reply.body
+        return reply.index
+
+    await context.apply(send)
+    return None if has_effect else ([], [])
+
+
+async def _would_have_effect(caller: Caller, change: Change) -> bool:
+    """Ask the leader for a dry run, since a statement's summary is sent before its COMMIT."""
+    leader = caller.view.serving_leader
+    is_known = leader and caller.view.has_format(leader, formats.IDENTITIES)
+    if not is_known or isinstance(change, changes.OwnPassword):
+        return True
+    packed = _PACKER.pack(change_record(change) | {"dry_run": True})
+    try:
+        return not (await caller.write(requests.ChangeUsers(change=packed))).body
+    except (GraphError, NotDone, OutcomeUnknown):
+        return True  # COMMIT reports what is wrong
 
 
 async def _change(context: Context, action: c.Action) -> Change:
@@ -72,8 +100,8 @@ async def _change(context: Context, action: c.Action) -> Change:
     return kind(tuple(map(string, action.roles)), tuple(map(string, action.users)))
 
 
-async def _change_roles(context: Context, action: c.Action) -> None:
-    await context.apply(partial(_send, context.caller, _role_change(context, action)))
+async def _change_roles(context: Context, action: c.Action) -> Table | None:
+    return await _apply(context, _role_change(context, action))
 
 
 def _role_change(context: Context, action: c.Action) -> Change:
@@ -141,8 +169,8 @@ async def _check_old(caller: Caller, old: str, new: str) -> None:
         raise refused("The new password must differ from the old one")
 
 
-async def _send(caller: Caller, change: Change) -> int:
-    """Have the leader change users, and return the log index of the change."""
+async def _send(caller: Caller, change: Change) -> Reply:
+    """Have the leader change users. Its reply has a body if nothing has changed."""
     leader = caller.view.serving_leader
     if is_new_in_format_4(change) and leader and not caller.view.has_format(leader, formats.ROLES):
         raise GraphError(OLDER, code=codes.DATABASE_UNAVAILABLE)
@@ -154,7 +182,7 @@ async def _send(caller: Caller, change: Change) -> int:
         # The connection goes on with the new password, whose login is the index of its entry.
         caller.client.login = replace(login, number=reply.index)
     await catch_up(caller, reply.index)
-    return reply.index
+    return reply
 
 
 def _sets_password_of(change: Change, name: str) -> bool:

@@ -441,12 +441,14 @@ class Session:
             raise RequestFailed(codes.REQUEST_INVALID, error_texts.BEGUN_ALREADY)
         if keyword != "BEGIN" and self._transaction is None:
             raise RequestFailed(codes.TRANSACTION_NOT_FOUND, error_texts.NOT_BEGUN.format(keyword))
+        index = 0
         if keyword == "BEGIN":
             self._open(request.extra, autocommit=False)
         else:
-            yield from self._end_transaction(commit=keyword == "COMMIT")
+            index = yield from self._end_transaction(commit=keyword == "COMMIT")
+        summary = {"bookmark": bookmark_of(index)} if index else None
         name = known_name(self._delivery, self.client, self._database)
-        return Result(table_reply(([], []), self.connection.dialect, request.qid, name))
+        return Result(table_reply(([], []), self.connection.dialect, request.qid, name, summary))
 
     def _pull(self, request: bolt.Pull) -> Steps[None]:
         reply = yield from self._fetch(request.qid, request.n)

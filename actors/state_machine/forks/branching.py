@@ -153,18 +153,21 @@ class Branching:
         branch: DatabaseRecord | None,
     ) -> None:
         guard = self._executor.guard
-        if isinstance(change, MergeBranch | BranchConflicts):
-            right = Right.WRITE if isinstance(change, MergeBranch) else Right.READ
-            guard.authorize(request, parent, right)
+        if isinstance(change, BranchConflicts):
+            guard.authorize(request, parent, Right.READ)
             return
-        is_creation = isinstance(change, CreateBranch)
+        if isinstance(change, DropBranch) and guard.may(request, _P.DROP_DATABASE):
+            return
+        if isinstance(change, MergeBranch):  # it ends in a reset, and so needs all that follows
+            guard.authorize(request, parent, Right.WRITE)
+        guard.authorize(request, parent, _P.BRANCH)
         discards = not isinstance(change, CreateBranch) or change.if_taken is IfTaken.REPLACE
-        is_foreign = branch is not None and branch.owner != guard.name(request)
-        if discards and is_foreign:
+        if branch is None or not discards:
+            return
+        is_frozen = branch.read_only and isinstance(change, DropBranch)
+        if is_frozen or branch.owner != guard.identity(request):
             guard.require(request, _P.DROP_DATABASE)
-        may_drop = isinstance(change, DropBranch) and guard.may(request, _P.DROP_DATABASE)
-        if is_creation or not may_drop:
-            guard.authorize(request, parent, _P.BRANCH)
+        self._replica.databases.named(branch.name).check_not_read_only()
 
     def _check_parent(self, parent: Database) -> None:
         """Raise ``GraphError`` unless a branch can begin from a database now."""
@@ -192,6 +195,8 @@ class Branching:
         parent, replica = branch.parent, self._replica
         assert parent is not None, "it is a branch"
         applies = isinstance(change, MergeBranch)
+        if not branch.is_available:
+            raise branch.unavailable()
         if applies:
             parent.check_writable()
         replica.take_lead(branch)

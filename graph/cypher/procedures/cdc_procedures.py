@@ -92,7 +92,7 @@ def _metadata(root: Root, name: str, values: list[Any]) -> dict[str, Any]:
     found = ChangeMetadata.of(values)
     return {
         "executingUser": found.user,
-        "authenticatedUser": found.user,
+        "authenticatedUser": found.user if found.impersonator is None else found.impersonator,
         "captureMode": found.mode,
         "connectionType": "bolt",
         "connectionClient": found.client_address or None,

@@ -2,6 +2,7 @@
 
 The log holds it as a list of property values. Format 3 has six of them, with the maps and lists of
 the client's metadata as text. Format 4 adds the addresses, and keeps maps and lists as they are.
+Format 5 adds the user who has logged on, if that one impersonates another.
 """
 
 from __future__ import annotations
@@ -35,13 +36,15 @@ class ChangeMetadata:
     client_metadata: Mapping[str, Any]
     client_address: str = ""
     gateway_address: str = ""
+    impersonator: str | None = None
 
     def values(self, *, format_4: bool) -> list[Any]:
         """Encode the metadata for the log. Without ``format_4``, format 3 can read it."""
         common = [self.user, self.server, self.mode, self.started, self.committed]
         if format_4:
             flat = list(_flattened(dict(self.client_metadata)))
-            return [*common, flat, self.client_address, self.gateway_address]
+            last = [] if self.impersonator is None else [self.impersonator]
+            return [*common, flat, self.client_address, self.gateway_address, *last]
         pairs: list[Any] = []
         for name, value in self.client_metadata.items():
             pairs += (name, str(value) if isinstance(value, (dict, list)) else value)
@@ -49,11 +52,11 @@ class ChangeMetadata:
 
     @staticmethod
     def of(values: list[Any]) -> ChangeMetadata:
-        """Decode the metadata from a list of either format."""
-        user, server, mode, started, committed, flat, *addresses = values
+        """Decode the metadata from a list of any format."""
+        user, server, mode, started, committed, flat, *later = values
         items = iter(flat)
-        own = _nested(items) if addresses else dict(zip(items, items, strict=True))
-        return ChangeMetadata(user, server, mode, started, committed, own, *addresses[:2])
+        own = _nested(items) if later else dict(zip(items, items, strict=True))
+        return ChangeMetadata(user, server, mode, started, committed, own, *later[:3])
 
 
 def _flattened(value: Any) -> Iterator[Any]:

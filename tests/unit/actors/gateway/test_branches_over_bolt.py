@@ -115,6 +115,8 @@ def test_the_privilege_allows_writes_in_own_branches_alone(site: Site) -> None:
     )
 
     site.user("clerk", *READS, "NAME MANAGEMENT ON DATABASE shop", "DELETE ON GRAPH shop")
+    for privilege in (BRANCHES, "DROP DATABASE ON DBMS"):
+        site.ask("ada", f"GRANT {privilege} TO clerk")
     for privilege in (
         "CREATE INDEX ON DATABASE shop",
         "CREATE ON GRAPH shop NODES Page",
