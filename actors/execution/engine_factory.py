@@ -11,6 +11,7 @@ from __future__ import annotations
 import threading
 import traceback
 from collections.abc import Callable, Iterator, Mapping
+from functools import partial
 from typing import Any
 
 from rayft.actors.execution.csv_sources.downloads import Downloads
@@ -23,12 +24,14 @@ from rayft.graph.cypher.procedures.load_csv import load_csv
 from rayft.graph.cypher.procedures.procedures import Procedure, Procedures, components
 from rayft.graph.cypher.procedures.user_functions import (
     describe_function,
+    error_text,
     user_function,
     user_procedure,
 )
-from rayft.graph.cypher.runtime.budget import Budget, QueryLimits
+from rayft.graph.cypher.runtime.budget import Budget
 from rayft.graph.engine import Engine, Transaction
 from rayft.graph.errors import GraphError
+from rayft.graph.rights import FUNCTION_SUFFIX, Right
 from rayft.graph.storage.store import Root
 
 __all__ = ["FORBIDDEN", "GraphReader", "NewEngine", "library_engine"]
@@ -43,6 +46,7 @@ FORBIDDEN = (
 )
 _WATCHDOG = Watchdog()
 _END = object()
+_Batches = Iterator[list[dict[str, Any]]]
 
 
 class GraphReader:
@@ -51,14 +55,25 @@ class GraphReader:
     The queries have the rights of the user who called the procedure.
     """
 
-    __slots__ = ("_run",)
+    __slots__ = ("_left", "_run")
 
-    def __init__(self, run: Callable[[str, dict[str, Any]], Iterator[dict[str, Any]]]) -> None:
+    def __init__(self, run: Callable[[str, dict[str, Any]], _Batches]) -> None:
         self._run = run
+        # Queries that the user's code has left. To free one runs the engine's code.
+        self._left: list[_Batches] = []
 
     def query(self, text: str, /, **parameters: Any) -> Iterator[dict[str, Any]]:
         """Run a read query, and yield its rows as dictionaries. Raises ``GraphError``."""
-        return self._run(text, parameters)
+        batches = self._run(text, parameters)
+        try:
+            while (rows := _WATCHDOG.unwatched(partial(self._next, batches))) is not None:
+                yield from rows
+        finally:
+            self._left.append(batches)
+
+    def _next(self, batches: _Batches) -> list[dict[str, Any]] | None:
+        self._left.clear()
+        return next(batches, None)
 
 
 def library_engine(
@@ -76,7 +91,7 @@ def library_engine(
 
     def reader(root: Root, budget: Budget) -> GraphReader:
         return GraphReader(
-            lambda text, values: _read(engine, root, budget, surroundings(), text, values)
+            lambda text, values: _read(engine, root, budget, surroundings, text, values)
         )
 
     for record in registrations.values():
@@ -174,10 +189,10 @@ def _guarded(name: str, check: Callable[[], None], call: Callable[[], Any]) -> A
         return _WATCHDOG.run(check, call)
     except GraphError:
         raise
-    except Exception as error:
+    except BaseException as error:  # SystemExit or CancelledError would end the server's thread
         last = traceback.extract_tb(error.__traceback__)[-1]
         raise GraphError(
-            f"`{name}` failed: {type(error).__name__}: {error} (line {last.lineno} of {last.name})",
+            f"`{name}` failed: {error_text(error)} (line {last.lineno} of {last.name})",
             code=CALL_FAILED,
         ) from error
 
@@ -186,19 +201,16 @@ def _read(
     engine: Engine,
     root: Root,
     budget: Budget,
-    surroundings: dict[str, Any],
+    surroundings: Callable[[], dict[str, Any]],
     text: str,
     parameters: dict[str, Any],
-) -> Iterator[dict[str, Any]]:
-    def cancelled() -> bool:
-        budget.check()  # raises
-        return False
-
-    limits = QueryLimits(
-        cancelled=cancelled, authorize=budget.require, caller=lambda _: budget.caller
-    )
-    transaction = Transaction(engine, root, None, read_only=True, limits=limits, **surroundings)
-    result = transaction.run(engine.prepare(text), parameters)
-    for count, columns in result.chunks():
-        for row in range(count):
-            yield {name: column[row] for name, column in zip(result.fields, columns, strict=True)}
+) -> _Batches:
+    prepared = engine.prepare(text)
+    for name in prepared.shape.analysed.functions:
+        budget.require(Right.READ, name + FUNCTION_SUFFIX)
+    with budget.nested() as limits:
+        world = surroundings()
+        transaction = Transaction(engine, root, None, read_only=True, limits=limits, **world)
+        result = transaction.run(prepared, parameters)
+        for _, columns in result.chunks():
+            yield [dict(zip(result.fields, row, strict=True)) for row in zip(*columns, strict=True)]

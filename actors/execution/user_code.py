@@ -67,7 +67,7 @@ class Registration:
             )
         try:
             function: Callable[..., Any] = pickled_names.loads(self.code)
-        except Exception as error:  # most of all a module that is not installed here
+        except BaseException as error:  # most of all a module that is not installed here
             raise GraphError(
                 f"`{self.name}` cannot be loaded on this server: {type(error).__name__}: {error}"
             ) from error

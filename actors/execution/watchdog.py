@@ -6,6 +6,9 @@ own thread looks at the budget of every watched call, some times a second, and l
 whose budget says so. A call of C code that does not return (``time.sleep``) is not reached until it
 does.
 
+The engine is not written to survive an exception at any instruction. So a call is off the list
+while it is back in the engine (``unwatched``), which checks the limits itself.
+
 The exception may come when the foreign code has just ended, so ``run`` expects it at every step of
 its own until it has taken the call off the list, which also takes back what is on its way. It could
 be hit once more while it deals with the first one; therefore the next one, for code that has caught
@@ -45,7 +48,6 @@ class _TakenBack(BaseException):
 @dataclass(slots=True, eq=False)
 class _Watched:
     check: Callable[[], None]
-    outer: _Watched | None  # foreign code may call a query that calls foreign code
     frame: FrameType  # of ``run``
     reason: Exception | None = None
     raised_at: float = -AGAIN_SECONDS
@@ -63,7 +65,7 @@ class Watchdog:
     def run(self, check: Callable[[], None], call: Callable[[], T]) -> T:
         """Run ``call``, and interrupt it with the error that ``check`` raises, if any."""
         me = threading.get_ident()
-        watched = _Watched(check, self._calls.get(me), sys._getframe())
+        watched = _Watched(check, sys._getframe())
         try:
             try:
                 self._watch(me, watched)
@@ -76,20 +78,34 @@ class Watchdog:
                 raise  # it is for a call around this one
             raise watched.reason from None
 
+    def unwatched(self, call: Callable[[], T]) -> T:
+        """Run the server's own code for the watched code of this thread, without interruptions."""
+        me = threading.get_ident()
+        watched = self._calls.get(me)
+        if watched is None:
+            return call()
+        try:
+            self._release(me, watched)
+            try:
+                watched.check()
+            except Exception as reason:  # a loop around a failing query is hardly ever watched
+                watched.reason = reason
+                raise _Stopped from None
+            return call()
+        finally:
+            self._watch(me, watched)
+
     def _watch(self, me: int, watched: _Watched) -> None:
         with self._lock:
             self._calls[me] = watched
             if self._thread is None:
                 self._thread = threading.Thread(target=self._look, name="watchdog", daemon=True)
                 self._thread.start()
-        self._begun.set()
+            self._begun.set()  # under the lock, so that no exception lands inside of it
 
     def _release(self, me: int, watched: _Watched) -> None:
         with self._lock:
-            if watched.outer is None:
-                self._calls.pop(me, None)
-            else:
-                self._calls[me] = watched.outer
+            self._calls.pop(me, None)
             if watched.reason is not None:  # it may be on its way
                 _take_back(me)
 

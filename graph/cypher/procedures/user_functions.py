@@ -30,6 +30,7 @@ from rayft.graph.values.vector import Chunk
 __all__ = [
     "cypher_value",
     "describe_function",
+    "error_text",
     "user_function",
     "user_procedure",
     "with_user_functions",
@@ -172,12 +173,31 @@ def _function_row(description: Description, columns: Sequence[str]) -> tuple[Any
     return tuple(values.get(column) for column in columns)
 
 
-def cypher_value(name: str, value: Any, depth: int = _DEPTH_MAX) -> Any:
+def error_text(error: BaseException) -> str:
+    """The class and message of what a user's code has raised, also if its ``__str__`` fails."""
+    try:
+        return f"{type(error).__name__}: {error}"
+    except BaseException:
+        return type(error).__name__
+
+
+def cypher_value(name: str, value: Any) -> Any:
     """What the code of ``name`` gave, as a value of the engine.
 
     Raises:
         CypherTypeError: it is none.
     """
+    try:
+        return _converted(name, value, _DEPTH_MAX)
+    except CypherTypeError:
+        raise
+    except BaseException as error:  # the value's methods are the user's code
+        raise CypherTypeError(
+            f"`{name}` gave a value that cannot be read: {error_text(error)}"
+        ) from error
+
+
+def _converted(name: str, value: Any, depth: int) -> Any:
     if isinstance(value, _PLAIN):
         return value
     if isinstance(value, int) and value in _INTEGERS:
@@ -187,13 +207,13 @@ def cypher_value(name: str, value: Any, depth: int = _DEPTH_MAX) -> Any:
     if isinstance(value, Relationship):
         return RelationshipRef(value.id)
     if depth and isinstance(value, (list, tuple)):
-        return [cypher_value(name, item, depth - 1) for item in value]
+        return [_converted(name, item, depth - 1) for item in value]
     if depth and isinstance(value, Mapping) and all(isinstance(key, str) for key in value):
-        return {key: cypher_value(name, item, depth - 1) for key, item in value.items()}
+        return {key: _converted(name, item, depth - 1) for key, item in value.items()}
     if hasattr(value, "tolist"):  # NumPy's arrays and numbers
         plain = value.tolist()
         if type(plain) is not type(value):
-            return cypher_value(name, plain, depth)
+            return _converted(name, plain, depth)
     raise CypherTypeError(
         f"`{name}` gave a value that Cypher does not know: {type(value).__name__}. Known are null, "
         "booleans, integers of 64 bits, floats, strings, bytes, lists, maps with string keys, "

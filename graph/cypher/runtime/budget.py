@@ -17,7 +17,7 @@ holds in steps of a MiB, and now and then as it runs, so a small statement never
 from __future__ import annotations
 
 from collections.abc import Callable, Iterator
-from contextlib import contextmanager
+from contextlib import ExitStack, contextmanager
 from math import inf
 from typing import Any, NamedTuple, Protocol
 
@@ -216,6 +216,27 @@ class Budget:
         finally:
             self.loan.reserve(0)
 
+    @contextmanager
+    def nested(self) -> Iterator[QueryLimits]:
+        """The limits for a read within this statement, which counts its memory until it ends."""
+
+        def cancelled() -> bool:
+            self.check()  # raises
+            return False
+
+        memory = _NestedMemory(self)
+        try:
+            yield QueryLimits(
+                cancelled=cancelled,
+                memory_bytes_max=self._max,
+                authorize=self.require,
+                memory=memory,
+                caller=lambda _: self.caller,
+            )
+        finally:
+            self.used_bytes -= memory.held_bytes
+            memory.outer = None
+
     def admit(self, growth_bytes: int) -> None:
         """Count a write that adds so much to the graph. Raises ``GraphError`` without room."""
         if self._memory is not None and growth_bytes:
@@ -294,6 +315,30 @@ class Budget:
         self.used_bytes -= size_bytes
         if self._reported - self.used_bytes > _REPORT_BYTES:
             self._report()
+
+
+class _NestedMemory:
+    """A statement's budget as the shared memory, and the loan, of one read within it."""
+
+    def __init__(self, outer: Budget) -> None:
+        self.outer: Budget | None = outer  # None once the read has ended
+        self.refusing = False
+        self.admit: Callable[[int], None] = outer.admit
+        self.held_bytes = 0
+        self._reserved = ExitStack()
+
+    def borrow(self, owner: object, /) -> Loan:
+        return self
+
+    def resize(self, size_bytes: int, /) -> None:
+        if self.outer is not None:
+            more, self.held_bytes = size_bytes - self.held_bytes, size_bytes
+            self.outer._count(more)
+
+    def reserve(self, size_bytes: int, /) -> None:
+        self._reserved.close()
+        if self.outer is not None and size_bytes:
+            self._reserved.enter_context(self.outer.reserving(size_bytes))
 
 
 def vector_bytes(vector: Vector) -> int:

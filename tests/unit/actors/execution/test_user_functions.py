@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import asyncio
 import itertools
 import random
 import subprocess
@@ -16,6 +17,8 @@ import pytest
 from machines import Machines, OneMachine
 
 from rayft.actors.auth.users import User, Users
+from rayft.actors.execution import engine_factory
+from rayft.actors.execution import watchdog as watchdog_module
 from rayft.actors.execution.engine_factory import CALL_FAILED, FORBIDDEN, GraphReader
 from rayft.actors.execution.query_settings import QuerySettings
 from rayft.actors.execution.user_code import make_registration, read_registration
@@ -32,8 +35,8 @@ from rayft.actors.state_machine.log_commands import (
 from rayft.bolt import status as codes
 from rayft.bolt.records import decode_records
 from rayft.graph.cypher.procedures.user_functions import user_procedure
-from rayft.graph.engine import Engine, QueryLimits
-from rayft.graph.errors import CorruptionError
+from rayft.graph.engine import Engine, QueryLimits, Transaction
+from rayft.graph.errors import CorruptionError, GraphError, LimitError
 from rayft.graph.storage.store import Root
 from tests.make_request import Autocommit
 
@@ -308,7 +311,7 @@ def test_the_watchdog_lets_go_of_what_is_over() -> None:
         return sys._getframe()
 
     watchdog = Watchdog()
-    watchdog._calls[threading.get_ident()] = _Watched(late, None, ended())
+    watchdog._calls[threading.get_ident()] = _Watched(late, ended())
     watchdog.look(0.0)
     assert watchdog._calls == {}
 
@@ -353,3 +356,86 @@ def test_a_restricted_function_waits_until_all_servers_check_its_right() -> None
     refused = cluster.change(*make_registration(treble, None, None, "administer"))
     assert b"a server of this cluster runs an older version" in refused.body
     assert cluster.register(treble).status is Status.DONE
+
+
+def _run_with(function: Callable[..., Any], query: str, **limits: Any) -> list[Any]:
+    world: dict[str, Any] = {"now": 0, "random": random.Random(0)}
+    registered = dict([make_registration(function, "f", None)])
+    settings = QuerySettings(user_functions=True)
+    engine = engine_factory.library_engine(registered, settings, lambda: world)
+    transaction = Transaction(engine, Root.empty(), None, limits=QueryLimits(**limits), **world)
+    return transaction.run(engine.prepare(query)).rows()
+
+
+@pytest.mark.parametrize("kind", [SystemExit, asyncio.CancelledError, GeneratorExit])
+def test_nothing_that_users_code_raises_leaves_the_engine(kind: type[BaseException]) -> None:
+    def leave(*_: Any) -> Any:
+        raise kind
+
+    class Leaving(Exception):
+        __str__ = tolist = leave
+
+        def __reduce__(self) -> Any:
+            return leave, ()
+
+    def procedure() -> Iterator[int]:
+        yield 1
+        leave()
+
+    def unprintable() -> None:
+        raise Leaving
+
+    unloadable = Leaving()
+    for function in (leave, procedure, unprintable, lambda: Leaving(), lambda: unloadable):
+        with pytest.raises(BaseException) as raised:
+            _run_with(function, "CALL f()" if function is procedure else "RETURN f()")
+        assert isinstance(raised.value, GraphError)
+        assert "`f`" in str(raised.value)
+
+
+def test_the_queries_of_a_procedure_share_its_limit_on_memory() -> None:
+    def sorts(graph: GraphReader, rows: int, queries: int, keep: bool) -> Iterator[int]:
+        results = []
+        for _ in range(queries):
+            results.append(graph.query("UNWIND range(1, $n) AS i RETURN i ORDER BY -i", n=rows))
+            yield next(results[-1] if keep else results.pop())["i"]
+
+    assert len(_run_with(sorts, "CALL f(100000, 20, false)", memory_bytes_max=12 << 20)) == 20
+    for query in ("CALL f(2000000, 1, false)", "CALL f(100000, 20, true)"):
+        with pytest.raises(LimitError, match=f"memory budget of {12 << 20}"):
+            _run_with(sorts, query, memory_bytes_max=12 << 20)
+
+
+def test_the_queries_of_a_procedure_call_only_what_the_user_may() -> None:
+    def indirect(graph: GraphReader) -> Iterator[Any]:
+        yield from graph.query("RETURN apoc.coll.sum([1])")
+
+    asked: list[str] = []
+    _run_with(indirect, "CALL f()", authorize=lambda _, name: asked.append(name))
+    assert "apoc.coll.sum()" in asked
+
+
+def test_the_watchdog_raises_nothing_inside_the_engine(monkeypatch: pytest.MonkeyPatch) -> None:
+    """The statement is cancelled within ``graph.query``, and the watchdog looks just then."""
+
+    def stubborn(graph: GraphReader) -> Iterator[Any]:
+        for _ in range(100):
+            try:
+                yield from graph.query("CALL db.ping()")
+            except Exception:
+                continue
+
+    def authorize(_: Any, name: str) -> None:
+        if name == "db.ping":
+            before = len(raised)
+            cancelled.set()
+            engine_factory._WATCHDOG.look(time.monotonic())
+            inside.append(len(raised) - before)
+
+    cancelled = threading.Event()
+    raised: list[Any] = []
+    inside: list[int] = []
+    monkeypatch.setattr(watchdog_module, "_raise_in", lambda *call: raised.append(call))
+    with pytest.raises(LimitError, match="terminated"):
+        _run_with(stubborn, "CALL f()", authorize=authorize, cancelled=cancelled.is_set)
+    assert inside == [0]
