@@ -26,9 +26,9 @@ from typing import Any
 import numpy as np
 
 from rayft.graph.cypher import syntax as s
+from rayft.graph.cypher.effects import read_by_function
 from rayft.graph.cypher.prepared import Prepared
 from rayft.graph.cypher.procedures.load_csv import LOAD_CSV
-from rayft.graph.cypher.rules.effects import read_by_function
 from rayft.graph.cypher.syntax.label_logic import alternatives
 from rayft.graph.gds.names import GDS
 from rayft.graph.in_transactions import PieceShape

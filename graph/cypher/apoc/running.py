@@ -151,6 +151,7 @@ def _first_column(context: Context, text: str, given: Parameters) -> Iterator[An
     "apoc.cypher.runFirstColumnMany(statement :: STRING, params :: MAP) :: LIST<ANY>",
     "The first column of a statement that reads, as a list.",
     context=True,
+    volatile=True,
 )
 def first_column(context: Context, text: str, given: Parameters) -> list[Any]:
     return list(_first_column(context, text, given))
@@ -160,6 +161,7 @@ def first_column(context: Context, text: str, given: Parameters) -> list[Any]:
     "apoc.cypher.runFirstColumnSingle(statement :: STRING, params :: MAP) :: ANY",
     "The first value of the first column of a statement that reads.",
     context=True,
+    volatile=True,
 )
 def first_value(context: Context, text: str, given: Parameters) -> Any:
     return next(_first_column(context, text, given), None)

@@ -18,6 +18,10 @@ from rayft.graph.cypher.codegen.chunks import chunk_of
 from rayft.graph.cypher.codegen.generator import ENTITIES, Generator, Row, Value
 from rayft.graph.cypher.codegen.run import FallbackError, Run
 from rayft.graph.cypher.codegen.source import tuple_of
+from rayft.graph.cypher.effects import (
+    is_random,
+    reads_structure,
+)
 from rayft.graph.cypher.expressions import collections
 from rayft.graph.cypher.expressions.comparison import (
     COMPARED_AS_IN_PYTHON,
@@ -79,9 +83,7 @@ def _holds(value: Any) -> bool:
 
 def is_volatile(expression: syntax.Expression) -> bool:
     """Whether two evaluations for the same row may differ."""
-    calls = (part for part in walk(expression) if isinstance(part, syntax.FunctionCall))
-    functions = (find_function(call.name.lower()) for call in calls)
-    return any(f is not None and (f.volatile or f.reads_graph) for f in functions)
+    return is_random(expression) or reads_structure(expression)
 
 
 def _is_constant(expression: syntax.Expression) -> bool:

@@ -4,9 +4,11 @@ from __future__ import annotations
 
 from rayft.graph.cypher import plan as p
 from rayft.graph.cypher.compiler.base import Columns, Compiler, Methods
+from rayft.graph.cypher.effects import (
+    is_random,
+)
 from rayft.graph.cypher.operators import apply, subquery
 from rayft.graph.cypher.operators.base import Operator
-from rayft.graph.cypher.rules.row_order import is_constant
 from rayft.graph.values.vector import Kind
 
 __all__ = ["METHODS"]
@@ -25,7 +27,7 @@ def _apply(compiler: Compiler, plan: p.Apply, outer: Columns) -> tuple[Operator,
         plan.optional,
         plan.writes,
         plan.each_row,
-        not plan.imports and not plan.writes and is_constant(plan.inner),
+        not plan.imports and not plan.writes and not is_random(plan.inner),
         tuple(
             subquery.GuardShape(
                 compiler.expression(guard.value, imported),

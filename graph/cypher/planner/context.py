@@ -13,7 +13,6 @@ from dataclasses import dataclass, field, replace
 from typing import Any, cast
 
 from rayft.graph.cypher.dataclass_fields import field_names
-from rayft.graph.cypher.functions.registry import find_function
 from rayft.graph.cypher.plan import HIDDEN, Apply, Argument, Extend, Filter, Plan, RollUp, Unwind
 from rayft.graph.cypher.syntax import (
     Binary,
@@ -63,7 +62,6 @@ __all__ = [
     "free_variables",
     "has_pattern",
     "is_plain",
-    "is_random",
     "rename_variables",
     "rewrite",
 ]
@@ -373,19 +371,6 @@ def has_pattern(node: Any) -> bool:
         current = stack.pop()
         if isinstance(current, PATTERNS):
             return True
-        stack.extend(_parts(current))
-    return False
-
-
-def is_random(node: Any) -> bool:
-    """Whether two evaluations of the tree may differ: it calls ``rand()`` or the like."""
-    stack = [node]
-    while stack:
-        current = stack.pop()
-        if isinstance(current, FunctionCall):
-            function = find_function(current.name)
-            if function is not None and function.volatile:
-                return True
         stack.extend(_parts(current))
     return False
 

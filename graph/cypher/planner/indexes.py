@@ -18,6 +18,9 @@ from collections.abc import Callable, Iterator
 from dataclasses import dataclass, replace
 from itertools import takewhile
 
+from rayft.graph.cypher.effects import (
+    is_random,
+)
 from rayft.graph.cypher.plan import (
     HIDDEN,
     AccessUnion,
@@ -31,7 +34,7 @@ from rayft.graph.cypher.plan import (
     Plan,
     Unwind,
 )
-from rayft.graph.cypher.planner.context import IndexUse, Statistics, free_variables, is_random
+from rayft.graph.cypher.planner.context import IndexUse, Statistics, free_variables
 from rayft.graph.cypher.planner.predicates import members_of
 from rayft.graph.cypher.syntax import (
     Binary,

@@ -17,6 +17,9 @@ from __future__ import annotations
 from collections.abc import Collection, Iterable
 from dataclasses import replace
 
+from rayft.graph.cypher.effects import (
+    is_random,
+)
 from rayft.graph.cypher.plan import (
     EDGE,
     AccessUnion,
@@ -48,7 +51,6 @@ from rayft.graph.cypher.planner.context import (
     Scope,
     free_variables,
     has_pattern,
-    is_random,
 )
 from rayft.graph.cypher.planner.estimates import SIDES, Estimates
 from rayft.graph.cypher.planner.indexes import IN_ROWS

@@ -10,12 +10,14 @@ from __future__ import annotations
 
 from functools import partial, reduce
 
+from rayft.graph.cypher.effects import (
+    is_random,
+)
 from rayft.graph.cypher.planner.context import (
     PATTERNS,
     as_existence,
     conjuncts,
     free_variables,
-    is_random,
 )
 from rayft.graph.cypher.syntax import (
     Binary,

@@ -14,7 +14,10 @@ from __future__ import annotations
 from dataclasses import replace
 from typing import Any
 
-from rayft.graph.cypher.planner.context import all_of, conjuncts, free_variables, is_random, rewrite
+from rayft.graph.cypher.effects import (
+    has_state,
+)
+from rayft.graph.cypher.planner.context import all_of, conjuncts, free_variables, rewrite
 from rayft.graph.cypher.planner.predicates import cannot_fail
 from rayft.graph.cypher.syntax import (
     CallSubquery,
@@ -106,7 +109,7 @@ def _only_reads(clause: Clause) -> bool:
     if isinstance(clause, CallSubquery):
         inside = [each for part in clause.query.parts for each in part.clauses]
         return clause.transactions is None and all(map(_only_reads, inside))
-    return isinstance(clause, (Match, With, Unwind, Return)) and not is_random(clause)
+    return isinstance(clause, (Match, With, Unwind, Return)) and not has_state(clause)
 
 
 def _is_match(clause: Clause) -> bool:

@@ -13,6 +13,9 @@ from __future__ import annotations
 from dataclasses import replace
 from operator import itemgetter
 
+from rayft.graph.cypher.effects import (
+    is_random,
+)
 from rayft.graph.cypher.plan import Apply, Argument, Distinct, Filter, Plan, children
 from rayft.graph.cypher.planner.access import best_access
 from rayft.graph.cypher.planner.context import (
@@ -21,7 +24,6 @@ from rayft.graph.cypher.planner.context import (
     all_of,
     conjuncts,
     has_pattern,
-    is_random,
 )
 from rayft.graph.cypher.planner.disjunctions import union_of
 from rayft.graph.cypher.planner.indexes import AccessPath

@@ -9,12 +9,14 @@ from __future__ import annotations
 
 from collections.abc import Iterable
 
+from rayft.graph.cypher.effects import (
+    is_random,
+)
 from rayft.graph.cypher.plan import EDGE, FROM, STEP
 from rayft.graph.cypher.planner.context import (
     all_of,
     free_variables,
     has_pattern,
-    is_random,
     rename_variables,
 )
 from rayft.graph.cypher.planner.pattern_graph import Edge, PatternGraph, Predicate

@@ -6,6 +6,10 @@ made. Scripts that build a graph in one statement have hundreds of such clauses 
 
 from __future__ import annotations
 
+from rayft.graph.cypher.effects import (
+    has_state,
+    reads_structure,
+)
 from rayft.graph.cypher.plan import Create, Plan
 from rayft.graph.cypher.planner.context import free_variables
 
@@ -17,7 +21,8 @@ def consecutive_creates(plan: Plan) -> Plan:
         below = plan.input
         made = {node.variable for node in below.nodes}
         made |= {relationship.variable for relationship in below.relationships}
-        if not made & free_variables((*plan.nodes, *plan.relationships)):
+        new = (*plan.nodes, *plan.relationships)
+        if not (made & free_variables(new) or reads_structure(new) or has_state(new)):
             nodes = below.nodes + plan.nodes
             relationships = below.relationships + plan.relationships
             return Create(below.input, nodes, relationships, rows=plan.rows)

@@ -5,6 +5,9 @@ from __future__ import annotations
 from dataclasses import replace
 from typing import Any
 
+from rayft.graph.cypher.effects import (
+    is_random,
+)
 from rayft.graph.cypher.plan import (
     AggregateItem,
     Aggregation,
@@ -19,7 +22,7 @@ from rayft.graph.cypher.plan import (
     RelationshipScan,
     RollUp,
 )
-from rayft.graph.cypher.planner.context import free_variables, is_random
+from rayft.graph.cypher.planner.context import free_variables
 from rayft.graph.cypher.syntax import Binary, Direction, Literal, Property, Variable
 
 __all__ = ["count_store"]

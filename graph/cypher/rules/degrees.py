@@ -10,6 +10,10 @@ from __future__ import annotations
 from dataclasses import replace
 
 from rayft.graph.cypher import plan as p
+from rayft.graph.cypher.effects import (
+    is_random,
+    is_random_step,
+)
 from rayft.graph.cypher.planner.context import free_variables
 from rayft.graph.cypher.planner.pattern_graph import flipped
 from rayft.graph.cypher.rules.reach import IGNORE_DUPLICATES
@@ -33,11 +37,13 @@ def degrees(plan: p.Plan) -> p.Plan:
         if not plan.negated or found is plan:
             return found
         return p.Filter(found, Binary("=", Variable(_DEGREE), Literal(0)), rows=plan.rows)
-    if isinstance(plan, p.Aggregation) and isinstance(plan.input, p.Optional):
+    if not isinstance(plan, p.Aggregation) or is_random_step(plan):
+        return plan
+    if isinstance(plan.input, p.Optional):
         step = plan.input.inner
         if isinstance(step, p.Expand) and isinstance(step.input, p.Argument):
             return _aggregated(plan, replace(step, input=plan.input.input), optional=True)
-    elif isinstance(plan, p.Aggregation):
+    else:
         expand = plan.input if isinstance(plan.input, p.Expand) else _from_nodes(plan)
         return plan if expand is None else _aggregated(plan, expand)
     return plan
@@ -67,7 +73,7 @@ def _from_nodes(plan: p.Aggregation) -> p.Expand | None:
     begin, end, direction = scan.source, scan.target, scan.direction
     if end in asked:
         begin, end, direction = end, begin, flipped(direction)
-    if asked - {begin}:
+    if asked - {begin} or is_random(tuple(tests)):
         return None
     nodes: p.Plan = p.AllNodesScan(scan.input, begin, rows=scan.nodes)
     for test in reversed(tests):

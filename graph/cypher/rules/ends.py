@@ -16,6 +16,9 @@ from __future__ import annotations
 from dataclasses import replace
 
 from rayft.graph.cypher import plan as p
+from rayft.graph.cypher.effects import (
+    is_row_wise,
+)
 from rayft.graph.cypher.planner.context import free_variables
 from rayft.graph.cypher.rules.reach import ignores_duplicates
 from rayft.graph.cypher.rules.walk import with_children
@@ -54,7 +57,7 @@ def _asked(plan: p.Plan) -> Names:
 
 
 def _below(plan: p.Plan, needed: Names) -> p.Plan:
-    if isinstance(plan, _ROW_WISE):
+    if isinstance(plan, _ROW_WISE) and is_row_wise(plan):
         return replace(plan, input=_below(plan.input, needed | _asked(plan)))
     if isinstance(plan, p.VariableExpand) and _may_pool(plan, needed):
         return replace(plan, pooled=True)

@@ -19,7 +19,11 @@ from itertools import count, takewhile
 from typing import Any
 
 from rayft.graph.cypher import plan as p
-from rayft.graph.cypher.planner.context import Statistics, free_variables, is_random
+from rayft.graph.cypher.effects import (
+    has_state,
+    is_random,
+)
+from rayft.graph.cypher.planner.context import Statistics, free_variables
 from rayft.graph.cypher.rules.ordered_access import Wanted, ordered_access
 from rayft.graph.cypher.rules.top import stacked, subject_of, value_below
 from rayft.graph.cypher.rules.turned_patterns import beginning_at
@@ -145,7 +149,7 @@ class _Rule:
     ) -> tuple[p.Plan, int]:
         """The same rows, and by how many values of ``order`` they are sorted; maybe by none."""
         trace = _traced(plan, order, self.statistics if limited else None)
-        if trace is None or not self._single(trace.leaf.input):
+        if trace is None or not self._single(trace.leaf.input) or has_state(plan):
             return plan, 0
         if not trace.plain and (extreme or not limited):
             return plan, 0

@@ -17,13 +17,15 @@ from itertools import takewhile
 from typing import Any
 
 from rayft.graph.cypher import plan as p
+from rayft.graph.cypher.effects import (
+    is_random,
+)
 from rayft.graph.cypher.planner.context import (
     IndexUse,
     Statistics,
     all_of,
     conjuncts,
     free_variables,
-    is_random,
 )
 from rayft.graph.cypher.planner.indexes import bounds, equalities
 from rayft.graph.cypher.syntax import Binary, Expression, HasLabels, IsNull, Property, Variable

@@ -4,8 +4,8 @@ Enumerating trails takes time exponential in their length; reaching nodes level 
 linear in the graph. ``operators/paths/reach.py`` says why that finds the ends of all trails.
 
 Duplicates do not matter below DISTINCT, below aggregates that ignore them, and below a test of
-existence, as long as only row-wise operators lie between. There, an OPTIONAL MATCH whose variables
-nobody needs is left out, too.
+existence, as long as only row-wise operators without random values lie between. There, an OPTIONAL
+MATCH whose variables nobody needs is left out, too.
 """
 
 from __future__ import annotations
@@ -14,42 +14,15 @@ from dataclasses import replace
 from typing import Any
 
 from rayft.graph.cypher import plan as p
-from rayft.graph.cypher.planner.context import free_variables, is_random
+from rayft.graph.cypher.effects import (
+    is_random_step,
+    is_row_wise,
+)
+from rayft.graph.cypher.planner.context import free_variables
 from rayft.graph.cypher.syntax import PathMode
 
 __all__ = ["IGNORE_DUPLICATES", "ignores_duplicates", "reach"]
 
-_ROW_WISE = (
-    p.Filter,
-    p.Extend,
-    p.Project,
-    p.Prune,
-    p.Expand,
-    p.VariableExpand,
-    p.Repeat,
-    p.StepNodes,
-    p.ShortestPath,
-    p.SelectPaths,
-    p.Unwind,
-    p.AllNodesScan,
-    p.NodeLabelScan,
-    p.AccessUnion,
-    p.IndexSeek,
-    p.IndexIn,
-    p.IndexRange,
-    p.IndexSearch,
-    p.BoundRelationship,
-    p.IdSeek,
-    p.AsEntity,
-    p.BuildPath,
-    p.SemiApply,
-    p.RollUp,
-    p.Optional,
-    p.HashJoin,
-    p.Cartesian,
-    p.Recall,
-    p.Sort,
-)
 # Trails of so few relationships, with bounds that differ by one at most, are enumerated.
 _SHORT_HOPS = 3
 # The search for trails that reach the lower bound recurses once for each of its relationships.
@@ -63,7 +36,7 @@ def reach(plan: p.Plan, duplicates: bool = True) -> p.Plan:
     if isinstance(plan, (p.Distinct, p.Aggregation)):
         matter = not ignores_duplicates(plan)
     else:
-        matter = duplicates or not _is_row_wise(plan)
+        matter = duplicates or not is_row_wise(plan)
     if isinstance(plan, p.Optional) and not matter and not plan.nulls:
         return reach(plan.input, duplicates)  # nobody asks for what it finds
     if isinstance(plan, p.VariableExpand) and not matter and _fits(plan):
@@ -84,14 +57,9 @@ def reach(plan: p.Plan, duplicates: bool = True) -> p.Plan:
 def ignores_duplicates(plan: p.Plan) -> bool:
     """Whether a node gives the same for rows that come once as for rows that come again."""
     if isinstance(plan, p.Aggregation):
-        return all(item.distinct or item.function in IGNORE_DUPLICATES for item in plan.aggregates)
+        once = all(item.distinct or item.function in IGNORE_DUPLICATES for item in plan.aggregates)
+        return once and not is_random_step(plan)
     return isinstance(plan, p.Distinct)
-
-
-def _is_row_wise(plan: p.Plan) -> bool:
-    if isinstance(plan, p.Apply):  # it must give the same rows for a row that comes again
-        return not plan.writes and not is_random(plan.inner)
-    return isinstance(plan, _ROW_WISE)
 
 
 def _matter(plan: p.Plan, name: str, matter: bool) -> bool:

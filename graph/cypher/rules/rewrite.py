@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 from collections.abc import Callable
+from typing import NamedTuple
 
 from rayft.graph.cypher.plan import Plan
 from rayft.graph.cypher.planner.context import Statistics
@@ -21,17 +22,41 @@ from rayft.graph.cypher.rules.top import limit_early, top
 from rayft.graph.cypher.rules.values import by_value
 from rayft.graph.cypher.rules.walk import bottom_up
 
-__all__ = ["rewrite_plan"]
+__all__ = ["RULES", "rewrite_plan"]
 
-# Each looks at one node whose inputs have been rewritten already.
-_RULES: tuple[Callable[[Plan], Plan], ...] = (
-    semi_apply,
-    top,
-    count_store,
-    row_order,
-    by_value,
-    least_lengths,
-)
+
+class _Given(NamedTuple):
+    """The arguments of ``rewrite_plan``."""
+
+    names: tuple[str, ...]
+    statistics: Statistics
+    one_row: bool
+
+
+_Rule = Callable[[Plan, _Given], Plan]
+
+
+def _at_each_node(rule: Callable[[Plan], Plan]) -> _Rule:
+    return lambda plan, _: bottom_up(plan, rule)
+
+
+# A test runs statements with and without each of these.
+RULES: dict[str, _Rule] = {
+    "consecutive_creates": _at_each_node(consecutive_creates),
+    "stages": lambda plan, _: in_stages(plan),  # the rules after this one may recurse
+    "semi_apply": _at_each_node(semi_apply),
+    "top": _at_each_node(top),
+    "count_store": _at_each_node(count_store),
+    "row_order": _at_each_node(row_order),
+    "by_value": _at_each_node(by_value),
+    "least_lengths": _at_each_node(least_lengths),
+    "index_order": lambda plan, given: index_order(plan, given.statistics, given.one_row),
+    "limit_early": _at_each_node(limit_early),
+    "prune_columns": lambda plan, given: prune_columns(plan, given.names),
+    "reach": lambda plan, _: reach(plan),
+    "ends": lambda plan, _: ends(plan),
+    "degrees": _at_each_node(degrees),
+}
 
 
 def rewrite_plan(
@@ -44,9 +69,7 @@ def rewrite_plan(
     Raises:
         LimitError: the plan is too large or too deep to be run.
     """
-    # The rules after this one may recurse over the plan.
-    plan = in_stages(bottom_up(plan, consecutive_creates))
-    for rule in _RULES:
-        plan = bottom_up(plan, rule)
-    plan = bottom_up(index_order(plan, statistics, one_row), limit_early)
-    return bottom_up(ends(reach(prune_columns(plan, names))), degrees)
+    given = _Given(names, statistics, one_row)
+    for rule in RULES.values():
+        plan = rule(plan, given)
+    return plan

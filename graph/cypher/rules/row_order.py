@@ -7,7 +7,7 @@ finds what earlier rows created. So the rows may run together if
 * what one write does is neither read nor overwritten by anything else in the inner plan, and
 * each write gets its rows in the order of the outer rows.
 
-What a node reads and what a write does is defined in ``effects.py``. ``SET n += row`` is the
+What a node reads and what a write does is defined in ``../effects.py``. ``SET n += row`` is the
 exception: its keys are in the data. So it gets a *guard*, which looks at the maps of a chunk before
 it runs: none may have a key that anybody else looks at, unless ``n`` was found by it with the same
 value.
@@ -17,27 +17,26 @@ from __future__ import annotations
 
 from collections.abc import Iterator
 from dataclasses import replace
-from typing import Any
 
 from rayft.graph.cypher import plan as p
 from rayft.graph.cypher import syntax as s
-from rayft.graph.cypher.functions.registry import find_function, known_names
-from rayft.graph.cypher.planner.context import conjuncts, free_variables
-from rayft.graph.cypher.rules.effects import (
+from rayft.graph.cypher.effects import (
     ANY_KEY,
     WRITES,
     Marks,
     changed_by,
     done_by,
+    has_state,
+    is_random,
     is_write,
     meet,
-    parts,
     read_by,
     steps,
 )
+from rayft.graph.cypher.planner.context import conjuncts, free_variables
 from rayft.graph.cypher.rules.walk import with_children
 
-__all__ = ["is_constant", "row_order", "streams_in_order"]
+__all__ = ["row_order", "streams_in_order"]
 
 # Nodes that give rows in the order of their input, and as soon as they have them.
 _STREAMS = (
@@ -73,27 +72,10 @@ def row_order(plan: p.Plan) -> p.Plan:
     if not isinstance(plan, p.Apply) or not plan.writes:
         return plan
     inner = _ordered(plan.inner)
+    if has_state(inner):
+        return replace(plan, inner=inner, each_row=True)
     guards = _Judge(inner, frozenset(plan.plain) - _bound(inner)).guards()
     return replace(plan, inner=inner, each_row=guards is None, guards=guards or ())
-
-
-def is_constant(inner: p.Plan) -> bool:
-    """Whether an inner plan that imports nothing gives the same rows each time."""
-    stack: list[Any] = [inner]
-    while stack:
-        node = stack.pop()
-        if isinstance(node, (p.ProcedureCall, *WRITES)):
-            return False
-        if isinstance(node, s.FunctionCall) and not _is_steady(node.name):
-            return False
-        stack.extend(parts(node))
-    return True
-
-
-def _is_steady(name: str) -> bool:
-    """Whether a function gives the same for the same arguments, at least within a statement."""
-    function = find_function(name)
-    return name in known_names() if function is None else not function.volatile
 
 
 # --------------------------------------------------------------------------- order
@@ -216,7 +198,7 @@ class _Judge:
             if item.action == "merge"
             and not isinstance(item.value, s.MapLiteral)
             and isinstance(item.subject, s.Variable)
-            and free_variables(item.value) <= self.plain
+            and self._is_known(item.value)
         ]
 
     def _guard(self, item: p.UpdateItem, keys: frozenset[str]) -> p.Guard:
@@ -240,4 +222,8 @@ class _Judge:
                 ]
             else:
                 continue
-            yield from ((key, e) for key, e in pairs if free_variables(e) <= self.plain)
+            yield from ((key, e) for key, e in pairs if self._is_known(e))
+
+    def _is_known(self, value: s.Expression | None) -> bool:
+        """Whether a guard can tell a value from the outer row."""
+        return free_variables(value) <= self.plain and not is_random(value)

@@ -18,8 +18,12 @@ from typing import Any
 
 from rayft.graph.cypher import plan as p
 from rayft.graph.cypher.dataclass_fields import field_names
-from rayft.graph.cypher.functions.registry import find_function
-from rayft.graph.cypher.rules.effects import ANY_KEY, read_by_function
+from rayft.graph.cypher.effects import (
+    ANY_KEY,
+    has_state,
+    read_by_function,
+    reads_structure,
+)
 from rayft.graph.cypher.syntax import (
     Expression,
     FunctionCall,
@@ -33,8 +37,6 @@ from rayft.graph.cypher.syntax import (
 __all__ = ["batchable"]
 
 _WRITES = (p.Create, p.Update, p.Merge, p.Delete)
-# Functions that look at relationships, or remember earlier calls: requests could notice each other.
-_UNSHARED = frozenset(("counter", "degree", "indegree", "outdegree"))
 
 
 def batchable(plan: p.Plan, *, returns: bool) -> bool:
@@ -43,14 +45,7 @@ def batchable(plan: p.Plan, *, returns: bool) -> bool:
     writes = [node for node in nodes if isinstance(node, _WRITES)]
     if not writes or not _writes_apart(plan, writes, returns):
         return False
-    return not any(_is_unshared(part) for node in nodes for part in _expressions(node))
-
-
-def _is_unshared(expression: Expression) -> bool:
-    if not isinstance(expression, FunctionCall):
-        return False
-    function = find_function(expression.name)
-    return expression.name in _UNSHARED or (function is not None and function.reads_graph)
+    return not has_state(plan) and not reads_structure(plan)
 
 
 def _walk(plan: p.Plan) -> Iterator[p.Plan]:

@@ -11,7 +11,9 @@ from dataclasses import replace
 from typing import Any
 
 from rayft.graph.cypher import plan as p
-from rayft.graph.cypher.planner.context import is_random
+from rayft.graph.cypher.effects import (
+    has_state,
+)
 from rayft.graph.cypher.syntax import Expression, MapLiteral, MapProjection, Property, Variable
 
 __all__ = ["limit_early", "stacked", "subject_of", "top", "value_below"]
@@ -52,8 +54,10 @@ def limit_early(plan: p.Plan) -> p.Plan:
 
 def _adds_columns(plan: p.Plan) -> bool:
     if isinstance(plan, (p.Project, p.Extend)):
-        return not is_random(plan.items)
-    return isinstance(plan, p.RollUp) or (isinstance(plan, p.BuildPath) and not plan.acyclic)
+        return not has_state(plan.items)
+    if isinstance(plan, p.RollUp):
+        return not has_state(plan.inner)
+    return isinstance(plan, p.BuildPath) and not plan.acyclic
 
 
 def _computes(step: p.Plan, values: list[Expression]) -> bool:

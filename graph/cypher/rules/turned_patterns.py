@@ -13,6 +13,9 @@ from dataclasses import replace
 from typing import Any
 
 from rayft.graph.cypher import plan as p
+from rayft.graph.cypher.effects import (
+    is_random,
+)
 from rayft.graph.cypher.planner.context import Statistics, free_variables
 from rayft.graph.cypher.syntax import Direction, Expression, HasLabels, Variable
 
@@ -41,6 +44,8 @@ def beginning_at(
         return None
     below, edges, tests = pattern
     if not all(isinstance(t, HasLabels) or free_variables(t) == {variable} for t in tests):
+        return None
+    if is_random(tuple(tests)):
         return None
     first: p.Plan
     if variable == edges[-1].relationship:

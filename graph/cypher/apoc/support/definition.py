@@ -12,7 +12,7 @@
 
 SHOW FUNCTIONS and SHOW PROCEDURES show the signature as it is written; the number of arguments,
 their types and what is taken for those left out are read from it. Implementations get values of the
-engine: references for nodes, relationships and paths.
+engine: references for nodes, relationships and paths. Where a MAP is declared, they get a map.
 """
 
 from __future__ import annotations
@@ -24,6 +24,7 @@ from typing import Any, Final, NamedTuple, TypeVar
 
 from neo4j.time import DateTime
 
+from rayft.graph.cypher.apoc.support.values import properties_in
 from rayft.graph.cypher.functions.definition import Function
 from rayft.graph.cypher.functions.descriptions import Description
 from rayft.graph.cypher.procedures.procedures import Call, Procedure
@@ -81,6 +82,7 @@ class _Arguments:
             if default:
                 self.defaults.append(_default(default))
             assert default or not self.defaults, f"{name}: {plain} needs a default"
+        self.maps = [at for at, kind in enumerate(self.types) if kind in ("MAP", "LIST<MAP>")]
 
     def complete(self, values: tuple[Any, ...]) -> list[Any]:
         """The values with defaults for those left out.
@@ -103,6 +105,24 @@ class _Arguments:
             if declared == "FLOAT" and found[place] is not None:
                 found[place] = float(found[place])
         return found
+
+    def with_maps(self, values: tuple[Any, ...], source: Any) -> list[Any]:
+        """The complete values, with the properties of an entity where a map is declared.
+
+        ``source.root`` is asked only for an entity, because pending writes are applied then.
+        """
+        found = self.complete(values)
+        for place in self.maps:
+            found[place] = _as_map(found[place], source)
+        return found
+
+
+def _as_map(value: Any, source: Any) -> Any:
+    if value is None or isinstance(value, dict):
+        return value
+    if isinstance(value, (*_NODE, *_RELATIONSHIP)):
+        return properties_in(source.root, value)
+    return [_as_map(element, source) for element in value]
 
 
 def _misfit(value: Any, declared: str) -> Any:
@@ -175,7 +195,7 @@ class Namespace:
             def run(context_: Any, *values: Any) -> Any:
                 if values and values[0] is None and not nulls:
                     return None
-                complete = arguments.complete(values)
+                complete = arguments.with_maps(values, context_)
                 try:
                     if context:
                         return implementation(context_, *complete)
@@ -198,7 +218,7 @@ class Namespace:
                 nulls=True,
                 needs_context=True,
                 volatile=volatile,
-                reads_graph=context,
+                reads_graph=context or bool(arguments.maps),
             )
             return implementation
 
@@ -239,7 +259,7 @@ class Namespace:
 
         def note(implementation: AnyFunction) -> AnyFunction:
             def rows(call: Call, values: tuple[Any, ...]) -> Iterator[tuple[Any, ...]]:
-                complete = arguments.complete(values)
+                complete = arguments.with_maps(values, call.changes or call)
                 try:
                     yield from implementation(call, *complete) or ()
                 except _FAILURES as error:

@@ -23,6 +23,7 @@ __all__ = [
     "identity",
     "map_from",
     "properties_from",
+    "properties_in",
     "text_of",
 ]
 
@@ -51,11 +52,16 @@ def text_of(value: Any) -> str:
 
 def properties_from(context: Context, value: Any) -> dict[str, Any]:
     """The properties of a node or relationship, a stand-in for one included; a map is itself."""
+    return properties_in(context.root, value)
+
+
+def properties_in(root: Any, value: Any) -> dict[str, Any]:
+    """What ``properties_from`` gives in a state of the graph."""
     if type(value) is NodeRef:
-        found: dict[str, Any] = context.root.node_properties(value.id)
+        found: dict[str, Any] = root.node_properties(value.id)
         return found
     if type(value) is RelationshipRef:
-        held: dict[str, Any] = context.root.relationship_properties(value.id)
+        held: dict[str, Any] = root.relationship_properties(value.id)
         return held
     if isinstance(value, (Node, Relationship)):
         return dict(value.properties)

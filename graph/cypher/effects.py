@@ -1,30 +1,45 @@
-"""What plan nodes do to the graph and what they look at, as sets of marks.
+"""The one table of effects and randomness, which the planner and all rules ask.
 
-A mark is ``(kind, name)``; the name ``None`` stands for any. A node or an expression that is not
-known here reads everything, so that whoever asks stays on the safe side.
+``NODES`` says of each kind of plan node what it reads, and whether it handles each row by itself.
+A function declares whether it is volatile and reads the graph; users' functions are taken to do
+both. Two questions follow from that:
+
+* ``is_random``: may two evaluations differ? Then rows must not share one, and no row gets two. It
+  may still be left out for a row that is dropped anyway, or be done in another order.
+* ``has_state``: does the result depend on the evaluations before? Then even that is forbidden.
+
+What is read and written is a set of marks. A mark is ``(kind, name)``; the name ``None`` stands for
+any. An expression that is not known here reads everything.
 """
 
 from __future__ import annotations
 
 from collections.abc import Callable, Iterator
-from dataclasses import fields, is_dataclass
-from typing import Any
+from dataclasses import fields
+from typing import Any, NamedTuple
 
 from rayft.graph.cypher import plan as p
 from rayft.graph.cypher import syntax as s
+from rayft.graph.cypher.dataclass_fields import field_names
 from rayft.graph.cypher.functions.registry import find_function, known_names
 
 __all__ = [
     "ANY_KEY",
+    "NODES",
     "WRITES",
     "Marks",
     "changed_by",
     "done_by",
+    "has_state",
+    "is_random",
+    "is_random_step",
+    "is_row_wise",
     "is_write",
     "meet",
     "parts",
     "read_by",
     "read_by_function",
+    "reads_structure",
     "steps",
 ]
 
@@ -40,33 +55,58 @@ _EVERYTHING: Marks = frozenset((ANY_KEY, _ANY_LABEL, _ANY_TYPE, _ANY_NODE))
 _GONE: Mark = ("gone", None)  # something is deleted, which whoever reads the graph may notice
 
 WRITES = (p.Create, p.Update, p.Merge, p.Delete, p.WritingCall)
-# Nodes that read no more than the expressions in them say.
-_BY_EXPRESSION = (
-    p.AccessUnion,
-    p.Aggregation,
-    p.Argument,
-    p.AsEntity,
-    p.BoundRelationship,
-    p.BuildPath,
-    p.Cartesian,
-    p.Distinct,
-    p.Extend,
-    p.Filter,
-    p.HashJoin,
-    p.KeepOrder,
-    p.Limit,
-    p.Optional,
-    p.Project,
-    p.Prune,
-    p.Recall,
-    p.RollUp,
-    p.RowOrder,
-    p.SemiApply,
-    p.Sort,
-    p.Top,
-    p.Union,
-    p.Unwind,
+
+
+def _nothing(node: Any) -> Marks:
+    return _NOTHING
+
+
+def _everything(node: Any) -> Marks:
+    return _EVERYTHING
+
+
+def _types(node: Any) -> Marks:
+    return frozenset(("type", name) for name in node.types) or frozenset((_ANY_TYPE,))
+
+
+def _index(node: Any) -> Marks:
+    keys = getattr(node, "keys", None) or (node.key,)
+    # The label of an index over relationships is their type.
+    return frozenset((("label", node.label), ("type", node.label), *(("key", key) for key in keys)))
+
+
+def _by_id(node: Any) -> Marks:
+    return frozenset((_ANY_NODE if node.entity == "node" else _ANY_TYPE,))
+
+
+class _Effects(NamedTuple):
+    """What a kind of plan node does, apart from its expressions and its inner plans."""
+
+    reads: Callable[[Any], Marks]
+    # What it gives for a row does not depend on which other rows there are.
+    row_wise: bool
+
+
+_NODES: tuple[tuple[_Effects, tuple[type[p.Plan], ...]], ...] = (
+    (_Effects(_nothing, True), (p.Extend, p.Filter, p.Project, p.Prune, p.Sort, p.Unwind)),
+    (_Effects(_nothing, True), (p.AsEntity, p.BoundRelationship, p.BuildPath, p.StepNodes)),
+    (_Effects(_nothing, True), (p.AccessUnion, p.Cartesian, p.HashJoin, p.Repeat, p.SelectPaths)),
+    (_Effects(_nothing, True), (p.Apply, p.Optional, p.Recall, p.RollUp, p.SemiApply)),
+    (_Effects(_types, True), (p.Degree, p.Expand, p.ShortestPath, p.VariableExpand)),
+    (_Effects(_types, True), (p.RelationshipScan,)),
+    (_Effects(_index, True), (p.IndexArea, p.IndexIn, p.IndexRange, p.IndexSearch, p.IndexSeek)),
+    (_Effects(_by_id, True), (p.IdSeek,)),
+    (_Effects(lambda scan: frozenset((_ANY_NODE,)), True), (p.AllNodesScan,)),
+    (_Effects(lambda scan: frozenset((("label", scan.label),)), True), (p.NodeLabelScan,)),
+    (_Effects(_everything, True), (p.CountStore, p.DynamicLabelScan, p.ExpandEnds)),
+    (_Effects(_nothing, False), (p.Aggregation, p.Distinct, p.Limit, p.Top, p.Union)),
+    (_Effects(_nothing, False), (p.Argument, p.KeepOrder, p.RowOrder)),
+    (_Effects(_nothing, False), (p.Create, p.Delete, p.Merge, p.Update)),
+    (_Effects(_everything, False), (p.PreviousStage, p.ProcedureCall, p.Stages, p.WritingCall)),
 )
+NODES = {node: effects for effects, nodes in _NODES for node in nodes}
+# The functions whose result depends on how often they were called before.
+_WITH_STATE = frozenset(("counter",))
 _READS_NOTHING = (
     s.Binary,
     s.Case,
@@ -99,6 +139,49 @@ _FUNCTIONS: dict[str, Marks] = {
     **dict.fromkeys(("@tostring", "@tostringlist", "@tostringornull"), frozenset((_ANY_LABEL,))),
     "values": frozenset((ANY_KEY,)),
 }
+
+
+def is_random(tree: Any) -> bool:
+    """Whether two evaluations of an expression, clause or whole plan may differ."""
+    return any(map(_is_volatile, _calls(tree)))
+
+
+def is_random_step(node: p.Plan) -> bool:
+    """Whether a plan node or its inner plans are random, whatever its input is."""
+    below = getattr(node, "input", None)
+    return is_random(tuple(part for part in parts(node) if part is not below))
+
+
+def has_state(tree: Any) -> bool:
+    """Whether the number and the order of a tree's evaluations show in their results."""
+    return any(call.name in _WITH_STATE for call in _calls(tree))
+
+
+def is_row_wise(node: p.Plan) -> bool:
+    """Whether a row that comes again gives the same rows again, and has no other effect."""
+    return NODES[type(node)].row_wise and not is_write(node) and not is_random_step(node)
+
+
+def _calls(tree: Any) -> Iterator[Any]:
+    stack = [tree]
+    while stack:
+        part = stack.pop()
+        if isinstance(part, (s.FunctionCall, s.CallProcedure, p.ProcedureCall)):
+            yield part
+        stack.extend(parts(part))
+
+
+def _is_volatile(call: Any) -> bool:
+    if not isinstance(call, s.FunctionCall):
+        return True  # procedures do not declare it
+    function = find_function(call.name)
+    return call.name not in known_names() if function is None else function.volatile
+
+
+def reads_structure(tree: Any) -> bool:
+    """Whether a built-in function in a tree may look beyond the entities that it is given."""
+    calls = (call for call in _calls(tree) if isinstance(call, s.FunctionCall))
+    return any(find_function(c.name) and _ANY_TYPE in read_by_function(c) for c in calls)
 
 
 def read_by_function(call: s.FunctionCall, plain: frozenset[str] = frozenset()) -> Marks:
@@ -214,36 +297,7 @@ def _seen_by(node: p.Plan, plain: frozenset[str]) -> Marks:
         for inner in steps(node.inner if isinstance(node, p.Apply) else node.match):
             marks |= _seen_by(inner, plain)
         return marks
-    if isinstance(node, (*_BY_EXPRESSION, *WRITES)) and not isinstance(node, p.WritingCall):
-        return marks
-    look = _LOOKS.get(type(node))
-    return _EVERYTHING if look is None else marks | look(node)
-
-
-def _types(node: Any) -> Marks:
-    return frozenset(("type", name) for name in node.types) or frozenset((_ANY_TYPE,))
-
-
-def _index(node: Any) -> Marks:
-    keys = getattr(node, "keys", None) or (node.key,)
-    # The label of an index over relationships is their type.
-    return frozenset((("label", node.label), ("type", node.label), *(("key", key) for key in keys)))
-
-
-_LOOKS: dict[type, Callable[[Any], Marks]] = {
-    p.AllNodesScan: lambda node: frozenset((_ANY_NODE,)),
-    p.Expand: _types,
-    p.IdSeek: lambda node: frozenset((_ANY_NODE if node.entity == "node" else _ANY_TYPE,)),
-    p.IndexArea: _index,
-    p.IndexIn: _index,
-    p.IndexRange: _index,
-    p.IndexSearch: _index,
-    p.IndexSeek: _index,
-    p.NodeLabelScan: lambda node: frozenset((("label", node.label),)),
-    p.RelationshipScan: _types,
-    p.ShortestPath: _types,
-    p.VariableExpand: _types,
-}
+    return marks | NODES[type(node)].reads(node)
 
 
 def _expressions_read(node: p.Plan, plain: frozenset[str]) -> Marks:
@@ -285,6 +339,5 @@ def parts(value: Any) -> Iterator[Any]:
     """What a tuple or a node of a tree is made of."""
     if isinstance(value, tuple):
         yield from value
-    elif is_dataclass(value) and not isinstance(value, type):
-        for item in fields(value):
-            yield getattr(value, item.name)
+    else:
+        yield from (getattr(value, name) for name in field_names(type(value)) or ())

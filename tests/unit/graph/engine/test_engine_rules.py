@@ -1,0 +1,146 @@
+"""Each rewrite rule changes plans and no answers, also beside random values and writes.
+
+Random values are compared by how many different ones there are. So a rule is caught if it lets rows
+share a call.
+"""
+
+from __future__ import annotations
+
+from dataclasses import replace
+from functools import cache
+from itertools import count
+from typing import Any
+
+import pytest
+from engine_support import Graph, plain
+
+from rayft.graph.cypher import effects
+from rayft.graph.cypher import plan as p
+from rayft.graph.cypher.codegen import NEVER
+from rayft.graph.cypher.procedures.user_functions import describe_function, user_function
+from rayft.graph.cypher.rules import ends, rewrite
+from rayft.graph.cypher.rules.walk import bottom_up
+from rayft.graph.engine import Engine
+
+# Each stands for @ in the statements. The first is stable, and must not keep a rule from applying.
+VALUES = (
+    "toString(1)",
+    "randomUUID()",
+    "counter('c', 0)",
+    "ticket()",
+    "apoc.cypher.runFirstColumnSingle('RETURN rand()', {})",
+    "COLLECT { CALL apoc.cypher.run('RETURN rand() AS r', {}) YIELD value RETURN value.r }",
+)
+PATHS = "MATCH p = (:S)-[*]->(t:T)"
+CHAIN = "MATCH (:S)-->()-->()-->(t)"
+STATEMENTS = {
+    "consecutive_creates": [
+        "UNWIND [1, 2] AS i CREATE (a {u: @}) CREATE (b {i: i}) RETURN count(DISTINCT a.u)",
+        "MATCH (s:S) CREATE (s)-[:N]->() CREATE (b {d: degree(s)}) RETURN b.d",
+        "CREATE (:S) CREATE (b {d: apoc.meta.nodes.count(['S'])}) RETURN b.d",
+    ],
+    "stages": [
+        f"MATCH (m:M) WITH @ AS u {'UNWIND [u] AS v WITH u ' * 65} RETURN count(DISTINCT u)"
+    ],
+    "semi_apply": [
+        "MATCH (m) WHERE NOT (m)-->(:T) RETURN count(*)",
+        "MATCH (m) WHERE EXISTS { (m)-->(t) WHERE @ IS NOT NULL } RETURN count(*)",
+    ],
+    "top": ["MATCH (m:M) WITH m, @ AS u ORDER BY -m.i LIMIT 3 RETURN count(DISTINCT u), sum(m.i)"],
+    "count_store": [
+        "MATCH (m:M) WITH @ AS u, count(*) AS c RETURN c",
+        "CREATE (:M) RETURN COUNT { (:M) }",
+    ],
+    "row_order": [
+        "MATCH (m:M) CALL (m) { CREATE (n {u: @}) RETURN n } RETURN count(DISTINCT n.u)",
+        "UNWIND [1, 2] AS i CALL (i) { CREATE (n {a: counter('c', 0)}) SET n.b = counter('c', 0) "
+        "RETURN n } RETURN n.a, n.b",
+        "MATCH (t:T), (m:M) CALL (t) { WITH apoc.map.flatten(t) AS was "
+        "SET t.n = size(keys(was)) } RETURN t.n",
+    ],
+    "by_value": ["MATCH (m {i: 2}) WITH m, @ AS u RETURN m.i, count(DISTINCT u)"],
+    "least_lengths": [f"{PATHS} WITH t, @ AS u, min(length(p)) AS least RETURN least"],
+    "index_order": [
+        "MATCH (m:M) WHERE m.i > 0 WITH m, @ AS u ORDER BY m.i DESC LIMIT 2 "
+        "RETURN count(DISTINCT u), sum(m.i)",
+        "MATCH (m:M) WHERE m.i > 0 RETURN m.i, counter('c', 0) ORDER BY m.i DESC LIMIT 2",
+        "MATCH (m:M) WHERE @ IS NOT NULL RETURN min(m.i), max(m.i)",
+    ],
+    "limit_early": [
+        "MATCH (m:M) WITH m, @ AS u SKIP 1 LIMIT 3 RETURN count(DISTINCT u)",
+        "MATCH (m:M) RETURN counter('c', 0) SKIP 2",
+        "MATCH (m:M) RETURN [(m)-->() | counter('c', 0)] SKIP 2",
+    ],
+    "prune_columns": ["MATCH (m:M) WITH m, @ AS u MATCH (m)--(x) RETURN count(DISTINCT u)"],
+    "reach": [
+        f"{PATHS} WITH t, @ AS u RETURN count(DISTINCT u)",
+        f"{PATHS} WITH DISTINCT t, @ AS u RETURN count(*)",
+        f"{PATHS} WITH @ AS u, count(DISTINCT t) AS c RETURN c",
+        f"{PATHS} UNWIND [@] AS u RETURN count(DISTINCT u)",
+        f"{PATHS} CALL (t) {{ RETURN @ AS u }} RETURN count(DISTINCT u)",
+        f"{PATHS} WITH [(t)-->() | @] AS u RETURN count(DISTINCT u)",
+        f"{PATHS} RETURN count(DISTINCT ticket())",
+        f"{PATHS} WITH t WHERE counter('c', 0) = 3 RETURN count(DISTINCT t)",
+        f"{PATHS} CREATE (n) RETURN count(DISTINCT n)",
+        "MATCH (s:S) OPTIONAL MATCH (s)-->() WITH @ AS u RETURN count(DISTINCT u)",
+    ],
+    "ends": [
+        f"{CHAIN} WITH t, @ AS u RETURN count(DISTINCT u)",
+        f"{CHAIN} WITH t, @ AS u, max(t.i) AS c RETURN count(*)",
+        "MATCH (:M)-[*]->(t) WITH t, @ AS u RETURN count(DISTINCT u)",
+    ],
+    "degrees": [
+        "MATCH (:S)-->() WITH @ AS u, count(*) AS c RETURN c",
+        "MATCH (:S)-->() RETURN count(*), count(DISTINCT ticket())",
+        "MATCH (a)-->() WHERE counter('c', 0) < 3 + 0 * id(a) RETURN count(*)",
+    ],
+}
+
+
+@cache
+def _graph() -> Graph:
+    numbers = count()
+    ticket = user_function(describe_function("ticket", (), 0, ""), 0, 0, lambda *_: next(numbers))
+    graph = Graph(
+        "CREATE INDEX FOR (m:M) ON (m.i)",
+        "CREATE (s:S), (t:T)-[:R]->(:U) "
+        "FOREACH (i IN range(1, 5) | CREATE (s)-[:R]->(:M {i: i})-[:R]->(t))",
+    )
+    graph.engine = Engine(functions={"ticket": ticket})
+    graph.engine.code_generation = NEVER
+    return graph
+
+
+def _outcome(text: str) -> tuple[p.Plan, list[str]]:
+    graph = _graph().fork()
+    graph.engine = _graph().engine
+    graph.run("CALL db.clearQueryCaches()")
+    plan = graph.engine.prepare(text).shape.executable(graph.root).plan
+    return plan, sorted(map(repr, plain(graph.run(text))))
+
+
+def _row_by_row(plan: p.Plan) -> p.Plan:
+    return replace(plan, each_row=plan.writes) if isinstance(plan, p.Apply) else plan
+
+
+@pytest.mark.parametrize("rule", rewrite.RULES)
+def test_a_rule_changes_plans_and_no_answers(rule: str, monkeypatch: pytest.MonkeyPatch) -> None:
+    def left_out(plan: p.Plan, _: Any) -> p.Plan:
+        return bottom_up(plan, _row_by_row) if rule == "row_order" else plan
+
+    monkeypatch.setattr(ends, "_WALKS_MIN", 0)
+    texts = [text.replace("@", value) for text in STATEMENTS[rule] for value in VALUES]
+    applied = {text: _outcome(text) for text in dict.fromkeys(texts)}
+    monkeypatch.setitem(rewrite.RULES, rule, left_out)
+    assert _outcome(texts[0])[0] != applied[texts[0]][0]
+    assert [text for text, (_, rows) in applied.items() if rows != _outcome(text)[1]] == []
+
+
+@pytest.mark.parametrize("value", VALUES[1:])
+def test_each_path_gets_its_own_random_value(value: str) -> None:
+    assert _outcome(f"{PATHS} WITH t, {value} AS u RETURN count(DISTINCT u)")[1] == ["[5]"]
+
+
+def test_the_table_of_effects_has_every_plan_node() -> None:
+    nodes = {v for v in vars(p).values() if isinstance(v, type) and issubclass(v, p.Plan)}
+    assert set(effects.NODES) == nodes - {p.Plan}
