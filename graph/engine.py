@@ -41,6 +41,7 @@ from rayft.graph.cypher.procedures.bulk_procedures import BULK_PROCEDURES
 from rayft.graph.cypher.procedures.cdc_procedures import CHANGE_PROCEDURES
 from rayft.graph.cypher.procedures.fulltext_procedures import FULLTEXT_PROCEDURES
 from rayft.graph.cypher.procedures.load_csv import LOAD_CSV, NO_FILES
+from rayft.graph.cypher.procedures.neo4j_4_schema import NEO4J_4_SCHEMA
 from rayft.graph.cypher.procedures.procedures import BUILT_IN, Procedure, Procedures, components_25
 from rayft.graph.cypher.procedures.schema_procedures import SCHEMA_PROCEDURES
 from rayft.graph.cypher.procedures.schema_show import SHOW_COLUMNS, SHOWN_COLUMNS, show_procedures
@@ -103,6 +104,7 @@ class Engine:
         callable_ones = {
             **BUILT_IN,
             **SCHEMA_PROCEDURES,
+            **NEO4J_4_SCHEMA.procedures,
             **APOC_PROCEDURES,
             **TOOL_PROCEDURES,
             **VECTOR_PROCEDURES,

@@ -457,7 +457,7 @@ class Transaction:
         counters = self.root.apply(step) if not step.empty else Counters()
         self._add(step, counters)
         result = Result((), iter(()), prepared.query_type, counters, plan)
-        if step.empty and command.if_exists:
+        if step.empty and (command.if_exists or command.action == "drop"):
             created = command.action == "create"
             result.notifications = (no_effect(prepared.text, created=created),)
         elif _lacks_dimensions(command, given):

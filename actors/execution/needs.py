@@ -184,8 +184,13 @@ _RIGHTS: Final[Mapping[Right, tuple[PrivilegeAction, ...]]] = {
 # The procedures that need other privileges than their right says. SHOW is a procedure, too.
 _PROCEDURES: Final[Mapping[str, tuple[PrivilegeAction, ...]]] = {
     **dict.fromkeys(("db.cdc.query", "rayft.changes.records"), (_P.READ_CHANGES,)),
+    "db.createIndex": (_P.CREATE_INDEX,),
+    "db.createNodeKey": (_P.CREATE_CONSTRAINT,),
+    "db.createUniquePropertyConstraint": (_P.CREATE_CONSTRAINT,),
+    "db.constraints": (_P.SHOW_CONSTRAINT,),
     **dict.fromkeys(
         (
+            "db.indexes",
             "@show indexes",
             "@show index info",
             "@show vector index info",

@@ -157,7 +157,7 @@ class PairResult(Result):
 
 
 class PathResult(Result):
-    """Paths. As in GDS, the column ``path`` has virtual relationships with the property cost."""
+    """Paths. As in GDS, the column ``path`` has virtual relationships, each with its own cost."""
 
     @staticmethod
     def options(mode: str) -> tuple[Option, ...]:
@@ -194,6 +194,6 @@ def _path(call: Call, index: int, nodes: list[int], costs: list[float]) -> PathR
         virtual_relationship_of(
             context, NodeRef(near), f"PATH_{index}", {"cost": cost}, NodeRef(far)
         )
-        for near, far, cost in zip(nodes, nodes[1:], costs[1:], strict=False)
+        for near, far, cost in zip(nodes, nodes[1:], np.diff(costs).tolist(), strict=False)
     ]
     return PathRef(tuple(nodes), tuple([step.id for step in steps]), tuple(steps))

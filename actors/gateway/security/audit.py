@@ -60,6 +60,14 @@ _INDEX_PROCEDURES = {
     f"db.index.vector.create{entity}index".lower(): f"CALL db.index.vector.create{entity}Index"
     for entity in ("Node", "Relationship")
 }
+# These may stand anywhere in a query.
+_SCHEMA_PROCEDURES = (
+    "apoc.schema.assert",
+    "schema.assert",
+    "db.createIndex",
+    "db.createNodeKey",
+    "db.createUniquePropertyConstraint",
+)
 _LOG = "BACKUP LOG"
 # The commands that work on the database of their session. The others name theirs, or need none.
 _OF_A_GRAPH = (BackupDatabase, RestoreDatabase, ProcedureCalls)
@@ -248,13 +256,13 @@ def _schema_event(text: str) -> str:
         for count, word in enumerate(start.words[:5], 1):
             if word in _SCHEMA_WORDS and start.words[0] in ("CREATE", "DROP"):
                 return " ".join(start.words[:count])
-    if "assert" not in lower or "schema" not in lower:
+    if not any(name.rpartition(".")[2] in text for name in _SCHEMA_PROCEDURES):
         return ""
     try:  # the name counts in a string, too, since a procedure may run that
         joined = "".join(tokenize(text).values)
     except CypherError:
         return ""
-    return next((f"CALL {n}" for n in ("apoc.schema.assert", "schema.assert") if n in joined), "")
+    return next((f"CALL {n}" for n in _SCHEMA_PROCEDURES if n in joined), "")
 
 
 def statement_text(text: str, *, show_strings: bool = False) -> str:

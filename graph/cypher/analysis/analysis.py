@@ -379,6 +379,8 @@ class _Analysis(SubqueryAnalysis):
             return  # all others may stand one place further on
         for argument, kind, (_, wanted) in zip(clause.arguments, kinds, inputs, strict=False):
             allowed = _NUMBER_FAMILIES.get(wanted, frozenset({family(wanted)}))
+            if wanted == "map" and clause.name.startswith("apoc."):
+                allowed |= {"node", "relationship"}  # they stand for their properties
             if wanted != ANY and not is_one_of(kind, allowed):
                 self.mismatch(argument, kind, shown(wanted))
 

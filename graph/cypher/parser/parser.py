@@ -440,7 +440,9 @@ class Parser(ExpressionParser):
         position = self.starts[begin]
         if self.accept("AS"):
             return ProjectionItem(expression, self.any_name("an alias"), True, position=position)
-        if last == begin and isinstance(expression, Variable):
+        while self.kinds[begin] == "(":  # they make no difference to the name of a variable
+            begin += 1
+        if isinstance(expression, Variable) and expression.name == self.values[begin]:
             return ProjectionItem(expression, expression.name, False, position=position)
         if isinstance(expression, MapProjection):
             # ``n {.title}`` is called n, in WITH too.

@@ -6,12 +6,13 @@ or one that does the same; an index that is in the way of a constraint is an err
 the constraint would not hold.
 
 Memgraph's forms (``CREATE INDEX ON :L(p)``, ``CREATE CONSTRAINT ON (n:L) ASSERT ...``) behave as
-they do there: programs send them at every start, and put a constraint on what has an index.
+they do there: programs send them at every start, put a constraint on what has an index, and drop
+what is not there.
 """
 
 from __future__ import annotations
 
-from collections.abc import Mapping
+from collections.abc import Iterable, Mapping
 from dataclasses import replace
 from typing import Any
 
@@ -27,7 +28,9 @@ from rayft.graph.storage.schema import (
     SEARCHED,
     TYPE,
     UNIQUE,
+    ConstraintInfo,
     ConstraintSpec,
+    IndexInfo,
     IndexSpec,
     Schema,
     shown,
@@ -71,11 +74,11 @@ def schema_write_set(
                 write_set.drop_index(index.name, True)
     elif command.target == "index":
         name = _name(command) or _index_name(command, root)
-        if not (command.if_exists and name not in root.schema.indexes):
+        if name and not (command.if_exists and name not in root.schema.indexes):
             write_set.drop_index(name, command.if_exists)
     else:
-        name = _name(command) or _constraint_name(command, root)
-        if not (command.if_exists and name not in root.schema.constraints):
+        name = _name(command) or _name_among(command, root.constraints())
+        if name and not (command.if_exists and name not in root.schema.constraints):
             write_set.drop_constraint(name, command.if_exists)
     return write_set
 
@@ -196,33 +199,11 @@ def _types(wanted: ValueType) -> str:
     return joined_types(names)
 
 
-def _index_name(command: SchemaCommand, root: Root) -> str:
-    assert command.label is not None, "the grammar asks for a name or a label"
-    place = (command.label, command.properties, command.kind, command.entity)
-    # The user's own before that of a constraint on the same properties.
-    own = (i for i in root.indexes() if (i.label, i.properties, i.kind, i.entity) == place)
-    index = next(own, None) or root.find_index(*place)
-    if index is None:
-        raise SchemaError(
-            f"There is no index on {_place(command)}.", code="Neo.ClientError.Schema.IndexNotFound"
-        )
-    return index.name
+def _index_name(command: SchemaCommand, root: Root) -> str | None:
+    """The index that Memgraph's DROP describes. That of a constraint is none."""
+    return _name_among(command, (info for info in root.indexes() if info.constraint is None))
 
 
-def _constraint_name(command: SchemaCommand, root: Root) -> str:
-    for info in root.constraints():
-        if (info.kind, info.entity, info.label, info.properties) == (
-            command.kind,
-            command.entity,
-            command.label,
-            command.properties,
-        ):
-            return info.name
-    raise SchemaError(
-        f"There is no such constraint on {_place(command)}.",
-        code="Neo.ClientError.Schema.ConstraintNotFound",
-    )
-
-
-def _place(command: SchemaCommand) -> str:
-    return f":{command.label}({', '.join(command.properties)})"
+def _name_among(command: SchemaCommand, infos: Iterable[IndexInfo | ConstraintInfo]) -> str | None:
+    place = (command.kind, command.entity, command.label, command.properties)
+    return next((i.name for i in infos if (i.kind, i.entity, i.label, i.properties) == place), None)

@@ -48,7 +48,15 @@ from rayft.graph.storage.schema import (
 from rayft.graph.storage.store import Root
 from rayft.graph.values.vector import Chunk
 
-__all__ = ["SHOWN_COLUMNS", "SHOW_COLUMNS", "show_procedures", "signature", "type_name"]
+__all__ = [
+    "SHOWN_COLUMNS",
+    "SHOW_COLUMNS",
+    "show_procedures",
+    "shown_constraints",
+    "shown_indexes",
+    "signature",
+    "type_name",
+]
 
 Row = tuple[Any, ...]
 
@@ -225,6 +233,18 @@ def show_procedures(procedures: Procedures) -> dict[str, Procedure]:
     found = {f"@show {what}": procedure(what) for what in SHOW_COLUMNS}
     found |= {f"@given {what}": _given(what) for what in server_tables.CHOSEN_BY}
     return {**found, _LISTING.name: replace(_LISTING, run=memgraph), _FUNCTIONS.name: _FUNCTIONS}
+
+
+def shown_indexes(root: Root) -> list[dict[str, Any]]:
+    """The rows of SHOW INDEXES, by the names of their columns."""
+    rows = map(_index_row, _numbered(_listed(root)))
+    return [dict(zip(SHOW_COLUMNS["indexes"], row, strict=True)) for row in rows]
+
+
+def shown_constraints(root: Root) -> list[dict[str, Any]]:
+    """The rows of SHOW CONSTRAINTS, by the names of their columns."""
+    rows = map(_constraint_row, _numbered(root.constraints()))
+    return [dict(zip(SHOW_COLUMNS["constraints"], row, strict=True)) for row in rows]
 
 
 def _flat(chosen: Iterable[Any]) -> list[Any]:

@@ -40,6 +40,9 @@ RESTRICTED = {
     "rayft.changes.records": Right.ADMINISTER,
     "apoc.schema.assert": Right.SCHEMA,
     "schema.assert": Right.SCHEMA,
+    "db.createIndex": Right.SCHEMA,
+    "db.createNodeKey": Right.SCHEMA,
+    "db.createUniquePropertyConstraint": Right.SCHEMA,
     LOAD_CSV: Right.LOAD,
     "my.procedure": Right.ADMINISTER,
 }

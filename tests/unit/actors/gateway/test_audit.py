@@ -103,6 +103,7 @@ def test_who_did_what(monkeypatch: pytest.MonkeyPatch) -> None:
         ("CALL apoc.cypher.doIt('CALL apoc.schema.assert({}, {})', {})", "CALL apoc.schema.assert"),
         ("ALTER CURRENT USER SET PASSWORD FROM 'a' TO 'b'", "ALTER CURRENT USER SET PASSWORD"),
         ("EXPLAIN DROP INDEX i", ""),
+        ("call db.createNodeKey($n, $l, $k, $p)", "CALL db.createNodeKey"),
         ("DROP ALL INDEXES", "DROP ALL INDEXES"),
         (
             "CALL db.index.vector.createNodeIndex($v, $p, $e, 2, $s)",

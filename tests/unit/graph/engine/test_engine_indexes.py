@@ -238,7 +238,6 @@ def test_values_of_a_parameter_decide_at_run_time(bare: Graph, indexed: Graph) -
         ("CREATE INDEX FOR (n:N) ON (n.u)", "a constraint on :N(u)", "ConstraintAlreadyExists"),
         ("DROP INDEX u", "belongs to a constraint", "ForbiddenOnConstraintIndex"),
         ("DROP INDEX none", "no index named 'none'", "IndexDropFailed"),
-        ("DROP INDEX ON :N(none)", "no index on :N(none)", "IndexNotFound"),
         ("DROP CONSTRAINT i", "no constraint named 'i'", "ConstraintDropFailed"),
     ],
 )

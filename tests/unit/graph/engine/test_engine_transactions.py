@@ -278,8 +278,11 @@ def test_schema_commands(create: str, drop: str, duplicate: str | None) -> None:
     assert graph.column("MATCH (n:A {x: 2}) RETURN n.x") == [2]
     graph.run(drop)
     assert graph.digest() == empty
-    with pytest.raises(SchemaError):
-        graph.run(drop)
+    if " ON " in drop:
+        assert graph.result(drop).notifications
+    else:
+        with pytest.raises(SchemaError):
+            graph.run(drop)
     assert digest(graph.replayed()) == empty
 
 

@@ -235,7 +235,7 @@ def test_paths_have_virtual_relationships(database):
         "MATCH (s {name: 'b'}), (t:Person) CALL gds.shortestPath.dijkstra.stream('g', "
         "{sourceNode: s, targetNode: t, relationshipWeightProperty: 'w'}) YIELD path "
         "RETURN [n IN nodes(path) | n.name], [r IN relationships(path) | r.cost], length(path)"
-    ) == [(["b", "a"], [2], 1), (["b"], [], 0), (["b", "a", "c"], [2, 6], 2)]
+    ) == [(["b", "a"], [2], 1), (["b"], [], 0), (["b", "a", "c"], [2, 4], 2)]
     written = {"writeRelationshipType": "P", "writeNodeIds": True, "writeCosts": True}
     database.call("shortestPath.dijkstra.write", sourceNode=B, targetNode=C, **written)
     assert database.one("MATCH ()-[r:P]->() RETURN properties(r) AS p")["p"] == {
