@@ -5,7 +5,7 @@ from __future__ import annotations
 from rayft.graph.errors import CorruptionError
 from rayft.graph.storage.store import Root
 from rayft.graph.storage.stored.blocks import Shared, block_name
-from rayft.graph.storage.stored.roots import open_root, write_root
+from rayft.graph.storage.stored.roots import VERSION, open_root, write_root
 
 
 class Held:
@@ -25,7 +25,8 @@ class Held:
 class BlockStore:
     """``used`` has the names of the root written last, and ``written`` the bytes that it added."""
 
-    def __init__(self) -> None:
+    def __init__(self, version: int = VERSION) -> None:
+        self.version = version
         self.blocks: dict[bytes, Held] = {}
         self.used: set[bytes] = set()
         self.written = 0
@@ -46,7 +47,7 @@ class BlockStore:
     def write(self, root: Root) -> bytes:
         """Write a fork of ``root``, and return the name of its top block."""
         self.used, self.written = set(), 0
-        steps = write_root(root.fork(), self)
+        steps = write_root(root.fork(), self, self.version)
         while True:
             try:
                 next(steps)

@@ -9,9 +9,9 @@ from __future__ import annotations
 import sys
 from typing import Any
 
-from rayft.graph.storage import adjacency
+from rayft.graph.storage.adjacency import groups
 from rayft.graph.storage.store import Root
-from rayft.graph.storage.stored import chunks, groups, heaps
+from rayft.graph.storage.stored import chunks, heaps
 from rayft.graph.storage.stored.roots import open_root
 from rayft.graph.transaction import Transaction
 from tests.block_store import BlockStore
@@ -40,8 +40,8 @@ class _Reopener:
 
 
 def pytest_configure() -> None:
-    chunks.PATCH_CELLS_MAX = chunks._LONE_CELLS_MAX = adjacency._TAIL_MAX = 2
-    groups._SHORT_TAIL_MAX = heaps._UNHASHED_MAX = 1
+    chunks.PATCH_CELLS_MAX = chunks._LONE_CELLS_MAX = groups._TAIL_MAX = 2
+    heaps._UNHASHED_MAX = 1
     begin, reopener = Transaction.__init__, _Reopener()
 
     def begin_reopened(self: Transaction, engine: Any, root: Root, *rest: Any, **more: Any) -> None:

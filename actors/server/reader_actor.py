@@ -25,6 +25,7 @@ from rayft.actors.rpc.dial import dial
 from rayft.actors.rpc.frames import Caller, FrameKind, FrameReader, Greeting, encode_frame
 from rayft.actors.server.worker import Worker
 from rayft.actors.storage.disk import FileDisk
+from rayft.graph.storage.copies import COPIES
 from rayft.graph.storage.spare_memory import SPARE_MEMORY
 from rayft.graph.storage.stored.values import DECODED
 
@@ -93,7 +94,7 @@ def _assemble(connection: Connection, directory: Path, settings: QuerySettings) 
 
     reader = Reader(FileDisk(directory), settings, runtime, send, new_worker, engine_with_tasks())
     SPARE_MEMORY.has_room = reader.executor.memory.can_spare
-    DECODED.bytes_max = DECODED_BYTES_MAX
+    DECODED.bytes_max = COPIES.bytes_max = DECODED_BYTES_MAX
     threads.start()
     return reader
 

@@ -28,6 +28,7 @@ from rayft.actors.execution.memory_pool import LARGE_WRITES_PART
 from rayft.actors.raft.membership import Membership
 from rayft.actors.server.threads import MachineThread
 from rayft.graph.storage.compaction import compact, takes_long
+from rayft.graph.storage.copies import COPIES
 from rayft.graph.storage.store import Root
 from rayft.graph.storage.stored.values import DECODED
 
@@ -37,6 +38,8 @@ __all__ = ["Reclaimer", "servers_on_host"]
 _LOG_PARTS = 16
 # So may the strings and lists that were decoded from mapped files, and are kept for the next read.
 _DECODED_PARTS = 16
+# The same for flat copies of adjacency lists, and for parts converted from an older format.
+_COPIES_PARTS = 8
 # What stays of the log beside large writes: one part in so many of the data, or this.
 _CALM_LOG_PARTS = 8
 _CALM_LOG_BYTES_MIN = 16 * 2**20
@@ -97,14 +100,15 @@ class Reclaimer:
         self._limit_cache()
 
     def _limit_cache(self) -> None:
-        """Set the limit of the cache of decoded values, which gives way when memory is short."""
+        """Set the limits of the caches, which give way when memory is short."""
         limit, data = self._pool.limit_bytes, self._pool.measured.data_bytes
-        cached, most = DECODED.size_bytes, limit // _DECODED_PARTS
-        room = int(_SHORT_PART * limit) - data + cached
-        DECODED.bytes_max = min(max(room, most // _DECODED_PARTS), most)
-        if cached > DECODED.bytes_max + most // _DECODED_PARTS:
-            DECODED.clear()
-            self._pool.freed()
+        for cache, parts in ((COPIES, _COPIES_PARTS), (DECODED, _DECODED_PARTS)):
+            cached, most = cache.size_bytes, limit // parts
+            room = int(_SHORT_PART * limit) - data + cached
+            cache.bytes_max = min(max(room, most // parts), most)
+            if cached > cache.bytes_max + most // parts:
+                cache.clear()
+                self._pool.freed()
 
     def free(self, done: Callable[[], None]) -> None:
         """Free all memory that can be freed, then call ``done``. Callers share the work."""
@@ -130,6 +134,7 @@ class Reclaimer:
             self._thread.worker.submit(self._close_branches)
             return
         DECODED.clear()
+        COPIES.clear()
         self._pool.release()
         answers, self._freeing, self._freed = self._freeing, [], False
         for done in answers:

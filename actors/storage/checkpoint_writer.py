@@ -67,7 +67,9 @@ class CheckpointWriter:
         file: BlockWriter,
         free_bytes: Callable[[], int],
         rest: Callable[[], None],
+        root_version: int,
     ) -> None:
+        self._root_version = root_version
         self._base = base
         self._file = file
         self._free_bytes = free_bytes
@@ -142,7 +144,7 @@ class CheckpointWriter:
         return top
 
     def _write_graph(self, root: Root) -> bytes:
-        return self._finish(write_root(root, self))
+        return self._finish(write_root(root, self, self._root_version))
 
     def _finish(self, steps: Steps[bytes]) -> bytes:
         try:

@@ -6,10 +6,19 @@ from collections.abc import Iterator, Mapping
 from dataclasses import dataclass
 from typing import Protocol, TypeAlias
 
+from rayft.actors import formats
 from rayft.graph.storage.store import Root
-from rayft.graph.storage.stored.roots import Lender
+from rayft.graph.storage.stored.roots import LEGACY_VERSION, VERSION, Lender
 
-__all__ = ["ChangedRoots", "Changes", "Roots", "StoredRoot", "StoredRoots", "opened"]
+__all__ = [
+    "ChangedRoots",
+    "Changes",
+    "Roots",
+    "StoredRoot",
+    "StoredRoots",
+    "opened",
+    "root_version",
+]
 
 
 class StoredRoot(Protocol):
@@ -48,6 +57,11 @@ class ChangedRoots(Mapping[int, Root | StoredRoot]):
 
     def __len__(self) -> int:
         return sum(1 for _ in self)
+
+
+def root_version(log_format: int) -> int:
+    """The version in which graphs are stored while the log has this format."""
+    return LEGACY_VERSION if log_format == formats.CHECKPOINTS else VERSION
 
 
 def opened(root: Root | StoredRoot, lend: Lender | None = None) -> Root:

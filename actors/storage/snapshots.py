@@ -35,7 +35,7 @@ from rayft.actors.storage.checkpoint_transfer import Outgoing, sent_bytes
 from rayft.actors.storage.checkpoint_writer import CheckpointWriter, Written
 from rayft.actors.storage.disk import Disk
 from rayft.actors.storage.incoming import Incoming
-from rayft.actors.storage.roots import Roots, opened
+from rayft.actors.storage.roots import Roots, opened, root_version
 from rayft.actors.storage.snapshot_file import SNAPSHOT_MAGIC, FileReader, file_pieces, read_parts
 from rayft.graph.errors import CorruptionError
 from rayft.graph.storage.snapshot import read_snapshot, write_snapshot
@@ -188,7 +188,8 @@ class SnapshotStore:
             return None
         draft = self.blocks.begin()
         try:
-            writer = CheckpointWriter(draft.base, draft.file, self._disk.free_bytes, rest)
+            version = root_version(meta.log_format)
+            writer = CheckpointWriter(draft.base, draft.file, self._disk.free_bytes, rest, version)
             written = writer.write(roots, meta.databases, saved)
             name = self.save(replace(meta, databases=()), [written.checkpoint.manifest.encode()])
         except (NoDiskRoom, CorruptionError) as error:

@@ -25,7 +25,6 @@ T = TypeVar("T")
 _PIECE_BYTES = 400
 _EDIT_BYTES = 120
 _SLOT_BYTES = 40
-_TAIL_ENTRY_BYTES = 24
 # At twice the entries that it needs, the lender would build its index anew.
 _BORROWED_GROWTH_MAX = 1.5
 
@@ -65,10 +64,7 @@ def own_bytes(base: Root, root: Root) -> int:
     for name in ("labels_members", "node_columns", "relationship_columns"):
         for old, new in zip_longest(getattr(base, name), getattr(root, name)):
             size += _array_bytes(old, new)
-    for name in ("outgoing", "incoming"):
-        for old, new in zip_longest(getattr(base, name), getattr(root, name)):
-            size += _adjacency_bytes(old, new)
-    return size
+    return size + sum(map(_adjacency_bytes, base.topology.sides(), root.topology.sides()))
 
 
 def _own_parts(old: Mapping[int, T], new: dict[int, T]) -> tuple[int, list[tuple[T | None, T]]]:
@@ -101,15 +97,11 @@ def _is_copy(array: object) -> bool:
     return isinstance(getattr(array, "base", None), memoryview | bytearray)
 
 
-def _adjacency_bytes(old: Adjacency | None, new: Adjacency) -> int:
+def _adjacency_bytes(old: Adjacency, new: Adjacency) -> int:
     if old is new:
         return 0
-    size, pairs = _own_parts({} if old is None else old.groups, new.groups)
+    size, pairs = _own_parts(old.groups, new.groups)
     for other, group in pairs:
-        size += _PIECE_BYTES + _EDIT_BYTES * (group.tail_count - group.older.count)
-        if group.older.block is None and (other is None or other.older is not group.older):
-            size += _TAIL_ENTRY_BYTES * group.older.count
-        for run in group.runs:
-            if run.extent is None and (other is None or run not in other.runs):
-                size += run.offsets.nbytes + 2 * run.size * run.neighbours.itemsize
+        size += _PIECE_BYTES + _EDIT_BYTES * group.latest_count
+        size += sum(run.heap_bytes for run in group.runs if other is None or run not in other.runs)
     return size

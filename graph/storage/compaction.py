@@ -1,7 +1,7 @@
 """Compaction: a root lets go of memory that its contents no longer need.
 
 Two things outlast the data that they were made for: the garbage in a column's heap (``columns.py``)
-and a flat form whose chunks or groups were written since (``chunked.py``, ``adjacency.py``).
+and a flat form whose chunks were written since (``chunked.py``).
 Compaction changes no contents, so each server does it when it likes. The memory is freed when the
 older roots that share it have ended.
 """
@@ -12,7 +12,7 @@ from collections.abc import Callable, Iterator
 from functools import partial
 from typing import TypeVar
 
-from rayft.graph.storage.adjacency import Adjacency
+from rayft.graph.storage.adjacency import Topology
 from rayft.graph.storage.chunked import Chunked
 from rayft.graph.storage.columns import OBJECT, STRING
 from rayft.graph.storage.state import RootState
@@ -26,7 +26,7 @@ STALE_PART = 0.5
 LARGE_HEAP_VALUES = 100_000
 _SHARED_HEAP_BYTES_MIN = 2**20
 
-_Piece = TypeVar("_Piece", bound=Chunked | Adjacency)
+_Piece = TypeVar("_Piece", bound=Chunked | Topology)
 
 
 def compact(
@@ -73,7 +73,8 @@ def adopt_pieces(root: RootState, start: RootState, equal: RootState) -> None:
     """
     root.alive = _chosen(root.alive, start.alive, equal.alive)
     root.table = _chosen(root.table, start.table, equal.table)
-    for name in ("labels_members", "node_columns", "relationship_columns", "outgoing", "incoming"):
+    root.topology = _chosen(root.topology, start.topology, equal.topology)
+    for name in ("labels_members", "node_columns", "relationship_columns"):
         pieces, before, after = (getattr(one, name) for one in (root, start, equal))
         pieces[: len(before)] = map(_chosen, pieces, before, after)
 
@@ -103,12 +104,9 @@ def _steps(root: RootState, garbage_part: float, stale_part: float) -> Iterator[
 
 def _other_pieces(
     root: RootState,
-) -> Iterator[tuple[Chunked | Adjacency, Callable[[], Chunked | Adjacency]]]:
-    """Yield a root's bitmaps, tables and adjacencies, each with its copy-on-write function."""
+) -> Iterator[tuple[Chunked, Callable[[], Chunked]]]:
+    """Yield a root's bitmaps and tables, each with its copy-on-write function."""
     yield root.alive, root.own_alive
     yield root.table, root.own_table
     for number, members in enumerate(root.labels_members):
         yield members, partial(root.own_label, number)
-    for adjacencies in (root.outgoing, root.incoming):
-        for number, adjacency in enumerate(adjacencies):
-            yield adjacency, partial(root.own_adjacency, adjacencies, number)

@@ -76,7 +76,8 @@ def _digest(root: Reads, anew: Callable[[int], bool]) -> bytes:
     for column in (*root.node_columns, *root.relationship_columns):
         _numbers(state, column.count)
         _chunks(state, column, _column_rows, anew)
-    _numbers(state, root.table.count, *root.type_counts, *root.loops)
+    _numbers(state, root.table.count)
+    state.update(root.topology.tallies(len(root.type_names)).tobytes())
     _chunks(state, root.table, _relationship_rows, anew)
     for index in root.schema.indexes.values():
         info = index.info

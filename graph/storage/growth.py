@@ -198,7 +198,10 @@ def _index_bytes(root: RootState, spec: IndexSpec | ConstraintSpec) -> int:
     labels = spec.labels if isinstance(spec, IndexSpec) else (spec.label,)
     names = root.label_names if on_nodes else root.type_names
     numbers = [names.ids[label] for label in labels if label in names.ids]
-    count = sum(root.labels_members[n].count if on_nodes else root.type_counts[n] for n in numbers)
+    count = sum(
+        root.labels_members[n].count if on_nodes else root.topology.counts.get(n, 0)
+        for n in numbers
+    )
     columns = root.node_columns if on_nodes else root.relationship_columns
     size = 1
     for key in spec.properties:

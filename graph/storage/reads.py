@@ -13,7 +13,7 @@ from typing import Any
 import numpy as np
 
 from rayft.graph.errors import GraphError
-from rayft.graph.storage.adjacency import Adjacency, Edges, FlatLists
+from rayft.graph.storage.adjacency import Edges, FlatLists, Selection
 from rayft.graph.storage.chunked import CHUNK_BITS
 from rayft.graph.storage.columns import Column
 from rayft.graph.storage.single.occupancy import Occupancy
@@ -26,7 +26,6 @@ from rayft.graph.values.vector import BoolArray, IntArray, Kind, Vector
 __all__ = ["Reads"]
 
 _EMPTY: IntArray = np.empty(0, dtype=np.int64)
-_NOTHING = (_EMPTY, _EMPTY, _EMPTY)
 # Cells of a column that are compared in the time that one node of a label takes to be looked at.
 _HOLDERS_PER_MEMBER = 16
 DIRECTIONS = ("out", "in", "both")
@@ -69,8 +68,8 @@ class Reads(RootState):
 
     def types(self) -> list[str]:
         """The types that at least one relationship has."""
-        counts = self.type_counts
-        return [name for name, n in zip(self.type_names.names, counts, strict=True) if n]
+        names, counts = self.type_names.names, self.topology.counts
+        return [names[number] for number, count in sorted(counts.items()) if count]
 
     def keys(self) -> list[str]:
         """The property keys that at least one node or relationship has."""
@@ -87,12 +86,15 @@ class Reads(RootState):
 
     def type_count(self, type: str) -> int:
         number = self.type_names.ids.get(type)
-        return 0 if number is None else self.type_counts[number]
+        return 0 if number is None else self.topology.counts.get(number, 0)
 
-    def end_count(self, type: str) -> int:
-        """The number of relationship ends of a type: two for each, but one for a self-loop."""
-        number = self.type_names.ids.get(type)
-        return 0 if number is None else 2 * self.type_counts[number] - self.loops[number]
+    def end_count(self, type: str | None) -> int:
+        """The number of relationship ends (of a type): two for each, but one for a self-loop."""
+        topology = self.topology
+        if type is None:
+            return 2 * self.table.count - topology.loop_count
+        number = self.type_names.ids.get(type, -1)
+        return 2 * topology.counts.get(number, 0) - topology.loops.get(number, 0)
 
     def value_count(self, key: str) -> int:
         """The number of nodes that have a property with this key."""
@@ -122,7 +124,7 @@ class Reads(RootState):
         if type is None:
             return self.table.scan(start, limit)
         number = self.type_names.ids.get(type)
-        if number is None or not self.type_counts[number]:
+        if number is None or not self.topology.counts.get(number):
             return _EMPTY, None
         return self.table.scan(start, limit, number)
 
@@ -321,41 +323,14 @@ class Reads(RootState):
 
     # topology
 
-    def expand(
-        self, ids: IntArray, direction: str, types: tuple[str, ...] | None = None
-    ) -> tuple[IntArray, IntArray, IntArray]:
+    def expand(self, ids: IntArray, direction: str, types: tuple[str, ...] | None = None) -> Edges:
         """All relationships of the nodes ``ids``: rows, relationship ids, neighbour ids.
 
-        ``rows`` are positions in ``ids``, ascending. Within a row: by type in the order of the
-        catalog, outgoing before incoming, then by relationship id. With ``both``, a
+        ``rows`` are positions in ``ids``, ascending. Within a row: outgoing before incoming, by
+        type in the order of the catalog, then by relationship id. With ``both``, a
         relationship of a node with itself appears once. The arrays must not be written to.
         """
-        numbers = self._type_numbers(types)
-        if len(ids) == 1:
-            return self._expand_one(ids.item(0), direction, numbers)
-        alive = self.table.mask
-        found: list[Edges] = []
-        for number in numbers:
-            if direction != "in":
-                found.append(self.outgoing[number].expand(ids, alive))
-            if direction != "out":
-                edges = self.incoming[number].expand(ids, alive)
-                if direction == "both" and self.loops[number]:
-                    loops = np.flatnonzero(ids.take(edges[0]) == edges[2])
-                    if loops.size:
-                        rows, relationships, neighbours = edges
-                        edges = (
-                            np.delete(rows, loops),
-                            np.delete(relationships, loops),
-                            np.delete(neighbours, loops),
-                        )
-                found.append(edges)
-        found = [edges for edges in found if len(edges[0])]
-        if not found:
-            return _NOTHING
-        if len(found) == 1:
-            return found[0]
-        return _interleaved(found, len(ids))
+        return self.topology.expand(self.table, direction, self._selection(types), ids)
 
     def flat_adjacency(
         self, direction: str, types: tuple[str, ...] | None = None
@@ -365,96 +340,29 @@ class Reads(RootState):
         ``None`` if a part of it is not laid out flat at present. With ``both``, a relationship of a
         node with itself appears twice.
         """
-        found = []
-        for number in self._type_numbers(types):
-            sides = [] if direction == "in" else [self.outgoing[number]]
-            sides += [] if direction == "out" else [self.incoming[number]]
-            for side in sides:
-                flat = side.flat()
-                if flat is None:
-                    return None
-                found.append(flat)
-        return found
-
-    def _expand_one(
-        self, node: int, direction: str, numbers: list[int] | range
-    ) -> tuple[IntArray, IntArray, IntArray]:
-        alive = self.table.mask
-        found: list[tuple[IntArray, IntArray]] = []
-        for number in numbers:
-            if direction != "in":
-                found.append(self.outgoing[number].neighbourhood(node, alive))
-            if direction != "out":
-                edges = self.incoming[number].neighbourhood(node, alive)
-                if direction == "both" and self.loops[number]:
-                    loops = np.flatnonzero(edges[1] == node)
-                    if loops.size:
-                        edges = np.delete(edges[0], loops), np.delete(edges[1], loops)
-                found.append(edges)
-        found = [edges for edges in found if len(edges[0])]
-        if not found:
-            return _NOTHING
-        if len(found) == 1:
-            relationships, neighbours = found[0]
-        else:
-            relationships = np.concatenate([edges[0] for edges in found])
-            neighbours = np.concatenate([edges[1] for edges in found])
-        return np.zeros(len(relationships), dtype=np.int64), relationships, neighbours
+        selection, sides = self._selection(types), self.topology.sides(direction)
+        found = [lists for side in sides if (lists := side.flat(selection)) is not None]
+        return found if len(found) == len(sides) else None
 
     def degree(
         self, ids: IntArray, direction: str, types: tuple[str, ...] | None = None
     ) -> IntArray:
         """Number of relationships of each node; ``both`` counts a self-loop once."""
-        numbers = self._type_numbers(types)
-        loops = direction == "both" and any(self.loops[number] for number in numbers)
-        if loops:
-            # A loop is on both sides, so it is looked for on the one with fewer relationships.
-            out, into = self.degree(ids, "out", types), self.degree(ids, "in", types)
-            both = out + into
-            for way, fewer in (("out", out <= into), ("in", out > into)):
-                nodes = ids[fewer]
-                rows, _, neighbours = self.expand(nodes, way, types)
-                both[fewer] -= np.bincount(rows[neighbours == nodes[rows]], minlength=len(nodes))
-            return both
-        alive = self.table.mask
-        sides: list[Adjacency] = []
-        for number in numbers:
-            if direction != "in":
-                sides.append(self.outgoing[number])
-            if direction != "out":
-                sides.append(self.incoming[number])
-        if len(ids) == 1:
-            node = ids.item(0)
-            return np.array([sum([side.degree(node, self.table) for side in sides])], np.int64)
-        total = np.zeros(len(ids), dtype=np.int64)
-        for side in sides:
-            if side.groups:
-                total += side.degrees(ids, alive)
-        return total
+        return self.topology.degrees(self.table, direction, self._selection(types), ids)
 
     def degree_max(self, direction: str, types: tuple[str, ...] | None = None) -> int:
         """An upper bound on any node's degree, which is computed in constant time."""
-        most = 0
-        for number in self._type_numbers(types):
-            if direction != "in":
-                most += self.outgoing[number].degree_max(self.type_counts[number])
-            if direction != "out":
-                most += self.incoming[number].degree_max(self.type_counts[number])
-        return most
+        return self.topology.degree_max(self.table, direction, self._selection(types))
 
-    def _type_numbers(self, types: tuple[str, ...] | None) -> list[int] | range:
-        """Catalog numbers of the types, ascending, without types that do not occur."""
-        counts = self.type_counts
-        if types is None:
-            if len(counts) == 1:
-                return range(1 if counts[0] else 0)
-            return [number for number, count in enumerate(counts) if count]
+    def _selection(self, types: tuple[str, ...] | None) -> Selection:
+        """The catalog numbers of those of the types that have one."""
         ids = self.type_names.ids
+        if types is None:
+            return (0,) if len(ids) == 1 else None  # so that one flat copy serves both
         if len(types) == 1:
             number = ids.get(types[0])
-            return [] if number is None or not counts[number] else [number]
-        known = {ids[name] for name in types if name in ids}
-        return [number for number in sorted(known) if counts[number]]
+            return () if number is None else (number,)
+        return tuple(sorted({ids[name] for name in types if name in ids}))
 
     # size
 
@@ -464,32 +372,12 @@ class Reads(RootState):
         total += sum([members.memory_bytes() for members in self.labels_members])
         for column in (*self.node_columns, *self.relationship_columns):
             total += column.memory_bytes() + column.heap.count * 120
-        for adjacency in (*self.outgoing, *self.incoming):
+        for adjacency in self.topology.sides():
             total += adjacency.memory_bytes()
         total += sum([len(segment.held or b"") for segment in self.changes.segments])
         total += self.projections.size_bytes
         total += sum([entries.memory_bytes for entries in self.ranges.values()])
         return total + sum([index.memory_bytes for index in self.schema.indexes.values()])
-
-
-def _interleaved(parts: list[Edges], count: int) -> Edges:
-    """Merge parts that are ordered by row; within a row, the parts in their order.
-
-    Each entry's place is computed from counts for each row, so nothing is sorted.
-    """
-    counts = [np.bincount(edges[0], minlength=count) for edges in parts]
-    totals = sum(counts[1:], start=counts[0])
-    ends = np.cumsum(totals)
-    relationships = np.empty(ends.item(-1), dtype=np.int64)
-    neighbours = np.empty(ends.item(-1), dtype=np.int64)
-    free = ends - totals  # the next free place of each row
-    for edges, of_part in zip(parts, counts, strict=True):
-        shift = free - (np.cumsum(of_part) - of_part)
-        places = shift.take(edges[0]) + np.arange(len(edges[0]))
-        relationships[places] = edges[1]
-        neighbours[places] = edges[2]
-        free = free + of_part
-    return np.repeat(np.arange(count), totals), relationships, neighbours
 
 
 def _properties(

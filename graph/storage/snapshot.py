@@ -48,7 +48,6 @@ from rayft.graph.storage.bitmaps import Bitmap
 from rayft.graph.storage.cdc.change_log import ChangeLog, log_parts, with_part
 from rayft.graph.storage.chunked import CHUNK_BITS, CHUNK_IDS, Chunked
 from rayft.graph.storage.columns import NULL, OBJECT, STRING, TAGS, Column
-from rayft.graph.storage.distinct import distinct
 from rayft.graph.storage.index.entries import Index
 from rayft.graph.storage.index.upkeep import Saved, build_index, range_entries
 from rayft.graph.storage.projections import catalog_parts, with_catalog_part
@@ -506,12 +505,8 @@ class _Loader:
         )
         if not (root.alive.mask(sources).all() and root.alive.mask(targets).all()):
             raise CorruptionError("a relationship whose source or target does not exist")
-        for number in distinct(types).tolist():
-            rows = types == number
-            root.type_counts[number] += int(np.count_nonzero(rows))
-            root.loops[number] += int(np.count_nonzero(sources[rows] == targets[rows]))
-            root.outgoing[number].add(sources[rows], ids[rows], targets[rows], table.mask)
-            root.incoming[number].add(targets[rows], ids[rows], sources[rows], table.mask)
+        if len(ids):
+            root.own_topology().add(table, types.astype(np.int64), ids, sources, targets)
 
     def finish(self, saved: Saved | None, fills_indexes: bool) -> Root:
         """Build the indexes and return the root, after all sections have been read."""

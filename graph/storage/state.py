@@ -12,7 +12,7 @@ from dataclasses import dataclass
 from functools import partial
 from typing import Any, Self
 
-from rayft.graph.storage.adjacency import Adjacency
+from rayft.graph.storage.adjacency import Topology
 from rayft.graph.storage.bitmaps import Bitmap
 from rayft.graph.storage.catalog import Names
 from rayft.graph.storage.cdc.change_log import ChangeLog
@@ -53,22 +53,19 @@ class RootState:
         "dangling",
         "database",
         "epoch",
-        "incoming",
         "key_names",
         "label_names",
         "labels_members",
-        "loops",
         "next_node_id",
         "next_relationship_id",
         "node_columns",
         "occupied",
-        "outgoing",
         "projections",
         "ranges",
         "relationship_columns",
         "schema",
         "table",
-        "type_counts",
+        "topology",
         "type_names",
     )
 
@@ -82,10 +79,7 @@ class RootState:
         self.node_columns: list[Column] = []
         self.table = RelationshipTable(self.epoch)
         self.relationship_columns: list[Column] = []
-        self.outgoing: list[Adjacency] = []
-        self.incoming: list[Adjacency] = []
-        self.type_counts: list[int] = []
-        self.loops: list[int] = []  # relationships from a node to itself, by type
+        self.topology = Topology(self.epoch)
         self.occupied = Occupied(Occupancy(), Occupancy(), Occupancy())
         self.schema = Schema()
         self.ranges: dict[str, SortedEntries] = {}  # the entries of range indexes, by name
@@ -115,10 +109,7 @@ class RootState:
         self.node_columns = parent.node_columns.copy()
         self.table = parent.table
         self.relationship_columns = parent.relationship_columns.copy()
-        self.outgoing = parent.outgoing.copy()
-        self.incoming = parent.incoming.copy()
-        self.type_counts = parent.type_counts.copy()
-        self.loops = parent.loops.copy()
+        self.topology = parent.topology
         self.occupied = parent.occupied
         self.schema = parent.schema
         self.ranges = parent.ranges.copy()
@@ -134,7 +125,7 @@ class RootState:
     # names: catalog numbers, added when new, with their pieces
 
     def add_names(self, labels: list[str], types: list[str], keys: list[str]) -> None:
-        """Add new names to the catalog, with an empty bitmap, adjacency or column for each.
+        """Add new names to the catalog, with an empty bitmap or column for each.
 
         Raises ``LimitError`` and changes nothing if there would be too many of one sort.
         """
@@ -149,11 +140,6 @@ class RootState:
         while len(self.node_columns) < len(self.key_names):
             _add_piece(self.node_columns, Column(epoch), self.occupied.node_keys)
             _add_piece(self.relationship_columns, Column(epoch), self.occupied.relationship_keys)
-        while len(self.outgoing) < len(self.type_names):
-            self.outgoing.append(Adjacency(epoch))
-            self.incoming.append(Adjacency(epoch))
-            self.type_counts.append(0)
-            self.loops.append(0)
 
     # pieces for writing: copied first if an older epoch made them
 
@@ -187,8 +173,8 @@ class RootState:
             piece = columns[number] = piece.copy(self.epoch)
         return piece
 
-    def own_adjacency(self, adjacencies: list[Adjacency], number: int) -> Adjacency:
-        piece = adjacencies[number]
+    def own_topology(self) -> Topology:
+        piece = self.topology
         if piece.epoch is not self.epoch:
-            piece = adjacencies[number] = piece.copy(self.epoch)
+            piece = self.topology = piece.copy(self.epoch)
         return piece

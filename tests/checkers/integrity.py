@@ -152,7 +152,7 @@ class _Audit:
             of_type = ids[self.types == number]
             self._equal(f"type {name!r}: count", root.type_count(name), len(of_type))
             loops = np.count_nonzero((self.sources == self.targets) & (self.types == number))
-            self._equal(f"type {name!r}: loops", root.loops[number], int(loops))
+            self._equal(f"type {name!r}: loops", root.topology.loops.get(number, 0), int(loops))
             scan = _scanned(partial(root.scan_relationships, name))
             self._same_ids(f"type {name!r}: its scan", scan, of_type)
 

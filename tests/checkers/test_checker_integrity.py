@@ -124,11 +124,11 @@ def relationship_count(root: Root) -> None:
 
 
 def type_count(root: Root) -> None:
-    root.type_counts[root.type_names.ids["LIVES"]] += 1
+    root.own_topology().counts[root.type_names.ids["LIVES"]] += 1
 
 
 def loop_count(root: Root) -> None:
-    root.loops[root.type_names.ids["LIKES"]] = 0
+    root.own_topology().loops[root.type_names.ids["LIKES"]] = 0
 
 
 def reverse_entry_missing(root: Root) -> None:
@@ -138,10 +138,8 @@ def reverse_entry_missing(root: Root) -> None:
     table = root.own_table()
     table.put(relationship + 1_000, number, source, target)
     root.next_relationship_id = relationship + 1_001
-    root.type_counts[number] += 1
-    root.own_adjacency(root.outgoing, number).add_one(
-        source, relationship + 1_000, target, table.mask
-    )
+    root.own_topology().counts[number] += 1
+    root.topology.outgoing.add_one(table, number, source, relationship + 1_000, target)
 
 
 def wrong_neighbour(root: Root) -> None:
@@ -151,9 +149,9 @@ def wrong_neighbour(root: Root) -> None:
     new = relationship + 1_000
     table.put(new, number, source, target)
     root.next_relationship_id = new + 1
-    root.type_counts[number] += 1
-    root.own_adjacency(root.outgoing, number).add_one(source, new, target, table.mask)
-    root.own_adjacency(root.incoming, number).add_one(target, new, target, table.mask)
+    root.own_topology().counts[number] += 1
+    root.topology.outgoing.add_one(table, number, source, new, target)
+    root.topology.incoming.add_one(table, number, target, new, target)
 
 
 def wrong_owner(root: Root) -> None:
@@ -163,9 +161,9 @@ def wrong_owner(root: Root) -> None:
     new = relationship + 1_000
     table.put(new, number, source, target)
     root.next_relationship_id = new + 1
-    root.type_counts[number] += 1
-    root.own_adjacency(root.outgoing, number).add_one(target, new, target, table.mask)
-    root.own_adjacency(root.incoming, number).add_one(target, new, source, table.mask)
+    root.own_topology().counts[number] += 1
+    root.topology.outgoing.add_one(table, number, target, new, target)
+    root.topology.incoming.add_one(table, number, target, new, source)
 
 
 def erased_from_the_table(root: Root) -> None:

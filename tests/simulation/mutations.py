@@ -532,22 +532,16 @@ def conflicts_not_looked_for(patch: Patch) -> None:
 
 
 def reverse_adjacency_stays(patch: Patch) -> None:
-    own_adjacency = Pieces.own_adjacency
-
     class Unchanged:
-        def remove(self, nodes: Any, alive: Any) -> None:
+        def remove(self, *_: Any) -> None:
             pass
 
         remove_one = remove
 
-    def own(self: Pieces, adjacencies: list[Any], number: int) -> Any:
-        incoming = adjacencies is self.incoming
-        return Unchanged() if incoming else own_adjacency(self, adjacencies, number)
-
     def mutated(delete: Any) -> Any:
         def delete_(root: Any, step: Any, counters: Any) -> None:
             with pytest.MonkeyPatch.context() as inner:
-                inner.setattr(Pieces, "own_adjacency", own)
+                inner.setattr(root.own_topology(), "incoming", Unchanged())
                 delete(root, step, counters)
 
         return delete_

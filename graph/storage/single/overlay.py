@@ -239,10 +239,10 @@ class Overlay:
                 found.append((relationship, source))
         return found
 
-    def _place(self, node: int, direction: str, relationship: int) -> tuple[int, bool, int]:
+    def _place(self, node: int, direction: str, relationship: int) -> tuple[bool, int, int]:
         """The key by which ``Reads.expand`` orders the relationships of a node."""
         type_name, source, _ = self.relationship_entry(relationship)
-        return self._type_names.ids[type_name], direction == "both" and source != node, relationship
+        return direction == "both" and source != node, self._type_names.ids[type_name], relationship
 
     def connector(self, direction: str, types: Types) -> Connector:
         return partial(self._between, self._root.connector(direction, types), direction, types)

@@ -9,12 +9,12 @@ looked up once for a run and not once for a row. An accessor is valid until its 
 
 from __future__ import annotations
 
-from collections.abc import Callable, Iterator, Sequence
+from collections.abc import Callable, Iterator
 from functools import partial
 from typing import Any
 
-from rayft.graph.storage.adjacency import Adjacency, Incident
-from rayft.graph.storage.chunked import CHUNK_BITS
+from rayft.graph.storage.adjacency import Incident, Selection
+from rayft.graph.storage.adjacency.runs import ANY_TYPE
 from rayft.graph.storage.index.reads import IndexReads
 from rayft.graph.storage.schema import RANGE, IndexInfo
 
@@ -26,8 +26,6 @@ OPPOSITE = {"out": "in", "in": "out", "both": "both"}
 
 # Up to this many relationships of a node are looked through without a look at the other end.
 _FEW_RELATIONSHIPS = 32
-# More relationships of one node are joined as arrays.
-_JOINED_MAX = 256
 _FIRST_PAGE_ROWS = 64
 
 
@@ -66,20 +64,18 @@ class SingleReads(IndexReads):
 
         The caller must not change the two sequences.
         """
-        if types is not None and len(types) == 1 and direction != "both":
-            number = self.type_names.ids.get(types[0])
-            if number is not None:
-                side = (self.outgoing if direction == "out" else self.incoming)[number]
-                return partial(side.incident, self.table)
-        sides = self._sides(direction, types)
-        return partial(self._incident, sides, direction, types)
+        topology, selection = self.topology, self._selection(types)
+        if direction == "both" or (selection is not None and len(selection) != 1):
+            return partial(topology.incident, self.table, direction, selection)
+        side = topology.outgoing if direction == "out" else topology.incoming
+        return partial(side.incident, self.table, ANY_TYPE if selection is None else selection[0])
 
     def connector(self, direction: str, types: tuple[str, ...] | None) -> Connector:
         """A function from two nodes to the relationships from the first to the second.
 
         It looks at the relationships of the node that has fewer, and also returns their number.
         """
-        return partial(self._between, self._sides(direction, types), direction, types)
+        return partial(self._between, direction, self._selection(types))
 
     def seeker(
         self, entity: str, label: str, keys: tuple[str, ...]
@@ -108,14 +104,7 @@ class SingleReads(IndexReads):
 
     def node_degree(self, node: int, direction: str, types: tuple[str, ...] | None) -> int:
         """The number of relationships of a node; ``both`` counts a loop once."""
-        sides, degree = self._sides(direction, types), 0
-        for side, repeats_loops in sides:
-            if node >> CHUNK_BITS not in side.groups:
-                continue
-            if repeats_loops:
-                return len(self._incident(sides, direction, types, node)[0])
-            degree += side.degree(node, self.table)
-        return degree
+        return self.topology.degree(self.table, direction, self._selection(types), node)
 
     def each_node(self, label: str | None) -> Iterator[int]:
         """All nodes, or those with a label, ascending; they are read as they are asked for."""
@@ -126,67 +115,16 @@ class SingleReads(IndexReads):
             yield from ids.tolist()
             page *= 4
 
-    def _sides(self, direction: str, types: tuple[str, ...] | None) -> list[tuple[Adjacency, bool]]:
-        """The adjacencies to read, each with whether it repeats loops that another one gives."""
-        sides: list[tuple[Adjacency, bool]] = []
-        for number in self._type_numbers(types):
-            if direction != "in":
-                sides.append((self.outgoing[number], False))
-            if direction != "out":
-                sides.append(
-                    (self.incoming[number], direction == "both" and self.loops[number] > 0)
-                )
-        return sides
-
-    def _incident(
-        self,
-        sides: Sequence[tuple[Adjacency, bool]],
-        direction: str,
-        types: tuple[str, ...] | None,
-        node: int,
-    ) -> Incident:
-        relationships: Sequence[int] = ()
-        neighbours: Sequence[int] = ()
-        number = node >> CHUNK_BITS
-        for side, repeats_loops in sides:
-            if number not in side.groups:
-                continue
-            found, ends = side.incident(self.table, node)
-            if not found:
-                continue
-            if len(found) > _JOINED_MAX and (relationships or repeats_loops):
-                return self._many_incident(direction, types, node)
-            if repeats_loops and node in ends:
-                found = [each for each, end in zip(found, ends, strict=True) if end != node]
-                ends = [end for end in ends if end != node]
-            if not relationships:
-                relationships, neighbours = found, ends
-            elif len(relationships) > _JOINED_MAX:
-                return self._many_incident(direction, types, node)
-            else:
-                relationships, neighbours = [*relationships, *found], [*neighbours, *ends]
-        return relationships, neighbours
-
-    def _many_incident(self, direction: str, types: tuple[str, ...] | None, node: int) -> Incident:
-        _, relationships, neighbours = self._expand_one(node, direction, self._type_numbers(types))
-        return relationships.data, neighbours.data
-
     def _between(
-        self,
-        sides: Sequence[tuple[Adjacency, bool]],
-        direction: str,
-        types: tuple[str, ...] | None,
-        source: int,
-        target: int,
+        self, direction: str, types: Selection, source: int, target: int
     ) -> tuple[list[int], int]:
-        count = 0
-        for side, _ in sides:
-            count += side.entry_count(source)
-        if count > _FEW_RELATIONSHIPS:
-            others = self._sides(OPPOSITE[direction], types)
-            if sum([side.entry_count(target) for side, _ in others]) < count:
-                source, target, direction, sides = target, source, OPPOSITE[direction], others
-        relationships, neighbours = self._incident(sides, direction, types, source)
+        topology = self.topology
+        count, back = topology.entry_count(direction, types, source), OPPOSITE[direction]
+        if not count:
+            return [], 0
+        if count > _FEW_RELATIONSHIPS and topology.entry_count(back, types, target) < count:
+            source, target, direction = target, source, back
+        relationships, neighbours = topology.incident(self.table, direction, types, source)
         if target not in neighbours:
             return [], len(neighbours)
         pairs = zip(relationships, neighbours, strict=True)

@@ -32,7 +32,7 @@ from rayft.graph.storage.stored.blocks import (
     Steps,
 )
 
-__all__ = ["Blocks", "Form", "StoredPart", "Unopened", "open_parts", "write_parts"]
+__all__ = ["Blocks", "Form", "StoredPart", "Unopened", "open_parts", "read_parts", "write_parts"]
 
 _DIRECTORY_BITS = 8
 _LISTING_BITS = 4
@@ -247,6 +247,12 @@ def open_parts(piece: Any, attribute: str, form: Form[Any], top: Directory) -> N
     """Set a piece's dictionary, its ``attribute``, to the parts that ``top`` lists next."""
     opened = [_open_directory(top.next_directory()) for _ in range(top.number())]
     setattr(piece, attribute, Unopened(piece, attribute, form, opened, top.shared))
+
+
+def read_parts(top: Directory) -> Iterator[tuple[int, StoredPart]]:
+    """Yield the parts that ``top`` lists next as they were stored, each with its number."""
+    for _ in range(top.number()):
+        yield from _open_directory(top.next_directory()).parts()
 
 
 def _open_directory(directory: Directory) -> _Opened:

@@ -14,8 +14,9 @@ import struct
 from collections.abc import Callable, Hashable
 from dataclasses import replace
 
+import numpy as np
+
 from rayft.graph.errors import CorruptionError, LimitError
-from rayft.graph.storage.adjacency import Adjacency
 from rayft.graph.storage.bitmaps import Bitmap
 from rayft.graph.storage.cdc.change_log import ChangeLog, Segment, log_parts, with_part
 from rayft.graph.storage.chunked import Chunked
@@ -23,6 +24,7 @@ from rayft.graph.storage.columns import OBJECT, STRING, TAGS, Column
 from rayft.graph.storage.index.entries import Index
 from rayft.graph.storage.index.ranges import RangeIndex
 from rayft.graph.storage.index.upkeep import Saved, build_index
+from rayft.graph.storage.legacy.adjacency import adopt_sides, list_sides, open_sides, write_sides
 from rayft.graph.storage.projections import catalog_parts, with_catalog_part
 from rayft.graph.storage.schema import RANGE, UNIQUE, IndexInfo, Schema
 from rayft.graph.storage.snapshot import describe, described
@@ -43,12 +45,23 @@ from rayft.graph.storage.stored.groups import adopt_groups, open_groups, write_g
 from rayft.graph.storage.stored.heaps import adopt_heap, open_heap, write_heap
 from rayft.graph.storage.stored.index_runs import adopt_entries, open_entries, write_entries
 
-__all__ = ["Lender", "adopt", "blocks_of", "open_root", "write_root"]
+__all__ = [
+    "LEGACY_VERSION",
+    "VERSION",
+    "Lender",
+    "adopt",
+    "blocks_of",
+    "open_root",
+    "version_of",
+    "write_root",
+]
 
 # Gives a root that is being opened an index that it then need not build, or else None.
 Lender = Callable[[Root, IndexInfo], Index | None]
 
-_VERSION = 2
+VERSION = 3
+# The version that the release before reads (``legacy/``).
+LEGACY_VERSION = 2
 # The segments of the change log in one directory have their numbers in a range of this length.
 _TRANSACTIONS_PER_DIRECTORY = 16_384
 
@@ -61,10 +74,6 @@ def _arrays(root: Root) -> list[Chunked]:
     return [root.alive, *root.labels_members, root.table, *_columns(root)]
 
 
-def _adjacencies(root: Root) -> list[Adjacency]:
-    return [*root.outgoing, *root.incoming]
-
-
 def _uses_heap(column: Column) -> bool:
     return column.counts[STRING] + column.counts[OBJECT] > 0
 
@@ -72,7 +81,7 @@ def _uses_heap(column: Column) -> bool:
 # writing
 
 
-def write_root(root: Root, sink: Sink) -> Steps[bytes]:
+def write_root(root: Root, sink: Sink, version: int = VERSION) -> Steps[bytes]:
     """Give ``sink`` the blocks of ``root`` that it lacks, and return the name of the top one.
 
     ``sink.keep`` is called for every block that the root uses. Nobody may change ``root`` until the
@@ -83,16 +92,17 @@ def write_root(root: Root, sink: Sink) -> Steps[bytes]:
     """
     root = root.fork()  # ends the epoch in which its pieces could be changed in place
     arrays = [(place, piece) for place, piece in enumerate(_arrays(root)) if piece.chunks]
-    sides = [(place, side) for place, side in enumerate(_adjacencies(root)) if side.groups]
     # From now on no reader makes a flat copy, which would replace what is being written.
     for _, array in arrays:
         array.is_stored = True
-    for _, side in sides:
-        side.is_stored = True
+    topology, type_count = root.topology, len(root.type_names)
+    sides = {}
+    if version == LEGACY_VERSION:
+        sides = yield from write_sides(topology, root.table, type_count, sink)
     top = Listing()
-    top.numbers(_VERSION)
+    top.numbers(version)
     top.data(describe(root))
-    top.numbers(root.alive.count, root.table.count, *root.type_counts, *root.loops)
+    top.numbers(root.alive.count, root.table.count, *topology.tallies(type_count).ravel().tolist())
     top.numbers(*[members.count for members in root.labels_members], len(arrays), len(sides))
     for place, array in arrays:
         top.numbers(place)
@@ -101,9 +111,11 @@ def write_root(root: Root, sink: Sink) -> Steps[bytes]:
             if _uses_heap(array):
                 top.directories.append((yield from write_heap(array.heap, sink)))
         yield from write_chunks(array, sink, top)
-    for place, side in sides:
-        top.numbers(place)
-        yield from write_groups(side, sink, top)
+    if version == LEGACY_VERSION:
+        yield from list_sides(sides, sink, top)
+    else:
+        for side in topology.sides():
+            yield from write_groups(side, sink, top)
     for index in root.schema.ordered:
         assert isinstance(index, RangeIndex)
         entries = root.ranges[index.info.name]
@@ -157,31 +169,39 @@ def open_root(
     """
     directory = Directory(source, top, shared)
     version = directory.number()
-    if version != _VERSION:
+    if version not in (LEGACY_VERSION, VERSION):
         raise CorruptionError(
-            f"the graph is stored in version {version}, but this server reads version {_VERSION}; "
+            f"the graph is stored in version {version}, but this server reads version {VERSION}; "
             "use the release that wrote it"
         )
     try:
-        return _open(directory, saved, lend)
+        return _open(directory, version, saved, lend)
     except (struct.error, ValueError, LookupError, OverflowError, TypeError, LimitError) as error:
         raise directory.malformed() from error
 
 
-def _open(top: Directory, saved: Saved | None, lend: Lender | None) -> Root:
+def version_of(top: bytes, source: Source) -> int:
+    """The version in which a root is stored. Raises ``CorruptionError``."""
+    return Directory(source, top).number()
+
+
+def _open(top: Directory, version: int, saved: Saved | None, lend: Lender | None) -> Root:
     root, indexes, constraints = described(top.data())
     root.alive.count, root.table.count = top.numbers(2)
-    root.type_counts = list(top.numbers(len(root.type_names)))
-    root.loops = list(top.numbers(len(root.type_names)))
+    topology, type_count = root.topology, len(root.type_names)
+    topology.set_tallies(np.array(top.numbers(2 * type_count), np.int64).reshape(2, -1))
     for members in root.labels_members:
         members.count = top.number()
     array_count, side_count = top.numbers(2)
-    arrays, sides = _arrays(root), _adjacencies(root)
+    arrays = _arrays(root)
     for _ in range(array_count):
         place = top.number()
         _open_array(root, place, arrays[place], top)
-    for _ in range(side_count):
-        open_groups(sides[top.number()], top)
+    if version == LEGACY_VERSION:
+        open_sides(topology, type_count, side_count, top)
+    else:
+        for side in topology.sides():
+            open_groups(side, top)
     built = {info.name: _index(root, info, saved, lend) for info in indexes}
     root.schema = Schema(built, {rule.name: rule for rule in constraints})
     for index in root.schema.ordered:
@@ -249,8 +269,9 @@ def adopt(root: Root, source: Source) -> None:
         adopt_chunks(array, source)
     for column in _columns(root):
         adopt_heap(column.heap, source)
-    for side in _adjacencies(root):
+    for side in root.topology.sides():
         adopt_groups(side, source)
+    adopt_sides(root.topology, source)
     for entries in root.ranges.values():
         adopt_entries(entries, source)
     for segment in root.changes.segments:

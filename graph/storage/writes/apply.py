@@ -232,16 +232,11 @@ def _create_relationships(root: IndexReads, op: CreateRelationships, counters: C
     root.next_relationship_id = max(root.next_relationship_id, int(ids.max()) + 1)
     counters.relationships_created += count
     number = root.type_names.ids[op.type]
-    root.type_counts[number] += count
     table = root.own_table()
-    outgoing = root.own_adjacency(root.outgoing, number)
-    incoming = root.own_adjacency(root.incoming, number)
     key_ids = root.key_names.ids
-    root.loops[number] += int(np.count_nonzero(op.sources == op.targets))
     parts = pieces(ids)
     table.write(parts, number, op.sources, op.targets)
-    outgoing.add(op.sources, ids, op.targets, table.mask)
-    incoming.add(op.targets, ids, op.sources, table.mask)
+    root.own_topology().add(table, number, ids, op.sources, op.targets)
     for key, vector in op.properties.items():
         column = root.own_relationship_column(key_ids[key])
         before = column.count
@@ -285,13 +280,7 @@ def _delete_relationships(root: IndexReads, op: DeleteRelationships, counters: C
     for column_number, column in enumerate(root.relationship_columns):
         if column.chunks:
             root.own_relationship_column(column_number).clear(parts)
-    for number in distinct(types).tolist():
-        rows = types == number
-        starts, ends = sources[rows], targets[rows]
-        root.type_counts[number] -= len(starts)
-        root.loops[number] -= int(np.count_nonzero(starts == ends))
-        root.own_adjacency(root.outgoing, number).remove(starts, table.mask)
-        root.own_adjacency(root.incoming, number).remove(ends, table.mask)
+    root.own_topology().remove(table, types.astype(np.int64), sources, targets)
     update_entries(root, before)
     counters.relationships_deleted += len(ids)
 

@@ -85,12 +85,9 @@ def _create_relationship(root: IndexReads, change: NewRelationship, counters: Co
         root.next_relationship_id = relationship + 1
     counters.relationships_created += 1
     number = root.type_names.ids[change.type]
-    root.type_counts[number] += 1
-    root.loops[number] += source == target
     table = root.own_table()
     table.put(relationship, number, source, target)
-    root.own_adjacency(root.outgoing, number).add_one(source, relationship, target, table.mask)
-    root.own_adjacency(root.incoming, number).add_one(target, relationship, source, table.mask)
+    root.own_topology().add_one(table, number, relationship, source, target)
     if change.properties:
         _put_properties(root, root.own_relationship_column, change, counters)
         if indexes := root.schema.by_type.get(change.type):
@@ -176,10 +173,7 @@ def _delete_relationship(root: IndexReads, change: RelationshipDeleted, counters
     _remove_properties(
         root.relationship_columns, occupancy, root.own_relationship_column, change.id
     )
-    root.type_counts[number] -= 1
-    root.loops[number] -= source == target
-    root.own_adjacency(root.outgoing, number).remove_one(source, table.mask)
-    root.own_adjacency(root.incoming, number).remove_one(target, table.mask)
+    root.own_topology().remove_one(table, number, source, target)
     counters.relationships_deleted += 1
 
 

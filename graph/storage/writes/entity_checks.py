@@ -12,7 +12,6 @@ from dataclasses import dataclass
 from typing import Any
 
 from rayft.graph.limits import ID_MAX
-from rayft.graph.storage.chunked import CHUNK_BITS
 from rayft.graph.storage.index.entries import Index
 from rayft.graph.storage.index.ranges import complete
 from rayft.graph.storage.index.reads import IndexReads
@@ -88,12 +87,10 @@ def _nothing_dangles(root: IndexReads, changes: Sequence[EntityChange]) -> bool:
         if kept and not nodes.isdisjoint((change.source, change.target)):  # type: ignore[union-attr]
             return False
     for node in nodes:
-        chunk = node >> CHUNK_BITS
-        for adjacency in (*root.outgoing, *root.incoming):
-            if chunk in adjacency.groups:
-                attached = adjacency.incident(root.table, node)[0]
-                if len(attached) > len(gone) or not gone.issuperset(attached):
-                    return False
+        for adjacency in root.topology.sides():
+            attached = adjacency.selected(root.table, None, node)[0]
+            if len(attached) > len(gone) or not gone.issuperset(attached):
+                return False
     return True
 
 

@@ -29,8 +29,6 @@ __all__ = ["one_between"]
 # Up to here nodes that stand in a frontier twice cost less than finding them.
 _DOUBLES_MAX = 256
 _POSITIONS: IntArray = np.arange(1 << 16, dtype=np.int64)
-# The same for lists whose entries are one or two places apart.
-_STEPPED = {1: _POSITIONS, 2: 2 * _POSITIONS}
 
 
 class _Walked:
@@ -74,7 +72,7 @@ class _Flat:
         self._index = index
         self._places: IntArray | None = None  # of the entries that passed a test
         self._lists = lists
-        self.neighbours = lists.neighbours.take(index, mode="clip")
+        self.neighbours = lists.neighbours_at(index)
         self.nbytes = ends.nbytes + index.nbytes + self.neighbours.nbytes
 
     def narrow(self, walker: Walker, seen: BoolArray) -> None:
@@ -82,7 +80,7 @@ class _Flat:
         places = np.flatnonzero(~seen.take(self.neighbours))
         if len(places):
             nodes = self._frontier.take(self._ends.searchsorted(places, "right"))
-            relationships = self._lists.relationships.take(self._index.take(places))
+            relationships = self._lists.relationships_at(self._index.take(places))
             allowed = walker.allowed(nodes, relationships, self.neighbours.take(places))
             places = places if allowed is None else places[allowed]
         self._places = places
@@ -93,7 +91,7 @@ class _Flat:
         if self._places is not None:
             place = self._places.item(place)
         node = self._frontier.item(int(self._ends.searchsorted(place, "right")))
-        return node, int(self._lists.relationships.take(self._index.item(place)))
+        return node, self._lists.relationships_at(self._index[place : place + 1]).item()
 
 
 class _Side:
@@ -125,12 +123,11 @@ class _Side:
                 for found in self._walker.expand(frontier):
                     yield _Walked(frontier, *found)
                 return
-            positions = _STEPPED[lists.step][:total]
+            positions = _POSITIONS[:total]
             if len(frontier) == 1:
                 index = positions + starts
             else:
-                before = ends - counts
-                index = (starts - (before if lists.step == 1 else before + before)).repeat(counts)
+                index = (starts - ends + counts).repeat(counts)
                 index += positions
             step = _Flat(frontier, ends, index, lists)
             if self._tested:

@@ -89,12 +89,10 @@ def test_a_group_that_reads_have_merged_is_the_same_group() -> None:
 
     before = reads()
     other = graph.root.fork()
-    group = graph.root.outgoing[0].groups[0]
-    assert len(group.runs) + (group.tail_count > 0) > 1
-    for _ in range(50):
-        assert reads() == before
-    merged = graph.root.outgoing[0].groups[0]
-    assert merged is not group and len(merged.runs) == 1 and not merged.tail_count
+    group = graph.root.topology.outgoing.groups[0]
+    assert len(group.runs) > 1 and reads() == before
+    once, again = (group.list_of(1, None, graph.root.table) for _ in range(2))
+    assert once is again, "a hub's list is joined once"
     graph.run(link, n=4)
     assert [len(ids) for _, ids, _ in reads()] == [
         len(ids) + more for (_, ids, _), more in zip(before, [1, 2, 1] + [0] * 7, strict=True)

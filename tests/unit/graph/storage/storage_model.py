@@ -252,10 +252,10 @@ def _assert_expand(
             continue
         order = root.type_id(relationship.type)
         if direction != "in":
-            expected[relationship.source].append((order, 0, number, relationship.target))
+            expected[relationship.source].append((0, order, number, relationship.target))
         loop = relationship.source == relationship.target
         if direction != "out" and not (loop and direction == "both"):
-            expected[relationship.target].append((order, 1, number, relationship.source))
+            expected[relationship.target].append((1, order, number, relationship.source))
     shuffled = asked[::-1] if len(asked) % 2 else asked
     asked = np.concatenate((shuffled, asked[:2]))
     want = [

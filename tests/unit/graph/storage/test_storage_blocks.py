@@ -10,7 +10,7 @@ import weakref
 from collections.abc import Iterator
 from concurrent.futures import ThreadPoolExecutor
 from contextlib import suppress
-from itertools import chain
+from itertools import chain, product
 from random import Random
 from typing import Any
 
@@ -20,10 +20,11 @@ from neo4j.time import Date
 from test_storage_snapshot import sample
 
 from rayft.graph.errors import CorruptionError
-from rayft.graph.storage import adjacency
+from rayft.graph.storage.adjacency import groups
 from rayft.graph.storage.cdc.change_log import FULL, LogSettings
 from rayft.graph.storage.columns import Heap
 from rayft.graph.storage.compaction import compact
+from rayft.graph.storage.copies import COPIES
 from rayft.graph.storage.digest import digest, quick_digest
 from rayft.graph.storage.index import upkeep
 from rayft.graph.storage.index.sort_keys import END, equality_key
@@ -111,12 +112,11 @@ def answers(root: Root, seed: int) -> list[Any]:
     found += [members.mask(nodes).tolist() for members in (root.alive, *root.labels_members)]
     for ids in (nodes * 3, np.arange(some[1], some[1] + 70 + 1_000 * (seed % 9))):
         found += [part.tolist() for part in root.table.ends(ids)]
-    for side in (*root.outgoing, *root.incoming):
-        found += [part.tolist() for part in side.expand(nodes, root.table.mask)]
-        found.append(side.degrees(nodes, root.table.mask).tolist())
+    for direction, types in product(("out", "in"), (None, ("R",), ("S",))):
+        found += [part.tolist() for part in root.expand(nodes, direction, types)]
+        found.append(root.degree(nodes, direction, types).tolist())
         for node in some:
-            found += map(list, side.incident(root.table, node))
-            found += [part.tolist() for part in side.neighbourhood(node, root.table.mask)]
+            found += map(list, root.expander(direction, types)(node))
     names = root.node_columns[root.key_names.ids["name"]]
     texts = [text for text in names.vector(nodes).to_list() if text] + ["nobody"]
     for text in texts[-3:]:
@@ -194,7 +194,7 @@ def test_a_random_history_equals_that_of_a_root_that_is_never_stored() -> None:
 @pytest.mark.parametrize("seed", range(1, 4))
 def test_long_random_histories(seed: int, monkeypatch: pytest.MonkeyPatch) -> None:
     monkeypatch.setattr(DECODED, "bytes_max", 300_000 if seed % 2 else 2**27)
-    monkeypatch.setattr(adjacency, "_TAIL_MAX", 1_024 if seed % 3 else 40)
+    monkeypatch.setattr(groups, "_TAIL_MAX", 1_024 if seed % 3 else 40)
     run_history(seed, 50)
 
 
@@ -291,17 +291,15 @@ def test_forks_store_no_tail_or_chunk_of_their_own_for_a_few_changes() -> None:
     assert answers(open_root(top, store), 1) == answers(fork, 1)
 
 
-def test_forks_share_the_lists_of_their_page_tables() -> None:
-    store = BlockStore()
+def test_a_fork_with_a_few_changes_reads_the_flat_copy_of_its_parent() -> None:
+    store, nodes = BlockStore(), np.arange(NODES)
     root = with_long_tails_and_full_patches(store)
+    expected = [part.tolist() for part in scattered_changes(root, 1).expand(nodes, "both")]
     read_often(root)
-    for fork in (scattered_changes(root, 1), store.reopened(scattered_changes(root, 2))):
-        nodes = np.arange(NODES)
-        expected = [part.tolist() for part in fork.expand(nodes, "both")]
-        read_often(fork)
+    fork, copied = scattered_changes(root, 1), COPIES.size_bytes
+    for _ in range(5):
         assert [part.tolist() for part in fork.expand(nodes, "both")] == expected
-        ours, theirs = (each.outgoing[0].groups[0].page for each in (fork, root))
-        assert ours is not None and theirs is not None and ours.starts is theirs.starts
+    assert root.flat_adjacency("both") and COPIES.size_bytes < copied + NODES
 
 
 def test_a_search_waits_for_the_text_index_that_is_filled_after_opening(
@@ -363,7 +361,7 @@ def test_roots_that_are_opened_together_share_what_is_equal() -> None:
     ages, other_ages = (each.node_columns[root.key_names.ids["age"]] for each in (one, other))
     assert (ages.value(5), other_ages.value(5)) == (2, 99)
     assert ages.chunks[1] is other_ages.chunks[1]
-    assert one.outgoing[0].groups[0] is other.outgoing[0].groups[0]
+    assert one.topology.outgoing.groups[0] is other.topology.outgoing.groups[0]
 
 
 def test_roots_with_different_deletions_of_one_node_do_not_share_its_lists() -> None:
@@ -396,7 +394,7 @@ def test_adoption_frees_the_heap_and_reads_do_not_fill_it_again() -> None:
         assert tracemalloc.get_traced_memory()[0] - store.written < before // 4
     finally:
         tracemalloc.stop()
-    assert root.outgoing[0].flat() is not None
+    assert root.flat_adjacency("out") is not None
 
 
 def test_reading_single_nodes_takes_little_memory_for_the_newest_relationships():
@@ -406,12 +404,12 @@ def test_reading_single_nodes_takes_little_memory_for_the_newest_relationships()
     write_set.create_relationships(np.arange(len(sources)), "R", sources, sources[::-1], {})
     root.apply(write_set)
     root = BlockStore().reopened(root)
-    outgoing = root.outgoing[0]
-    assert sum(group.tail_count for group in outgoing.groups.values()) == len(sources)
+    outgoing = root.topology.outgoing
+    assert all(group.has_tail for group in outgoing.groups.values())
     tracemalloc.start()
     try:
         for number, node in enumerate(sources.tolist()):
-            assert outgoing.incident(root.table, node) == ([number], [sources[-1 - number]])
+            assert outgoing.incident(root.table, 0, node) == ([number], [sources[-1 - number]])
         assert tracemalloc.get_traced_memory()[0] < 30 * len(sources)
     finally:
         tracemalloc.stop()
@@ -511,26 +509,26 @@ def test_blocks_with_a_fitting_checksum_and_a_wrong_form_are_refused() -> None:
 def test_offsets_that_lead_out_of_a_run_are_refused() -> None:
     store = BlockStore()
     root = store.reopened(people())
-    block = root.outgoing[0].groups[0].runs[0].block
+    block = root.topology.outgoing.groups[0].runs[0].block
     assert block is not None
     held = store.blocks[block.name]
-    held.data, held.verified = held.data[:80] + (2**40).to_bytes(8, "little") + held.data[88:], True
+    held.data, held.verified = held.data[:-82] + b"\xff\xff" + held.data[-80:], True
     with pytest.raises(CorruptionError, match="malformed"):
         read_often(root)
 
 
-@pytest.mark.parametrize("offset", [2**40, -(2**40), 0])
-def test_offsets_that_rot_under_a_page_table_raise_an_error(offset: int) -> None:
+@pytest.mark.parametrize("offset", [2**16 - 1, 0])
+def test_offsets_that_rot_after_their_verification_raise_an_error(offset: int) -> None:
     store = BlockStore()
     root = store.reopened(people())
-    block = root.outgoing[0].groups[0].runs[0].block
+    block = root.topology.outgoing.groups[0].runs[0].block
     assert block is not None
     held = store.blocks[block.name]
     held.data = data = bytearray(held.data)
-    read_often(root)
-    data[800:808] = offset.to_bytes(8, "little", signed=True)
+    root.expand(np.array([0]), "out")
+    data[-802:-800] = offset.to_bytes(2, "little")
     with pytest.raises(CorruptionError, match="changed since it was verified"):
-        root.expand(np.array([99, 100]), "out")
+        root.expand(np.arange(4_096), "out")
 
 
 def test_a_directory_with_any_byte_changed_opens_or_is_called_corrupt() -> None:

@@ -70,15 +70,15 @@ def test_an_emptied_graph_holds_next_to_nothing(traced: None) -> None:
         ids = np.arange(2 * count)
         for _ in range(count // 300):  # until they have flat forms
             graph.root.node_columns[1].gather(ids)
-            graph.root.outgoing[0].expand(ids, graph.root.table.mask)
-        assert count < 300 or graph.root.outgoing[0].flat() is not None
+            graph.root.expand(ids, "out")
+        assert count < 300 or graph.root.flat_adjacency("out") is not None
         graph.run("MATCH (n) DETACH DELETE n")
         graph.written = WriteSet()
         return graph
 
     fill_and_empty(10)  # plans
     before = held_bytes()
-    graph = fill_and_empty(12_000)
+    graph = fill_and_empty(14_000)
     assert held_bytes() - before > 2 * MIB
     assert compact(graph.root)
     assert held_bytes() - before < MIB // 8
@@ -94,7 +94,7 @@ def test_all_roots_answer_as_before() -> None:
     ids = np.arange(18_000)
     for _ in range(30):
         graph.root.node_columns[0].gather(ids)
-        graph.root.outgoing[0].expand(ids, graph.root.table.mask)
+        graph.root.expand(ids, "out")
     graph.run("MATCH (n:N) SET n.city = 'city' + n.i % 3")
     graph.run("MATCH (n:N) WHERE n.i < 7000 DETACH DELETE n")
     queries = (
@@ -124,8 +124,8 @@ def test_flat_forms_need_room(has_room: bool, monkeypatch: pytest.MonkeyPatch) -
     root, ids = graph.root, np.arange(10_000)
     for _ in range(30):
         assert np.count_nonzero(root.node_columns[0].gather(ids)[0]) == 5000
-        assert len(root.outgoing[0].expand(ids, root.table.mask)[0]) == 4990
-    assert (root.outgoing[0].flat() is not None) == has_room
+        assert len(root.expand(ids, "out")[0]) == 4990
+    assert (root.flat_adjacency("out") is not None) == has_room
     assert (root.node_columns[0].span(ids) is not None) == has_room
 
 

@@ -25,7 +25,8 @@ from hypothesis.stateful import (
 from storage_model import Model, assert_same
 
 from rayft.graph.errors import ConflictError, ConstraintError
-from rayft.graph.storage import adjacency, chunked
+from rayft.graph.storage import chunked
+from rayft.graph.storage.adjacency import groups, lists
 from rayft.graph.storage.digest import digest, quick_digest
 from rayft.graph.storage.index import entries as index_entries
 from rayft.graph.storage.index import sorted_entries, text_keys
@@ -33,7 +34,7 @@ from rayft.graph.storage.index import upkeep as index_upkeep
 from rayft.graph.storage.schema import ConstraintSpec, IndexSpec
 from rayft.graph.storage.snapshot import read_snapshot, write_snapshot
 from rayft.graph.storage.store import IdAllocator, Root
-from rayft.graph.storage.stored import chunks, groups, heaps
+from rayft.graph.storage.stored import chunks, heaps
 from rayft.graph.storage.stored.roots import adopt
 from rayft.graph.storage.write_set import WriteSet
 from rayft.graph.storage.write_set_codec import decode, encode
@@ -83,12 +84,12 @@ class StorageMachine(RuleBasedStateMachine):
     def __init__(self) -> None:
         super().__init__()
         self.patch = pytest.MonkeyPatch()
-        self.patch.setattr(adjacency, "_TAIL_MAX", 4)
-        self.patch.setattr(adjacency, "_LATEST_MAX", 2)
-        self.patch.setattr(adjacency, "_BULK_ENTRIES", 4)
+        self.patch.setattr(groups, "_TAIL_MAX", 4)
+        self.patch.setattr(groups, "_LATEST_MAX", 2)
+        self.patch.setattr(lists, "_BULK_ENTRIES", 4)
         self.patch.setattr(chunked, "_EDITS_MAX", 3)
-        self.patch.setattr(adjacency, "_DEAD_SPARE", 1)
-        self.patch.setattr(adjacency, "_ENTRIES_PER_PIECE", 10**9)
+        self.patch.setattr(groups, "_DEAD_SPARE", 1)
+        self.patch.setattr(lists, "_FEW_NODES", 1)
         self.patch.setattr(chunked, "_FLAT_SPARE_CHUNKS", 2)
         self.patch.setattr("rayft.graph.storage.cells.tagged_cells._GARBAGE_SPARE", 3)
         self.patch.setattr(index_entries, "GARBAGE_SPARE", 3)
@@ -96,9 +97,8 @@ class StorageMachine(RuleBasedStateMachine):
         self.patch.setattr(sorted_entries, "_RECENT_MAX", 3)
         self.patch.setattr(sorted_entries, "_FEW_ENTRIES", 2)
         self.patch.setattr(text_keys, "_RUN_CHARS", 6)
-        self.patch.setattr(chunks, "_PATCH_CELLS_MAX", 2)
+        self.patch.setattr(chunks, "PATCH_CELLS_MAX", 2)
         self.patch.setattr(chunks, "_LONE_CELLS_MAX", 4)
-        self.patch.setattr(groups, "_SHORT_TAIL_MAX", 1)
         self.patch.setattr(groups, "_MERGE_RATIO", 3)
         self.patch.setattr(heaps, "_UNHASHED_MAX", 1)
         self.store = BlockStore()

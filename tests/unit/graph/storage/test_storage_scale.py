@@ -7,8 +7,10 @@ from itertools import pairwise
 import numpy as np
 import pytest
 
-from rayft.graph.storage import adjacency, chunked
+from rayft.graph.storage import chunked
+from rayft.graph.storage.adjacency import groups
 from rayft.graph.storage.chunked import CHUNK_IDS, Chunked, Epoch, pieces
+from rayft.graph.storage.copies import COPIES
 from rayft.graph.storage.digest import digest
 from rayft.graph.storage.index.ranges import RangeShape
 from rayft.graph.storage.schema import ConstraintSpec, IndexSpec
@@ -79,7 +81,9 @@ def test_expand_stays_right_while_flat_forms_come_and_go(loaded: Root, edges: np
             root.degree(ids, "out").tolist()
             == np.bincount(root.expand(ids, "out")[0], minlength=len(ids)).tolist()
         )
-        flats.add(id(root.outgoing[0]._flat))
+        flats.add(root.topology.outgoing.flat((0,)))
+        if round_number % 12 == 11:
+            COPIES.clear()
         if round_number % 4 == 3:
             victims = random.integers(0, EDGES, 50)
             victims = np.array([v for v in victims.tolist() if v not in gone])
@@ -135,8 +139,8 @@ def test_a_hub_is_not_rewritten_for_each_new_relationship() -> None:
         ids = np.arange(start, start + 100)
         write_set.create_relationships(ids, "R", np.zeros(100, np.int64), ids % 10, {})
         root.apply(write_set)
-    group = root.outgoing[0].groups[0]
-    sizes = [len(run) for run in group.runs]
+    group = root.topology.outgoing.groups[0]
+    sizes = [run.size for run in group.runs[: len(group.runs) - group.has_tail]]
     assert len(sizes) <= 6
     assert all(older > 2 * newer for older, newer in pairwise(sizes))
     _, numbers, neighbours = root.expand(np.array([0]), "out")
@@ -174,7 +178,7 @@ def test_a_queue_leaves_no_garbage_behind() -> None:
     assert (root.node_count, root.relationship_count) == (1, 0)
     assert root.schema.filled[0].size < 10_000
     assert root.node_columns[0].heap.count < 10_000
-    assert sum(group.size for group in root.outgoing[0].groups.values()) < 3_000
+    assert sum(group.size for group in root.topology.outgoing.groups.values()) < 3_000
     assert not root.table.chunks
     assert len(root.alive.chunks) == 1
 
@@ -300,7 +304,7 @@ def test_a_chunk_is_copied_once_for_each_epoch() -> None:
 
 
 def test_thresholds_are_what_the_texts_say() -> None:
-    assert adjacency._TAIL_MAX < chunked.CHUNK_IDS == 4_096
+    assert groups._TAIL_MAX < chunked.CHUNK_IDS == 4_096
 
 
 def test_digest_is_blind_to_how_contents_are_kept(loaded: Root) -> None:

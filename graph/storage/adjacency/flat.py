@@ -1,0 +1,135 @@
+"""Flat copies: the lists of some types of all nodes in one array, for bulk reads.
+
+The forks of an adjacency share its copy. One that writes marks the node in the copy, and reads
+marked nodes from their groups from then on. The marks are shared too, so a fork copies nothing: a
+mark that another fork has set only sends a reader the slower way.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Mapping
+
+import numpy as np
+
+from rayft.graph.storage.adjacency.groups import Group
+from rayft.graph.storage.adjacency.runs import TYPE_BITS, Array, Edges, Selection, narrowed, spans
+from rayft.graph.storage.chunked import CHUNK_BITS, CHUNK_IDS
+from rayft.graph.storage.copies import COPIES
+from rayft.graph.storage.relationships import RelationshipTable
+from rayft.graph.values.vector import BoolArray, IntArray
+
+__all__ = ["FlatCopy", "FlatLists", "flat_copy"]
+
+# A copy covers at most so many groups for each one that exists, and some more.
+_SPARSENESS_MAX = 8
+_SPARE_GROUPS = 64
+
+
+class FlatLists:
+    """The lists of a range of nodes in CSR form.
+
+    The range has a node without entries at either end, which stands for all nodes beyond it.
+    """
+
+    __slots__ = (
+        "_first",
+        "_marks",
+        "_neighbours",
+        "_relationships",
+        "_starts",
+        "_stops",
+        "longest",
+    )
+
+    def __init__(
+        self, first: int, counts: IntArray, relationships: Array, neighbours: Array
+    ) -> None:
+        bounds = np.zeros(len(counts) + 1, dtype=np.int64)
+        counts.cumsum(out=bounds[1:])
+        self._first, self._starts, self._stops = first, bounds[:-1], bounds[1:]
+        self._relationships, self._neighbours = relationships, neighbours
+        self._marks = np.zeros(len(counts), dtype=np.bool_)
+        self.longest = int(counts.max())  # how many entries a node has at most
+
+    def of(self, ids: IntArray) -> tuple[IntArray, IntArray]:
+        """Where the entries of each node start, and how many they are."""
+        places = ids - self._first
+        starts = self._starts.take(places, mode="clip")
+        return starts, self._stops.take(places, mode="clip") - starts
+
+    def relationships_at(self, index: IntArray) -> IntArray:
+        return self._relationships.take(index).astype(np.int64, copy=False)
+
+    def neighbours_at(self, index: IntArray) -> IntArray:
+        return self._neighbours.take(index).astype(np.int64, copy=False)
+
+    def expand(self, ids: IntArray, without: IntArray | None = None) -> Edges:
+        """The entries of the nodes ``ids``, except those of the rows ``without``."""
+        starts, counts = self.of(ids)
+        if without is not None:
+            counts[without] = 0
+        index = spans(starts, counts)
+        rows = np.arange(len(ids)).repeat(counts)
+        return rows, self.relationships_at(index), self.neighbours_at(index)
+
+    def mark(self, nodes: IntArray | int) -> None:
+        self._marks.put(nodes - self._first, True, mode="clip")
+
+    def marked(self, ids: IntArray) -> BoolArray:
+        return self._marks.take(ids - self._first, mode="clip")
+
+    @property
+    def size_bytes(self) -> int:
+        arrays = self._starts, self._marks, self._relationships, self._neighbours
+        return sum([array.nbytes for array in arrays])
+
+
+class FlatCopy:
+    """Holds flat lists until the cache drops them."""
+
+    __slots__ = ("__weakref__", "lists")
+
+    def __init__(self, lists: FlatLists) -> None:
+        self.lists: FlatLists | None = lists
+        COPIES.add(self, lists.size_bytes)
+
+    def drop(self) -> None:
+        self.lists = None
+
+
+def flat_copy(
+    groups: Mapping[int, Group],
+    left_out: set[int],
+    types: Selection,
+    count: int,
+    table: RelationshipTable,
+) -> FlatCopy | None:
+    """Copy the at most ``count`` entries of some types; None if there is no room for that.
+
+    The nodes of the groups ``left_out`` are marked.
+    """
+    numbers = sorted(groups)
+    covered = numbers[-1] - numbers[0] + 1
+    count = min(count, sum([groups[number].size for number in numbers if number not in left_out]))
+    if covered > _SPARSENESS_MAX * len(numbers) + _SPARE_GROUPS:
+        return None
+    if not COPIES.has_room(8 * count + 17 * covered * CHUNK_IDS):
+        return None
+    first, end = (numbers[0] << CHUNK_BITS) - 1, 0
+    counts = np.zeros(covered * CHUNK_IDS + 2, dtype=np.int64)
+    columns: list[Array] = [np.empty(count, np.int32), np.empty(count, np.int32)]
+    for number in numbers:
+        if number in left_out:
+            continue
+        keys, *ids = groups[number].entries(types, table)
+        at = (number << CHUNK_BITS) - first
+        counts[at : at + CHUNK_IDS] = np.bincount(keys >> TYPE_BITS, minlength=CHUNK_IDS)
+        start, end = end, end + len(keys)
+        for place, part in enumerate(map(narrowed, ids)):
+            if part.itemsize > columns[place].itemsize:
+                columns[place] = columns[place].astype(np.int64)
+            columns[place][start:end] = part
+    lists = FlatLists(first, counts, *columns)
+    for number in left_out:
+        lists.mark(np.arange(CHUNK_IDS) + (number << CHUNK_BITS))
+    return FlatCopy(lists)

@@ -1,0 +1,132 @@
+"""Reads the lists of many nodes from the runs of their groups, where they lie.
+
+Each run costs a few NumPy calls, to find the stretches of its nodes and then to take their entries.
+All that lies between and after those two steps is done once for all runs.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Mapping
+from itertools import pairwise
+
+import numpy as np
+
+from rayft.graph.errors import CorruptionError
+from rayft.graph.storage.adjacency.groups import Group
+from rayft.graph.storage.adjacency.runs import (
+    ANY_TYPE,
+    NO_EDGES,
+    SEARCHED_TYPES_MAX,
+    TYPE_BITS,
+    TYPE_MASK,
+    Array,
+    Edges,
+    Entries,
+    Selection,
+    of_types,
+    ordered,
+    spans,
+    taken,
+)
+from rayft.graph.storage.chunked import CHUNK_MASK, sorted_by_chunk
+from rayft.graph.storage.relationships import RelationshipTable
+from rayft.graph.values.vector import BoolArray, IntArray
+
+__all__ = ["Stretches"]
+
+
+class Stretches:
+    """Where the entries of some types of the nodes ``ids`` (not empty) lie.
+
+    ``inexact`` marks the rows whose stretches may also have dead entries or those of other types.
+    Raises ``CorruptionError`` for a damaged block.
+    """
+
+    def __init__(self, groups: Mapping[int, Group], ids: IntArray, types: Selection) -> None:
+        self._types = types
+        self._picked = types if types is not None and len(types) > SEARCHED_TYPES_MAX else None
+        self._found: list[tuple[Entries, IntArray, Array, Array]] = []  # with rows, starts, stops
+        self._marked: BoolArray = np.zeros(len(ids), dtype=np.bool_)
+        order, numbers, cuts = sorted_by_chunk(ids)
+        self._is_ordered = order is None
+        rows = np.arange(len(ids)) if order is None else order
+        local = ids.take(rows) & CHUNK_MASK
+        keys = (local << TYPE_BITS).astype(np.int32)
+        for number, (start, stop) in zip(numbers, pairwise(cuts), strict=True):
+            if (group := groups.get(number)) is not None:
+                self._search(group, rows[start:stop], local[start:stop], keys[start:stop])
+        self.run_count = len(self._found)
+        self.inexact = self._marked if self._picked is None else np.ones_like(self._marked)
+
+    def _search(self, group: Group, rows: IntArray, local: IntArray, keys: Array) -> None:
+        found, types = self._found, None if self._picked else self._types
+        before = len(found)
+        searched = [group.latest_entries()] if group.latest_count else []
+        for run in group.runs:
+            arrays = run.arrays()
+            if types is None or arrays.only_type in types:
+                offsets = arrays.offsets
+                found.append((arrays.entries, rows, offsets.take(local), offsets[1:].take(local)))
+            elif arrays.only_type == ANY_TYPE:
+                searched.append(arrays.entries)
+        for entries in searched:
+            search = entries[0].searchsorted
+            if types is None:
+                found.append((entries, rows, search(keys), search(keys + TYPE_MASK)))
+            for number in types or ():
+                wanted = keys + number
+                found.append((entries, rows, search(wanted), search(wanted, "right")))
+        if len(found) > before + 1:
+            self._is_ordered = False
+        if group.dead:
+            self._marked[rows] = group.marked_nodes().take(local)
+
+    def _joined(self) -> tuple[IntArray, IntArray, IntArray, IntArray]:
+        """The row, start and length of each stretch, and the first stretch of each run."""
+        runs, rows, starts, stops = zip(*self._found, strict=True)
+        low, high = np.concatenate(starts, dtype=np.int64), np.concatenate(stops, dtype=np.int64)
+        lengths = np.array([*map(len, rows)])
+        sizes = np.array([len(entries[0]) for entries in runs]).repeat(lengths)
+        if ((low < 0) | (low > high) | (high > sizes)).any():
+            raise CorruptionError("a block of the stored graph has changed since it was verified")
+        return np.concatenate(rows), low, high - low, lengths.cumsum() - lengths
+
+    def counts(self) -> IntArray:
+        """The number of entries in the stretches of each row."""
+        if not self._found:
+            return np.zeros(len(self._marked), dtype=np.int64)
+        rows, _, counts, _ = self._joined()
+        return np.bincount(rows, counts, len(self._marked)).astype(np.int64)
+
+    def edges(self, table: RelationshipTable) -> Edges:
+        """The live entries, ordered by row, type and relationship."""
+        if not self._found:
+            return NO_EDGES
+        rows, starts, counts, firsts = self._joined()
+        index = spans(starts, counts)
+        if not len(index):
+            return NO_EDGES
+        cuts = pairwise([0, *np.add.reduceat(counts, firsts).cumsum().tolist()])
+        parts = [
+            (found[0], index[start:stop])
+            for found, (start, stop) in zip(self._found, cuts, strict=True)
+            if start < stop
+        ]
+
+        def column(place: int) -> IntArray:
+            return np.concatenate([run[place].take(at) for run, at in parts], dtype=np.int64)
+
+        rows = rows.repeat(counts)
+        keys = rows << TYPE_BITS
+        if self._types is None or len(self._types) > 1:
+            keys |= column(0) & TYPE_MASK
+        entries = keys, column(1), column(2)
+        if self._marked.any() and (suspects := self._marked.take(rows)).any():
+            kept = ~suspects
+            kept[suspects] = table.mask(entries[1][suspects])
+            entries = taken(entries, kept)
+        if self._picked is not None:
+            entries = taken(entries, of_types(entries[0], self._picked))
+        if not self._is_ordered:
+            entries = ordered(entries)
+        return entries[0] >> TYPE_BITS, entries[1], entries[2]

@@ -1,0 +1,276 @@
+"""A group: the adjacency entries of 4,096 nodes, as a log-structured merge tree.
+
+Entries that come one by one gather in a small dictionary, so a group is cheap to copy for each
+write. From there they go to the *tail*: the last run, while that is short. A full tail is merged
+with the runs of similar size before it. So there are O(log n) runs and each entry is rewritten
+O(log n) times (O'Neil et al. 1996): a hub is not rewritten for each new relationship.
+
+A deleted relationship stays where it is, and readers ask the relationship table. The group counts
+its dead entries, and is compacted when they are more than half of it.
+"""
+
+from __future__ import annotations
+
+from bisect import bisect_left
+from itertools import pairwise
+from typing import Any
+
+import numpy as np
+
+from rayft.graph.storage.adjacency.runs import (
+    SEARCHED_TYPES_MAX,
+    TYPE_BITS,
+    Array,
+    Entries,
+    Run,
+    Selection,
+    concatenated,
+    of_types,
+    ordered,
+    taken,
+)
+from rayft.graph.storage.chunked import CHUNK_IDS, Epoch
+from rayft.graph.storage.copies import COPIES
+from rayft.graph.storage.relationships import RelationshipTable
+from rayft.graph.values.vector import BoolArray, IntArray
+
+__all__ = ["ALL_NODES", "Group", "node_bits"]
+
+Entry = tuple[int, int, int]
+
+_LATEST_MAX = 24
+_TAIL_MAX = 1_024
+# A run is merged with the newer entries if it is at most so many times as large as they are.
+_MERGE_RATIO = 3
+_DEAD_SPARE = 256
+# A shorter list is joined from its runs again for each read.
+_JOINED_MIN = 256
+ALL_NODES = (1 << CHUNK_IDS) - 1
+
+
+def node_bits(local: Array | slice) -> int:
+    """A number with the bits of these nodes set."""
+    marks = np.zeros(CHUNK_IDS, dtype=np.bool_)
+    marks[local] = True
+    return int.from_bytes(np.packbits(marks, bitorder="little").tobytes(), "little")
+
+
+class _Joined:
+    """The long lists of a group's hubs, by node and types, each joined from several places."""
+
+    __slots__ = ("__weakref__", "lists")
+
+    def __init__(self) -> None:
+        self.lists: dict[tuple[int, Selection], tuple[Array, Array]] = {}
+
+    def drop(self) -> None:
+        self.lists = {}
+
+
+class Group:
+    """The entries of 4,096 nodes: ``runs``, and ``latest_count`` newer ones.
+
+    Of its ``size`` entries, ``dead`` have a deleted relationship. ``nodes_with_dead`` has a bit for
+    each node that may have such an entry.
+
+    An opened group has its latest entries at the start of its ``patch``; a reader calls ``decode``
+    while ``latest`` is empty. ``legacy`` is the group as an older format has stored it.
+    """
+
+    __slots__ = (
+        "__weakref__",
+        "_joined",
+        "_newest",
+        "dead",
+        "epoch",
+        "latest",
+        "latest_count",
+        "legacy",
+        "nodes_with_dead",
+        "patch",
+        "runs",
+        "size",
+    )
+
+    def __init__(self, epoch: Epoch | None, runs: tuple[Run, ...] = ()) -> None:
+        self.epoch = epoch
+        self.runs = runs
+        self.latest: dict[int, tuple[Entry, ...]] = {}  # by node
+        self.size = sum([run.size for run in runs])
+        self.latest_count = self.dead = self.nodes_with_dead = 0
+        self.patch: bytes | None = None
+        self.legacy: Any = None
+        self._newest: Entries | None = None  # the latest entries, ordered
+        self._joined: _Joined | None = None
+
+    def copy(self, epoch: Epoch) -> Group:
+        twin = Group.__new__(Group)
+        twin.epoch, twin.runs, twin.size = epoch, self.runs, self.size
+        twin.dead, twin.nodes_with_dead = self.dead, self.nodes_with_dead
+        twin.latest_count = count = self.latest_count
+        twin.latest = (self.latest or self.decode()).copy() if count else {}
+        twin.patch = twin.legacy = twin._newest = twin._joined = None
+        return twin
+
+    def decode(self) -> dict[int, tuple[Entry, ...]]:
+        """Set and return ``latest`` of an opened group."""
+        latest: dict[int, tuple[Entry, ...]] = {}
+        for entry in zip(*self.latest_table().tolist(), strict=True):
+            local = entry[0] >> TYPE_BITS
+            latest[local] = (*latest.get(local, ()), entry)
+        self.latest = latest
+        return latest
+
+    def latest_table(self) -> IntArray:
+        """The latest entries, as rows of keys, relationships and neighbours."""
+        if self.patch is not None:
+            return np.frombuffer(self.patch, np.int64, 3 * self.latest_count).reshape(3, -1)
+        numbers = [n for entries in self.latest.values() for entry in entries for n in entry]
+        return np.array(numbers, dtype=np.int64).reshape(-1, 3).T
+
+    def latest_entries(self) -> Entries:
+        """The latest entries, ordered."""
+        entries = self._newest
+        if entries is None:
+            table = self.latest_table()
+            table = table.take(np.lexsort((table[1], table[0])), axis=1)
+            entries = self._newest = table[0], table[1], table[2]
+        return entries
+
+    @property
+    def has_tail(self) -> bool:
+        return bool(self.runs) and self.runs[-1].size <= _TAIL_MAX
+
+    # writes; ``table`` has the change already
+
+    def append_one(self, entry: Entry, table: RelationshipTable) -> None:
+        if self.latest_count >= _LATEST_MAX:
+            self._fold([], table)
+        local = entry[0] >> TYPE_BITS
+        self.latest[local] = (*self.latest.get(local, ()), entry)
+        self._newest = self._joined = None
+        self.latest_count += 1
+        self.size += 1
+
+    def append(self, entries: IntArray, table: RelationshipTable) -> None:
+        """Add entries that are given as rows of keys, relationships and neighbours."""
+        self._fold([entries], table)
+        self.size += entries.shape[1]
+
+    def _fold(self, added: list[IntArray], table: RelationshipTable) -> None:
+        """Move the latest entries and ``added`` into the tail, and merge that if it is full."""
+        runs = list(self.runs)
+        if self.latest_count:
+            added.append(self.latest_table())
+        if self.has_tail:
+            added.append(runs.pop().table())
+        tail = np.concatenate(added, axis=1)
+        size = tail.shape[1]
+        if size <= _TAIL_MAX:
+            self._set_runs((*runs, Run(size, tail)), 0)
+            return
+        parts = [ordered((tail[0], tail[1], tail[2]), merges=False)]
+        while runs and size * _MERGE_RATIO >= runs[-1].size:
+            size += runs[-1].size
+            parts.append(runs.pop().arrays().entries)
+        entries = self._live(_merged(parts), table)
+        if len(entries[0]):
+            runs.append(Run.of(entries))
+        self._set_runs(tuple(runs), size - len(entries[0]))
+
+    def _set_runs(self, runs: tuple[Run, ...], removed: int) -> None:
+        """Take runs that have all of the group's entries, except ``removed`` dead ones."""
+        self.runs, self.latest, self.latest_count = runs, {}, 0
+        self._newest = self._joined = None
+        self.size -= removed
+        self.dead -= removed
+        if not self.dead:
+            self.nodes_with_dead = 0
+
+    def count_deleted(self, count: int, nodes: int, table: RelationshipTable) -> None:
+        """Count deleted entries of the nodes with the bits ``nodes``; compact if many are dead."""
+        self.nodes_with_dead |= nodes
+        self.dead += count
+        self._joined = None
+        if self.dead == self.size:
+            self._set_runs((), self.dead)
+        elif 2 * self.dead > self.size + _DEAD_SPARE:
+            self._set_runs((Run.of(self.entries(None, table)),), self.dead)
+
+    # reads
+
+    def marked_nodes(self) -> BoolArray:
+        """For each node, whether ``nodes_with_dead`` has its bit."""
+        bits = np.frombuffer(self.nodes_with_dead.to_bytes(CHUNK_IDS // 8, "little"), np.uint8)
+        return np.unpackbits(bits, bitorder="little").view(np.bool_)
+
+    def _live(self, entries: Entries, table: RelationshipTable) -> Entries:
+        if not self.dead:
+            return entries
+        suspects = self.marked_nodes().take(entries[0] >> TYPE_BITS)
+        if not suspects.any():
+            return entries
+        kept = ~suspects
+        kept[suspects] = table.mask(entries[1][suspects].astype(np.int64))
+        return taken(entries, kept)
+
+    def entries(self, types: Selection, table: RelationshipTable) -> Entries:
+        """The group's live entries of some types, ordered."""
+        parts = [run.arrays().entries for run in self.runs]
+        if self.latest_count:
+            parts.append(self.latest_entries())
+        if types is not None:
+            parts = [taken(part, of_types(part[0], types).nonzero()[0]) for part in parts]
+        return self._live(_merged(parts), table)
+
+    def list_of(
+        self, local: int, types: Selection, table: RelationshipTable
+    ) -> tuple[Array, Array]:
+        """The relationships and neighbours of one node, as views of a run where possible."""
+        joined = self._joined
+        if joined is not None and (known := joined.lists.get((local, types))) is not None:
+            return known
+        parts = [part for run in self.runs for part in _parts_of(run, local, types)]
+        if self.latest_count and (latest := (self.latest or self.decode()).get(local)):
+            keys, relationships, neighbours = np.array(sorted(latest), np.int64).T.copy()
+            part = keys, relationships, neighbours
+            parts.append(part if types is None else taken(part, of_types(keys, types)))
+        entries = _merged(parts)
+        is_marked = self.nodes_with_dead >> local & 1
+        found = (self._live(entries, table) if is_marked else entries)[1:]
+        if len(entries[0]) > _JOINED_MIN and (is_marked or len(parts) > 1):
+            size_bytes = 16 * len(entries[0])
+            if COPIES.has_room(size_bytes):
+                joined = self._joined = joined or _Joined()
+                COPIES.add(joined, size_bytes)
+                joined.lists[local, types] = found
+        return found
+
+
+def _parts_of(run: Run, local: int, types: Selection) -> list[Entries]:
+    offsets, keys, _, _, _ = run.views or run.read()
+    low, high = offsets[local], offsets[local + 1]
+    if low == high:
+        return []
+    entries = run.arrays().entries
+    if types is None or len(types) > SEARCHED_TYPES_MAX:
+        part = taken(entries, slice(low, high))
+        return [part if types is None else taken(part, of_types(part[0], types))]
+    parts = []
+    for number in types:
+        key = local << TYPE_BITS | number
+        start = bisect_left(keys, key, low, high)
+        low = bisect_left(keys, key + 1, start, high)
+        if start < low:
+            parts.append(taken(entries, slice(start, low)))
+    return parts
+
+
+def _merged(parts: list[Entries]) -> Entries:
+    """Merge entries that are ordered in each part."""
+    parts = [part for part in parts if len(part[0])]
+    entries = concatenated(parts)
+    for before, after in pairwise(parts):
+        if (before[0].item(-1), before[1].item(-1)) > (after[0].item(0), after[1].item(0)):
+            return ordered(entries)
+    return entries

@@ -1,0 +1,383 @@
+"""The adjacency lists of all nodes in one direction, of all types.
+
+A read takes one of three ways, which give the same entries in the same order: by row, type and
+relationship. A few nodes are read in plain Python, many from the runs of their groups
+(``gather.py``), and those whose types are read often from a flat copy (``flat.py``).
+
+A copy is made when reads without it have cost as much as making it. Like renting skis until the
+rent equals the price, this costs at most about twice what the best schedule would.
+"""
+
+from __future__ import annotations
+
+from bisect import bisect_left
+from collections.abc import Sequence
+from itertools import pairwise
+
+import numpy as np
+
+from rayft.graph.storage.adjacency.flat import FlatCopy, FlatLists, flat_copy
+from rayft.graph.storage.adjacency.gather import Stretches
+from rayft.graph.storage.adjacency.groups import Group, node_bits
+from rayft.graph.storage.adjacency.runs import (
+    ANY_TYPE,
+    NO_EDGES,
+    SEARCHED_TYPES_MAX,
+    TYPE_BITS,
+    Edges,
+    Selection,
+    concatenated,
+    taken,
+)
+from rayft.graph.storage.chunked import (
+    CHUNK_BITS,
+    CHUNK_MASK,
+    Epoch,
+    is_scattered,
+    pieces,
+    sorted_by_chunk,
+)
+from rayft.graph.storage.relationships import RelationshipTable
+from rayft.graph.values.vector import IntArray
+
+__all__ = ["LISTED_MAX", "Adjacency", "Incident", "merged_rows"]
+
+Incident = tuple[Sequence[int], Sequence[int]]  # of one node: relationship ids, neighbour ids
+
+# Up to so many new entries of one group are added one by one, which keeps the older ones shared.
+# That is too slow for a batch of ``_BULK_ENTRIES`` that is spread over the groups of a large graph.
+_FEW_ENTRIES = 6
+_BULK_ENTRIES = 512
+# A node with more entries in a run gives views of them: the reader may want only the first few.
+LISTED_MAX = 256
+# The unit of a debt is the time that one run costs an expansion. In that time, so many nodes are
+# read one by one, so many are read from runs, and so many entries are copied.
+_NODES_PER_RUN = 6
+_ROWS_PER_RUN = 64
+_ENTRIES_PER_RUN = 1_024
+# So many nodes are sooner read one by one, wherever they lie.
+_FEW_NODES = 16
+# Each write looks at all flat copies of its adjacency.
+_COPIES_MAX = 16
+_DEBTS_MAX = 1_024
+_NOT_INCIDENT: Incident = ((), ())
+
+
+class Adjacency:
+    """The lists of one direction, copied on write by group.
+
+    ``table`` is the relationship table of the root that asks. For a write, it has the change.
+    """
+
+    __slots__ = ("__weakref__", "_copies", "_debts", "epoch", "groups")
+
+    def __init__(self, epoch: Epoch) -> None:
+        self.epoch = epoch
+        self.groups: dict[int, Group] = {}  # or what stands for it: ``stored/parts.py``
+        # Each with whether it is exact, so that its marks do not concern this adjacency.
+        self._copies: dict[Selection, tuple[FlatCopy, bool]] = {}
+        self._debts: dict[Selection, int] = {}  # shared with all forks
+
+    def copy(self, epoch: Epoch) -> Adjacency:
+        twin = Adjacency.__new__(Adjacency)
+        twin.epoch, twin.groups = epoch, self.groups.copy()
+        twin._copies, twin._debts = self._copies.copy(), self._debts
+        return twin
+
+    # writes, by the root that owns this epoch
+
+    def _own(self, number: int) -> Group:
+        group = self.groups.get(number)
+        if group is None:
+            group = self.groups[number] = Group(self.epoch)
+        elif group.epoch is not self.epoch:
+            group = self.groups[number] = group.copy(self.epoch)
+        return group
+
+    def _mark(self, nodes: IntArray | int, numbers: IntArray | int) -> None:
+        """Mark nodes in the copies that have one of the types ``numbers``."""
+        written = {numbers} if isinstance(numbers, int) else set(numbers.tolist())
+        for types, (copy, _) in self._copies.items():
+            if (types is None or not written.isdisjoint(types)) and (lists := copy.lists):
+                lists.mark(nodes)
+                self._copies[types] = copy, False
+
+    def add_one(
+        self, table: RelationshipTable, number: int, node: int, relationship: int, neighbour: int
+    ) -> None:
+        """Add an entry for a relationship of the type ``number``."""
+        if self._copies:
+            self._mark(node, number)
+        entry = (node & CHUNK_MASK) << TYPE_BITS | number, relationship, neighbour
+        self._own(node >> CHUNK_BITS).append_one(entry, table)
+
+    def add(self, table: RelationshipTable, numbers: IntArray | int, edges: Edges) -> None:
+        """Add entries of the types ``numbers``. ``edges`` has nodes in place of rows."""
+        nodes, relationships, neighbours = edges
+        if self._copies:
+            self._mark(nodes, numbers)
+        order, groups, cuts = sorted_by_chunk(nodes)
+        entries = np.array(((nodes & CHUNK_MASK) << TYPE_BITS | numbers, relationships, neighbours))
+        if order is not None:
+            entries = entries.take(order, axis=1)
+        few = _FEW_ENTRIES if len(nodes) < _BULK_ENTRIES else 0
+        for group, (start, stop) in zip(map(self._own, groups), pairwise(cuts), strict=True):
+            if stop - start > few:
+                group.append(entries[:, start:stop], table)
+                continue
+            for entry in zip(*entries[:, start:stop].tolist(), strict=True):
+                group.append_one(entry, table)
+
+    def remove(self, table: RelationshipTable, numbers: IntArray, nodes: IntArray) -> None:
+        """Count one deleted entry for each element of ``nodes`` (repeats allowed)."""
+        if self._copies:
+            self._mark(nodes, numbers)
+        for number, _, local, count in pieces(nodes):
+            self._count_deleted(table, number, count, node_bits(local))
+
+    def remove_one(self, table: RelationshipTable, number: int, node: int) -> None:
+        """Count one deleted entry of a node."""
+        if self._copies:
+            self._mark(node, number)
+        self._count_deleted(table, node >> CHUNK_BITS, 1, 1 << (node & CHUNK_MASK))
+
+    def _count_deleted(self, table: RelationshipTable, number: int, count: int, nodes: int) -> None:
+        group = self._own(number)
+        group.count_deleted(count, nodes, table)
+        if not group.size:
+            del self.groups[number]
+            if not self.groups:
+                self._copies = {}
+
+    # reads of one node; ``number`` is a type, or ``ANY_TYPE``
+
+    def incident(self, table: RelationshipTable, number: int, node: int) -> Incident:
+        """The relationships and neighbours of one node, as sequences of Python integers."""
+        group = self.groups.get(node >> CHUNK_BITS)
+        if group is None:
+            return _NOT_INCIDENT
+        local = node & CHUNK_MASK
+        key = local << TYPE_BITS | number  # negative for any type
+        keys: list[int] = []  # only for any type
+        relationships: list[int] = []
+        neighbours: list[int] = []
+        # Transactions do not commit in the order in which they took their ids.
+        unordered = False
+        for run in group.runs:
+            offsets, of_keys, of_relationships, of_neighbours, only_type = run.views or run.read()
+            low, high = offsets[local], offsets[local + 1]
+            if low == high:
+                continue
+            if only_type != number and key >= 0:
+                if of_keys[low] != key:
+                    low = bisect_left(of_keys, key, low, high)
+                    if low == high or of_keys[low] != key:
+                        continue
+                if of_keys[high - 1] != key:
+                    high = bisect_left(of_keys, key + 1, low, high)
+            if high - low > LISTED_MAX:
+                return self._viewed(table, None if key < 0 else (number,), node)
+            if key < 0:
+                unordered = unordered or bool(keys and keys[-1] > of_keys[low])
+                keys += of_keys[low:high].tolist()
+            if relationships:
+                unordered = unordered or relationships[-1] > of_relationships[low]
+                relationships += of_relationships[low:high].tolist()
+                neighbours += of_neighbours[low:high].tolist()
+            else:
+                relationships = of_relationships[low:high].tolist()
+                neighbours = of_neighbours[low:high].tolist()
+        if group.latest_count and local in (latest := group.latest or group.decode()):
+            for its_key, relationship, neighbour in latest[local]:
+                if key < 0:
+                    unordered = unordered or bool(keys and keys[-1] > its_key)
+                    keys.append(its_key)
+                elif its_key != key:
+                    continue
+                unordered = unordered or bool(relationships and relationships[-1] > relationship)
+                relationships.append(relationship)
+                neighbours.append(neighbour)
+        if group.dead and group.nodes_with_dead >> local & 1:
+            return _sorted(keys, relationships, neighbours, table)
+        if unordered:
+            return _sorted(keys, relationships, neighbours, None)
+        return relationships, neighbours
+
+    def _viewed(self, table: RelationshipTable, types: Selection, node: int) -> Incident:
+        group = self.groups.get(node >> CHUNK_BITS)
+        if group is None:
+            return _NOT_INCIDENT
+        relationships, neighbours = group.list_of(node & CHUNK_MASK, types, table)
+        return relationships.data, neighbours.data
+
+    def selected(self, table: RelationshipTable, types: Selection, node: int) -> Incident:
+        """The same as ``incident``, for any number of types."""
+        if types is None or len(types) == 1:
+            return self.incident(table, ANY_TYPE if types is None else types[0], node)
+        if len(types) > SEARCHED_TYPES_MAX:
+            return self._viewed(table, types, node)
+        relationships: list[int] = []
+        neighbours: list[int] = []
+        for number in types:
+            found, ends = self.incident(table, number, node)
+            if len(found) > LISTED_MAX:
+                return self._viewed(table, types, node)
+            relationships += found
+            neighbours += ends
+        return relationships, neighbours
+
+    def degree(self, table: RelationshipTable, types: Selection, node: int) -> int:
+        """The number of live entries of one node."""
+        group = self.groups.get(node >> CHUNK_BITS)
+        if group is not None and group.dead and group.nodes_with_dead >> (node & CHUNK_MASK) & 1:
+            return len(self.selected(table, types, node)[0])
+        return self.entry_count(types, node)
+
+    def entry_count(self, types: Selection, node: int) -> int:
+        """The number of entries of one node, dead ones included: an upper bound of its degree."""
+        group = self.groups.get(node >> CHUNK_BITS)
+        if group is None:
+            return 0
+        local, total = node & CHUNK_MASK, 0
+        first = local << TYPE_BITS
+        for run in group.runs:
+            offsets, keys, _, _, only_type = run.views or run.read()
+            low, high = offsets[local], offsets[local + 1]
+            if types is None or low == high or only_type in types:
+                total += high - low
+                continue
+            for number in types:
+                start = bisect_left(keys, first + number, low, high)
+                total += bisect_left(keys, first + number + 1, start, high) - start
+        if group.latest_count:
+            for key, _, _ in (group.latest or group.decode()).get(local, ()):
+                total += types is None or key - first in types
+        return total
+
+    # reads of many nodes; ``count`` is the number of relationships that have the types
+
+    def flat(self, types: Selection) -> FlatLists | None:
+        """The flat copy of some types; None if there is none, or it is outdated."""
+        known = self._copies.get(types)
+        return known[0].lists if known is not None and known[1] else None
+
+    def _copied(self, types: Selection, ids: IntArray) -> tuple[FlatLists | None, IntArray | None]:
+        """A copy that helps to read ``ids``, and the rows that it is out of date for."""
+        known = self._copies.get(types)
+        if known is None or (lists := known[0].lists) is None:
+            return None, None
+        if known[1] or not len(rows := lists.marked(ids).nonzero()[0]):
+            return lists, None
+        return (None, None) if 2 * len(rows) > len(ids) else (lists, rows)
+
+    def expand(
+        self, table: RelationshipTable, types: Selection, count: int, ids: IntArray
+    ) -> Edges:
+        """The live entries of the nodes ``ids`` (not empty)."""
+        lists, outdated = self._copied(types, ids)
+        if lists is not None and outdated is None:
+            return lists.expand(ids)
+        nodes = ids if outdated is None else ids.take(outdated)
+        edges = self._expand_singly(table, types, nodes) if _are_few(nodes) else None
+        if edges is None:
+            stretches = Stretches(self.groups, nodes, types)
+            edges = stretches.edges(table)
+            debt = stretches.run_count + (len(nodes) + len(edges[0]) // 4) // _ROWS_PER_RUN
+        else:
+            debt = len(nodes) // _NODES_PER_RUN
+        self._owe(table, types, count, debt)
+        if lists is None or outdated is None:
+            return edges
+        return merged_rows(lists.expand(ids, outdated), (outdated.take(edges[0]), *edges[1:]))
+
+    def _expand_singly(
+        self, table: RelationshipTable, types: Selection, ids: IntArray
+    ) -> Edges | None:
+        """Expand nodes one by one; None if there is a hub among them."""
+        relationships: list[int] = []
+        neighbours: list[int] = []
+        counts = []
+        for node in ids.tolist():
+            found, ends = self.selected(table, types, node)
+            if len(found) > LISTED_MAX:
+                return None
+            counts.append(len(found))
+            relationships += found
+            neighbours += ends
+        if not relationships:
+            return NO_EDGES
+        rows = np.arange(len(ids)).repeat(counts)
+        return rows, np.array(relationships, np.int64), np.array(neighbours, np.int64)
+
+    def degrees(
+        self, table: RelationshipTable, types: Selection, count: int, ids: IntArray
+    ) -> IntArray:
+        """Count the live entries of each of the nodes ``ids`` (not empty)."""
+        lists, outdated = self._copied(types, ids)
+        if lists is None:
+            return self._count(table, types, count, ids)
+        degrees = lists.of(ids)[1]
+        if outdated is not None:
+            degrees[outdated] = self._count(table, types, count, ids.take(outdated))
+        return degrees
+
+    def _count(
+        self, table: RelationshipTable, types: Selection, count: int, ids: IntArray
+    ) -> IntArray:
+        if _are_few(ids):
+            return np.array([self.degree(table, types, node) for node in ids.tolist()], np.int64)
+        stretches = Stretches(self.groups, ids, types)
+        degrees, inexact = stretches.counts(), stretches.inexact
+        if inexact.any():
+            # Each node once: a hub that many rows end at is not to be walked for each of them.
+            nodes, places = np.unique(ids[inexact], return_inverse=True)
+            rows = self.expand(table, types, count, nodes)[0]
+            degrees[inexact] = np.bincount(rows, minlength=len(nodes))[places]
+        self._owe(table, types, count, stretches.run_count + len(ids) // _ROWS_PER_RUN)
+        return degrees
+
+    def _owe(self, table: RelationshipTable, types: Selection, count: int, runs: int) -> None:
+        """Count work that a flat copy would have saved, and make one if that pays."""
+        debts = self._debts
+        if len(debts) >= _DEBTS_MAX:
+            debts.clear()
+        debt = debts[types] = debts.get(types, 0) + runs + 1
+        if debt <= 16 + 4 * len(self.groups) + table.count // _ENTRIES_PER_RUN or not self.groups:
+            return
+        debts[types] = 0
+        groups = self.groups.copy()
+        unread = {n for n, group in groups.items() if group.runs and not group.runs[0].is_read}
+        if 2 * len(unread) <= len(groups):  # else only a part of a large graph is in use
+            unread.clear()
+        if (copy := flat_copy(groups, unread, types, count, table)) is not None:
+            others = [item for item in self._copies.copy().items() if item[0] != types]
+            self._copies = dict([*others[1 - _COPIES_MAX :], (types, (copy, not unread))])
+
+    def memory_bytes(self) -> int:
+        """An estimate of the bytes of all entries, shared and mapped ones included."""
+        return sum([8_192 * len(group.runs) + 12 * group.size for group in self.groups.values()])
+
+
+def _are_few(ids: IntArray) -> bool:
+    return len(ids) <= _FEW_NODES or is_scattered(ids, _NODES_PER_RUN)
+
+
+def _sorted(
+    keys: list[int],
+    relationships: list[int],
+    neighbours: list[int],
+    table: RelationshipTable | None,
+) -> Incident:
+    """Order a node's entries, and leave out those that ``table`` lacks. ``keys`` may be empty."""
+    entries = sorted(zip(keys or relationships, relationships, neighbours, strict=True))
+    if table is not None:
+        entries = [entry for entry in entries if entry[1] in table]
+    return [entry[1] for entry in entries], [entry[2] for entry in entries]
+
+
+def merged_rows(first: Edges, second: Edges) -> Edges:
+    """Merge edges that are ordered by row. Within a row, those of ``first`` come first."""
+    if not len(first[0]) or not len(second[0]):
+        return first if len(first[0]) else second
+    edges = concatenated([first, second])
+    return taken(edges, edges[0].argsort(kind="stable"))

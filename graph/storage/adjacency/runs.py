@@ -1,0 +1,218 @@
+"""Runs: immutable adjacency entries of the 4,096 nodes of a group, of all types.
+
+An entry is a key, a relationship and a neighbour. The key has the node's place in its group (its
+*local* number) above the 16 bits of the type. A run is ordered by key and relationship, and has the
+offset of each node's first entry, as a CSR matrix does.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Sequence
+from typing import Any, NamedTuple
+
+import numpy as np
+import numpy.typing as npt
+
+from rayft.graph.limits import CATALOG_NAMES_MAX
+from rayft.graph.storage.chunked import CHUNK_IDS
+from rayft.graph.storage.stored.blocks import Block, Extent, Source
+from rayft.graph.values.vector import BoolArray, IntArray
+
+__all__ = [
+    "ANY_TYPE",
+    "NO_EDGES",
+    "SEARCHED_TYPES_MAX",
+    "TYPE_BITS",
+    "TYPE_MASK",
+    "Array",
+    "Edges",
+    "Entries",
+    "Run",
+    "RunArrays",
+    "Selection",
+    "concatenated",
+    "narrowed",
+    "of_types",
+    "offsets_of",
+    "offsets_type",
+    "ordered",
+    "spans",
+    "taken",
+]
+
+Array = npt.NDArray[Any]  # of integers that may be narrower than 64 bits
+Entries = tuple[Array, Array, Array]  # keys, relationships, neighbours
+Edges = tuple[IntArray, IntArray, IntArray]  # rows, relationships, neighbours
+Selection = tuple[int, ...] | None  # the numbers of some types, ascending; None for all
+# A memoryview gives single elements and short slices faster than NumPy does.
+Views = tuple[memoryview, memoryview, memoryview, memoryview, int]
+
+TYPE_BITS = 16
+TYPE_MASK = (1 << TYPE_BITS) - 1
+ANY_TYPE = -1
+# Up to so many types are searched for one by one. More are picked from all of a node's entries.
+SEARCHED_TYPES_MAX = 16
+
+_EMPTY: IntArray = np.empty(0, dtype=np.int64)
+NO_EDGES: Edges = (_EMPTY, _EMPTY, _EMPTY)
+
+assert CATALOG_NAMES_MAX <= TYPE_MASK
+
+
+def spans(starts: IntArray, counts: IntArray) -> IntArray:
+    """For each ``i``, ``counts[i]`` consecutive indices from ``starts[i]`` on; end to end."""
+    ends = counts.cumsum()
+    index: IntArray = (starts - ends + counts).repeat(counts)
+    index += np.arange(len(index))
+    return index
+
+
+def concatenated(parts: Sequence[Entries]) -> Entries:
+    if len(parts) < 2:
+        return parts[0] if parts else NO_EDGES
+    keys, relationships, neighbours = zip(*parts, strict=True)
+    return np.concatenate(keys), np.concatenate(relationships), np.concatenate(neighbours)
+
+
+def taken(entries: Entries, rows: Array | slice) -> Entries:
+    return entries[0][rows], entries[1][rows], entries[2][rows]
+
+
+def of_types(keys: Array, types: tuple[int, ...]) -> BoolArray:
+    """Which of the keys have one of the types."""
+    numbers = keys & TYPE_MASK
+    found: BoolArray = numbers == types[0] if len(types) == 1 else np.isin(numbers, types)
+    return found
+
+
+def ordered(entries: Entries, *, merges: bool = True) -> Entries:
+    """Sort entries by key and relationship. ``merges`` says that they are a few ordered parts."""
+    keys, relationships, _ = entries
+    if len(keys) < 2:
+        return entries
+    bits = int(relationships.max()).bit_length()
+    if int(keys.max()).bit_length() + bits > 63:
+        return taken(entries, np.lexsort((relationships, keys)))
+    packed = keys.astype(np.int64)
+    packed <<= bits
+    packed |= relationships
+    return taken(entries, packed.argsort(kind="stable" if merges else None))
+
+
+def narrowed(ids: Array) -> Array:
+    """The ids in 32 bits each, if they fit."""
+    fits = ids.itemsize == 4 or not len(ids) or ids.max() < 2**31
+    return np.ascontiguousarray(ids, np.int32 if fits else np.int64)
+
+
+def offsets_type(size: int) -> np.dtype[Any]:
+    """The type of the offsets into a run of ``size`` entries."""
+    return np.dtype(np.uint16 if size < 2**16 else np.int64)
+
+
+def offsets_of(keys: Array) -> Array:
+    counts = np.bincount((keys >> TYPE_BITS) + 1, minlength=CHUNK_IDS + 1)
+    return counts.cumsum().astype(offsets_type(len(keys)))
+
+
+class RunArrays(NamedTuple):
+    """The contents of a run. ``only_type`` is the type of all its entries, or ``ANY_TYPE``."""
+
+    offsets: Array
+    keys: Array
+    relationships: Array
+    neighbours: Array
+    only_type: int
+
+    @staticmethod
+    def of(entries: Entries) -> RunArrays:
+        """Lay out entries that are ordered, of which there is at least one."""
+        keys, relationships, neighbours = map(narrowed, entries)
+        first = keys.item(0) & TYPE_MASK
+        only_type = first if of_types(keys, (first,)).all() else ANY_TYPE
+        return RunArrays(offsets_of(keys), keys, relationships, neighbours, only_type)
+
+    @property
+    def entries(self) -> Entries:
+        return self.keys, self.relationships, self.neighbours
+
+    @property
+    def size_bytes(self) -> int:
+        return sum([array.nbytes for array in self[:4]])
+
+
+class Run:
+    """``size`` entries, whose arrays are made or read by the first call of ``arrays``.
+
+    ``views`` has the same as ``arrays`` for readers of one node; while it is None they call
+    ``read``. ``block`` is where the run was stored, and ``extent`` where its arrays lie if they are
+    not in the heap. ``merged_into`` has the runs before this one and the block that holds them all.
+    """
+
+    __slots__ = (
+        "__weakref__",
+        "_arrays",
+        "_unsorted",
+        "block",
+        "extent",
+        "merged_into",
+        "size",
+        "views",
+    )
+
+    def __init__(self, size: int, unsorted: IntArray | None = None) -> None:
+        self.size = size
+        self._unsorted = unsorted
+        self._arrays: RunArrays | None = None
+        self.views: Views | None = None
+        self.block: Block | None = None
+        self.extent: Extent | None = None
+        self.merged_into: tuple[tuple[Run, ...], Block] | None = None
+
+    @staticmethod
+    def of(entries: Entries) -> Run:
+        """A run of entries that are ordered, of which there is at least one."""
+        run = Run(len(entries[0]))
+        run._arrays = RunArrays.of(entries)
+        return run
+
+    def arrays(self) -> RunArrays:
+        """The run's contents. Raises ``CorruptionError`` if they lie in a damaged block."""
+        arrays = self._arrays
+        if arrays is None:
+            arrays = self._arrays = self._load()
+            self._unsorted = None
+        return arrays
+
+    def _load(self) -> RunArrays:
+        table = self._unsorted
+        if table is None:  # another reader has just sorted it
+            return self.arrays()
+        return RunArrays.of(ordered((table[0], table[1], table[2]), merges=False))
+
+    def read(self) -> Views:
+        """Set and return ``views``."""
+        offsets, keys, relationships, neighbours, only_type = self.arrays()
+        views = self.views = offsets.data, keys.data, relationships.data, neighbours.data, only_type
+        return views
+
+    def table(self) -> IntArray:
+        """The entries in any order, as rows of keys, relationships and neighbours."""
+        table = self._unsorted
+        return np.array(self.arrays().entries, np.int64) if table is None else table
+
+    def locate(self, source: Source) -> None:
+        """Find the blocks that the run is converted from, if it has any and they have moved."""
+
+    @property
+    def is_read(self) -> bool:
+        """Whether the entries can be had without reading a block for the first time."""
+        return self._unsorted is not None or self._arrays is not None
+
+    @property
+    def heap_bytes(self) -> int:
+        """The bytes that the run takes outside of mapped files and caches."""
+        table, arrays = self._unsorted, self._arrays
+        if table is not None:
+            return table.nbytes
+        return 0 if arrays is None or self.extent is not None else arrays.size_bytes

@@ -1,0 +1,217 @@
+"""The topology of a root: its two adjacencies, and how many relationships each type has.
+
+A direction is "out", "in" or "both". With "both", a node's outgoing relationships come before its
+incoming ones, and a loop (a relationship from a node to itself) counts once, as outgoing.
+"""
+
+from __future__ import annotations
+
+from collections.abc import MutableMapping
+
+import numpy as np
+
+from rayft.graph.storage.adjacency.lists import LISTED_MAX, Adjacency, Incident, merged_rows
+from rayft.graph.storage.adjacency.runs import NO_EDGES, Edges, Selection, taken
+from rayft.graph.storage.chunked import Epoch
+from rayft.graph.storage.layered import forked
+from rayft.graph.storage.relationships import RelationshipTable
+from rayft.graph.values.vector import IntArray
+
+__all__ = ["Topology"]
+
+
+class Topology:
+    """What is derived from the relationship ``table``, which each method is given.
+
+    ``counts`` and ``loops`` are by the number of a type, and lack types that never had any.
+    """
+
+    __slots__ = ("counts", "epoch", "incoming", "loop_count", "loops", "outgoing")
+
+    def __init__(self, epoch: Epoch) -> None:
+        self.epoch = epoch
+        self.outgoing, self.incoming = Adjacency(epoch), Adjacency(epoch)
+        self.counts: MutableMapping[int, int] = {}
+        self.loops: MutableMapping[int, int] = {}
+        self.loop_count = 0
+
+    def copy(self, epoch: Epoch) -> Topology:
+        twin = Topology.__new__(Topology)
+        twin.epoch, twin.loop_count = epoch, self.loop_count
+        twin.outgoing, twin.incoming = self.outgoing.copy(epoch), self.incoming.copy(epoch)
+        twin.counts, twin.loops = forked(self.counts), forked(self.loops)
+        return twin
+
+    def sides(self, direction: str = "both") -> tuple[Adjacency, ...]:
+        if direction == "both":
+            return self.outgoing, self.incoming
+        return (self.outgoing if direction == "out" else self.incoming,)
+
+    # counts
+
+    def count(self, table: RelationshipTable, types: Selection) -> int:
+        """The number of relationships of some types."""
+        if types is None:
+            return table.count
+        total = 0
+        for number in types:
+            total += self.counts.get(number, 0)
+        return total
+
+    def has_loops(self, types: Selection) -> bool:
+        return self.loop_count > 0 and (types is None or any(map(self.loops.get, types)))
+
+    def tallies(self, type_count: int) -> IntArray:
+        """Two rows with the numbers of relationships and of loops of each type."""
+        tallies = np.zeros((2, type_count), dtype=np.int64)
+        for row, counts in zip(tallies, (self.counts, self.loops), strict=True):
+            row[np.fromiter(counts, np.int64)] = np.fromiter(counts.values(), np.int64)
+        return tallies
+
+    def set_tallies(self, tallies: IntArray) -> None:
+        """Set the counts of an opened topology to what ``tallies`` gave."""
+        self.counts, self.loops = (
+            dict(zip(row.nonzero()[0].tolist(), row[row != 0].tolist(), strict=True))
+            for row in tallies
+        )
+        self.loop_count = int(tallies[1].sum())
+
+    def _tally(self, number: int, count: int, loops: int) -> None:
+        self.counts[number] = self.counts.get(number, 0) + count
+        if loops:
+            self.loops[number] = self.loops.get(number, 0) + loops
+            self.loop_count += loops
+
+    def _tally_all(
+        self, numbers: IntArray, sources: IntArray, targets: IntArray, sign: int
+    ) -> None:
+        found, counts = np.unique(2 * numbers + (sources == targets), return_counts=True)
+        for code, count in zip(found.tolist(), (sign * counts).tolist(), strict=True):
+            self._tally(code >> 1, count, count * (code & 1))
+
+    # writes, by the root that owns this epoch; ``table`` has the change already
+
+    def add_one(
+        self, table: RelationshipTable, number: int, relationship: int, source: int, target: int
+    ) -> None:
+        self._tally(number, 1, source == target)
+        self.outgoing.add_one(table, number, source, relationship, target)
+        self.incoming.add_one(table, number, target, relationship, source)
+
+    def add(
+        self,
+        table: RelationshipTable,
+        numbers: IntArray | int,
+        ids: IntArray,
+        sources: IntArray,
+        targets: IntArray,
+    ) -> None:
+        """Add relationships (at least one) of one type, or each of its own."""
+        if isinstance(numbers, int):
+            self._tally(numbers, len(ids), int(np.count_nonzero(sources == targets)))
+        else:
+            self._tally_all(numbers, sources, targets, 1)
+        self.outgoing.add(table, numbers, (sources, ids, targets))
+        self.incoming.add(table, numbers, (targets, ids, sources))
+
+    def remove_one(self, table: RelationshipTable, number: int, source: int, target: int) -> None:
+        self._tally(number, -1, -(source == target))
+        self.outgoing.remove_one(table, number, source)
+        self.incoming.remove_one(table, number, target)
+
+    def remove(
+        self, table: RelationshipTable, numbers: IntArray, sources: IntArray, targets: IntArray
+    ) -> None:
+        self._tally_all(numbers, sources, targets, -1)
+        self.outgoing.remove(table, numbers, sources)
+        self.incoming.remove(table, numbers, targets)
+
+    # reads of one node
+
+    def incident(
+        self, table: RelationshipTable, direction: str, types: Selection, node: int
+    ) -> Incident:
+        """The relationships and neighbours of one node, as sequences of Python integers."""
+        if direction == "in":
+            return self.incoming.selected(table, types, node)
+        out = self.outgoing.selected(table, types, node)
+        if direction == "out":
+            return out
+        found, ends = self.incoming.selected(table, types, node)
+        if not found or not out[0]:
+            return (found, ends) if found else out
+        if len(out[0]) + len(found) > LISTED_MAX:
+            kept = np.asarray(ends) != node if self.has_loops(types) else slice(None)
+            relationships = np.concatenate((out[0], np.asarray(found)[kept]))
+            return relationships.data, np.concatenate((out[1], np.asarray(ends)[kept])).data
+        if self.loop_count and node in ends:
+            found = [each for each, end in zip(found, ends, strict=True) if end != node]
+            ends = [end for end in ends if end != node]
+        return [*out[0], *found], [*out[1], *ends]
+
+    def degree(self, table: RelationshipTable, direction: str, types: Selection, node: int) -> int:
+        """The number of relationships of one node."""
+        out = 0 if direction == "in" else self.outgoing.degree(table, types, node)
+        into = 0 if direction == "out" else self.incoming.degree(table, types, node)
+        if not (out and into and self.has_loops(types)):
+            return out + into
+        # A loop is on both sides, so it is looked for on the one with fewer relationships.
+        ends = (self.outgoing if out <= into else self.incoming).selected(table, types, node)[1]
+        if type(ends) is list:
+            return out + into - ends.count(node)
+        return out + into - int(np.count_nonzero(np.asarray(ends) == node))
+
+    def entry_count(self, direction: str, types: Selection, node: int) -> int:
+        """An upper bound of a node's degree, for which no relationship is looked at."""
+        out = 0 if direction == "in" else self.outgoing.entry_count(types, node)
+        return out if direction == "out" else out + self.incoming.entry_count(types, node)
+
+    # reads of many nodes
+
+    def expand(
+        self, table: RelationshipTable, direction: str, types: Selection, ids: IntArray
+    ) -> Edges:
+        """The relationships of the nodes ``ids``, by row, direction, type and id."""
+        if len(ids) == 1:
+            found, ends = self.incident(table, direction, types, ids.item(0))
+            rows = np.zeros(len(found), dtype=np.int64)
+            return rows, np.asarray(found, np.int64), np.asarray(ends, np.int64)
+        count = self.count(table, types)
+        if not count or not len(ids):
+            return NO_EDGES
+        if direction == "out":
+            return self.outgoing.expand(table, types, count, ids)
+        into = self.incoming.expand(table, types, count, ids)
+        if direction == "in":
+            return into
+        if self.has_loops(types) and not (kept := ids.take(into[0]) != into[2]).all():
+            into = taken(into, kept)
+        return merged_rows(self.outgoing.expand(table, types, count, ids), into)
+
+    def degrees(
+        self, table: RelationshipTable, direction: str, types: Selection, ids: IntArray
+    ) -> IntArray:
+        """The number of relationships of each of the nodes ``ids``."""
+        if len(ids) == 1:
+            return np.array([self.degree(table, direction, types, ids.item(0))], np.int64)
+        count = self.count(table, types)
+        if not count or not len(ids):
+            return np.zeros(len(ids), dtype=np.int64)
+        if direction != "both":
+            return self.sides(direction)[0].degrees(table, types, count, ids)
+        out, into = [side.degrees(table, types, count, ids) for side in self.sides()]
+        both = out + into
+        if self.has_loops(types):
+            for way, fewer in (("out", out <= into), ("in", out > into)):
+                nodes = ids[fewer]
+                rows, _, neighbours = self.expand(table, way, types, nodes)
+                both[fewer] -= np.bincount(rows[neighbours == nodes[rows]], minlength=len(nodes))
+        return both
+
+    def degree_max(self, table: RelationshipTable, direction: str, types: Selection) -> int:
+        """An upper bound of any node's degree, for which no node is looked at."""
+        most = 0
+        for side in self.sides(direction):
+            lists = side.flat(types)
+            most += self.count(table, types) if lists is None else lists.longest
+        return most

@@ -1,0 +1,71 @@
+"""The cache of arrays that readers derive from a graph, and that can be made again.
+
+All graphs of a process share one limit. When it is reached, the oldest copies are dropped. A reader
+that is using a dropped copy keeps its arrays alive until it has finished.
+"""
+
+from __future__ import annotations
+
+import threading
+import weakref
+from typing import Protocol
+
+from rayft.graph.storage.spare_memory import SPARE_MEMORY
+
+__all__ = ["COPIES"]
+
+
+class Copy(Protocol):
+    def drop(self) -> None:
+        """Let go of the derived arrays. Any thread may call this at any time."""
+
+
+class Copies:
+    """Counts the bytes of copies, without keeping their owners alive. Thread-safe."""
+
+    def __init__(self, bytes_max: int) -> None:
+        self.bytes_max = bytes_max
+        self._size_bytes = 0
+        self._sizes: dict[weakref.ref[Copy], int] = {}  # the oldest first
+        # The garbage collector reports these at any moment, also while the lock is held.
+        self._ended: list[weakref.ref[Copy]] = []
+        self._lock = threading.Lock()
+
+    def has_room(self, size_bytes: int) -> bool:
+        """Whether a copy of this size is worth making."""
+        return size_bytes <= self.bytes_max and SPARE_MEMORY.has_room(size_bytes)
+
+    def add(self, owner: Copy, size_bytes: int) -> None:
+        """Count a copy that ``owner`` has made, and drop older ones to make room for it."""
+        with self._lock:
+            self._shrink(self.bytes_max - size_bytes)
+            key = weakref.ref(owner, self._ended.append)
+            self._sizes[key] = self._sizes.get(key, 0) + size_bytes
+            self._size_bytes += size_bytes
+
+    def clear(self) -> None:
+        """Drop all copies."""
+        with self._lock:
+            self._shrink(-1)
+
+    @property
+    def size_bytes(self) -> int:
+        with self._lock:
+            self._forget_ended()
+            return self._size_bytes
+
+    def _forget_ended(self) -> None:
+        while self._ended:
+            self._size_bytes -= self._sizes.pop(self._ended.pop(), 0)
+
+    def _shrink(self, size_bytes: int) -> None:
+        self._forget_ended()
+        while self._sizes and self._size_bytes > size_bytes:
+            key = next(iter(self._sizes))
+            self._size_bytes -= self._sizes.pop(key)
+            if (owner := key()) is not None:
+                owner.drop()
+
+
+# A server sets the limit by its own limit on memory.
+COPIES = Copies(2**30)

@@ -1,0 +1,81 @@
+"""Dictionaries whose copies cost the same with ten keys as with ten thousand.
+
+A small dictionary is copied, and stays a plain one, which is the fastest to read. The copies of a
+large one share it, and each keeps its few changes on top. When the changes become many, they are
+folded into a new shared dictionary.
+"""
+
+from __future__ import annotations
+
+from collections.abc import ItemsView, Iterator, MutableMapping, ValuesView
+from typing import Any, TypeVar
+
+__all__ = ["COPIED_MAX", "Layered", "forked"]
+
+K = TypeVar("K")
+V = TypeVar("V")
+
+# So many keys are copied in about a microsecond.
+COPIED_MAX = 128
+
+
+def forked(mapping: MutableMapping[K, V]) -> MutableMapping[K, V]:
+    """A copy of ``mapping`` to write to. Only a ``Layered`` original may still be changed."""
+    if type(mapping) is dict:
+        return mapping.copy() if len(mapping) <= COPIED_MAX else Layered(mapping, {}, len(mapping))
+    assert isinstance(mapping, Layered)
+    return mapping.copy()
+
+
+class Layered(MutableMapping[K, V]):
+    """A shared dictionary with changes on top. Keys keep the order in which they were added."""
+
+    __slots__ = ("_changes", "_count", "_shared")
+
+    def __init__(self, shared: dict[K, V], changes: dict[K, V], count: int) -> None:
+        self._shared, self._changes, self._count = shared, changes, count
+
+    def copy(self) -> Layered[K, V]:
+        return Layered(self._shared, self._changes.copy(), self._count)
+
+    def folded(self) -> dict[K, V]:
+        """The contents as a plain dictionary, which must not be changed."""
+        return self._shared | self._changes if self._changes else self._shared
+
+    def get(self, key: K, default: Any = None) -> Any:
+        changes = self._changes
+        return changes[key] if key in changes else self._shared.get(key, default)
+
+    def __getitem__(self, key: K) -> V:
+        changes = self._changes
+        return changes[key] if key in changes else self._shared[key]
+
+    def __contains__(self, key: object) -> bool:
+        return key in self._shared or key in self._changes
+
+    def __setitem__(self, key: K, value: V) -> None:
+        if key not in self._changes:
+            self._count += key not in self._shared
+            if len(self._changes) >= COPIED_MAX:
+                self._shared, self._changes = self.folded(), {}
+        self._changes[key] = value
+
+    def __delitem__(self, key: K) -> None:
+        if key in self._shared:
+            self._shared, self._changes = self._shared | self._changes, {}
+            del self._shared[key]
+        else:
+            del self._changes[key]
+        self._count -= 1
+
+    def __iter__(self) -> Iterator[K]:
+        return iter(self.folded())
+
+    def values(self) -> ValuesView[V]:
+        return self.folded().values()
+
+    def items(self) -> ItemsView[K, V]:
+        return self.folded().items()
+
+    def __len__(self) -> int:
+        return self._count

@@ -1,0 +1,1 @@
+"""Readers and writers of the forms in which earlier releases store a root."""

@@ -1,0 +1,230 @@
+"""The adjacency of stored roots of version 2, which have one for each type and direction.
+
+There, the entries of one type in a group of nodes are a part (``stored/parts.py``) of their own::
+
+    a run:     a block of 4,097 offsets, and then each entry's relationship and neighbour
+    the tail:  a block with a table: all local nodes, all relationships, all neighbours
+    the patch: i64 dead entries, u16 entries of a table, that table, the nodes with dead entries
+
+All numbers are i64. An opened group has runs that convert these when they are read. A group
+remembers its parts, so only those that have changed are converted back for a checkpoint.
+"""
+
+from __future__ import annotations
+
+import struct
+from collections import defaultdict
+from functools import partial
+from itertools import pairwise
+from typing import NamedTuple
+
+import numpy as np
+
+from rayft.graph.storage.adjacency import Topology
+from rayft.graph.storage.adjacency.groups import Group
+from rayft.graph.storage.adjacency.runs import (
+    TYPE_BITS,
+    TYPE_MASK,
+    Entries,
+    Run,
+    RunArrays,
+    concatenated,
+    offsets_of,
+    ordered,
+    taken,
+)
+from rayft.graph.storage.chunked import CHUNK_BITS, CHUNK_IDS
+from rayft.graph.storage.copies import COPIES
+from rayft.graph.storage.relationships import RelationshipTable
+from rayft.graph.storage.stored.blocks import (
+    Block,
+    Directory,
+    Listing,
+    Shared,
+    Sink,
+    Source,
+    Steps,
+    put,
+)
+from rayft.graph.storage.stored.groups import malformed_patch, nodes_of
+from rayft.graph.storage.stored.parts import StoredPart, Unopened, read_parts, write_parts
+
+__all__ = ["adopt_sides", "list_sides", "open_sides", "write_sides"]
+
+_PATCH_HEAD = struct.Struct("<qH")
+# A block's number of entries has this bit if the block is a tail.
+_TAIL_BIT = 1 << 62
+_TAIL_MAX = 1_024
+_PATCH_ENTRIES_MAX = 16
+
+# The parts of each adjacency by their groups. Outgoing ones are numbered by their types, and
+# incoming ones follow.
+Sides = dict[int, dict[int, StoredPart]]
+
+
+class _Stored(NamedTuple):
+    """A group's part for each type, and whether its runs read from those."""
+
+    parts: dict[int, StoredPart]
+    is_opened: bool
+
+
+class _Piece(NamedTuple):
+    """``size`` entries of one type, in a block or in a patch."""
+
+    type: int
+    size: int
+    is_table: bool
+    data: Block | bytes
+
+    def entries(self) -> Entries:
+        number, size, is_table, held = self
+        data = held.read() if isinstance(held, Block) else held
+        malformed = held.malformed if isinstance(held, Block) else malformed_patch
+        if len(data) != 8 * (3 * size if is_table else CHUNK_IDS + 1 + 2 * size):
+            raise malformed()
+        numbers = np.frombuffer(data, np.int64)
+        if is_table:
+            local, relationships, neighbours = numbers.reshape(3, size)
+            if (local >> CHUNK_BITS).any():
+                raise malformed()
+        else:
+            offsets = numbers[: CHUNK_IDS + 1]
+            if offsets[0] or offsets[-1] != size or (offsets[1:] < offsets[:-1]).any():
+                raise malformed()
+            local = np.arange(CHUNK_IDS).repeat(np.diff(offsets))
+            relationships, neighbours = numbers[CHUNK_IDS + 1 :].reshape(size, 2).T
+        return local << TYPE_BITS | number, relationships, neighbours
+
+
+class _ConvertedRun(Run):
+    """A run that is made from pieces when it is read, and again after the cache has dropped it."""
+
+    __slots__ = ("_pieces",)
+
+    def __init__(self, pieces: tuple[_Piece, ...]) -> None:
+        super().__init__(sum([piece.size for piece in pieces]))
+        self._pieces = pieces
+
+    def _load(self) -> RunArrays:
+        arrays = RunArrays.of(ordered(concatenated([piece.entries() for piece in self._pieces])))
+        COPIES.add(self, arrays.size_bytes)
+        return arrays
+
+    def drop(self) -> None:
+        self._arrays = self.views = None
+
+    def locate(self, source: Source) -> None:
+        for piece in self._pieces:
+            if isinstance(piece.data, Block):
+                piece.data.locate(source)
+
+    @property
+    def heap_bytes(self) -> int:
+        return 0
+
+
+def _opened_group(parts: dict[int, StoredPart], shared: Shared) -> Group:
+    """A group of three runs, so that forks which differ in their newest entries share the rest."""
+    runs: list[_Piece] = []
+    tails: list[_Piece] = []
+    patches: list[_Piece] = []
+    dead = nodes_with_dead = 0
+    for number, (blocks, patch) in parts.items():
+        for block, size in blocks:
+            is_tail = size >= _TAIL_BIT
+            (tails if is_tail else runs).append(_Piece(number, size % _TAIL_BIT, is_tail, block))
+        if patch:
+            its_dead, size = _PATCH_HEAD.unpack_from(patch)
+            end = _PATCH_HEAD.size + 24 * size
+            patches.append(_Piece(number, size, True, patch[_PATCH_HEAD.size : end]))
+            if its_dead or len(patch) > end:
+                dead += its_dead
+                nodes_with_dead |= nodes_of(patch[end:], its_dead)
+    kinds = [tuple([piece for piece in kind if piece.size]) for kind in (runs, tails, patches)]
+    converted = [shared.part(kind, partial(_ConvertedRun, kind)) for kind in kinds if kind]
+    group = Group(None, tuple(converted))
+    if dead > group.size:
+        raise malformed_patch()
+    group.dead, group.nodes_with_dead, group.legacy = dead, nodes_with_dead, _Stored(parts, True)
+    return group
+
+
+def open_sides(topology: Topology, type_count: int, side_count: int, top: Directory) -> None:
+    """Give an empty topology the ``side_count`` adjacencies that ``top`` lists next."""
+    found: dict[tuple[int, int], dict[int, StoredPart]] = defaultdict(dict)
+    for _ in range(side_count):
+        place = top.number()
+        if place >= 2 * type_count:
+            raise top.malformed()
+        direction, type_number = divmod(place, type_count)
+        for number, part in read_parts(top):
+            found[direction, number][type_number] = part
+    for (direction, number), parts in found.items():
+        topology.sides()[direction].groups[number] = _opened_group(parts, top.shared)
+
+
+def adopt_sides(topology: Topology, source: Source) -> None:
+    """Exchange the groups that have been written in version 2 for ones that read their blocks."""
+    for side in topology.sides():
+        if isinstance(side.groups, Unopened):
+            continue
+        for number, group in list(side.groups.items()):
+            stored: _Stored | None = group.legacy
+            if stored is None or stored.is_opened:
+                continue
+            if all(block.locate(source) for block in _blocks_of(stored)):
+                side.groups[number] = _opened_group(stored.parts, Shared())
+
+
+def _blocks_of(stored: _Stored) -> list[Block]:
+    return [block for blocks, _ in stored.parts.values() for block, _ in blocks]
+
+
+def write_sides(
+    topology: Topology, table: RelationshipTable, type_count: int, sink: Sink
+) -> Steps[Sides]:
+    """Give ``sink`` the runs and tails of a topology that nobody changes."""
+    sides: Sides = defaultdict(dict)
+    for direction, side in enumerate(topology.sides()):
+        for number, group in side.groups.copy().items():
+            stored: _Stored | None = group.legacy
+            if stored is None or not all(block.keep(sink) for block in _blocks_of(stored)):
+                parts = yield from _write_group(group.entries(None, table), sink)
+                stored = group.legacy = _Stored(parts, False)
+            for type_number, part in stored.parts.items():
+                sides[direction * type_count + type_number][number] = part
+            yield
+    return sides
+
+
+def list_sides(sides: Sides, sink: Sink, top: Listing) -> Steps[None]:
+    """List what ``write_sides`` has written in ``top``."""
+    for place in sorted(sides):
+        top.numbers(place)
+        yield from write_parts(sides[place], lambda part: part, sink, top)
+
+
+def _write_group(entries: Entries, sink: Sink) -> Steps[dict[int, StoredPart]]:
+    keys, relationships, _ = entries
+    types, _, order = ordered((keys & TYPE_MASK, relationships, np.arange(len(keys))), merges=False)
+    cuts = [*np.flatnonzero(np.diff(types, prepend=-1)).tolist(), len(types)]
+    parts = {}
+    for start, stop in pairwise(cuts):
+        # The run has the oldest entries in whole steps, so it is the same block after a few more.
+        middle = stop - (stop - start) % _TAIL_MAX
+        run, tail = np.sort(order[start:middle]), order[middle:stop]
+        parts[types.item(start)] = _write_part(taken(entries, run), taken(entries, tail), sink)
+        yield
+    return parts
+
+
+def _write_part(run: Entries, tail: Entries, sink: Sink) -> StoredPart:
+    blocks = []
+    if size := len(run[0]):
+        numbers = np.concatenate((offsets_of(run[0]), np.stack(run[1:], 1).ravel()), dtype=np.int64)
+        blocks.append((Block(put(sink, numbers.tobytes())), size))
+    size, data = len(tail[0]), np.array((tail[0] >> TYPE_BITS, *tail[1:]), np.int64).tobytes()
+    if size > _PATCH_ENTRIES_MAX:
+        return (*blocks, (Block(put(sink, data)), size | _TAIL_BIT)), b""
+    return tuple(blocks), _PATCH_HEAD.pack(0, size) + data if size else b""

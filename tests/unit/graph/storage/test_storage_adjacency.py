@@ -1,0 +1,116 @@
+"""Adjacency with many types against a plain list of relationships, in memory and in blocks."""
+
+from __future__ import annotations
+
+from collections import defaultdict
+from random import Random
+
+import numpy as np
+import pytest
+
+from rayft.graph.storage.adjacency import groups
+from rayft.graph.storage.copies import COPIES
+from rayft.graph.storage.store import Root
+from rayft.graph.storage.stored.roots import LEGACY_VERSION, VERSION, adopt, version_of
+from rayft.graph.storage.write_set import WriteSet
+from tests.block_store import BlockStore
+
+TYPES = [f"T{number}" for number in range(30)]
+SELECTIONS = [None, ("T0",), ("T3",), ("T2", "T0", "none"), tuple(TYPES[1:]), ("none",)]
+
+
+class Modelled:
+    """A root, and its relationships in a dictionary. The first node is a hub."""
+
+    def __init__(self, seed: int, first_id: int = 0) -> None:
+        self.rng, self.root, self.first_id = Random(seed), Root.empty(), first_id
+        self.nodes = [first_id + node for node in range(0, 12_000, 97)]
+        self.edges: dict[int, tuple[str, int, int]] = {}
+        write_set = WriteSet()
+        write_set.create_nodes(self.nodes, (), {})
+        self.root.apply(write_set)
+
+    def create(self, count: int) -> None:
+        rng, write_set, by_type = self.rng, WriteSet(), defaultdict(list)
+        first = max(self.root.next_relationship_id, self.first_id)
+        for new in rng.sample(range(first, first + count), count):
+            name = TYPES[int(len(TYPES) * rng.random() ** 6)]
+            ends = [self.nodes[int(len(self.nodes) * rng.random() ** 5)] for _ in range(2)]
+            self.edges[new] = (name, *ends)
+            by_type[name].append((new, *ends))
+        for name, rows in by_type.items():
+            ids, sources, targets = zip(*rows, strict=True)
+            write_set.create_relationships(ids, name, sources, targets, {})
+        self.root.apply(write_set)
+
+    def delete(self, count: int) -> None:
+        write_set, ids = WriteSet(), self.rng.sample(list(self.edges), min(count, len(self.edges)))
+        write_set.delete_relationships(ids)
+        self.root.apply(write_set)
+        self.edges = {key: self.edges[key] for key in self.edges.keys() - set(ids)}
+
+    def check(self, direction: str, types: tuple[str, ...] | None) -> None:
+        root, lists = self.root, defaultdict(list)
+        for number, (name, source, target) in self.edges.items():
+            if types is None or name in types:
+                if direction != "in":
+                    lists[source].append((0, root.type_id(name), number, target))
+                if direction == "in" or (direction == "both" and source != target):
+                    lists[target].append((1, root.type_id(name), number, source))
+        shuffled = self.rng.choices([*self.nodes, -1, 2**45], k=150)
+        for nodes in (self.nodes, shuffled, shuffled[:5], self.nodes[:1]):
+            found = [part.tolist() for part in root.expand(np.array(nodes), direction, types)]
+            expected = [(row, *e[2:]) for row, n in enumerate(nodes) for e in sorted(lists[n])]
+            assert list(zip(*found, strict=True)) == expected
+            degrees = root.degree(np.array(nodes), direction, types).tolist()
+            assert degrees == [len(lists[node]) for node in nodes]
+            assert max(degrees) <= root.degree_max(direction, types)
+        for node in self.nodes[:2] + shuffled[:8]:
+            pairs = list(zip(*root.expander(direction, types)(node), strict=True))
+            assert pairs == [entry[2:] for entry in sorted(lists[node])]
+            between = root.connector(direction, types)(node, self.nodes[1])[0]
+            assert sorted(between) == sorted(one for one, end in pairs if end == self.nodes[1])
+
+
+@pytest.mark.parametrize(
+    ("seed", "first_id"),
+    [(0, 0), (1, 2**31 - 2_000), (2, 2**40)]
+    + [pytest.param(seed, 0, marks=pytest.mark.slow) for seed in range(3, 24)],
+)
+def test_a_random_history_in_both_versions(seed: int, first_id: int, monkeypatch) -> None:
+    monkeypatch.setattr(groups, "_TAIL_MAX", 1_024 if seed % 2 else 40)
+    graph, store = Modelled(seed, first_id), BlockStore()
+    rng = graph.rng
+    graph.create(2_500)
+    for _ in range(25):
+        start = graph.root.fork()
+        for _ in range(rng.randrange(4)):
+            rng.choice([graph.create, graph.delete])(rng.choice([1, 1, 5, 30, 30, 900]))
+        action, store.version = rng.randrange(8), rng.choice([LEGACY_VERSION, VERSION])
+        if action == 0:
+            graph.root = store.reopened(graph.root)
+        elif action == 1:
+            COPIES.clear()
+        elif action < 5:
+            store.write(rng.choice([start, graph.root]))
+            adopt(graph.root, store)
+        for types in rng.sample(SELECTIONS, 2):
+            graph.check(rng.choice(["out", "in", "both"]), types)
+
+
+def test_an_old_root_is_converted_within_the_limit_of_the_cache(monkeypatch) -> None:
+    graph, store = Modelled(0), BlockStore(LEGACY_VERSION)
+    graph.create(6_000)
+    graph.root = store.reopened(graph.root)
+    assert version_of(store.write(graph.root), store) == LEGACY_VERSION and not store.written
+    COPIES.clear()
+    monkeypatch.setattr(COPIES, "bytes_max", 60_000)
+    graph.check("both", None)
+    store.version = VERSION
+    store.write(graph.root)
+    runs = [run for group in graph.root.topology.outgoing.groups.values() for run in group.runs]
+    assert 0 < COPIES.size_bytes <= 60_000 and not all(run.is_read for run in runs)
+    adopt(graph.root, store)
+    for side in graph.root.topology.sides():
+        assert all(run.extent for group in side.groups.values() for run in group.runs)
+    graph.check("both", None)
