@@ -57,6 +57,7 @@ __all__ = [
     "CHECKPOINTS",
     "COLUMNS",
     "COMMITTED_RECORDS",
+    "COMPACT_ROOTS",
     "DATABASES",
     "DEFAULT_LANGUAGE",
     "ELEMENT_IDS",
@@ -142,6 +143,8 @@ MERGE_CONFLICTS = 5
 BACKUP_MANIFESTS = 5
 # From here on the log and snapshots may say how far a standby is behind.
 STANDBY_REPORTS = 5
+# From here on graphs are stored in version 3 (``graph/storage/DESIGN.md``).
+COMPACT_ROOTS = 5
 
 
 def require(needed: int, in_force: int, what: str) -> None:

@@ -141,7 +141,9 @@ class Backups:
             manifest = None if wanted is None else selection.manifest(wanted)
             if isinstance(known, bytes | bytearray) and log_format >= formats.CHECKPOINTS:
                 names = set(split_names(bytes(known)))
-                return write_blocks(directory, graph_of, place, created, only, names, manifest)
+                return write_blocks(
+                    directory, graph_of, place, created, only, names, manifest, log_format
+                )
             if (is_one_graph and manifest is None) or log_format < formats.DATABASES:
                 return write_graph(graph_of(directory.default), place, created)
             return write_databases(directory, graph_of, place, created, only, manifest)

@@ -92,6 +92,10 @@ class RestoreParts:
         root.database = uuid
         return root
 
+    def is_newer_than(self, root_version: int) -> bool:
+        """Whether a complete upload is blocks of a later version. Raises ``CorruptionError``."""
+        return self._blocks is not None and self._blocks.root_version() > root_version
+
     def added_to(self, roots: ChangedRoots) -> ChangedRoots:
         """The roots of a checkpoint of this moment, with the blocks that have come so far."""
         blocks = self._blocks

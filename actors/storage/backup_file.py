@@ -39,9 +39,11 @@ from uuid import UUID
 
 from msgspec import structs
 
+from rayft.actors import formats
 from rayft.actors.databases.directory import FIRST, DatabaseRecord, Directory
 from rayft.actors.storage.backup_manifest import Manifest, graph_records
 from rayft.actors.storage.packed_blocks import BlockPacker, PackedBlock, RecordSplitter, split_names
+from rayft.actors.storage.roots import root_version
 from rayft.actors.storage.snapshot_file import FileReader, file_pieces, read_parts, typed_head
 from rayft.graph.errors import CorruptionError
 from rayft.graph.storage.digest import DIGEST_BYTES, digest, quick_digest
@@ -212,6 +214,7 @@ def write_blocks(
     only: str,
     known: set[bytes],
     manifest: Manifest | None = None,
+    log_format: int = formats.NEWEST,
 ) -> Iterator[bytes]:
     """Yield the bytes of a file of format 3 or 5, with the blocks that are not ``known``."""
     fields = _head_fields(directory, graph_of, place, quick_digest)
@@ -220,7 +223,7 @@ def write_blocks(
 
     def stream() -> Iterator[bytes]:
         yield from _outline(directory, manifest)
-        packer = BlockPacker(known)
+        packer = BlockPacker(known, root_version(log_format))
         for record in records:
             root = graph_of(record)
             yield from _numbered(_BLOCKS, (block.record for block in packer.pack(root)))

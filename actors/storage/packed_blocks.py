@@ -18,7 +18,7 @@ import zstandard
 from rayft.graph.errors import CorruptionError
 from rayft.graph.storage.store import Root
 from rayft.graph.storage.stored.blocks import NAME_BYTES, block_name
-from rayft.graph.storage.stored.roots import write_root
+from rayft.graph.storage.stored.roots import VERSION, write_root
 
 __all__ = ["BlockPacker", "PackedBlock", "RecordSplitter", "split_names", "split_records"]
 
@@ -89,7 +89,8 @@ def split_names(data: bytes) -> list[bytes]:
 class BlockPacker:
     """Packs those blocks of roots that are not ``known``, each once. It is the roots' ``Sink``."""
 
-    def __init__(self, known: set[bytes]) -> None:
+    def __init__(self, known: set[bytes], root_version: int = VERSION) -> None:
+        self._root_version = root_version
         self._known = known
         self._used: dict[bytes, None] = {}
         self._ready: list[PackedBlock] = []
@@ -98,7 +99,7 @@ class BlockPacker:
     def pack(self, root: Root) -> Iterator[PackedBlock]:
         """Yield the new blocks of a root that nobody changes, and then set ``names``."""
         self._used = {}
-        for _ in write_root(root, self):
+        for _ in write_root(root, self, self._root_version):
             yield from self._take()
         yield from self._take()
         # A root also asks for blocks whose bytes it no longer has, and then writes others instead.

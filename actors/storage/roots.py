@@ -61,7 +61,7 @@ class ChangedRoots(Mapping[int, Root | StoredRoot]):
 
 def root_version(log_format: int) -> int:
     """The version in which graphs are stored while the log has this format."""
-    return LEGACY_VERSION if log_format == formats.CHECKPOINTS else VERSION
+    return LEGACY_VERSION if formats.CHECKPOINTS <= log_format < formats.COMPACT_ROOTS else VERSION
 
 
 def opened(root: Root | StoredRoot, lend: Lender | None = None) -> Root:

@@ -11,7 +11,7 @@ from collections.abc import Iterable
 from rayft.actors.storage.packed_blocks import PackedBlock
 from rayft.graph.storage.store import Root
 from rayft.graph.storage.stored.blocks import Block, Directory, Extent, Listing, Sink, Source, Steps
-from rayft.graph.storage.stored.roots import Lender, open_root
+from rayft.graph.storage.stored.roots import Lender, open_root, version_of
 
 __all__ = ["UPLOAD", "UploadedBlocks"]
 
@@ -65,6 +65,10 @@ class UploadedBlocks:
     def open(self, lend: Lender | None = None) -> Root:
         """Open the graph whose top block was added last. Raises ``CorruptionError``."""
         return open_root(self._last, self, lend=lend)
+
+    def root_version(self) -> int:
+        """The version of the graph whose top block was added last. Raises ``CorruptionError``."""
+        return version_of(self._last, self)
 
     def fork(self) -> UploadedBlocks:
         """A copy that another thread may ``write`` while this one grows."""
