@@ -111,7 +111,8 @@ def test_the_leaders_host_is_lost_and_is_back_by_itself_after_a_reboot() -> None
         assert "jemalloc" in rig[2].run("cat", f"/proc/{server}/maps")
         assert rig[2].run("python3", "-c", USERS_TASK).splitlines()[-1] == "jemalloc: False"
 
-        cluster.ask(1, "SET SERVER 3 TO LEADER", "CREATE (:Person {name: 'Ada'})")
+        rig[1].run("python3", "-c", "import rayft; rayft.connect().transfer_leadership(3)")
+        cluster.ask(1, "CREATE (:Person {name: 'Ada'})")
         assert cluster.ask(1, LEADER) == "[[3]]"
         before = [cluster.processes(host)["ray::ServerActo"] for host in rig.hosts[:2]]
         rig[3].cut_power()

@@ -79,7 +79,7 @@ def test_an_error_fails_the_statement_and_later_batches_do_not_run() -> None:
         while (step := run.next(lambda: graph.root)) is not None:
             transaction = graph.transaction()
             try:
-                run.done(transaction.run(step.prepared, values), "batch")
+                run.done(transaction.run(step.prepared, run.parameters), "batch")
                 graph.root = transaction.root
             except CypherArgumentError as error:
                 run.failed(error, "batch")
