@@ -1,6 +1,7 @@
 """``memgraph_ha import``: files, or another database, into the graph of a running cluster.
 
-Exit status: 0 everything was imported; 1 rows were left out, or it stopped early; 2 called wrongly.
+Exit status: 0 everything was imported; 1 something was left out, or it stopped early; 2 called
+wrongly.
 """
 
 from __future__ import annotations
@@ -9,14 +10,14 @@ from collections.abc import Callable, Iterator, Sequence
 from contextlib import ExitStack, contextmanager
 from dataclasses import fields
 from pathlib import Path
-from typing import Any, Final
+from typing import Any
 from uuid import uuid4
 
 import click
 from neo4j.exceptions import DriverError, Neo4jError
 
 from rayft.actors.cli.command_client import Failed, cluster_option, connected
-from rayft.actors.cli.import_plan import Plan, confirm, has_terminal, make_plan, open_files
+from rayft.actors.cli.import_plan import confirm, has_terminal, make_plan, open_files, save_plan
 from rayft.actors.cli.import_source import FileOrAddress, read_source, source_options
 from rayft.actors.cli.rows_bar import rows_bar
 from rayft.actors.cli.subcommand import NOT_DONE_STATUS, run_subcommand
@@ -25,22 +26,16 @@ from rayft.actors.transfer.cluster import Cluster, ImportStopped
 from rayft.actors.transfer.databases.source_graph import SourceGraph, count_graph
 from rayft.actors.transfer.databases.source_schema import Schema, missing_schema, read_schema
 from rayft.actors.transfer.entities import FileProblem
-from rayft.actors.transfer.entity_batches import Source
-from rayft.actors.transfer.files import name_of
-from rayft.actors.transfer.importer import Importer, Report, check
+from rayft.actors.transfer.importer import SHOWN_MAX, Importer, Report, check
 from rayft.actors.transfer.mapping.options import Options
-from rayft.actors.transfer.script_runner import ScriptRunner, check_script
-from rayft.actors.transfer.table_import import constrain_keys
+from rayft.actors.transfer.plan import SKIPPED_MAX, Plan, carried_out, goes_on, import_rows
+from rayft.actors.transfer.script_runner import check_script
 from rayft.actors.transfer.tables.csv_dialects import DIALECTS
 from rayft.actors.transfer.unfinished import forget_all, id_at_start, undo_all, unfinished
 from rayft.graph.cypher.procedures.bulk_procedures import CREATE_ROWS
 from rayft.graph.cypher.procedures.procedures import NOT_FOUND as PROCEDURE_NOT_FOUND
 
 __all__ = ["import_files"]
-
-SHOWN_MAX: Final = 20  # rows that were left out
-# Of a script, before the first write. Longer ones are dumps, whose parsing would double their time.
-_CHECKED_STATEMENTS: Final = 500
 
 
 def import_files(arguments: Sequence[str]) -> int:
@@ -84,6 +79,11 @@ def _repeated_option(flag: str, metavar: str, text: str, *name: str) -> Callable
     "--reference",
     "COLUMN=LABEL",
     "A foreign key, and the nodes that it refers to: LABEL, LABEL.PROPERTY or none.",
+)
+@_repeated_option(
+    "--extract",
+    "COLUMN[=LABEL]",
+    "An id that repeats in a wide table. It becomes nodes, with the columns that depend on it.",
 )
 @_repeated_option("--kind", "TABLE=KIND", "What a table's rows are: nodes, relationships or skip.")
 @_repeated_option("--table", "NAME", "A sheet or table to take from a file that has several.")
@@ -129,7 +129,7 @@ def _repeated_option(flag: str, metavar: str, text: str, *name: str) -> Callable
 @click.option(
     "--bad-tolerance",
     type=click.IntRange(min=0),
-    default=1000,
+    default=SKIPPED_MAX,
     show_default=True,
     help="How many rows may be left out before the import stops.",
 )
@@ -178,7 +178,7 @@ def _import(files: tuple[Any, ...], address: str, database: str | None, **flags:
             return
         plan = make_plan(found, saved, options, cluster, append=flags["append"])
         if flags["save_mapping"]:
-            plan.save(flags["save_mapping"])
+            save_plan(plan, flags["save_mapping"])
         if flags["check_only"]:
             for path in found.scripts:
                 check_script(path, flags["encoding"])
@@ -241,45 +241,10 @@ def _cluster(
 
 
 def _run(cluster: Cluster, plan: Plan, flags: dict[str, Any]) -> None:
-    found = plan.files
-    scripts = [ScriptRunner(cluster, path, flags["encoding"]) for path in found.scripts]
-    for path in found.scripts:
-        check_script(path, flags["encoding"], _CHECKED_STATEMENTS)
-    paths = [path for path in found.paths if path not in found.scripts]
-    name = name_of(paths, plan.meaning)
-    if not _goes_on(cluster, [name, *(script.name for script in scripts)]):
-        plan.refuse_doubles(cluster)
-    if not flags["yes"]:
-        confirm(plan)
-    constrain_keys(cluster, plan.tables)
-    report = None
-    if plan.sources:
-        with rows_bar(plan.row_count) as progress:
-            shown = ", ".join(map(str, paths))[:200]
-            importer = Importer(
-                cluster, name, shown, skipped_max=flags["bad_tolerance"], progress=progress
-            )
-            report = _import_rows(importer, plan.sources)
-    for script in scripts:
-        _run_script(script)
-    try:
+    ask = (lambda plan: None) if flags["yes"] else confirm
+    tolerance = flags["bad_tolerance"]
+    with carried_out(cluster, plan, rows_bar, skipped_max=tolerance, confirm=ask) as report:
         _finish(report)
-    finally:  # what was imported is known to its user now
-        if report:
-            importer.forget()
-        for script in scripts:
-            script.forget()
-
-
-def _goes_on(cluster: Cluster, names: Sequence[str]) -> bool:
-    """Whether these imports were cut off. Raises ``Failed`` if another one was."""
-    cut_off = unfinished(cluster)
-    if others := [files for name, files in cut_off.items() if name not in names]:
-        raise Failed(
-            f"an import was cut off: {'; '.join(others)}. Run its command again, or "
-            "memgraph_ha import --undo to delete what it imported, or --forget to keep that"
-        )
-    return bool(cut_off)
 
 
 def _copy(
@@ -316,7 +281,7 @@ def _check_target(cluster: Cluster, source: ClusterAddress, flags: dict[str, Any
             "nothing was imported: --address must name a server of Rayft, which takes the copy"
         ) from None
     cut_off = unfinished(cluster)
-    _goes_on(cluster, [name for name, files in cut_off.items() if files == str(source)])
+    goes_on(cluster, [name for name, files in cut_off.items() if files == str(source)])
     if not (cut_off or flags["append"]) and cluster.run("MATCH (n) RETURN 1 LIMIT 1", {}):
         raise Failed(
             "nothing was imported: the graph is not empty, and a copy does not look for nodes that "
@@ -338,7 +303,7 @@ def _write_copy(
     refused = _create_all(cluster, schema.constraints)
     with rows_bar(graph.counts.total) as progress:
         importer = Importer(cluster, name, source, skipped_max=skipped_max, progress=progress)
-        report = _import_rows(importer, [graph])
+        report = import_rows(importer, [graph])
     copied = count_graph(lambda query: cluster.run(query, {}), id_at_start(cluster, name))
     refused += _create_all(cluster, schema.indexes)
     differences = graph.counts.differences(copied)
@@ -370,54 +335,12 @@ def _create_all(cluster: Cluster, statements: Sequence[str]) -> int:
     return refused
 
 
-def _import_rows(importer: Importer, sources: Sequence[Source]) -> Report:
-    try:
-        return importer.run(sources)
-    except Neo4jError:
-        if importer.is_empty:
-            importer.forget()
-        raise
-    except (ImportStopped, FileProblem) as error:
-        if importer.is_empty:
-            importer.forget()
-            raise Failed(f"{error}. No rows were imported") from None
-        raise Failed(
-            f"{error}. The import stopped. Run the same command again to go on, or memgraph_ha "
-            "import --undo to delete what was imported"
-        ) from None
-
-
-def _run_script(script: ScriptRunner) -> None:
-    try:
-        with rows_bar(0) as progress:
-            count = script.run(progress)
-    except ImportStopped as error:
-        raise Failed(
-            f"{error}\nThe script stopped; what it has committed stays. Correct it and run the "
-            "same command again to go on, or memgraph_ha import --forget to give it up"
-        ) from None
-    if count:
-        click.echo(f"{script.path}: {count:,} statements")
-
-
-def _finish(report: Report | None) -> None:
-    """Print what became of the rows. Raises ``Exit`` if some were left out."""
-    if report is None:
-        return
-    said = f"{report.nodes:,} nodes and {report.relationships:,} relationships"
-    if report.existing:
-        said += f" are new; {report.existing:,} were in the graph already"
-    if report.replaced:
-        said += f"; {report.replaced:,} relationships were deleted, as foreign keys have changed"
-    if report.resumed:
-        said += f"; {report.resumed:,} rows of them had been imported before"
-    click.echo(said)
-    if report.skipped_count:
-        click.echo(f"{report.skipped_count:,} rows were left out:", err=True)
-        for row in report.skipped[:SHOWN_MAX]:
-            click.echo(f"  {row}", err=True)
-        if report.skipped_count > SHOWN_MAX:
-            click.echo("  ...", err=True)
+def _finish(report: Report) -> None:
+    """Print what became of the rows. Raises ``Exit`` if something was left out."""
+    for line in report.summary():
+        click.echo(line)
+    if problems := report.problems():
+        click.echo("\n".join(problems), err=True)
         raise click.exceptions.Exit(NOT_DONE_STATUS)
 
 

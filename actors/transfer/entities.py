@@ -54,10 +54,11 @@ class RelationshipRow:
 
 @dataclass(slots=True)
 class Skipped:
-    """A row that cannot be imported, and why."""
+    """A row, or one reference in it, that cannot be imported, and why."""
 
     origin: Origin
     reason: str
+    is_reference: bool = False  # the row's own node is imported all the same
 
     def __str__(self) -> str:
         return f"{self.origin}: {self.reason}"

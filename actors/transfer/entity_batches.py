@@ -38,7 +38,7 @@ class Matching(Enum):
 
     NEVER = auto()  # no look-up is made: each row is new
     UPDATE = auto()  # it gets the row's values
-    KEEP = auto()  # it stays as it is, and rows may repeat: they only make sure that it exists
+    FIRST = auto()  # the same, but rows may repeat: the first one with each key counts
     REMOVE = auto()  # rows of an empty foreign key: they only replace what their node has
 
 
@@ -85,6 +85,10 @@ class Batch:
     # Of a foreign key: the end (0 or 1) that has no other such relationship, and the label at the
     # other end.
     single: tuple[int, str] | None = None
+    # Of a foreign key: the end that is the row's own node, and the key's columns that are no
+    # properties. The node gets these where they refer to nothing.
+    own_end: int | None = None
+    key_values: dict[str, Vector] = field(default_factory=dict)
 
     def __len__(self) -> int:
         return len(self.lines)
@@ -97,6 +101,7 @@ class Batch:
             lines=self.lines[rows],
             kinds=self.kinds[rows],
             properties={name: vector.take(rows) for name, vector in self.properties.items()},
+            key_values={name: vector.take(rows) for name, vector in self.key_values.items()},
             keys=[key.take(numbers) for key in self.keys],
             ends=[ids[rows] for ids in self.ends],
             skipped=(),

@@ -78,6 +78,12 @@ class Existing:
             known.update(zip(some, self._by_key(keys.identity, some).tolist(), strict=True))
         return np.fromiter(map(known.__getitem__, keys.texts), np.int64, len(keys.texts))
 
+    def nodes_having(self, ids: IntArray, name: str) -> list[int]:
+        """Those of some nodes that have a property."""
+        has = f"x.{quoted_name(name)} IS NOT NULL"
+        query = f"UNWIND $ids AS i MATCH (x) WHERE id(x) = i AND {has} RETURN collect(i)"
+        return list(self._database.run(query, {"ids": ids.tolist()})[0][0])
+
     def remember(self, identity: Identity) -> None:
         """Make ``nodes_with`` cache the look-ups of nodes with this identity."""
         self._remembered.setdefault(identity, {})

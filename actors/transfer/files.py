@@ -86,7 +86,7 @@ class Files:
         if form == "Parquet":
             return [ParquetTable([path])]
         if form == "SQLite":
-            return sqlite_tables(path)
+            return sqlite_tables(path, options.encoding)
         if form == "workbook":
             return workbook_tables(path)
         if form == "Cypher":

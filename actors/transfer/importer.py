@@ -37,11 +37,12 @@ from rayft.graph.storage.write_set import WriteSet
 from rayft.graph.storage.write_set_codec import encode
 from rayft.graph.values.vector import IntArray
 
-__all__ = ["Importer", "Report", "check"]
+__all__ = ["SHOWN_MAX", "Importer", "Report", "check"]
 
 # Larger batches are halved: other clients wait while one is written.
 BATCH_BYTES: Final = 4 * 2**20
 SKIPPED_KEPT: Final = 1_000  # of which the lines are shown
+SHOWN_MAX: Final = 20  # of each kind of problem, in a report
 _NODES: Final = 1  # the phases, as the records name them
 _RELATIONSHIPS: Final = 2
 
@@ -79,13 +80,50 @@ class Report:
     existing: int = 0  # rows that found their node or relationship in the graph
     replaced: int = 0  # relationships that were deleted because a foreign key has changed
     resumed: int = 0  # rows that earlier runs had dealt with
+    statements: dict[str, int] = field(default_factory=dict)  # by script
     skipped_count: int = 0
+    skipped_references: int = 0  # of those
     skipped: list[Skipped] = field(default_factory=list)  # the first ones
+    left_out: dict[str, list[int]] = field(default_factory=dict)  # all their lines, by file
 
     def skip(self, row: Skipped) -> None:
         self.skipped_count += 1
+        self.skipped_references += row.is_reference
+        if not row.is_reference:
+            self.left_out.setdefault(row.origin.file, []).append(row.origin.line)
         if len(self.skipped) < SKIPPED_KEPT:
             self.skipped.append(row)
+
+    def summary(self) -> list[str]:
+        """The lines that say what was imported."""
+        lines = [
+            f"{name}: {count:,} statements" for name, count in self.statements.items() if count
+        ]
+        if lines and not (self.nodes or self.relationships or self.existing):
+            return lines
+        said = f"{self.nodes:,} nodes and {self.relationships:,} relationships"
+        if self.existing:
+            said += f" are new; {self.existing:,} were in the graph already"
+        if self.replaced:
+            said += f"; {self.replaced:,} relationships were deleted, as foreign keys have changed"
+        if self.resumed:
+            said += f"; {self.resumed:,} rows of them had been imported before"
+        return [*lines, said]
+
+    def problems(self) -> list[str]:
+        """The lines that count and list what was not imported."""
+        rows, references = self.skipped_count - self.skipped_references, self.skipped_references
+        lines = []
+        for count, is_reference, one, many in (
+            (rows, False, "row was left out", "rows were left out"),
+            (references, True, "reference does not fit", "references do not fit"),
+        ):
+            if count:
+                remark = "; the rows themselves are imported" if is_reference else ""
+                listed = [f"  {row}" for row in self.skipped if row.is_reference == is_reference]
+                lines += [f"{count:,} {one if count == 1 else many}{remark}:", *listed[:SHOWN_MAX]]
+                lines += ["  ..."] * (count > SHOWN_MAX)
+        return lines
 
 
 @dataclass(slots=True)
@@ -96,6 +134,17 @@ class _Work:
     matches: Matches  # ``ids`` also takes those of the nodes that are created
     lost: dict[int, str]  # rows that are left out, and why
     ends_were_there: bool = False  # whether deleting the import's nodes would leave relationships
+    # The rows whose node gets the values of their foreign key.
+    keeping: IntArray = field(default_factory=lambda: np.arange(0))
+
+    def skipped(self) -> Iterator[Skipped]:
+        batch = self.batch
+        yield from batch.skipped
+        for row, reason in self.lost.items():
+            if batch.own_end is None:
+                yield Skipped(batch.origin(row), reason)
+            elif batch.ends[batch.own_end][row] >= 0:  # else its node was reported
+                yield Skipped(batch.origin(row), f"{reason}; the value stays a property", True)
 
 
 class Importer:
@@ -164,10 +213,11 @@ class Importer:
         place = 0
         for batch in _ahead(batches):
             self._progress(len(batch) + len(batch.skipped))
-            work = _looked_up(batch, self._existing)
-            lost = [Skipped(batch.origin(row), reason) for row, reason in work.lost.items()]
-            for row in (*batch.skipped, *lost):
+            work = _looked_up(batch, self._existing, self.report)
+            for row in work.skipped():
                 self._skip(row)
+            if batch.own_end is not None and batch.key_values:
+                work.keeping = self._rows_that_keep_keys(work, batch.ends[batch.own_end])
             done = 0
             while records and records[-1]["place"] < place + len(batch):
                 assert records[-1]["place"] == place + done, "batches are done one after another"
@@ -177,6 +227,17 @@ class Importer:
             if phase == _NODES:
                 table.add_graph_ids(np.maximum(work.matches.ids, NOWHERE))
             place += len(batch)
+
+    def _rows_that_keep_keys(self, work: _Work, nodes: IntArray) -> IntArray:
+        """The rows whose foreign key refers to nothing, or is a property of their node already."""
+        keeps = np.zeros(len(nodes), np.bool_)
+        keeps[list(work.lost)] = True
+        for name, values in work.batch.key_values.items():
+            if work.batch.matching is Matching.REMOVE:  # a key of several columns, filled in part
+                keeps |= ~values.null_mask()
+            if self._has_old_nodes:
+                keeps |= np.isin(nodes, self._existing.nodes_having(nodes, name))
+        return np.flatnonzero(keeps & (nodes >= 0))
 
     def _resume(self, record: dict[str, Any], work: _Work, start: int) -> int:
         """Apply an earlier run's record to the rows from ``start`` on, and return their number."""
@@ -208,11 +269,12 @@ class Importer:
         key = {"import": self._name, "phase": phase, "place": place + start}
         name = f"{self._token}/{phase}/{place + start}+{stop - start}"
         undone_by_id = phase == _RELATIONSHIPS and (work.ends_were_there or self._has_old_nodes)
-        merged = bool(len(old) or stale or undone_by_id)
+        keeping = work.keeping[(start <= work.keeping) & (work.keeping < stop)]
+        merged = bool(len(old) or len(keeping) or stale or undone_by_id)
         record: dict[str, Any] = {**key, "count": stop - start, "made": len(new)}
         record.update(found=len(old), replaced=len(stale), merged=merged)
         try:
-            data = encode(_write_set(work, new, old, stale))
+            data = encode(_write_set(work, new, old, stale, keeping))
             if len(data) > BATCH_BYTES and stop - start > 1:
                 self._send_halves(phase, place, work, start, stop)
                 return
@@ -256,13 +318,12 @@ def check(sources: Sequence[Source], database: Database | None) -> Report:
     existing = Existing(database) if database else None
 
     def counted(batch: Batch) -> tuple[IntArray, int]:
-        work = _looked_up(batch, existing)
-        lost = [Skipped(batch.origin(row), reason) for row, reason in work.lost.items()]
-        for row in (*batch.skipped, *lost):
+        work = _looked_up(batch, existing, report)
+        for row in work.skipped():
             report.skip(row)
         old = int(np.count_nonzero(work.matches.ids >= 0))
         report.existing += old
-        return work.matches.ids, len(batch) - len(lost) - old
+        return work.matches.ids, len(batch) - len(work.lost) - old
 
     with IdTable() as table:
         for batch in _distinct_nodes(chain.from_iterable(s.nodes() for s in sources), table):
@@ -284,7 +345,7 @@ def _distinct_nodes(batches: Iterable[Batch], table: IdTable) -> Iterator[Batch]
         if batch.keys:
             (keys,) = batch.keys
             fresh = table.add(keys, number)
-            if batch.matching is not Matching.KEEP:
+            if batch.matching is not Matching.FIRST:
                 for row in np.flatnonzero(~fresh).tolist():
                     reason = f"another node has the id {_shown(keys, row)}"
                     skipped.append(Skipped(batch.origin(row), reason))
@@ -299,14 +360,17 @@ def _with_ends(batches: Iterable[Batch], table: IdTable) -> Iterator[Batch]:
         yield replace(batch, ends=[table.find(keys) for keys in batch.keys])
 
 
-def _looked_up(batch: Batch, existing: Existing | None) -> _Work:
+def _looked_up(batch: Batch, existing: Existing | None, report: Report) -> _Work:
     """Look up in the graph a batch's unknown end nodes, and then its rows."""
     work = _Work(batch, Matches(np.full(len(batch), NOWHERE, np.int64)), {})
-    for keys, ids in zip(batch.keys, batch.ends, strict=False):
+    for end, (keys, ids) in enumerate(zip(batch.keys, batch.ends, strict=False)):
         missing = np.flatnonzero(ids == NOWHERE)
         if len(missing) and existing and keys.identity and keys.identity.label:
             ids[missing] = existing.nodes_with(keys.take(missing.tolist()))
             work.ends_were_there |= bool((ids[missing] >= 0).any())
+        if end == batch.own_end and batch.file in report.left_out:
+            # The foreign key of a row that was left out must not go to another node with its id.
+            ids[np.isin(batch.lines, report.left_out[batch.file])] = NOWHERE
         for row in np.flatnonzero(ids < 0).tolist():
             work.lost.setdefault(row, _not_found(keys, row, ids[row] == SEVERAL))
     work.lost = {} if batch.matching is Matching.REMOVE else dict(sorted(work.lost.items()))
@@ -318,10 +382,12 @@ def _looked_up(batch: Batch, existing: Existing | None) -> _Work:
     return work
 
 
-def _write_set(work: _Work, new: IntArray, old: IntArray, stale: Sequence[int]) -> WriteSet:
+def _write_set(
+    work: _Work, new: IntArray, old: IntArray, stale: Sequence[int], keeping: IntArray
+) -> WriteSet:
     batch = work.batch
     changes = (batch if len(new) == len(batch) else batch.take(new)).write_set()
-    if len(old) and batch.matching is Matching.UPDATE and batch.match_by is not None:
+    if len(old) and batch.match_by is not None:
         ids, rows = work.matches.ids[old], batch.take(old)
         update = changes.set_relationship_property if batch.ends else changes.set_node_property
         for name, values in rows.properties.items():
@@ -330,6 +396,11 @@ def _write_set(work: _Work, new: IntArray, old: IntArray, stale: Sequence[int]) 
         for kind, labels in enumerate(() if batch.ends else batch.names):
             for label in labels[1:]:
                 changes.add_label(ids[rows.kinds == kind], label)
+    if len(keeping) and batch.own_end is not None:
+        for name, values in batch.key_values.items():
+            changes.set_node_property(
+                batch.ends[batch.own_end][keeping], name, values.take(keeping)
+            )
     if stale:
         changes.delete_relationships(stale)
     return changes

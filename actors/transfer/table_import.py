@@ -26,13 +26,15 @@ Key = tuple[str, tuple[str, ...]]  # a label and properties
 
 
 class _ImpliedNodes:
-    """The source of the nodes that a table's references create if they are missing."""
+    """The source of the nodes that tables' references create if they are missing."""
 
-    def __init__(self, table: MappedTable) -> None:
-        self._table = table
+    def __init__(self, tables: Sequence[MappedTable]) -> None:
+        self._tables = tables
 
     def nodes(self) -> Iterator[Batch]:
-        return self._table.implied_nodes()
+        seen: dict[tuple[str, str], int] = {}
+        for table in self._tables:
+            yield from table.implied_nodes(seen)
 
     def relationships(self) -> Iterator[Batch]:
         return iter(())
@@ -78,7 +80,7 @@ def _stopped(report: Report, error: Exception) -> str:
 
 def sources_of(tables: Sequence[MappedTable], others: Sequence[Source] = ()) -> list[Source]:
     """Order the sources so that references create only the nodes that no table has."""
-    return [*tables, *others, *map(_ImpliedNodes, tables)]
+    return [*tables, *others, _ImpliedNodes(tables)] if tables else [*others]
 
 
 def unique_keys(database: Database) -> list[Key]:

@@ -28,7 +28,7 @@ def describe(mapped: MappedTable) -> Iterator[str]:
     for reference in mapping.references:
         left, right = ("<-", "-") if reference.reverse else ("-", "->")
         yield f"  {own}{left}[:{reference.type}]{right}{_nodes(reference)}"
-    columns = [column for column in map(mapping.column, table.header) if column.name]
+    columns = list(map(mapping.column, mapping.own_columns(table.header)))
     if not columns:
         return
     yield "  " + ", ".join(f"{column.name}: {column.type}" for column in columns)
@@ -44,4 +44,5 @@ def _nodes(reference: Reference) -> str:
     if not reference.label:
         return f"({', '.join(reference.columns)})"
     pairs = ", ".join(f"{k}: {c}" for k, c in zip(reference.key, reference.columns, strict=True))
+    pairs = ", ".join([pairs, *reference.properties])
     return f"(:{reference.label} {{{pairs}}}{', created if missing' * reference.create})"

@@ -45,6 +45,7 @@ class MappedTable:
         mapping.validate(table.origin, table.header)
         self.table = table
         self.mapping = mapping
+        self._own_columns = mapping.own_columns(table.header)
         # The ids of an export mean nothing in another graph, and like nodes there are others.
         self.is_export = (
             mapping.space is not None and not mapping.key_properties and not mapping.ends
@@ -60,19 +61,26 @@ class MappedTable:
         for rows in self._rows():
             keys = [self._own_keys(rows)] if mapping.key or mapping.references else []
             names, kinds = rows.names(mapping.label_columns, mapping.labels, are_labels=True)
-            batch = rows.batch(names, kinds, keys, rows.properties())
+            batch = rows.batch(names, kinds, keys, rows.properties(self._own_columns))
             yield replace(batch, matching=self._matching, match_by=mapping.key_properties or None)
 
-    def implied_nodes(self) -> Iterator[Batch]:
-        """The nodes that references create if they do not exist."""
+    def implied_nodes(self, seen: dict[tuple[str, str], int]) -> Iterator[Batch]:
+        """The nodes that references create if they do not exist.
+
+        ``seen`` keeps a hash of the properties of each, so that a row with others is reported.
+        """
         for reference in (*self.mapping.ends, *self.mapping.references):
             if not reference.create:
                 continue
             for rows in self._rows(reference.columns):
-                values = zip(reference.key, map(rows.vector, reference.columns), strict=True)
-                keys = [rows.keys_of(reference, "")]
-                batch = rows.batch(*rows.names((), [reference.label]), keys, dict(values))
-                yield replace(batch, skipped=(), matching=Matching.KEEP, match_by=reference.key)
+                values = dict(zip(reference.key, map(rows.vector, reference.columns), strict=True))
+                keys = rows.keys_of(reference, "")
+                values |= rows.properties(reference.properties)
+                batch = rows.batch(*rows.names((), [reference.label]), [keys], values)
+                skipped = rows.misfits(reference, keys, seen) if reference.properties else []
+                yield replace(
+                    batch, skipped=skipped, matching=Matching.FIRST, match_by=reference.key
+                )
 
     def relationships(self) -> Iterator[Batch]:
         if self.mapping.ends:
@@ -98,21 +106,37 @@ class MappedTable:
                     rows.refuse(row, "the relationship has no type")
         own = [name for name in mapping.key if name not in (*start.columns, *end.columns)]
         match_by = tuple(mapping.column(name).name for name in own) if mapping.key else None
-        batch = rows.batch(types, kinds, keys, rows.properties())
+        batch = rows.batch(types, kinds, keys, rows.properties(self._own_columns))
         return replace(batch, matching=self._matching, match_by=match_by)
 
     def _foreign_keys(self, rows: _Rows, reference: Reference) -> Batch:
-        keys = [self._own_keys(rows), rows.keys_of(reference, "")]
-        if reference.reverse:
-            keys.reverse()
-        batch = rows.batch(*rows.names((), [reference.type]), keys, {}, report_broken=False)
-        single = (int(reference.reverse), reference.label) if self.mapping.key else None
-        return replace(batch, matching=Matching.UPDATE, match_by=(), single=single)
+        own = self._own_keys(rows)
+        reported = {row.origin for row in rows.refused()}  # with their nodes
+        batch = self._with_key_values(rows, reference, [own, rows.keys_of(reference, "")])
+        skipped = [
+            replace(r, is_reference=True) for r in rows.refused() if r.origin not in reported
+        ]
+        return replace(batch, skipped=skipped, matching=Matching.UPDATE)
 
     def _empty_foreign_keys(self, rows: _Rows, reference: Reference) -> Batch:
-        batch = rows.batch(*rows.names((), [reference.type]), [self._own_keys(rows)] * 2, {})
-        single = (int(reference.reverse), reference.label)
-        return replace(batch, skipped=(), matching=Matching.REMOVE, match_by=(), single=single)
+        batch = self._with_key_values(rows, reference, [self._own_keys(rows)] * 2)
+        return replace(batch, skipped=(), matching=Matching.REMOVE)
+
+    def _with_key_values(self, rows: _Rows, reference: Reference, keys: list[Keys]) -> Batch:
+        """The batch of a foreign key. ``keys`` are those of the rows' nodes and of the others."""
+        mapping, own_end = self.mapping, int(reference.reverse)
+        taken = {mapping.column(name).name for name in self._own_columns}
+        values = {
+            f"{name} of {reference.label}" if name in taken else name: rows.vector(name)
+            for name in reference.columns
+            if not mapping.column(name).name
+        }
+        batch = rows.batch(
+            *rows.names((), [reference.type]), keys[::-1] if own_end else keys, values
+        )
+        single = (own_end, reference.label) if mapping.key else None
+        batch = replace(batch, properties={}, key_values=batch.properties)
+        return replace(batch, match_by=(), single=single, own_end=own_end)
 
     def _own_keys(self, rows: _Rows) -> Keys:
         mapping = self.mapping
@@ -168,6 +192,27 @@ class _Rows:
         """Leave a row out of the import. Only the first reason given for it is kept."""
         self._wrong.setdefault(row, reason)
 
+    def refused(self) -> list[Skipped]:
+        lines, wrong = self._block.lines, sorted(self._wrong.items())
+        return [Skipped(Origin(self._file, lines.item(row)), reason) for row, reason in wrong]
+
+    def misfits(
+        self, reference: Reference, keys: Keys, seen: dict[tuple[str, str], int]
+    ) -> list[Skipped]:
+        """The rows whose values for a reference's node are lost: it has others, or has no id."""
+        named = ", ".join(reference.properties)
+        for row, cells in enumerate(zip(*map(self.cells, reference.properties), strict=True)):
+            key, hashed = keys.texts[row], hash(repr(cells))
+            if row not in self._wrong and seen.setdefault((keys.space, key), hashed) != hashed:
+                self.refuse(row, f"an earlier row has other values of {named} for the id {key!r}")
+        found = self.refused()
+        if others := self.others:
+            for row, cells in enumerate(zip(*map(others.cells, reference.properties), strict=True)):
+                if any(cell is not None for cell in cells):
+                    others.refuse(row, f"the values of {named} have no id, and are left out")
+            found += others.refused()
+        return [replace(row, is_reference=True) for row in found]
+
     def cells(self, name: str) -> Sequence[Any]:
         if name not in self._cells:
             self._cells[name] = self._mapping.column(name).cleaned(self._raw[name])
@@ -188,8 +233,8 @@ class _Rows:
                 self.refuse(row, f"column {column.name or name!r}: {short}")
         return self._vectors[name]
 
-    def properties(self) -> dict[str, Vector]:
-        names = ((self._mapping.column(name).name, name) for name in self._raw)
+    def properties(self, columns: Sequence[str]) -> dict[str, Vector]:
+        names = ((self._mapping.column(name).name, name) for name in columns)
         return {stored: self.vector(name) for stored, name in names if stored}
 
     def places(self) -> list[str]:
@@ -252,15 +297,11 @@ class _Rows:
         kinds: IntArray,
         keys: Sequence[Keys],
         properties: dict[str, Vector],
-        *,
-        report_broken: bool = True,
     ) -> Batch:
         """Build the batch of all rows that were not refused."""
         lines = self._block.lines
-        broken = self._block.broken if report_broken else ()
-        skipped = [Skipped(Origin(self._file, line), why) for line, why in broken]
-        for row, reason in sorted(self._wrong.items()):
-            skipped.append(Skipped(Origin(self._file, lines.item(row)), reason))
+        skipped = [Skipped(Origin(self._file, line), why) for line, why in self._block.broken]
+        skipped += self.refused()
         batch = Batch(self._file, lines, names, kinds, properties, keys, skipped=skipped)
         return batch.without(self._wrong) if self._wrong else batch
 

@@ -51,6 +51,7 @@ class _Reference(_Strict):
     type: str = ""
     reverse: bool = False
     create: bool = False
+    properties: tuple[str, ...] = ()
 
 
 class _Entry(_Strict):
@@ -172,7 +173,8 @@ def save_mapping(
     whole = _Document(entries, options.delimiter, options.encoding, options.dialect)
     document = msgspec.json.decode(msgspec.json.encode(whole))
     for written in document["tables"]:
-        for part in (written, written.get("start"), written.get("end")):
+        ends = written.get("start"), written.get("end")
+        for part in (written, *ends, *written.get("references", ())):
             for name in [name for name, value in (part or {}).items() if value == []]:
                 del part[name]
     text = yaml.safe_dump(

@@ -30,6 +30,7 @@ class Reference:
     type: str = ""  # of the relationship that a foreign key becomes
     reverse: bool = False  # whether that relationship points at the row's own node
     create: bool = False  # whether a node that does not exist is created
+    properties: tuple[str, ...] = ()  # columns that go to such a node, not to the row's own
 
 
 @dataclass(frozen=True, slots=True)
@@ -64,6 +65,11 @@ class TableMapping:
         names = tuple(self.column(name).name for name in self.key)
         return names if all(names) else ()
 
+    def own_columns(self, header: Sequence[str]) -> list[str]:
+        """The columns that become properties of the rows' own nodes or relationships."""
+        moved = {name for one in (*self.ends, *self.references) for name in one.properties}
+        return [name for name in header if self.column(name).name and name not in moved]
+
     def column(self, name: str) -> Column:
         """The ``Column`` that says how the column with the header ``name`` is imported."""
         if name in self.columns:
@@ -76,12 +82,13 @@ class TableMapping:
         """Raise ``FileProblem`` unless the mapping is complete and fits a table's header."""
         references = (*self.ends, *self.references)
         named = [*self.key, *self.label_columns, *self.columns, *filter(None, [self.type_column])]
+        named += [name for one in references for name in one.properties]
         for name in (*named, *(column for one in references for column in one.columns)):
             if name not in header:
                 raise FileProblem(
                     f"{table} has no column {name!r}; its columns are {', '.join(header)}"
                 )
-        properties = [name for name in (self.column(one).name for one in header) if name]
+        properties = [self.column(name).name for name in self.own_columns(header)]
         twice = [name for name in properties if properties.count(name) > 1]
         problems = {
             f"several columns become the property {''.join(twice[:1])!r}": bool(twice),
@@ -90,6 +97,9 @@ class TableMapping:
             "relationships need a type": bool(self.ends) and not (self.type or self.type_column),
             "relationships have no labels and no references": bool(self.ends)
             and bool(self.labels or self.label_columns or self.references),
+            "a reference with properties needs create": any(
+                one.properties and not one.create for one in references
+            ),
             "each reference needs a type": not all(one.type for one in self.references),
             "a reference needs a label, and as many key properties as columns": any(
                 (one.space is None or one.label or one.create)

@@ -14,6 +14,7 @@ from typing import Final
 
 __all__ = [
     "Words",
+    "contradicts",
     "dates_an_event",
     "edge_columns",
     "fills_role",
@@ -178,6 +179,17 @@ def likeness(column: str, subject: Words) -> int:
 
 def _is_person(subject: Words) -> bool:
     return subject[-1] in _PEOPLE
+
+
+def contradicts(column: str, subject: Words, key: str) -> bool:
+    """Whether a column names another kind of thing than a key does: userId is no movieId."""
+    own = stem(column)
+    if not own or not is_id_like(column) or {*own} & {*subject, *stem(key)}:
+        return False
+    if _is_person(own):
+        return not _is_person(subject)
+    # People have more roles than any list knows, such as that of a director.
+    return is_id_like(key) and bool(stem(key)) and not _is_person(subject)
 
 
 def is_role(column: str) -> bool:

@@ -63,6 +63,7 @@ class Options:
     kind: tuple[str, ...] = ()  # TABLE=nodes, TABLE=relationships or TABLE=skip
     table: tuple[str, ...] = ()  # the sheets or tables to take from a file that has several
     create_nodes: bool = False
+    extract: tuple[str, ...] = ()  # COLUMN or COLUMN=LABEL
 
     @property
     def reading(self) -> Reading:

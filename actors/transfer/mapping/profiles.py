@@ -32,6 +32,8 @@ SAMPLE_VALUES: Final = 200
 _SAMPLE_ROWS: Final = 1_000
 _VALUE_FORMS: Final = tuple(map(re.compile, (r"-?[\d.]+", r"\d{4}-\d\d-\d\d.*", r"\S+@\S+\.\w+")))
 _NUMBER_NAME: Final = re.compile(r"0|(19|20)\d\d")  # of a Series of pandas, or a year
+# Without the names that columns of such codes often have.
+_CODE: Final = re.compile(r"(?!(ID|ISO|ICAO|SKU|CODE|CC|CCY|CUR|ST|SRC|DST)$)[A-Z][A-Z\d-]{1,11}")
 _MISSING: Final = hash(None)
 
 
@@ -40,7 +42,7 @@ class Profile:
 
     def __init__(self, named: NamedTable, options: Options) -> None:
         self.table = table = named.table
-        self.notes = list(table.notes)
+        self.notes: list[str] = []
         self.open: dict[str, Guessed] = {}  # columns that can be read in two ways
         self.unstorable: dict[str, str] = {}  # columns that no property can hold, and why
         self.dated: set[str] = set()  # columns of dates or moments
@@ -68,6 +70,7 @@ class Profile:
         if not self.is_neo4j:
             self._refuse_missing_header()
             self._read()
+        self.notes[:0] = table.notes  # reading may have added some
         self.dated |= {name for name, column in self.columns.items() if "date" in column.type}
 
     @cached_property
@@ -106,6 +109,21 @@ class Profile:
 
     def is_filled(self, name: str) -> bool:
         return not (self._hashes[name] == _MISSING).any()
+
+    def equal_share(self, name: str, other: str) -> float:
+        """The fraction of a column's values that equal those of another column in their row."""
+        cells = self._hashes[name]
+        equal = (cells == self._hashes[other])[cells != _MISSING]
+        return float(equal.mean()) if len(equal) else 0.0
+
+    def determines(self, name: str, other: str) -> bool:
+        """Whether each value of a column always has the same cell of another one beside it."""
+        for stop in (_SAMPLE_ROWS, None):  # most columns fail within the first rows
+            ids, cells = self._hashes[name][:stop], self._hashes[other][:stop]
+            has_orphans = ((ids == _MISSING) & (cells != _MISSING)).any()
+            if has_orphans or len(distinct(ids * 1_000_003 + cells)) > len(distinct(ids)):
+                return False
+        return True
 
     def distinct_share(self, *names: str) -> float:
         """The different combinations of values in some columns, as a share of all rows."""
@@ -195,6 +213,12 @@ class Profile:
             is_alike = all(form.fullmatch(str(cell).strip()) for cell in filter(None, cells))
             if len(places) == 1 and is_alike and not _NUMBER_NAME.fullmatch(header[places[0]]):
                 raise self._no_header(f"its first row has {header[places[0]]}")
+        signs = list(_signs_of_data(header, block))
+        gaps = [name for name in header[1:] if name in self.unnamed]
+        has_gap = any(any(block.columns[header.index(name)]) for name in gaps)
+        if len(signs) + has_gap > 1:
+            raise self._no_header(signs[0])
+        self.notes += [f"the first row is taken for the header, although {sign}" for sign in signs]
 
     def _no_header(self, sign: str) -> FileProblem:
         return FileProblem(
@@ -226,6 +250,20 @@ class Profile:
         self._pieces[name].append(np.fromiter(map(hash, cells), np.int64, len(cells)))
         if not self.samples[name]:
             self.samples[name] = [c for c in dict.fromkeys(cells) if c is not None][:SAMPLE_VALUES]
+
+
+def _signs_of_data(header: Sequence[str], block: Block) -> Iterator[str]:
+    """The names that look like the cells below them. One of them may do so by chance."""
+    for name, column in zip(header, block.columns, strict=True):
+        cells = [str(cell).strip() for cell in column[:_SAMPLE_ROWS] if cell]
+        if name in cells and len(name) > 1:
+            yield f"{name!r} of its first row also stands below"
+        elif _CODE.fullmatch(name) and {*map(_pattern, cells)} == {_pattern(name)}:
+            yield f"{name!r} of its first row is a code like those below"
+
+
+def _pattern(code: str) -> str:
+    return re.sub(r"\d", "0", re.sub("[A-Z]", "A", code))
 
 
 def _comparable(cell: Any, nulls: frozenset[str]) -> str | None:

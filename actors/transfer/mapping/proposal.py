@@ -18,6 +18,7 @@ from rayft.actors.transfer.cluster import Database
 from rayft.actors.transfer.entities import FileProblem
 from rayft.actors.transfer.mapping import names
 from rayft.actors.transfer.mapping.drafts import Draft
+from rayft.actors.transfer.mapping.extraction import extract_nodes
 from rayft.actors.transfer.mapping.model import Reference, TableMapping
 from rayft.actors.transfer.mapping.options import (
     NODES,
@@ -58,6 +59,7 @@ class Proposal:
     tables: list[tuple[Table, TableMapping]] = field(default_factory=list)
     questions: list[Question] = field(default_factory=list)
     notes: list[str] = field(default_factory=list)
+    offers: list[Choice] = field(default_factory=list)  # nodes within wide tables
     is_guessed: bool = False  # whether flags and headers left it open what some table's rows are
 
 
@@ -82,7 +84,7 @@ def propose(
 
 def _check_flags(tables: Sequence[Table], options: Options) -> None:
     flags = {"id": options.id, "from": options.start, "to": options.end}
-    flags |= {"column": options.column, "reference": options.reference}
+    flags |= {"column": options.column, "reference": options.reference, "extract": options.extract}
     for flag, text in ((flag, text) for flag, texts in flags.items() for text in texts):
         name = text.partition("=")[0].partition(",")[0]
         # --id alone also names the property by which relationships find nodes of the graph.
@@ -170,6 +172,7 @@ class _Proposer:
         for draft in drafts:
             if draft.kind == NODES and not draft.key and not draft.key_is_given:
                 self._complete_key(draft)
+            self._extract(draft)
             draft.profile.notes += [
                 f"{name!r} only numbers the rows, and is left out; --id makes it the key"
                 for name in draft.unused_row_numbers
@@ -178,6 +181,15 @@ class _Proposer:
         if not proposal.questions:
             proposal.tables = [(draft.profile.table, draft.mapping()) for draft in drafts]
         return proposal
+
+    def _extract(self, draft: Draft) -> None:
+        chosen = self._flagged(draft, self._options.extract)
+        if draft.kind == NODES and (chosen or not draft.profile.is_neo4j):
+            taken = {label for d in self._drafts if d.kind == NODES for label in d.labels}
+            self._proposal.offers += extract_nodes(draft, chosen, taken)
+        elif chosen and draft.kind:
+            name = draft.profile.table.name
+            raise FileProblem(f"--extract needs rows that are nodes: add --kind {name}={NODES}")
 
     def _ask(self, draft: Draft, text: str, choices: dict[str, list[tuple[str, str]]]) -> None:
         answers = tuple(Choice(meaning, tuple(flags)) for meaning, flags in choices.items())
@@ -199,7 +211,8 @@ class _Proposer:
         has_ends = profile.with_role("START_ID") or profile.with_role("END_ID")
         if self._flagged(draft, options.start) and self._flagged(draft, options.end):
             has_ends = ("",)
-        by_header = RELATIONSHIPS if has_ends else NODES if profile.is_neo4j else ""
+        has_nodes = profile.is_neo4j or self._flagged(draft, options.extract)
+        by_header = RELATIONSHIPS if has_ends else NODES if has_nodes else ""
         draft.kind = draft.named.kind or options.kind_of(profile.table) or by_header
         if draft.kind == NODES and profile.with_role("START_ID"):
             raise FileProblem(
@@ -340,6 +353,7 @@ class _Proposer:
                 draft.references[column] = replace(reference, type=kind)
         if draft.named.kind or draft.profile.is_neo4j or draft.is_open:
             return
+        flagged |= self._flagged(draft, self._options.extract)
         declared = self._declared_references(draft, flagged)
         has_declarations = any(other.profile.table.foreign_keys for other in self._drafts)
         natural = draft.natural_key(self._others(draft))
@@ -361,7 +375,9 @@ class _Proposer:
                 if target.is_key or not self._has_id_of(draft, target):
                     draft.references[column] = replace(reference, create=self._options.create_nodes)
             elif verdict.candidates:
-                self._ask_for_target(draft, column, verdict.candidates, "reference")
+                candidates = [t for t in verdict.candidates if not evidence.contradicts(t)]
+                if candidates or names.is_pointer(column):
+                    self._ask_for_target(draft, column, candidates, "reference")
             elif names.is_pointer(column) and not is_key and len(self._drafts) > 1:
                 draft.profile.notes.append(
                     f"{column!r} fits no key, and stays a property; --reference says otherwise"

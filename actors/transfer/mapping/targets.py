@@ -160,6 +160,17 @@ class Evidence:
     def is_own(self, target: Target) -> bool:
         return any(profile is self.profile for profile, _ in target.columns)
 
+    def contradicts(self, target: Target) -> bool:
+        """Whether the values fit only by chance, as the names are those of different things."""
+        if names.is_role(self.name) or self.is_distinctive or self.naming(target):
+            return False
+        return names.contradicts(self.name, target.subject, target.property)
+
+    def echo(self, target: Target) -> float:
+        """The fraction of the column's cells that only repeat their own row's id."""
+        own = [name for profile, name in target.columns if profile is self.profile]
+        return self.profile.equal_share(self.column, own[0]) if own else 0.0
+
     @property
     def is_distinctive(self) -> bool:
         """Whether the values would hardly occur in another column by chance, as 1, 2 and 3 do."""
@@ -172,6 +183,8 @@ def judge_foreign_key(evidence: Evidence, targets: Sequence[Target]) -> Verdict:
     name, column = evidence.name, (evidence.profile, evidence.column)
     targets = [t for t in targets if column not in t.columns and not t.is_row_number]
     upward, role = names.points_upward(name, evidence.subject), names.is_role(name)
+    # A code may equal its row's id. So may the parent of a root, but not that of every row.
+    targets = [t for t in targets if evidence.echo(t) < (1 if upward or role else 0.5)]
     has_ids = names.is_id_like(name) or names.is_pointer(name)
     if not len(evidence.values) or (names.is_amount(name) and not evidence.is_distinctive):
         return Verdict()

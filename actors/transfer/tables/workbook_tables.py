@@ -20,6 +20,8 @@ __all__ = ["workbook_tables"]
 _UNNAMED: Final = re.compile(r"(sheet|tabelle|feuil|feuille|hoja|foglio|blad|planilha) ?\d*", re.I)
 _REMARKS: Final = re.compile(r"read[ _-]?me|licen[cs]e", re.I)
 _UNCALCULATED: Final = re.compile(rb"</f>(<v ?/>|<v>0?</v>|</c>)")
+_SHEET_FILE: Final = re.compile(r"xl/worksheets/[^/]+\.xml|content\.xml")
+_ERROR_CELL: Final = re.compile(rb' t="e"|:value-type="error"')
 _EXACT_MAX: Final = 2**53  # a workbook has only doubles; up to here, they hold every integer
 _SAMPLE_ROWS: Final = 50
 
@@ -76,27 +78,34 @@ def workbook_tables(path: Path) -> list[Table]:
             table.notes.append(f"the sheet is hidden; --kind '{table.name}=skip' leaves it out")
         tables.append(table)
     tables[0].notes += [f"the sheet {name!r} is no table, and was left out" for name in remarks]
-    if _has_uncalculated_formulas(path):
-        tables[0].notes.append(
-            "the workbook has formulas that no spreadsheet has calculated, so their cells are "
-            "empty or 0. Open and save it in a spreadsheet to get their values"
-        )
+    tables[0].notes += _cells_without_values(path)
     return tables
 
 
-def _has_uncalculated_formulas(path: Path) -> bool:
-    """Whether a workbook has formulas without values, as libraries write them."""
-    with suppress(zipfile.BadZipFile, KeyError), zipfile.ZipFile(path) as archive:
-        if b'fullCalcOnLoad="1"' in archive.read("xl/workbook.xml"):
-            sheets = (name for name in archive.namelist() if name.startswith("xl/worksheets/s"))
-            return any(_UNCALCULATED.search(archive.read(name)) for name in sheets)
-    return False
+def _cells_without_values(path: Path) -> Iterator[str]:
+    """Notes on cells that are read as empty: errors, and formulas as libraries write them."""
+    errors, is_uncalculated, is_xml = 0, False, False
+    with suppress(zipfile.BadZipFile), zipfile.ZipFile(path) as archive:
+        names = archive.namelist()
+        book = archive.read("xl/workbook.xml") if "xl/workbook.xml" in names else b""
+        for sheet in map(archive.read, filter(_SHEET_FILE.fullmatch, names)):
+            is_xml = True
+            errors += len(_ERROR_CELL.findall(sheet))
+            is_uncalculated |= b'fullCalcOnLoad="1"' in book and bool(_UNCALCULATED.search(sheet))
+    if errors or not is_xml:
+        count = f"{errors:,} in the workbook" if is_xml else "save as .xlsx to have them counted"
+        yield f"cells with an error such as #N/A or #DIV/0! are missing values ({count})"
+    if is_uncalculated:
+        yield (
+            "the workbook has formulas that no spreadsheet has calculated, so their cells are "
+            "empty or 0. Open and save it in a spreadsheet to get their values"
+        )
 
 
 def _rows(sheet: Any) -> list[tuple[int, list[Any]]]:
     """The rows that have cells. Cells that are merged downwards all have the value of the first."""
     cells = sheet.to_python(skip_empty_area=False)
-    for (top, left), (bottom, right) in getattr(sheet, "merged_cell_ranges", None) or ():
+    for (top, left), (bottom, right) in sheet.merged_cell_ranges or ():
         for row in cells[top + 1 : bottom + 1] if left == right else ():
             if left < len(row) and any(cell != "" for cell in row):
                 row[left] = cells[top][left]

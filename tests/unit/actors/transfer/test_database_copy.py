@@ -233,7 +233,7 @@ def test_counts_that_differ_are_shown(source: Database, target: Database, run: R
     source("CREATE (:A {a: 1})-[:R]->(:B), (:A {a: 1})")
     target("CREATE CONSTRAINT FOR (n:A) REQUIRE n.a IS UNIQUE")
     said = run(source.address, status=1)
-    assert "2 :A nodes in the source, 1 here" in said and "1 rows were left out" in said
+    assert "2 :A nodes in the source, 1 here" in said and "1 row was left out" in said
 
 
 @pytest.mark.parametrize("changes", [False, True])
