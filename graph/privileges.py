@@ -126,6 +126,9 @@ class Restrictions:
     new_labels: bool = True
     new_types: bool = True
     new_keys: bool = True
+    # Whether SET may change a property that the user cannot read. In a branch it may not, since
+    # the branch would then differ from its base unless the user has guessed the value.
+    sets_hidden: bool = True
 
     def rule(self, action: Action, *, of_nodes: bool, key: str | None = None) -> Rule:
         """The rule for an action. ``key`` is for READ and SET PROPERTY; None: any key not named."""
@@ -189,7 +192,10 @@ def restrictions_of(
     new_labels: bool = True,
     new_types: bool = True,
     new_keys: bool = True,
+    sets_hidden: bool = True,
 ) -> Restrictions | None:
     """The restrictions of a user with these privileges; None if the user may do everything."""
-    restrictions = _interned(Restrictions(frozenset(given), new_labels, new_types, new_keys))
+    restrictions = _interned(
+        Restrictions(frozenset(given), new_labels, new_types, new_keys, sets_hidden)
+    )
     return restrictions if restrictions.hides or restrictions.limits_writes else None

@@ -40,7 +40,8 @@ _NO_NAMES: Final[frozenset[str]] = frozenset()
 class Allowed:
     """What a user may do in one database, and on the DBMS."""
 
-    def __init__(self, privileges: Iterable[Privilege]) -> None:
+    def __init__(self, privileges: Iterable[Privilege], *, is_branch: bool = False) -> None:
+        self._is_branch = is_branch
         self.privileges = frozenset(privileges)
         # The guard notes here what it has allowed, so that it need not check that again.
         self.passed: set[Hashable] = set()
@@ -81,15 +82,21 @@ class Allowed:
             new_labels=self.allows(_P.CREATE_LABEL),
             new_types=self.allows(_P.CREATE_TYPE),
             new_keys=self.allows(_P.CREATE_KEY),
+            sets_hidden=not self._is_branch,
         )
+
+    @cached_property
+    def in_branch(self) -> Allowed:
+        """What the user may do in somebody else's branch of this database."""
+        return self if self.sees_all else Allowed(self.privileges, is_branch=True)
 
     @cached_property
     def in_own_branch(self) -> Allowed:
         """What the user may do in an own branch of this database. Denials hold there, too."""
         if not self.allows(_P.BRANCH):
-            return self
+            return self.in_branch
         added = OWNER if self.sees_all else RESTRICTED_OWNER
-        return Allowed((*self.privileges, *added.privileges))
+        return Allowed((*self.privileges, *added.privileges), is_branch=True)
 
     @property
     def sees_all(self) -> bool:

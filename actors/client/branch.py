@@ -5,7 +5,7 @@ from __future__ import annotations
 import secrets
 import time
 from datetime import timedelta
-from typing import Any
+from typing import Any, Literal
 
 from rayft.actors.client.errors import MergeConflictError, QueryError
 from rayft.actors.client.handle import RETRY_SECONDS_MAX, Database
@@ -45,17 +45,35 @@ class Branch(Database):
         """
         return self.query("CALL rayft.branch.diff()", read=True)
 
-    def merge(self) -> None:
+    def conflicts(self) -> list[Record]:
+        """Return what stands in the way of a merge: up to 10,000 rows of SHOW BRANCH CONFLICTS.
+
+        Each names an entity by ``labels`` and ``key``, and has a ``reason`` and the values in
+        ``base``, ``parent`` and ``branch``.
+        """
+        return self._command(
+            f"SHOW BRANCH CONFLICTS $branch FROM $parent YIELD * LIMIT {CONFLICTS_MAX}"
+        )
+
+    def merge(self, *, keep: Literal["branch", "parent"] | None = None) -> None:
         """Apply the branch's changes to its parent, in one transaction.
 
         The branch then begins anew from the merged parent.
 
+        Args:
+            keep: the side that wins where both have changed the same thing. All other changes of
+                both sides are merged.
+
         Raises:
             MergeConflictError: the parent has changed the same things. Nothing was done.
-            QueryError: the merge was refused for another reason, such as a constraint.
+            QueryError: the merge was refused for another reason, such as a missing privilege.
+            ValueError: ``keep`` is no side.
         """
+        if keep not in (None, "branch", "parent"):
+            raise ValueError(f"keep is 'branch', 'parent' or None, not {keep!r}")
+        on_conflict = f" ON CONFLICT KEEP {keep.upper()}" if keep else ""
         try:
-            self._command("MERGE BRANCH $branch INTO $parent")
+            self._command(f"MERGE BRANCH $branch INTO $parent{on_conflict}")
         except QueryError as error:
             if error.code != codes.MERGE_CONFLICT:
                 raise
@@ -74,9 +92,13 @@ class Branch(Database):
         """Return the rows of ``diff`` without blocking the event loop."""
         return await self._aside.aside(self.diff)
 
-    async def amerge(self) -> None:
+    async def aconflicts(self) -> list[Record]:
+        """Return the rows of ``conflicts`` without blocking the event loop."""
+        return await self._aside.aside(self.conflicts)
+
+    async def amerge(self, *, keep: Literal["branch", "parent"] | None = None) -> None:
         """Merge the branch as ``merge`` does, without blocking the event loop."""
-        await self._aside.aside(self.merge)
+        await self._aside.aside(lambda: self.merge(keep=keep))
 
     async def areset(self) -> None:
         """Reset the branch as ``reset`` does, without blocking the event loop."""
@@ -105,9 +127,8 @@ class Branch(Database):
         await self._aside.aside(lambda: self.__exit__(kind, error, trace))
 
     def _conflicts(self) -> list[Record]:
-        statement = f"SHOW BRANCH CONFLICTS $branch FROM $parent YIELD * LIMIT {CONFLICTS_MAX}"
         try:
-            return self._command(statement)
+            return self.conflicts()
         except RayftError:
             return []  # the merge's own message names the first ones
 

@@ -50,8 +50,8 @@ class QueryError(RayftError):
 class MergeConflictError(QueryError):
     """A branch was not merged, because its parent has changed the same things. Nothing was done.
 
-    ``conflicts`` has the first 10,000 rows of SHOW BRANCH CONFLICTS, as records with ``entity``,
-    ``id``, ``name`` and ``reason``.
+    ``conflicts`` has the first 10,000 rows of SHOW BRANCH CONFLICTS, as ``Branch.conflicts``
+    returns them.
     """
 
     def __init__(self, code: str, message: str, conflicts: Sequence[Any] = ()) -> None:

@@ -163,11 +163,14 @@ class DropBranch(BranchChange, frozen=True):
 
 
 class MergeBranch(BranchChange, frozen=True):
+    keep: str = ""  # "parent" or "branch", if that side is to win conflicts
     keeps_writes: ClassVar[bool] = True
 
 
 class BranchConflicts(BranchChange, frozen=True):
     """List what stands in the way of a merge, and change nothing."""
+
+    in_full: bool = False  # with all columns, which gateways before format 5 do not expect
 
 
 DatabaseChange: TypeAlias = (

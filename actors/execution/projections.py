@@ -15,7 +15,6 @@ from rayft.actors.past.states import Window, listed_states
 from rayft.actors.rpc.requests import Begin
 from rayft.graph.cypher.runtime.budget import Caller
 from rayft.graph.cypher.syntax import Mode
-from rayft.graph.cypher.syntax.privileges import PrivilegeAction
 from rayft.graph.engine import Prepared
 from rayft.graph.errors import CypherError, GraphError
 from rayft.graph.gds.names import CHANGES_CATALOG
@@ -23,7 +22,6 @@ from rayft.graph.transaction import ACCESS_MODE
 
 __all__ = ["caller_of", "changes_only_catalog", "check_catalog_access"]
 
-_SHOWING_SCHEMA = PrivilegeAction.SHOW_INDEX, PrivilegeAction.SHOW_CONSTRAINT
 _READ_MODE = (
     "Writing in read access mode is not allowed. Use a session or transaction with write access."
 )
@@ -41,9 +39,11 @@ def caller_of(transaction: OpenTransaction, guard: Guard, window: Window | None)
         "" if statement is None else statement.query,
         partial(setattr, transaction, "job"),
         None if base is None else base.recent_root,
-        all(guard.may(request, action, record) for action in _SHOWING_SCHEMA),
+        guard.sees_schema(request, record),
         transaction.present,
         window and partial(listed_states, window),
+        identity=guard.identity(request),
+        name_of=guard.users.name_of,
     )
 
 

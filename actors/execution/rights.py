@@ -289,6 +289,10 @@ class Guard:
             return allowed.allows(_P.SHOW_ALIAS)
         return any(map(allowed.allows, _SEEING))
 
+    def sees_schema(self, request: Request, database: DatabaseRecord) -> bool:
+        """Whether a request's user may list the indexes and constraints of a database."""
+        return all(self.may(request, p, database) for p in (_P.SHOW_INDEX, _P.SHOW_CONSTRAINT))
+
     def administers(self, request: Request) -> bool:
         """Whether a request's user has ALL DBMS PRIVILEGES."""
         return self.may(request, _P.ALL_DBMS)
@@ -440,7 +444,7 @@ def _allowed(permissions: Permissions, user: User, database: DatabaseRecord | No
     if database.parent is None:
         return permissions.in_database(database.number, is_home)
     allowed = permissions.in_database(database.parent, is_home)
-    return allowed.in_own_branch if database.owner == user.identity else allowed
+    return allowed.in_own_branch if database.owner == user.identity else allowed.in_branch
 
 
 def _check_password(request: Request, user: User) -> None:

@@ -12,17 +12,24 @@ both have changed one index or constraint          a conflict, unless the defini
 
 Different properties or labels of one entity merge. The parent is only asked about the entities that
 the branch has changed, so its own changes cost nothing, however many they are.
+
+A ``Winner`` decides the conflicts. What the winner has changed and the other side has deleted
+survives: a relationship with its ends, and a node with its relationships to other survivors.
+``merged_constraints.py`` has the conflicts that only show in the merged data.
 """
 
 from __future__ import annotations
 
-from dataclasses import dataclass, field
-from enum import Enum
+from collections.abc import Iterable
+from dataclasses import dataclass, field, replace
+from itertools import islice
 from typing import NamedTuple
 
 import numpy as np
 
+from rayft.graph.branches import copies
 from rayft.graph.branches.cells import Check
+from rayft.graph.branches.conflicts import Conflict, Reason, Side, Sides
 from rayft.graph.branches.diff import (
     EntityDiff,
     Rule,
@@ -33,47 +40,54 @@ from rayft.graph.branches.diff import (
     same_property,
     values,
 )
+from rayft.graph.branches.visible_changes import VisibleChanges
+from rayft.graph.errors import GraphError
+from rayft.graph.privileges import Restrictions
 from rayft.graph.storage.distinct import distinct
 from rayft.graph.storage.schema import ConstraintInfo, ConstraintSpec, IndexSpec
-from rayft.graph.storage.store import Root
+from rayft.graph.storage.store import IdAllocator, Root
 from rayft.graph.storage.write_set import WriteSet
 from rayft.graph.values.vector import BoolArray, IntArray
 
-__all__ = ["CONFLICTS_MAX", "Conflict", "Merge", "Reason", "merge"]
+__all__ = ["CONFLICTS_MAX", "Merge", "Winner", "drop_rule", "merge"]
 
 # More conflicts are only counted.
 CONFLICTS_MAX = 10_000
 
 
-class Reason(Enum):
-    """Why a change of the branch cannot be merged."""
+class Winner(NamedTuple):
+    """The side that wins conflicts, and the ids for relationships that must be created anew."""
 
-    PROPERTY = "both have changed the property"
-    DELETED_IN_PARENT = "the parent has deleted what the branch has changed or connected"
-    DELETED_IN_BRANCH = "the branch has deleted what the parent has changed or connected"
-    SCHEMA = "both have changed the index or constraint of this name"
-
-
-class Conflict(NamedTuple):
-    """One thing that both sides have changed."""
-
-    reason: Reason
-    of_nodes: bool = False
-    id: int | None = None  # of the node or relationship
-    name: str | None = None  # of the property, index or constraint
+    side: Side
+    ids: IdAllocator
 
 
 @dataclass(slots=True)
 class Merge:
-    """The outcome of a merge: either write sets for the parent, or conflicts.
+    """A merge that has been worked out. Where it has a conflict, it leaves the parent as it is."""
 
-    A write set changes either the schema or data. So there are up to three, which must be applied
-    all or none: what is dropped, the data, and new indexes and constraints.
-    """
-
-    write_sets: list[WriteSet] = field(default_factory=list)
+    sides: Sides
+    visible: VisibleChanges
+    winner: Winner | None
+    check: Check
+    dropped: WriteSet = field(default_factory=WriteSet)  # indexes and constraints
+    data: WriteSet = field(default_factory=WriteSet)
+    defined: WriteSet = field(default_factory=WriteSet)  # new indexes and constraints
+    # Those of the merged graph, each with a side on which it holds.
+    constraints: list[tuple[ConstraintInfo, Root]] = field(default_factory=list)
     conflicts: list[Conflict] = field(default_factory=list)
     conflict_count: int = 0
+
+    @property
+    def write_sets(self) -> list[WriteSet]:
+        """What the parent must apply, all or none; nothing if the merge cannot be done."""
+        if self.conflict_count or self.visible.has_hidden:
+            return []
+        return [each for each in (self.dropped, self.data, self.defined) if not each.empty]
+
+    def add_conflicts(self, conflicts: Iterable[Conflict], count: int) -> None:
+        self.conflicts += islice(conflicts, CONFLICTS_MAX - len(self.conflicts))
+        self.conflict_count += count
 
     def applied_to(self, parent: Root) -> Root:
         """A fork of the parent with the branch's changes; the parent stays as it is.
@@ -87,91 +101,141 @@ class Merge:
         return merged
 
 
-def merge(base: Root, parent: Root, branch: Root, check: Check = lambda: None) -> Merge:
+def merge(
+    base: Root,
+    parent: Root,
+    branch: Root,
+    check: Check = lambda: None,
+    *,
+    winner: Winner | None = None,
+    restrictions: Restrictions | None = None,
+) -> Merge:
     """Work out how to give ``parent`` what ``branch`` has changed since ``base``.
 
     ``base`` is the state from which the branch began, or the branch as it was last merged. All ids
     must come from one allocator. No root is changed. Raises ``LimitError`` if the changes are more
     than a write set may hold, and what ``check`` raises.
     """
-    changed = diff(base, branch, check)
-    work = _Merger(base, parent, branch, check)
-    dropped, defined = work.schema()
-    work.create_nodes(changed.nodes.created)
-    work.create_relationships(changed.relationships.created)
-    for of_nodes, entities in ((False, changed.relationships), (True, changed.nodes)):
-        work.change(entities, of_nodes)
-        work.delete(entities.deleted, of_nodes)
-    outcome = work.outcome
-    if not outcome.conflict_count:
-        outcome.write_sets = [each for each in (dropped, work.data, defined) if not each.empty]
-    return outcome
+    sides, changed = Sides(base, parent, branch), diff(base, branch, check)
+    visible = VisibleChanges(sides, restrictions)
+    nodes, relationships = visible.of(changed.nodes, True), visible.of(changed.relationships, False)
+    planned = Merge(sides, visible, winner, check)
+    work = _Merger(planned)
+    work.schema()
+    left_out = work.create(nodes, relationships)
+    work.change(relationships, False, left_out)
+    work.change(nodes, True, _union())
+    work.delete(nodes.deleted, relationships.deleted)
+    return planned
+
+
+def _union(*parts: IntArray) -> IntArray:
+    return distinct(np.concatenate([np.empty(0, dtype=np.int64), *parts]))
+
+
+def _without(ids: IntArray, others: IntArray) -> IntArray:
+    return ids[~np.isin(ids, others)] if len(others) else ids
 
 
 class _Merger:
-    """The state of one call of ``merge``."""
+    """Fills a ``Merge``."""
 
-    def __init__(self, base: Root, parent: Root, branch: Root, check: Check) -> None:
-        self._base, self._parent, self._branch, self._check = base, parent, branch, check
-        self._needed_nodes = [np.empty(0, dtype=np.int64)]  # the ends of new relationships
-        self.outcome = Merge()
-        self.data = WriteSet()
+    def __init__(self, planned: Merge) -> None:
+        self._base, self._parent, self._branch = planned.sides
+        self._planned, self._check, self._data = planned, planned.check, planned.data
+        self._branch_wins = planned.winner is not None and planned.winner.side is Side.BRANCH
 
     def _conflicts(
         self, reason: Reason, ids: IntArray, of_nodes: bool, key: str | None = None
     ) -> None:
-        listed = self.outcome.conflicts
-        room = max(CONFLICTS_MAX - len(listed), 0)
-        listed += [Conflict(reason, of_nodes, each, key) for each in ids[:room].tolist()]
-        self.outcome.conflict_count += len(ids)
+        if self._planned.winner is None:
+            found = (Conflict(reason, of_nodes, int(each), key) for each in ids)
+            self._planned.add_conflicts(found, len(ids))
 
     def _deleted_in_parent(self, ids: IntArray, of_nodes: bool) -> BoolArray:
         return alive(self._base, ids, of_nodes) & ~alive(self._parent, ids, of_nodes)
 
-    def schema(self) -> tuple[WriteSet, WriteSet]:
-        """The write sets that drop, and that create, indexes and constraints."""
-        base, parent, branch = map(rules_of, (self._base, self._parent, self._branch))
-        dropped, defined = WriteSet(), WriteSet()
+    def _gone(self, of_nodes: bool, *parts: IntArray) -> IntArray:
+        """Those of the entities that the parent has deleted."""
+        return _union(*(ids[self._deleted_in_parent(ids, of_nodes)] for ids in parts))
+
+    def _incident(self, root: Root, nodes: IntArray) -> IntArray:
+        found = []
+        for page in pages(nodes):
+            self._check()
+            found.append(root.expand(page, "both")[1])
+        return _union(*found)
+
+    def schema(self) -> None:
+        """Drop and create indexes and constraints."""
+        planned = self._planned
+        base, parent, branch = map(rules_of, planned.sides)
+        added = [rule for name, rule in parent.items() if rule != base.get(name)]
+        kept, defined = dict(parent), []
         for name in base | branch:
             old, ours, theirs = base.get(name), parent.get(name), branch.get(name)
             if theirs in (old, ours):
                 continue
-            if ours != old and ours is not None:
-                self.outcome.conflicts.append(Conflict(Reason.SCHEMA, name=name))
-                self.outcome.conflict_count += 1
-            if isinstance(ours, ConstraintInfo):
-                dropped.drop_constraint(name)
-            elif ours is not None:
-                dropped.drop_index(name)
-            if theirs is not None:
-                _define(defined, theirs)
-        return dropped, defined
+            rivals = [rule for rule in added if rule.name == name or _excludes(rule, theirs)]
+            if not planned.visible.admits_rules(old, theirs, *rivals):
+                continue
+            if rivals and planned.winner is None:
+                planned.add_conflicts([Conflict(Reason.SCHEMA, name=name, rule=rivals[0])], 1)
+            if self._branch_wins or not rivals:
+                for rule in filter(None, (ours, *rivals)):
+                    if kept.pop(rule.name, None):
+                        drop_rule(planned.dropped, rule)
+                defined += [theirs] if theirs else []
+        present = {replace(rule, name="") for rule in kept.values()}
+        for rule in defined:
+            if replace(rule, name="") not in present:
+                _define(planned.defined, rule)
+        constraints = {
+            replace(rule, name=""): (rule, side)
+            for rules, side in ((defined, self._branch), (list(kept.values()), self._parent))
+            for rule in rules
+            if isinstance(rule, ConstraintInfo)
+        }
+        planned.constraints = list(constraints.values())
 
-    def create_nodes(self, created: IntArray) -> None:
-        """Create nodes with their labels, by which privileges judge them. Properties follow."""
-        for ids in pages(created[~self._parent.nodes_alive(created)]):
-            numbers, label_sets = self._branch.label_sets(ids)
-            for number, labels in enumerate(label_sets):
-                self.data.create_nodes(ids[numbers == number], labels, {})
-
-    def create_relationships(self, created: IntArray) -> None:
-        branch = self._branch
-        for page in pages(created[~self._parent.relationships_alive(created)]):
+    def create(self, nodes: EntityDiff, relationships: EntityDiff) -> IntArray:
+        """Create entities. Returns the new relationships that are left out, for lack of an end."""
+        parent, branch = self._parent, self._branch
+        for ids in pages(nodes.created[~parent.nodes_alive(nodes.created)]):
+            copies.create_nodes(self._data, branch, ids)
+        new = relationships.created[~parent.relationships_alive(relationships.created)]
+        ends = branch.relationship_ends(new)
+        gone_relationships = self._gone(False, *relationships.properties.values())
+        gone_nodes = self._gone(True, *ends, *nodes.labels.values(), *nodes.properties.values())
+        self._conflicts(Reason.DELETED_IN_PARENT, gone_relationships, False)
+        self._conflicts(Reason.DELETED_IN_PARENT, gone_nodes, True)
+        left_out = _union()
+        if self._branch_wins:
+            self._bring_back(gone_nodes, gone_relationships)
+        elif len(gone_nodes):
+            left_out = new[np.isin(ends, gone_nodes).any(axis=0)]
+        for ids in pages(_without(new, left_out)):
             self._check()
-            types = branch.relationship_types(page)
-            for number in distinct(types).tolist():
-                ids = page[types == number]
-                ends = branch.relationship_ends(ids)
-                self.data.create_relationships(ids, branch.type_name(number), *ends, {})
-                self._needed_nodes += ends
+            copies.create_relationships(self._data, branch, ids, ids, branch.relationship_ends(ids))
+        return left_out
 
-    def change(self, changed: EntityDiff, of_nodes: bool) -> None:
+    def _bring_back(self, nodes: IntArray, relationships: IntArray) -> None:
+        """Create what the parent has deleted, as the branch has it."""
+        branch, data, winner = self._branch, self._data, self._planned.winner
+        assert winner is not None, "the branch wins"
+        nodes = self._gone(True, nodes, *branch.relationship_ends(relationships))
+        for ids in pages(nodes):
+            copies.create_nodes(data, branch, ids)
+            copies.copy_properties(data, branch, ids, ids, True)
+        wanted = self._gone(False, relationships, self._incident(branch, nodes))
+        ends = branch.relationship_ends(wanted)
+        missing = _without(self._gone(True, *ends), nodes)
+        for ids in pages(wanted[~np.isin(ends, missing).any(axis=0)]):
+            copies.copy_relationships(data, branch, ids, branch.relationship_ends(ids), winner.ids)
+
+    def change(self, changed: EntityDiff, of_nodes: bool, left_out: IntArray) -> None:
         """Set properties and labels."""
-        base, parent, branch, data = self._base, self._parent, self._branch, self.data
-        needed = [*self._needed_nodes[: None if of_nodes else 1], *changed.labels.values()]
-        needed_ids = distinct(np.concatenate([*needed, *changed.properties.values()]))
-        gone = needed_ids[self._deleted_in_parent(needed_ids, of_nodes)]
-        self._conflicts(Reason.DELETED_IN_PARENT, gone, of_nodes)
+        base, parent, branch, data = self._base, self._parent, self._branch, self._data
         for label, ids in changed.labels.items():
             has = branch.has_label(ids, label)
             differs = (has != parent.has_label(ids, label)) & parent.nodes_alive(ids)
@@ -181,22 +245,40 @@ class _Merger:
                 data.remove_label(page, label)
         put = data.set_node_property if of_nodes else data.set_relationship_property
         for key, all_ids in changed.properties.items():
-            ids = all_ids[~self._deleted_in_parent(all_ids, of_nodes)]
+            ids = _without(all_ids[~self._deleted_in_parent(all_ids, of_nodes)], left_out)
             ids = ids[~same_property(parent, branch, ids, key, of_nodes, self._check)]
-            both = ids[~same_property(parent, base, ids, key, of_nodes, self._check)]
-            self._conflicts(Reason.PROPERTY, both, of_nodes, key)
-            for page in pages(ids):
+            both = ~same_property(parent, base, ids, key, of_nodes, self._check)
+            self._conflicts(Reason.PROPERTY, ids[both], of_nodes, key)
+            for page in pages(ids if self._branch_wins else ids[~both]):
                 put(page, key, values(branch, page, key, of_nodes))
 
-    def delete(self, deleted: IntArray, of_nodes: bool) -> None:
-        for ids in pages(deleted[alive(self._parent, deleted, of_nodes)]):
-            changed = self._changed_in_parent(ids, of_nodes)
-            self._conflicts(Reason.DELETED_IN_BRANCH, changed, of_nodes)
-            (self.data.delete_nodes if of_nodes else self.data.delete_relationships)(ids)
+    def delete(self, nodes: IntArray, relationships: IntArray) -> None:
+        parent = self._parent
+        nodes = nodes[parent.nodes_alive(nodes)]
+        relationships = relationships[parent.relationships_alive(relationships)]
+        if not self._branch_wins:
+            held = self._held(relationships, False)
+            needed = _union(self._held(nodes, True), *parent.relationship_ends(held))
+            stays = np.isin(nodes, needed)
+            held = _union(held, self._incident(parent, nodes[stays]))
+            nodes, relationships = nodes[~stays], _without(relationships, held)
+        for ids in pages(_union(relationships, self._incident(parent, nodes))):
+            self._data.delete_relationships(ids)
+        for ids in pages(nodes):
+            self._data.delete_nodes(ids)
+
+    def _held(self, deleted: IntArray, of_nodes: bool) -> IntArray:
+        """Those of the entities that the parent has changed, and that the branch has deleted."""
+        changed = _union(*(self._changed_in_parent(ids, of_nodes) for ids in pages(deleted)))
+        self._conflicts(Reason.DELETED_IN_BRANCH, changed, of_nodes)
+        return changed
 
     def _changed_in_parent(self, ids: IntArray, of_nodes: bool) -> IntArray:
-        """Those of the entities whose properties or labels differ, or that have new neighbours."""
-        base, parent = self._base, self._parent
+        """Those of the entities whose properties or labels differ, or that have new neighbours.
+
+        A hidden property does not count: its user could delete the entity in the parent, too.
+        """
+        base, parent, _ = self._planned.visible.views
         self._check()
         changed = np.zeros(len(ids), dtype=np.bool_)
         for key in {
@@ -212,11 +294,33 @@ class _Merger:
         return ids[changed]
 
 
+def _excludes(rule: Rule, new: Rule | None) -> bool:
+    """Whether one graph cannot have both rules, such as two types for one property."""
+    if new is None or (rule.label, rule.properties) != (new.label, new.properties):
+        return False
+    if replace(rule, name=new.name) == new:
+        return False
+    root = Root.empty()
+    try:
+        for each in (rule, new):
+            _define(write_set := WriteSet(), each)
+            root.apply(write_set)
+    except GraphError:
+        return True
+    return False
+
+
+def drop_rule(write_set: WriteSet, rule: Rule) -> None:
+    """Add the removal of an index or a constraint."""
+    is_constraint = isinstance(rule, ConstraintInfo)
+    (write_set.drop_constraint if is_constraint else write_set.drop_index)(rule.name)
+
+
 def _define(write_set: WriteSet, rule: Rule) -> None:
-    """Add the creation of a rule. The parent may have an equivalent one under another name."""
+    """Add the creation of a rule. An index that the parent's rules cover is passed over."""
     common = rule.label, rule.properties, rule.kind, rule.name, rule.entity
     if isinstance(rule, ConstraintInfo):
-        write_set.create_constraint(ConstraintSpec(*common, rule.type), if_not_exists=True)
+        write_set.create_constraint(ConstraintSpec(*common, rule.type))
     else:
         spec = IndexSpec(*common, rule.more_labels, rule.options)
         write_set.create_index(spec, if_not_exists=True)

@@ -34,6 +34,7 @@ class UserCatalog:
         self._context = context
         self._budget = context.budget
         self.caller = context.budget.caller
+        self.identity = self.caller.identity or self.caller.user
 
     @property
     def _entries(self) -> Mapping[tuple[str, str], StoredProjection]:
@@ -42,11 +43,11 @@ class UserCatalog:
 
     def visible(self) -> list[StoredProjection]:
         """All projections that the caller may see, the oldest first."""
-        user, sees_all = self.caller.user, self.caller.administers and not self.visibility()
+        user, sees_all = self.identity, self.caller.administers and not self.visibility()
         return [each for each in self._entries.values() if sees_all or each.owner == user]
 
     def has_own(self, name: Any) -> bool:
-        return (self.caller.user, _checked_name(name)) in self._entries
+        return (self.identity, _checked_name(name)) in self._entries
 
     def find(self, name: Any, owner: str | None = None) -> StoredProjection | None:
         """Look up a projection, of ``owner`` if one is named. Raises ``GraphError``."""
@@ -61,12 +62,14 @@ class UserCatalog:
                 "users. Nothing was done.",
                 code="Neo.ClientError.Security.Forbidden",
             )
-        found = self._entries.get((owner or self.caller.user, name))
-        if found is not None or owner:
+        found, name_of = self._entries.get((self.identity, name)), self.caller.name_of
+        if found is not None and not owner:
             return found
         others = [each for each in self.visible() if each.name == name]
+        if owner:
+            return next((each for each in others if name_of(each.owner) == owner), None)
         if len(others) > 1:
-            owners = ", ".join(f"'{each.owner}'" for each in others)
+            owners = ", ".join(f"'{name_of(each.owner)}'" for each in others)
             raise refusal(f"The users {owners} each have a graph `{name}`. Choose by `username`.")
         return others[0] if others else None
 
@@ -83,13 +86,17 @@ class UserCatalog:
     def open(self, name: Any, owner: str | None = None) -> Projection:
         """Look up a projection to read what is in it. Raises ``GraphError``."""
         projection = Projection(self.get(name, owner), self._budget)
-        if self.visibility() not in ("", projection.header["visibility"]):
+        if not self.may_read(projection):
             raise GraphError(
                 f"The graph `{name}` was projected under other privileges than the user has now. "
                 "Drop it, and project it again. Nothing was done.",
                 code="Neo.ClientError.Security.Forbidden",
             )
         return projection
+
+    def may_read(self, projection: Projection) -> bool:
+        """Whether the caller sees the whole graph, or the part from which a projection was made."""
+        return self.visibility() in ("", projection.header["visibility"])
 
     def check_free(self, name: Any) -> None:
         """Raise ``GraphError`` unless the caller can give a new projection this name."""
@@ -127,7 +134,7 @@ def create(execution: Execution, name: str, parts: Mapping[str, bytes]) -> None:
     catalog = UserCatalog(context)
     catalog.check_free(name)
     identity = context.random.getrandbits(63)
-    owner = catalog.caller.user
+    owner = catalog.identity
     _apply(execution, CatalogChange(Action.CREATE, owner, name, identity, now_ms(context), parts))
 
 

@@ -49,18 +49,21 @@ def _drop(call: Call, names: Any, fail_if_missing: bool, database: str, owner: s
 
 def _description(call: Call, stored: StoredProjection) -> dict[str, Any]:
     projection = Projection(stored, call.budget)
+    names = {"graphName": stored.name, "database": call.budget.caller.database}
+    if not UserCatalog(call.execution.context).may_read(projection):
+        return dict.fromkeys(("degreeDistribution", *_DESCRIPTION)) | names
     header, nodes, count = projection.header, projection.node_count, projection.relationship_count()
     oriented = _schema(projection)
     plain = {name: each["properties"] for name, each in oriented["relationships"].items()}
     return {
-        "graphName": stored.name,
-        "database": call.budget.caller.database,
+        **names,
         "databaseLocation": "local" if header["stored_nodes"] else "none",
         "memoryUsage": readable_size(stored.size_bytes),
         "sizeInBytes": stored.size_bytes,
         "nodeCount": nodes,
         "relationshipCount": count,
-        "configuration": header["configuration"] | {"username": stored.owner},
+        "configuration": header["configuration"]
+        | {"username": call.budget.caller.name_of(stored.owner)},
         "density": count / (nodes * (nodes - 1)) if nodes > 1 else 0.0,
         "creationTime": date_time_of_instant(header["created_ms"] * 1_000_000, UTC),
         "modificationTime": date_time_of_instant(stored.modified_ms * 1_000_000, UTC),

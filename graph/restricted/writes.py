@@ -119,6 +119,7 @@ class CheckedWrites:
         for change in changes:
             if self._restrictions.hides:
                 self._check_visible(change)
+                self._check_readable(change)
             if self._restrictions.limits_writes:
                 self._check_privileges(change, changes)
                 self._check_names(change)
@@ -238,6 +239,15 @@ class CheckedWrites:
                     f"Cannot delete node<{ids.item(row)}>, because it still has relationships."
                     " This user cannot see all of them, so somebody who can must delete them first."
                 )
+
+    def _check_readable(self, change: _Change) -> None:
+        """Refuse to set a hidden property of an existing entity, if the user may not."""
+        if self._restrictions.sets_hidden or change.action is not Action.SET_PROPERTY:
+            return
+        (key,), ids, root = change.keys, change.ids, self._root
+        hidden = ids[~self._visible.keys(ids, key, change.of_nodes)]
+        if (root.nodes_alive if change.of_nodes else root.relationships_alive)(hidden).any():
+            raise forbidden(f"In a branch, setting the hidden property `{key}`", Action.READ.value)
 
     def _hidden_removals(self, changes: list[_Change]) -> int:
         """Count the hidden values that ``changes`` remove, of which the summary must not tell."""

@@ -2,26 +2,32 @@
 
 from __future__ import annotations
 
+import asyncio
 from math import ceil
 from typing import Any, Final
 
 from neo4j.time import DateTime, Duration
 
+from rayft.actors import formats
 from rayft.actors.databases import changes
+from rayft.actors.databases.conflict_rows import decode_row
 from rayft.actors.databases.directory import SEPARATOR, decode_records
 from rayft.actors.databases.positions import datetime_of, position_of
+from rayft.actors.errors import OLDER
 from rayft.actors.gateway.cluster.caller import value_of
 from rayft.actors.gateway.commands.context import Context
 from rayft.actors.gateway.commands.databases import apply_change, if_taken, name_of, request_for
 from rayft.actors.gateway.commands.tables import Table
 from rayft.actors.rpc import requests
+from rayft.bolt import status as codes
+from rayft.graph.branches import conflicts
 from rayft.graph.cypher.syntax import Parameter
 from rayft.graph.cypher.syntax import commands as c
+from rayft.graph.errors import GraphError
 
 __all__ = ["FUNCTIONS"]
 
 _COLUMNS: Final = ["name", "branch", "parent", "owner", "createdAt", "expiresAt", "memory"]
-_CONFLICT_COLUMNS: Final = ["entity", "id", "name", "reason"]
 _PAST_COLUMNS: Final = ["name", "retention", "oldest", "bytes", "limit"]
 _LIFETIME_SECONDS_MAX: Final = 100 * 365 * 86_400
 
@@ -64,15 +70,24 @@ async def _change(context: Context, action: c.BranchAction) -> Table | None:
         case c.DropBranch():
             change = changes.DropBranch(*names, action.if_exists)
         case c.MergeBranch():
-            change = changes.MergeBranch(*names)
+            if action.keep and _has_older_leader(context):
+                raise GraphError(OLDER, code=codes.DATABASE_UNAVAILABLE)
+            change = changes.MergeBranch(*names, action.keep)
         case _:
             change = changes.ResetBranch(*names)
     return await apply_change(context, [request_for(change)])
 
 
 async def _show_conflicts(context: Context, action: c.ShowBranchConflicts) -> Table:
-    request = request_for(changes.BranchConflicts(*_names(context, action)))
-    return _CONFLICT_COLUMNS, value_of(await context.caller.write(request))
+    change = changes.BranchConflicts(*_names(context, action), not _has_older_leader(context))
+    rows = value_of(await context.caller.write(request_for(change)))
+    return list(conflicts.COLUMNS), await asyncio.to_thread(lambda: list(map(decode_row, rows)))
+
+
+def _has_older_leader(context: Context) -> bool:
+    view = context.caller.view
+    leader = view.serving_leader
+    return bool(leader) and not view.has_format(leader, formats.MERGE_CONFLICTS)
 
 
 def _time(time_ms: int) -> DateTime | None:

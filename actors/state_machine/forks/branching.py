@@ -9,11 +9,10 @@ entry has its write sets and the change of the directory that renews the branch.
 from __future__ import annotations
 
 from collections.abc import Callable, Iterator
-from contextlib import contextmanager
+from contextlib import contextmanager, suppress
 from functools import partial
 from typing import Any, Final, NamedTuple
 
-import numpy as np
 from msgspec import structs
 
 from rayft.actors import formats, limits
@@ -28,6 +27,7 @@ from rayft.actors.databases.changes import (
     MergeBranch,
     refused,
 )
+from rayft.actors.databases.conflict_rows import conflict_error, encode_rows
 from rayft.actors.databases.directory import DatabaseRecord, DirectoryChange
 from rayft.actors.databases.positions import position_of
 from rayft.actors.execution.context import RequestContext
@@ -46,17 +46,17 @@ from rayft.actors.state_machine.replica import Replica
 from rayft.actors.state_machine.writer import Writer, done, transaction_id
 from rayft.bolt import status as codes
 from rayft.bolt.packer import Packer
-from rayft.graph.branches.diff import alive, same_property
-from rayft.graph.branches.merge import Conflict, Reason, merge
+from rayft.graph.branches.conflicts import Side
+from rayft.graph.branches.merge import Merge, Winner, merge
+from rayft.graph.branches.merged_constraints import check_constraints
 from rayft.graph.branches.prepared_merge import PreparedMerge
 from rayft.graph.cypher.syntax.privileges import PrivilegeAction
-from rayft.graph.errors import ConflictError, GraphError
+from rayft.graph.errors import ConflictError, ConstraintError, GraphError
 from rayft.graph.privileges import Restrictions
 from rayft.graph.restricted.view import restricted
 from rayft.graph.rights import Right
 from rayft.graph.storage import write_set as w
 from rayft.graph.storage.cdc.change_log import OFF
-from rayft.graph.storage.store import Root
 from rayft.graph.storage.write_set_codec import encode
 from rayft.graph.storage.writes.conflict_keys import conflict_keys
 
@@ -64,7 +64,6 @@ __all__ = ["Branching"]
 
 _P: Final = PrivilegeAction
 _PACKER: Final = Packer()
-_CONFLICTS_IN_ERROR: Final = 10
 _ATTEMPTS_BESIDE_MAX: Final = 2
 _SCHEMA_PRIVILEGES: Final = {
     w.CreateIndex: _P.CREATE_INDEX,
@@ -194,42 +193,49 @@ class Branching:
         """Work out a merge, or go on with an ``earlier`` attempt, and answer or propose it."""
         parent, replica = branch.parent, self._replica
         assert parent is not None, "it is a branch"
-        applies = isinstance(change, MergeBranch)
         if not branch.is_available:
             raise branch.unavailable()
-        if applies:
+        if isinstance(change, MergeBranch):
             parent.check_writable()
         replica.take_lead(branch)
         restrictions = self._executor.guard.restrictions(context.request, parent.record)
         premises = branch, branch.version, replica.exchange_count, restrictions
-        attempts, prepared = 0, None
+        attempts = 0
         if isinstance(earlier, _Attempt):
             attempts = earlier.number
             if earlier.premises == premises and earlier.merge.catch_up(parent.head):
-                prepared = earlier.merge
-        if prepared is None:
-            is_beside = attempts < _ATTEMPTS_BESIDE_MAX and _is_large(parent, branch)
-            # Only a committed graph is sure to be an ancestor of the later head.
-            ours, theirs = (one.view() if is_beside else one.head for one in (parent, branch))
-            work = partial(self._work_out, context, branch, ours, theirs, restrictions, applies)
-            if is_beside:
-                parent.used_at = branch.used_at = context.deadline  # so that neither is closed
-                premises = branch, branch.view_version, *premises[2:]
-                self._beside(context, work, partial(_Attempt, attempts + 1, premises))
-                return
-            prepared = work(False)
-        if prepared is not None:
+                with suppress(ConstraintError):  # of a later write; the next attempt describes it
+                    self._propose_merge(context, parent, earlier.merge, restrictions, renewal)
+                    return
+        is_beside = attempts < _ATTEMPTS_BESIDE_MAX and _is_large(parent, branch)
+        # Only a committed graph is sure to be an ancestor of the later head.
+        ours, theirs = (one.view() if is_beside else one.head for one in (parent, branch))
+        base, ids = branch.base, branch.ids
+        assert base is not None and ids is not None, "this server leads the branch"
+        keep = change.keep if isinstance(change, MergeBranch) else ""
+        winner = Winner(Side(keep), ids) if keep else None
+
+        def work() -> PreparedMerge | None:
+            check, start = limits_check(self._executor, context), base.recent_root()
+            planned = merge(start, ours, theirs, check, winner=winner, restrictions=restrictions)
+            return self._work_out(context, change, branch, planned, restrictions)
+
+        if is_beside:
+            parent.used_at = branch.used_at = context.deadline  # so that neither is closed
+            premises = branch, branch.view_version, *premises[2:]
+            self._beside(context, work, partial(_Attempt, attempts + 1, premises))
+        elif (prepared := work()) is not None:
             self._propose_merge(context, parent, prepared, restrictions, renewal)
 
     def _beside(
         self,
         context: RequestContext,
-        work: Callable[[bool], PreparedMerge | None],
+        work: Callable[[], PreparedMerge | None],
         attempt_of: Callable[[PreparedMerge], _Attempt],
     ) -> None:
         def run() -> None:
             try:
-                if (prepared := work(True)) is not None:
+                if (prepared := work()) is not None:
                     self._host.submit(partial(self._resume, context, attempt_of(prepared)))
             except Exception as error:
                 self._executor.fail(context, error)
@@ -239,32 +245,49 @@ class Branching:
     def _work_out(
         self,
         context: RequestContext,
+        change: MergeBranch | BranchConflicts,
         branch: Database,
-        ours: Root,
-        theirs: Root,
+        planned: Merge,
         restrictions: Restrictions | None,
-        applies: bool,
-        is_beside: bool,
     ) -> PreparedMerge | None:
-        """Work out a merge, in any thread. Without ``applies``, answer with its conflicts."""
-        assert branch.base is not None and branch.parent is not None, "it is a branch"
-        check = limits_check(self._executor, context)
-        planned = merge(branch.base.recent_root(), ours, theirs, check)
-        rows = list(map(_row, _visible(planned.conflicts, ours, theirs, restrictions)))
-        if not applies:
-            self._answer(context, rows)
+        """Prepare a merge, or answer with its conflicts, in any thread."""
+        assert branch.parent is not None, "it is a branch"
+        request, parent = context.request, branch.parent.record
+        if isinstance(change, MergeBranch) and not planned.conflict_count:
+            with suppress(ConstraintError):  # most merges keep the constraints, and need no search
+                return self._prepare(request, parent, planned, restrictions)
+        check_constraints(planned)
+        sees_schema = self._executor.guard.sees_schema(request, parent)
+        if isinstance(change, BranchConflicts):
+            self._answer(context, encode_rows(planned, sees_schema, change.in_full))
             return None
-        if planned.conflict_count:
-            raise _conflict(branch.name, rows)
-        write_sets = planned.write_sets
-        self._authorize_schema(context.request, branch.parent.record, write_sets)
+        if planned.conflict_count and not planned.visible.has_hidden:
+            raise conflict_error(branch.name, planned, sees_schema)
+        return self._prepare(request, parent, planned, restrictions)
+
+    def _prepare(
+        self,
+        request: Request,
+        parent: DatabaseRecord,
+        planned: Merge,
+        restrictions: Restrictions | None,
+    ) -> PreparedMerge:
+        """Apply a merge to a fork of the parent, with its user's rights. Raises ``GraphError``."""
+        if planned.visible.has_hidden:
+            raise _hidden()
+        ours, write_sets = planned.sides.parent, planned.write_sets
+        self._authorize_schema(request, parent, write_sets)
         prepared = PreparedMerge(ours, write_sets, list(map(conflict_keys, write_sets)))
-        if is_beside and ours.changes.mode == OFF:  # a capture needs the head of its time
-            prepared.encoded, prepared.merged = tuple(map(encode, write_sets)), ours.fork()
-            with _hidden_as_forbidden():
-                for write_set in write_sets:
-                    check()
-                    restricted(prepared.merged, restrictions, writes=True).apply(write_set)
+        is_captured = ours.changes.mode != OFF  # a capture needs the head of its time
+        if is_captured and not planned.constraints:
+            return prepared
+        merged = ours.fork()
+        with _hidden_as_forbidden():
+            for write_set in write_sets:
+                planned.check()
+                restricted(merged, restrictions, writes=True).apply(write_set)
+        if not is_captured:
+            prepared.encoded, prepared.merged = tuple(map(encode, write_sets)), merged
         return prepared
 
     def _authorize_schema(
@@ -300,48 +323,12 @@ def _hidden_as_forbidden() -> Iterator[None]:
     try:
         yield
     except ConflictError:  # a restricted user is told that a hidden entity does not exist
-        raise GraphError(
-            "The branch has changed something that is hidden from this user. Somebody who can "
-            "see it must merge the branch. Nothing was done.",
-            code=codes.FORBIDDEN,
-        ) from None
+        raise _hidden() from None
 
 
-def _visible(
-    conflicts: list[Conflict], parent: Root, branch: Root, restrictions: Restrictions | None
-) -> list[Conflict]:
-    """The conflicts that a user could find by reading the parent and the branch."""
-    if restrictions is None or not restrictions.hides:
-        return conflicts
-    ours, theirs = (restricted(root, restrictions, writes=False) for root in (parent, branch))
-
-    def is_visible(conflict: Conflict) -> bool:
-        if conflict.id is None:
-            return True
-        ids, of_nodes = np.array([conflict.id], dtype=np.int64), conflict.of_nodes
-        if conflict.name is not None:
-            return not same_property(ours, theirs, ids, conflict.name, of_nodes, lambda: None)[0]
-        return bool(alive(ours, ids, of_nodes)[0] or alive(theirs, ids, of_nodes)[0])
-
-    return list(filter(is_visible, conflicts))
-
-
-def _row(conflict: Conflict) -> list[Any]:
-    """A row of SHOW BRANCH CONFLICTS."""
-    entity = "node" if conflict.of_nodes else "relationship"
-    kind = "schema" if conflict.reason is Reason.SCHEMA else entity
-    return [kind, conflict.id, conflict.name, conflict.reason.value]
-
-
-def _conflict(branch: str, rows: list[list[Any]]) -> GraphError:
-    lines = [
-        f"{entity}{'' if id is None else f' {id}'}{f' `{name:.100}`' if name else ''}: {reason}"
-        for entity, id, name, reason in rows[:_CONFLICTS_IN_ERROR]
-    ]
-    listed = "\n".join(lines) or "The conflicts are in data that is hidden from this user."
+def _hidden() -> GraphError:
     return GraphError(
-        f"The branch '{branch}' and its parent have changed the same things. Nothing was done. "
-        f"SHOW BRANCH CONFLICTS `{branch}` lists them all. Make the two sides agree, or reset the "
-        f"branch.\n{listed}",
-        code=codes.MERGE_CONFLICT,
+        "The branch's changes concern something that is hidden from this user. Somebody who can "
+        "see it must merge the branch. Nothing was done.",
+        code=codes.FORBIDDEN,
     )

@@ -9,6 +9,7 @@ from collections.abc import Iterator, Sequence
 from itertools import islice
 from typing import Any, Final
 
+from rayft.graph.branches.conflicts import definition
 from rayft.graph.branches.diff import Change, Rule, diff
 from rayft.graph.cypher.procedures.procedures import Call, Procedure, Procedures
 from rayft.graph.cypher.runtime.references import objects
@@ -122,13 +123,7 @@ def _described(item: Node | Relationship | Rule | None) -> dict[str, Any] | None
     if isinstance(item, Relationship):
         ends = {"start": item.start, "end": item.end}
         return {"type": item.type, **ends, "properties": dict(item.properties)}
-    return {
-        "name": item.name,
-        "type": item.kind.upper(),
-        "entityType": item.entity.upper(),
-        "labelsOrTypes": list(item.labels) if isinstance(item, IndexInfo) else [item.label],
-        "properties": list(item.properties),
-    }
+    return definition(item)
 
 
 BRANCH_PROCEDURES: Final[Procedures] = {

@@ -77,6 +77,8 @@ class Caller(NamedTuple):
     present: Any = None  # in a past state, the root that the database has now
     # If the database keeps its past, gives the rows of ``rayft.past.states``.
     states: Callable[[], Iterator[tuple[Any, ...]]] | None = None
+    identity: str = ""  # what stands for the user as an owner, if that is not the name
+    name_of: Callable[[str], str] = str  # gives the present name of an owner
 
 
 class QueryLimits(Struct, eq=False):

@@ -461,7 +461,7 @@ class DropBranch(BranchAction):
 
 @dataclass(frozen=True, slots=True)
 class MergeBranch(BranchAction):
-    pass
+    keep: str = ""  # "parent" or "branch", if that side is to win conflicts
 
 
 @dataclass(frozen=True, slots=True)

@@ -6,7 +6,7 @@
                                [EXPIRES IN n unit]
     RESET BRANCH name [FROM database]
     DROP BRANCH name [IF EXISTS] [FROM database]
-    MERGE BRANCH name [INTO database]
+    MERGE BRANCH name [INTO database] [ON CONFLICT KEEP {BRANCH | PARENT}]
     SHOW BRANCH CONFLICTS name [FROM database] [YIELD ... | WHERE ...]
     SHOW BRANCHES [FROM database] [YIELD ... | WHERE ...]
 
@@ -64,6 +64,14 @@ def _create(reader: Reader) -> Action:
     return CreateBranch(name, parent, replaces, if_not_exists, count, _SECONDS[unit], as_of)
 
 
+def _merge(reader: Reader) -> Action:
+    name, parent = reader.dashed_name(), _parent(reader, "INTO")
+    if not reader.accept("ON CONFLICT"):
+        return MergeBranch(name, parent)
+    reader.expect("KEEP")
+    return MergeBranch(name, parent, reader.expect("BRANCH", "PARENT").lower())
+
+
 def _reset_database(reader: Reader) -> Action:
     name = reader.dashed_name()
     reader.expect("TO")
@@ -94,8 +102,8 @@ BRANCH_FORMS: Final = (
     ),
     Form(
         "MERGE BRANCH",
-        lambda reader: MergeBranch(reader.dashed_name(), _parent(reader, "INTO")),
-        "MERGE BRANCH name [INTO database]",
+        _merge,
+        "MERGE BRANCH name [INTO database] [ON CONFLICT KEEP {BRANCH | PARENT}]",
     ),
     Form(
         "SHOW BRANCH CONFLICTS",

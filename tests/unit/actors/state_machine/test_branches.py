@@ -151,7 +151,10 @@ def test_conflicts_are_listed_and_nothing_is_done(bench: Branches) -> None:
     bench.do(TRIAL, "MATCH (n) SET n.x = 1", "CREATE ({name: 'c'})")
     bench.do("one", "MATCH (n {name: 'a'}) SET n.x = 2", "MATCH (n {name: 'b'}) DETACH DELETE n")
     refusal = bench.merge()
-    assert code(refusal) == "MergeConflict" and b"node 0 `x`: both have" in refusal.body
+    assert (
+        code(refusal) == "MergeConflict"
+        and b"node 0 (:P {name: 'a'}) `x`: both have" in refusal.body
+    )
     listed, _ = unpack(bench.change(c.BranchConflicts(TRIAL)).body, 0, RESULTS)
     assert sorted(row[:3] for row in listed) == [["node", 0, "x"], ["node", 1, None]]
     assert (bench.names("one"), bench.names(TRIAL)) == (["a"], ["a", "b", "c"])
@@ -162,7 +165,7 @@ def test_a_merge_keeps_the_constraints_and_settings_of_the_parent(bench: Branche
     bench.do(
         "one", "CREATE (:P {name: 'c'})", "CREATE CONSTRAINT FOR (n:P) REQUIRE n.name IS UNIQUE"
     )
-    assert code(bench.merge()) == "ConstraintValidationFailed"
+    assert code(bench.merge()) == "MergeConflict"
     bench.do("one", "MATCH (n {name: 'c'}) DELETE n")
     bench.change(c.AlterDatabase("one", read_only=True))
     assert code(bench.merge()) == "WriteOnReadOnlyAccessDatabase"
@@ -190,7 +193,7 @@ def test_a_merge_that_raft_refuses_is_undone(bench: Branches) -> None:
         ("one", ["MATCH (n {name: 'a'}) SET n.y = 2"], 2, ""),
         ("one", ["CREATE INDEX j FOR (n:P) ON (n.x)"], 2, ""),
         ("one", ["MATCH (n {name: 'a'}) SET n.x = 2"], 2, "MergeConflict"),
-        ("one", ["CREATE (:P {name: 'c'})"], 1, "ConstraintCreationFailed"),
+        ("one", ["CREATE (:P {name: 'c'})"], 2, "MergeConflict"),
         (TRIAL, ["CREATE (:P {name: 'late'})"], 2, ""),
     ],
 )

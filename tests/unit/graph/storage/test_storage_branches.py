@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 from collections import Counter
+from contextlib import suppress
 from random import Random
 
 import numpy as np
@@ -10,8 +11,10 @@ import pytest
 
 from rayft.graph.branches import merge as merging
 from rayft.graph.branches.cells import changed_cells
+from rayft.graph.branches.conflicts import Conflict, Reason, Side
 from rayft.graph.branches.diff import diff
-from rayft.graph.branches.merge import Conflict, Reason, merge
+from rayft.graph.branches.merge import Winner, merge
+from rayft.graph.branches.merged_constraints import check_constraints
 from rayft.graph.errors import ConstraintError
 from rayft.graph.privileges import privileges, restrictions_of
 from rayft.graph.storage.compaction import compact
@@ -141,7 +144,7 @@ def test_random_histories_equal_the_model():
             if conflicts:
                 assert not outcome.write_sets
                 break
-            outcome.write_sets = [decode(encode(each)) for each in outcome.write_sets]
+            outcome.data = decode(encode(outcome.data))
             base, parent = branch.fork(), outcome.applied_to(parent)
             assert facts(parent) == wanted, seed
             assert not merge(base, parent, branch).write_sets
@@ -215,8 +218,10 @@ def test_one_name_for_two_indexes_is_a_conflict(small):
     parent, branch = (
         changed(small, "create_index", IndexSpec("A", (key,), name="i")) for key in "yz"
     )
-    assert merge(small, parent, branch).conflicts == [Conflict(Reason.SCHEMA, name="i")]
-    assert merge(small, parent, parent.fork()) == merging.Merge()
+    expected = Conflict(Reason.SCHEMA, name="i", rule=parent.schema.indexes["i"].info)
+    assert merge(small, parent, branch).conflicts == [expected]
+    agreed = merge(small, parent, parent.fork())
+    assert (agreed.write_sets, agreed.conflicts, agreed.conflict_count) == ([], [], 0)
 
 
 def test_a_diff_shows_a_restricted_user_only_what_that_user_sees(small):
@@ -235,3 +240,60 @@ def test_a_diff_shows_a_restricted_user_only_what_that_user_sees(small):
     )
     assert isinstance(node.before, Node) and node.before.properties == {"x": 0}
     assert (relationship.before.type, node.after, relationship.after) == ("R", None, None)
+
+
+def diverged_at_random(rng: Random, ids: IdAllocator, base: Root, steps: int) -> list[Root]:
+    def write(root: Root) -> Root:
+        root = root.fork()
+        for _ in range(steps):
+            with suppress(ConstraintError):
+                write_at_random(root, ids, rng, 1)
+        return root
+
+    base, store = write(write(base)), BlockStore()
+    return [rearranged(root, store, rng) for root in (base, write(base), write(base))]
+
+
+def contents(root: Root) -> tuple[dict, list[str]]:
+    """The facts about nodes, and the relationships without their ids."""
+    _, ids, _ = root.expand(root.scan_nodes(None, 0, 1 << 30)[0], "out")
+    found = [(r.type, r.start, r.end, sorted(r.items())) for r in root.relationships(ids)]
+    assert len(found) == root.relationship_count
+    return {fact: value for fact, value in facts(root).items() if fact[0]}, sorted(map(repr, found))
+
+
+def test_a_winner_keeps_its_changes_whether_it_is_the_parent_or_the_branch():
+    for seed in range(25):
+        ids = IdAllocator(0, 0)
+        base, winner, loser = diverged_at_random(Random(seed), ids, Root.empty(), 15)
+        merged = merge(base, winner, loser, winner=Winner(Side.PARENT, ids)).applied_to(winner)
+        mirror = merge(base, loser, winner, winner=Winner(Side.BRANCH, ids)).applied_to(loser)
+        assert contents(merged) == contents(mirror) == contents(BlockStore().reopened(mirror)), seed
+        old, won, lost, new = map(facts, (base, winner, loser, merged))
+        assert not differing(old, won) & differing(won, new), seed
+        for fact in differing(old, lost) - differing(old, won):
+            if all((*fact[:2], "exists") in side for side in (lost, new)):
+                assert new.get(fact) == lost.get(fact), seed
+
+
+def test_a_merge_without_listed_conflicts_keeps_all_constraints():
+    empty, reasons = Root.empty(), Counter()
+    for key in "abc":
+        for label, entity in (("A", "node"), ("B", "node"), ("C", "node"), ("R", "relationship")):
+            empty = changed(
+                empty, "create_constraint", ConstraintSpec(label, (key,), entity=entity)
+            )
+    for seed in range(12):
+        ids = IdAllocator(0, 0)
+        sides = diverged_at_random(Random(seed), ids, empty, 100)
+        check_constraints(planned := merge(*sides))
+        reasons.update(each.reason for each in planned.conflicts)
+        for side in Side:
+            check_constraints(planned := merge(*sides, winner=Winner(side, ids)))
+            if planned.conflicts:
+                assert {each.reason for each in planned.conflicts} == {Reason.CONSTRAINT}, seed
+                with pytest.raises(ConstraintError):
+                    sides[1].fork().apply(planned.data)
+            else:
+                contents(planned.applied_to(sides[1]))
+    assert reasons[Reason.DUPLICATE] > 2, reasons

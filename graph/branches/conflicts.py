@@ -1,0 +1,158 @@
+"""What can stand in the way of a merge, and how it is described to a user."""
+
+from __future__ import annotations
+
+from collections.abc import Mapping
+from enum import Enum
+from itertools import islice
+from typing import Any, Final, NamedTuple
+
+from rayft.graph.branches.diff import Rule, rules_of
+from rayft.graph.storage.schema import NODE, RANGE, UNIQUE, IndexInfo
+from rayft.graph.storage.store import Root
+from rayft.graph.values import Node, Relationship
+
+__all__ = ["COLUMNS", "Conflict", "Describer", "Reason", "Side", "Sides", "definition"]
+
+# Of SHOW BRANCH CONFLICTS.
+COLUMNS: Final = (
+    "entity",
+    "id",
+    "name",
+    "reason",
+    "kind",
+    "labels",
+    "key",
+    "base",
+    "parent",
+    "branch",
+    "otherId",
+)
+# What names an entity whose label has no index.
+_USUAL_KEYS: Final = ("id", "key", "name", "title")
+
+
+class Side(Enum):
+    """The side that is told to win the conflicts of a merge."""
+
+    PARENT = "parent"
+    BRANCH = "branch"
+
+
+class Sides(NamedTuple):
+    """The three graphs of a merge. ``base`` is the state from which the branch began."""
+
+    base: Root
+    parent: Root
+    branch: Root
+
+
+class Reason(Enum):
+    """Why a change of the branch cannot be merged. The values are those of the column ``kind``."""
+
+    PROPERTY = "property"
+    DELETED_IN_PARENT = "deletedInParent"
+    DELETED_IN_BRANCH = "deletedInBranch"
+    SCHEMA = "schema"
+    DUPLICATE = "duplicate"
+    CONSTRAINT = "constraint"
+
+
+_SENTENCES: Final = {
+    Reason.PROPERTY: "both have changed the property",
+    Reason.DELETED_IN_PARENT: "the parent has deleted what the branch has changed or connected",
+    Reason.DELETED_IN_BRANCH: "the branch has deleted what the parent has changed or connected",
+    Reason.SCHEMA: "both have changed the index or constraint of this name",
+    Reason.DUPLICATE: "each side has given this unique key to another entity",
+    Reason.CONSTRAINT: "the merged data would break the constraint",
+}
+_EXCLUDED: Final = "the parent has created an index or constraint that excludes this one"
+
+
+class Conflict(NamedTuple):
+    """One thing that stops a merge."""
+
+    reason: Reason
+    of_nodes: bool = False
+    id: int | None = None  # of the node or relationship
+    name: str | None = None  # of the property, index or constraint
+    other: int | None = None  # another entity with the unique key; of a duplicate, the parent's
+    rule: Rule | None = None  # the broken constraint, or the parent's rule that is in the way
+
+
+class Describer:
+    """Makes the rows of conflicts from ``views``, which are the sides as one user sees them."""
+
+    def __init__(self, views: Sides) -> None:
+        self._views = views
+        self._rules = [rules_of(view) for view in views]
+        self._keys: dict[tuple[bool, str], list[tuple[str, ...]]] = {}
+        indexes = [*views.parent.indexes(), *views.branch.indexes()]
+        for index in sorted(indexes, key=lambda each: each.constraint is None):
+            if index.kind in (UNIQUE, RANGE) and index.properties:
+                place = index.entity == NODE, index.label
+                self._keys.setdefault(place, []).append(index.properties)
+
+    def row(self, conflict: Conflict) -> dict[str, Any]:
+        """A conflict by the names of ``COLUMNS``."""
+        row: dict[str, Any] = dict.fromkeys(COLUMNS)
+        row |= {"id": conflict.id, "name": conflict.name, "otherId": conflict.other}
+        row |= {"reason": _SENTENCES[conflict.reason], "kind": conflict.reason.value}
+        return row | (self._of_schema if conflict.id is None else self._of_entity)(conflict)
+
+    def _of_schema(self, conflict: Conflict) -> dict[str, Any]:
+        assert conflict.name is not None and conflict.rule is not None
+        base, _, branch = (rules.get(conflict.name) for rules in self._rules)
+        states = (rule and definition(rule) for rule in (base, conflict.rule, branch))
+        row: dict[str, Any] = dict(zip(Sides._fields, states, strict=True))
+        if conflict.rule.name != conflict.name:
+            row["reason"] = _EXCLUDED
+        return row | {"entity": "schema", "labels": [conflict.rule.label]}
+
+    def _of_entity(self, conflict: Conflict) -> dict[str, Any]:
+        of_nodes = conflict.of_nodes
+        in_parent = conflict.other if conflict.reason is Reason.DUPLICATE else conflict.id
+        ids = conflict.id, in_parent, conflict.id
+        found = [_entity(*pair, of_nodes) for pair in zip(self._views, ids, strict=True)]
+        states = [None if each is None else dict(each.properties) for each in found]
+        if conflict.reason is Reason.PROPERTY:
+            states = [(state or {}).get(conflict.name or "") for state in states]
+        row: dict[str, Any] = dict(zip(Sides._fields, states, strict=True))
+        # Both sides know an entity by the key that it had in the base, unless the key is at issue.
+        for entity in found if conflict.rule is None else reversed(found):
+            if entity is not None:
+                labels = sorted(entity.labels) if isinstance(entity, Node) else [entity.type]
+                row |= {"labels": labels, "key": self._key(conflict, labels, entity.properties)}
+                break
+        return row | {"entity": "node" if of_nodes else "relationship"}
+
+    def _key(
+        self, conflict: Conflict, labels: list[str], properties: Mapping[str, Any]
+    ) -> dict[str, Any]:
+        """The properties that best tell an entity from others."""
+        candidates = [
+            *([conflict.rule.properties] if conflict.rule and conflict.other is not None else ()),
+            *(keys for label in labels for keys in self._keys.get((conflict.of_nodes, label), ())),
+            *((key,) for key in _USUAL_KEYS),
+            tuple(islice(properties, 1)),
+        ]
+        chosen = next(keys for keys in candidates if all(key in properties for key in keys))
+        return {key: properties[key] for key in chosen}
+
+
+def _entity(view: Root, id: int | None, of_nodes: bool) -> Node | Relationship | None:
+    assert id is not None, "the conflict is about an entity"
+    if of_nodes:
+        return view.node(id) if view.has_node(id) else None
+    return view.relationship(id) if view.has_relationship(id) else None
+
+
+def definition(rule: Rule) -> dict[str, Any]:
+    """An index or a constraint as the map that diffs and conflicts show."""
+    return {
+        "name": rule.name,
+        "type": rule.kind.upper(),
+        "entityType": rule.entity.upper(),
+        "labelsOrTypes": list(rule.labels) if isinstance(rule, IndexInfo) else [rule.label],
+        "properties": list(rule.properties),
+    }

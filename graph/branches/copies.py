@@ -1,0 +1,54 @@
+"""Adds to a write set the steps that create entities as another root has them."""
+
+from __future__ import annotations
+
+import numpy as np
+
+from rayft.graph.branches.diff import values
+from rayft.graph.storage.store import IdAllocator, Root
+from rayft.graph.storage.write_set import WriteSet
+from rayft.graph.values.vector import IntArray
+
+__all__ = ["copy_properties", "copy_relationships", "create_nodes", "create_relationships"]
+
+Ends = tuple[IntArray, IntArray]
+
+
+def create_nodes(data: WriteSet, root: Root, ids: IntArray) -> None:
+    """Create nodes with their labels, by which privileges judge them, and without properties."""
+    numbers, label_sets = root.label_sets(ids)
+    for number, labels in enumerate(label_sets):
+        data.create_nodes(ids[numbers == number], labels, {})
+
+
+def create_relationships(
+    data: WriteSet, root: Root, ids: IntArray, new_ids: IntArray, ends: Ends
+) -> None:
+    """Create relationships with the types of ``ids``, and without properties."""
+    types = root.relationship_types(ids)
+    order = np.argsort(types, kind="stable")
+    for rows in np.split(order, np.flatnonzero(np.diff(types[order])) + 1) if len(ids) else ():
+        name = root.type_name(types.item(rows[0]))
+        data.create_relationships(new_ids[rows], name, ends[0][rows], ends[1][rows], {})
+
+
+def copy_properties(
+    data: WriteSet, root: Root, ids: IntArray, new_ids: IntArray, of_nodes: bool
+) -> None:
+    """Give each of ``new_ids`` the properties of the entity at its place in ``ids``."""
+    put = data.set_node_property if of_nodes else data.set_relationship_property
+    for key, rows in root.keys_held(ids, of_nodes=of_nodes):
+        put(new_ids[rows], key, values(root, ids[rows], key, of_nodes))
+
+
+def copy_relationships(
+    data: WriteSet, root: Root, ids: IntArray, ends: Ends, allocator: IdAllocator
+) -> None:
+    """Create whole copies of relationships between ``ends``.
+
+    They get new ids: an id stands for one pair of ends, and adjacency lists may still have a
+    deleted one.
+    """
+    new_ids = allocator.relationships(len(ids)) + np.arange(len(ids), dtype=np.int64)
+    create_relationships(data, root, ids, new_ids, ends)
+    copy_properties(data, root, ids, new_ids, False)

@@ -1,0 +1,199 @@
+"""Finds all that the data of a merge breaks of its constraints, and resolves duplicates.
+
+The data is applied to a fork of the parent without constraints. Each constraint holds on a side
+that has it, so only the entities that differ from that side are looked at.
+
+A *duplicate* is a unique key that one entity has in the parent, and another one in the branch. If a
+side is told to win, the other side's entity gives way:
+
+==========================  ========================================================================
+it exists on both sides     it gets the key that it has on the winning side
+it is a new relationship    it is left out, or deleted
+it is a new node            the two nodes become one, with all their labels, properties and
+                            relationships; where both have a property, with the winner's value
+==========================  ========================================================================
+
+No other violation is resolved, since that would take deleting data or dropping the constraint.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Iterator
+from typing import Any, Final
+
+import numpy as np
+
+from rayft.graph.branches.conflicts import Conflict, Reason, Side
+from rayft.graph.branches.copies import copy_relationships
+from rayft.graph.branches.diff import Diff, diff, pages, rules_of
+from rayft.graph.branches.merge import Merge, Winner, drop_rule, merge
+from rayft.graph.storage.distinct import among, distinct
+from rayft.graph.storage.index.ranges import complete
+from rayft.graph.storage.property_types import first_of_other_type
+from rayft.graph.storage.schema import NODE, TYPE, UNIQUE, ConstraintInfo
+from rayft.graph.storage.store import Root
+from rayft.graph.storage.write_set import WriteSet
+from rayft.graph.values.vector import IntArray, Vector
+
+__all__ = ["check_constraints"]
+
+# A key that is set back may be taken, too. What is left after so many rounds is a conflict.
+_ROUNDS_MAX: Final = 32
+
+
+def check_constraints(planned: Merge) -> None:
+    """Add to a merge's conflicts what breaks a constraint. Its winner resolves the duplicates."""
+    if not planned.constraints:
+        return
+    parent = planned.sides.parent
+    merged, dropped = parent.fork(), WriteSet()
+    for rule in rules_of(parent).values():
+        if rule.properties:
+            drop_rule(dropped, rule)
+    merged.apply(dropped)
+    merged.apply(planned.data)
+    found, rounds = list(_violations(planned, merged)), 0
+    while planned.winner is not None and rounds < _ROUNDS_MAX:
+        resolution = _Resolution(planned, planned.winner, merged).of(found)
+        if resolution.empty:
+            break
+        merged.apply(resolution)
+        found, rounds = list(_violations(planned, merged)), rounds + 1
+    planned.add_conflicts(found, len(found))
+    if rounds:
+        planned.data = merge(parent, parent, merged, planned.check).data
+
+
+def _violations(planned: Merge, merged: Root) -> Iterator[Conflict]:
+    """Yield the violations that the merge's user sees."""
+    keys = {key for rule, _ in planned.constraints for key in rule.properties}
+    diffs: dict[int, Diff] = {}
+    for rule, side in planned.constraints:
+        if id(side) not in diffs:
+            diffs[id(side)] = diff(side, merged, planned.check, keys)
+        of_nodes = rule.entity == NODE
+        changed = diffs[id(side)].nodes if of_nodes else diffs[id(side)].relationships
+        parts = [changed.labels.get(rule.label), *map(changed.properties.get, rule.properties)]
+        ids = distinct(np.concatenate([changed.created, *(p for p in parts if p is not None)]))
+        ids = ids[merged.members(rule, ids)]
+        for page in pages(ids) if rule.kind != UNIQUE else ():
+            planned.check()
+            for each in page[_invalid_rows(rule, merged.values_of(rule, page))].tolist():
+                if planned.visible.admits([each], rule.properties, of_nodes):
+                    yield Conflict(Reason.CONSTRAINT, of_nodes, each, rule.name, rule=rule)
+        if rule.indexed:
+            yield from _shared_keys(planned, rule, side, merged, ids)
+
+
+def _invalid_rows(rule: ConstraintInfo, columns: list[Vector]) -> list[int] | IntArray:
+    """The rows that lack a required property, or have one of another type."""
+    if rule.kind != TYPE:
+        return np.flatnonzero(np.logical_or.reduce([column.null_mask() for column in columns]))
+    (column,) = columns
+    first = first_of_other_type(rule.type, column)
+    rows = () if first is None else range(first, len(column))
+    return [row for row in rows if first_of_other_type(rule.type, column.slice(row, row + 1)) == 0]
+
+
+def _shared_keys(
+    planned: Merge, rule: ConstraintInfo, side: Root, merged: Root, changed: IntArray
+) -> Iterator[Conflict]:
+    """Yield the conflicts of a uniqueness constraint. Only ``changed`` differ from ``side``."""
+    index, of_nodes = side.schema.indexes[rule.name], rule.entity == NODE
+
+    def keys_in(root: Root, ids: IntArray) -> Iterator[tuple[int, Any]]:
+        for page in pages(ids[root.members(rule, ids)]):
+            planned.check()
+            pairs = zip(page.tolist(), index.keys(root.values_of(rule, page)), strict=True)
+            yield from (pair for pair in pairs if complete(pair[1]))
+
+    held = (
+        side.index_lookup_rows(index.info, merged.values_of(rule, p))[1] for p in pages(changed)
+    )
+    holders: dict[Any, list[int]] = {}
+    for holder, key in keys_in(merged, distinct(np.concatenate([changed, *held]))):
+        holders.setdefault(key, []).append(holder)
+    groups = {key: group for key, group in holders.items() if len(group) > 1}
+    ids = np.array([each for group in groups.values() for each in group], dtype=np.int64)
+    in_parent, in_branch = (dict(keys_in(root, ids)) for root in planned.sides[1:])
+    for key, group in groups.items():
+        if not planned.visible.admits(group, rule.properties, of_nodes):
+            continue
+        ours, theirs = ([e for e in group if keys.get(e) == key] for keys in (in_parent, in_branch))
+        is_duplicate = len(ours) == len(theirs) == 1 and sorted(ours + theirs) == group
+        reason, other = Reason.DUPLICATE if is_duplicate else Reason.CONSTRAINT, (ours or group)[0]
+        for each in group:
+            if each != other:
+                yield Conflict(reason, of_nodes, each, rule.name, other, rule)
+
+
+class _Resolution:
+    """Builds the write set that resolves duplicates in ``merged``, one for each entity at most."""
+
+    def __init__(self, planned: Merge, winner: Winner, merged: Root) -> None:
+        self._planned, self._winner, self._merged = planned, winner, merged
+        self._values: dict[tuple[bool, str], dict[int, Any]] = {}
+        self._labels: dict[tuple[bool, str], list[int]] = {}  # True: to add
+        self._folded: dict[int, int] = {}  # each node that goes, and the one that stands for it
+        self._deleted: list[int] = []  # relationships
+
+    def of(self, conflicts: list[Conflict]) -> WriteSet:
+        duplicates = [each for each in conflicts if each.reason is Reason.DUPLICATE]
+        # Relationships come first, since those of a folded node get new ids.
+        of_nodes, taken = all(each.of_nodes for each in duplicates), set[int]()
+        for _, is_node, theirs, _, ours, rule in duplicates:
+            assert ours is not None and theirs is not None and isinstance(rule, ConstraintInfo)
+            if is_node is of_nodes and taken.isdisjoint((ours, theirs)):
+                self._planned.check()
+                taken.update((ours, theirs))
+                self._resolve(rule, ours, theirs)
+        return self._write_set()
+
+    def _resolve(self, rule: ConstraintInfo, ours: int, theirs: int) -> None:
+        (_, parent, branch), of_nodes = self._planned.sides, rule.entity == NODE
+        parent_wins = self._winner.side is Side.PARENT
+        side, winner, loser = (parent, ours, theirs) if parent_wins else (branch, theirs, ours)
+        if side.is_member(rule, loser):
+            held = (side.node_properties if of_nodes else side.relationship_properties)(loser)
+            for key in rule.properties:
+                self._values.setdefault((of_nodes, key), {})[loser] = held.get(key)
+        elif not of_nodes:
+            self._deleted.append(loser)
+        elif side.has_node(loser):
+            self._labels.setdefault((False, rule.label), []).append(loser)
+        elif parent.has_node(winner):
+            self._fold(loser, winner, overwrites=False)
+        else:  # the parent's clients know its id
+            self._fold(winner, loser, overwrites=True)
+
+    def _fold(self, source: int, target: int, *, overwrites: bool) -> None:
+        going, staying = self._merged.node(source), self._merged.node(target)
+        if not self._planned.visible.admits([source, target], going.properties, True):
+            return
+        self._folded[source] = target
+        for key, value in going.properties.items():
+            if overwrites or key not in staying.properties:
+                self._values.setdefault((True, key), {})[target] = value
+        for label in going.labels:
+            self._labels.setdefault((True, label), []).append(target)
+
+    def _write_set(self) -> WriteSet:
+        data, merged = WriteSet(), self._merged
+        for (of_nodes, key), given in self._values.items():
+            put = data.set_node_property if of_nodes else data.set_relationship_property
+            put(np.array(list(given)), key, Vector.objects(list(given.values())))
+        for (adds, label), nodes in self._labels.items():
+            (data.add_label if adds else data.remove_label)(np.array(nodes), label)
+        if self._deleted:
+            data.delete_relationships(np.array(sorted(self._deleted)))
+        if self._folded:
+            sources, targets = map(np.array, zip(*sorted(self._folded.items()), strict=True))
+            for ids in pages(distinct(merged.expand(sources, "both")[1])):
+                starts, ends = (each.copy() for each in merged.relationship_ends(ids))
+                for nodes_at in (starts, ends):
+                    moved = among(nodes_at, sources)
+                    nodes_at[moved] = targets[np.searchsorted(sources, nodes_at[moved])]
+                copy_relationships(data, merged, ids, (starts, ends), self._winner.ids)
+                data.delete_relationships(ids)
+            data.delete_nodes(sources)
+        return data

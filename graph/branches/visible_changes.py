@@ -1,0 +1,65 @@
+"""The part of a branch's changes that one user sees.
+
+A merge compares values, so its outcome could confirm a guess at a hidden one. Therefore only
+visible changes are compared with the parent, and a user cannot merge a branch that has others.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Iterable
+
+import numpy as np
+
+from rayft.graph.branches.conflicts import Sides
+from rayft.graph.branches.diff import EntityDiff, Rule, alive
+from rayft.graph.privileges import Restrictions
+from rayft.graph.restricted.rules import read_rules
+from rayft.graph.restricted.view import restricted
+from rayft.graph.restricted.visibility import Visibility
+from rayft.graph.values.vector import BoolArray, IntArray
+
+__all__ = ["VisibleChanges"]
+
+
+class VisibleChanges:
+    """Filters what a merge looks at. ``has_hidden`` says that something was left out."""
+
+    def __init__(self, sides: Sides, restrictions: Restrictions | None) -> None:
+        self.views = Sides(*(restricted(root, restrictions, writes=False) for root in sides))
+        self.has_hidden = False
+        self._sides: list[Visibility] = []
+        if restrictions is not None and restrictions.hides:
+            self._sides = [Visibility(root, read_rules(restrictions)) for root in sides]
+
+    def of(self, changed: EntityDiff, of_nodes: bool) -> EntityDiff:
+        """The changes whose entities and properties are hidden on none of the three sides."""
+        if not self._sides:
+            return changed
+
+        def kept(ids: IntArray, *keys: str) -> IntArray:
+            return ids[self._mask(ids, keys, of_nodes)]
+
+        return EntityDiff(
+            kept(changed.created),
+            kept(changed.deleted),
+            {key: kept(ids, key) for key, ids in changed.properties.items()},
+            {label: kept(ids) for label, ids in changed.labels.items()},
+        )
+
+    def admits(self, ids: list[int], keys: Iterable[str], of_nodes: bool) -> bool:
+        """Whether the user sees these entities, and these properties of each."""
+        return not self._sides or bool(self._mask(np.array(ids), tuple(keys), of_nodes).all())
+
+    def admits_rules(self, *rules: Rule | None) -> bool:
+        """Whether the user is told of these indexes and constraints."""
+        shown = all(side.rules.lists(rule) for side in self._sides[:1] for rule in rules if rule)
+        self.has_hidden |= not shown
+        return shown
+
+    def _mask(self, ids: IntArray, keys: tuple[str, ...], of_nodes: bool) -> BoolArray:
+        mask = np.ones(len(ids), dtype=np.bool_)
+        for side in self._sides:
+            exists = alive(side.root, ids, of_nodes)
+            mask[exists] &= side.values(ids[exists], keys, of_nodes)
+        self.has_hidden |= not mask.all()
+        return mask
