@@ -35,10 +35,10 @@ class Limits:
     queue_bytes_max: int
 
 
-# HELLO and LOGON: a user agent, a routing context, a token. 8 KiB takes a JSON web token of the
-# usual size; HELLO nests three deep (message, extra, routing or bolt_agent).
+# HELLO and LOGON: a user agent, a routing context, a token. 32 KiB takes a JSON web token with
+# 600 groups in Entra's form. HELLO nests three deep (message, extra, routing or bolt_agent).
 UNAUTHENTICATED = Limits(
-    message_bytes_max=8 * 1024, depth_max=4, elements_max=64, queue_bytes_max=64 * 1024
+    message_bytes_max=32 * 1024, depth_max=4, elements_max=64, queue_bytes_max=64 * 1024
 )
 
 # 16 MiB is a batch of 50,000 rows of ten small properties. 2 Mi elements is more than 16 MiB of

@@ -141,6 +141,27 @@ def test_tokens_and_impersonation_over_http(cluster: Cluster, issuer: Issuer) ->
     assert post(issuer.token(exp=1), who) == (401, "TokenExpired")
 
 
+def test_an_http_transaction_goes_on_with_a_renewed_token(cluster: Cluster, issuer: Issuer) -> None:
+    groups = ["guest", *(f"{number:036}" for number in range(200))]
+
+    def ask(path: str, body: bytes | None = b"{}", **claims: Any) -> tuple[int, bytes]:
+        token = issuer.token(**{"groups": groups, **claims})
+        headers = {"Authorization": f"Bearer {token}", "Content-Type": "application/json"}
+        request = urllib.request.Request(f"http://{cluster.address(2)}{path}", body, headers)
+        try:
+            with urllib.request.urlopen(request, timeout=60) as answer:
+                return answer.status, answer.read()
+        except urllib.error.HTTPError as error:
+            return error.code, error.read()
+
+    begin, statement = "/db/neo4j/query/v2/tx", b'{"statement": "RETURN 1"}'
+    path = f"{begin}/{json.loads(ask(begin, statement)[1])['transaction']['id']}"
+    assert ask(path, statement, jti="second")[0] == 202
+    assert ask(path, sub="lee")[0] == ask(path, groups=[])[0] == 404
+    assert ask(f"{path}/commit", jti="third")[0] == 202
+    assert ask("/metrics", None)[0] == 200
+
+
 @pytest.mark.slow
 def test_a_lost_password_and_a_restart(cluster: Cluster) -> None:
     """As docs/guides/users.md says: without the flag whoever is on the host is an administrator."""

@@ -18,6 +18,7 @@ import re
 from collections.abc import Callable, Sequence
 from typing import Any, cast
 
+from websockets import http11
 from websockets.exceptions import InvalidMessage
 from websockets.frames import Frame, Opcode
 from websockets.http11 import Request
@@ -36,6 +37,10 @@ _NOT_HTTP = (
     b"HTTP/1.1 400 Bad Request\r\nConnection: close\r\nContent-Type: text/plain\r\n\r\n"
     b"This is the port of a database (Bolt). It takes WebSockets, and GET without a body.\n"
 )
+
+# The library reads no header of more than 8 KiB, which a token for /metrics may have. It has no
+# such setting for one connection.
+http11.MAX_LINE_LENGTH = max(http11.MAX_LINE_LENGTH, limits.HTTP_REQUEST_BYTES_MAX)
 
 _log = logging.getLogger("websockets.server")
 _log.setLevel(logging.ERROR)  # it would tell of every connection

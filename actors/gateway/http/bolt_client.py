@@ -13,6 +13,8 @@ from collections.abc import AsyncIterator, Mapping
 from typing import Any, Final
 
 from rayft.actors import limits
+from rayft.actors.gateway.cluster.client import Login
+from rayft.actors.gateway.connections.bolt_protocol import BoltProtocol
 from rayft.bolt.framing import Deframer
 from rayft.bolt.handshake import MAGIC
 from rayft.bolt.limits import RESULTS
@@ -50,7 +52,7 @@ class BoltClient(asyncio.Transport):
     ``ends`` has the addresses of both ends of the client's connection.
     """
 
-    def __init__(self, session: asyncio.Protocol, ends: Mapping[str, Any]) -> None:
+    def __init__(self, session: BoltProtocol, ends: Mapping[str, Any]) -> None:
         super().__init__()
         self._session = session
         self._extra_info = {**ends, "connector": "http"}
@@ -63,6 +65,10 @@ class BoltClient(asyncio.Transport):
         self.summary: dict[str, Any] = {}  # what the end of the last result said
         session.connection_made(self)
         session.data_received(_HANDSHAKE)
+
+    @property
+    def login(self) -> Login:
+        return self._session.session.client.login
 
     # ----------------------------------------------------------------- requests
 

@@ -1,14 +1,12 @@
 """Explicit transactions of the Query API, between the requests that use them.
 
-A transaction is found by its id, which cannot be guessed, and by the credentials that began it. One
+A transaction is found by its id, which cannot be guessed, and by the user who began it. One
 request at a time may use it. It is rolled back when no request has come for a while, as Neo4j does.
 """
 
 from __future__ import annotations
 
 import asyncio
-import hashlib
-import hmac
 import secrets
 from dataclasses import dataclass
 from datetime import UTC, datetime, timedelta
@@ -17,6 +15,7 @@ from rayft.actors import limits
 from rayft.actors.databases.directory import DEFAULT_ALIAS, DEFAULT_DATABASE
 from rayft.actors.gateway.http.bolt_client import BoltClient
 from rayft.actors.gateway.http.exchange import Refused
+from rayft.actors.rpc.requests import TokenUser
 from rayft.bolt import status as codes
 
 __all__ = ["OpenTransaction", "OpenTransactions"]
@@ -28,7 +27,6 @@ class OpenTransaction:
 
     id: str
     client: BoltClient
-    credentials: bytes
     database: str  # as the path that began it has the name
     timer: asyncio.TimerHandle | None = None  # none while a request uses it
 
@@ -42,10 +40,9 @@ class OpenTransactions:
     """The open transactions of a gateway's Query API. It belongs to the event loop."""
 
     def __init__(self) -> None:
-        self._key = secrets.token_bytes(32)
         self._open: dict[str, OpenTransaction] = {}
 
-    def add(self, client: BoltClient, authorization: str, database: str) -> OpenTransaction:
+    def add(self, client: BoltClient, database: str) -> OpenTransaction:
         """Register a transaction that is about to begin. Raises ``Refused`` at the limit."""
         if len(self._open) >= limits.HTTP_TRANSACTIONS_MAX:
             raise Refused(
@@ -54,24 +51,20 @@ class OpenTransactions:
                 f"{len(self._open)} transactions of the Query API are open at this server already. "
                 "Nothing was done. Commit or roll back others, or try again.",
             )
-        opened = OpenTransaction(
-            secrets.token_hex(8), client, self._digest(authorization), database
-        )
+        opened = OpenTransaction(secrets.token_hex(8), client, database)
         self._open[opened.id] = opened
         return opened
 
-    def take(self, transaction_id: str, authorization: str, database: str) -> OpenTransaction:
+    def take(self, transaction_id: str, asker: BoltClient, database: str) -> OpenTransaction:
         """Reserve a transaction for a request. Raises ``Refused`` if it is unknown or in use."""
         opened = self._open.get(transaction_id)
-        if opened is None or not hmac.compare_digest(
-            opened.credentials, self._digest(authorization)
-        ):
+        if opened is None or _user_of(opened.client) != _user_of(asker):
             raise Refused(
                 404,
                 codes.REQUEST_INVALID,
                 f'Transaction with Id: "{transaction_id:.40}" was not found. It has ended, was not '
                 "used for too long and was rolled back, or was begun at another server: send all "
-                "requests of a transaction to the same one.",
+                "requests of a transaction to the same one, as the same user with the same roles.",
             )
         if _plain(database) != _plain(opened.database):
             raise Refused(
@@ -102,8 +95,10 @@ class OpenTransactions:
         self._open.pop(opened.id, None)
         opened.client.close()
 
-    def _digest(self, authorization: str) -> bytes:
-        return hashlib.blake2b(authorization.encode(), key=self._key).digest()
+
+def _user_of(client: BoltClient) -> tuple[int, TokenUser | None]:
+    """Who has logged on. A renewed token gives the same, unless it has other roles."""
+    return client.login.number, client.login.token_user
 
 
 def _plain(database: str) -> str:

@@ -1,8 +1,8 @@
 """Neo4j's Query API: Cypher by ``POST /db/{name}/query/v2``, for programs without a driver.
 
 Each request is a Bolt client of its own (``bolt_client.py``) for as long as it takes. An explicit
-transaction keeps its client until it ends, and each request to it must come with the credentials
-that began it. Whoever may not log on hears of nothing else, and his body is not looked at.
+transaction keeps its client until it ends, and each request to it must come from the user
+who began it. Whoever may not log on hears of nothing else, and his body is not looked at.
 
 Browsers let any page send requests to any address. So a page may only ask if it comes from here
 (``origins.py``), the body must say that it is JSON, and no answer allows other sites to read it.
@@ -21,6 +21,7 @@ from typing import Any
 from urllib.parse import unquote
 
 from rayft.actors.gateway.connections.admission import Visitor
+from rayft.actors.gateway.connections.bolt_protocol import BoltProtocol
 from rayft.actors.gateway.http.answers import (
     PLAIN_JSON,
     Document,
@@ -51,9 +52,7 @@ class QueryApi:
     ask.
     """
 
-    def __init__(
-        self, new_session: Callable[[Visitor], asyncio.Protocol], origins: Origins
-    ) -> None:
+    def __init__(self, new_session: Callable[[Visitor], BoltProtocol], origins: Origins) -> None:
         self._new_session = new_session
         self._origins = origins
         self._transactions = OpenTransactions()
@@ -99,14 +98,11 @@ class QueryApi:
         A failure also ends the transaction. Without an id, a transaction is begun on ``client``.
         Returns whether ``client`` is still needed.
         """
-        authorization, database = (
-            answer.exchange.header("Authorization"),
-            answer.query.transaction["db"],
-        )
+        database = answer.query.transaction["db"]
         if transaction_id is None:
-            opened = self._transactions.add(client, authorization, database)
+            opened = self._transactions.add(client, database)
         else:
-            opened = self._transactions.take(transaction_id, authorization, database)
+            opened = self._transactions.take(transaction_id, client, database)
         try:
             if transaction_id is None:
                 await client.begin(answer.query.transaction)

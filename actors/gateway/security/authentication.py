@@ -126,7 +126,9 @@ class Authenticator:
         if settings.oidc is not None:
             from rayft.actors.gateway.security import tokens  # only then is PyJWT loaded
 
-            self._tokens = tokens.TokenVerifier(OidcSettings(**settings.oidc), self._view.clock)
+            self._tokens = tokens.TokenVerifier(
+                OidcSettings(**settings.oidc), self._view.clock, self._role_names
+            )
 
     async def log_on(self, token: Mapping[str, Any], host: str) -> Login:
         """Check the token of a client at ``host``, and return its login.
@@ -238,6 +240,13 @@ class Authenticator:
     async def _ask(self, server: int, name: str) -> _Identity | None:
         try:
             return _identity(await self._caller.ask(server, Identify(name=name, read_only=True)))
+        except (ServerLost, TimeoutError, GraphError):
+            return None
+
+    async def _role_names(self) -> set[str] | None:
+        try:
+            request = ShowUsers(wanted="roles", read_only=True)
+            return set((await self._caller.ask(self._view.home, request))["roles"])
         except (ServerLost, TimeoutError, GraphError):
             return None
 

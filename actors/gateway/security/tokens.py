@@ -10,7 +10,7 @@ from __future__ import annotations
 import asyncio
 import math
 import time
-from collections.abc import Callable, Iterable, Mapping
+from collections.abc import Awaitable, Callable, Collection, Iterable, Mapping
 from typing import Any, Final
 
 import jwt
@@ -36,12 +36,24 @@ ALGORITHMS: Final = (
 NAME_CHARS_MAX: Final = 256
 # By so much the issuer's clock may be ahead, for the claim ``nbf``.
 SKEW_SECONDS: Final = 60
+# So many groups are remembered, in order to log only once that one has no role.
+_SEEN_GROUPS_MAX: Final = 10_000
 
 
 class TokenVerifier:
-    """Verifies the tokens of one issuer. It belongs to the event loop; ``clock`` is the view's."""
+    """Verifies the tokens of one issuer. It belongs to the event loop; ``clock`` is the view's.
 
-    def __init__(self, settings: OidcSettings, clock: Callable[[], float]) -> None:
+    ``role_names`` gives the names of the cluster's roles, or None if no server answers.
+    """
+
+    def __init__(
+        self,
+        settings: OidcSettings,
+        clock: Callable[[], float],
+        role_names: Callable[[], Awaitable[Collection[str] | None]] | None = None,
+    ) -> None:
+        self._role_names = role_names
+        self._seen_groups: set[int] = set()  # their hashes, since a name may be long
         self._settings = settings
         self._clock = clock
         self._keys = IssuerKeys(settings, clock)
@@ -69,8 +81,11 @@ class TokenVerifier:
         seconds_left = expiry - time.time()
         if seconds_left <= 0:
             raise RequestFailed(codes.TOKEN_EXPIRED, "The token has expired. Fetch a new one.")
-        user = TokenUser(name, self._roles(_claim(claims, self._settings.groups_claim)))
-        return Login(NOBODY, name, token_user=user, expires=self._clock() + seconds_left)
+        expires = self._clock() + seconds_left
+        roles = {group: self._roles(group) for group in self._groups(name, claims)}
+        await self._log_groups_without_roles(name, roles)
+        user = TokenUser(name, tuple(sorted(set[str]().union(*roles.values()))))
+        return Login(NOBODY, name, token_user=user, expires=expires)
 
     def _header(self, token: Any) -> Mapping[str, Any]:
         """A token's header. This refuses what no key could make valid, before any is fetched."""
@@ -116,12 +131,32 @@ class TokenVerifier:
                 raise _refused(str(error).rstrip(".")) from None
         return None
 
-    def _roles(self, claim: Any) -> tuple[str, ...]:
-        """The roles for the groups in a claim, which is a list or one name."""
-        groups = [g for g in (claim if isinstance(claim, list) else [claim]) if isinstance(g, str)]
+    def _groups(self, user: str, claims: Mapping[str, Any]) -> list[str]:
+        """The groups in a token, whose claim is a list or one name."""
+        claim = _claim(claims, self._settings.groups_claim)
+        if claim is None:  # Entra leaves it out for a user who is in more than 200 groups
+            log.warning("a token has no groups", user=user, claim=self._settings.groups_claim)
+        return [g for g in (claim if isinstance(claim, list) else [claim]) if isinstance(g, str)]
+
+    def _roles(self, group: str) -> set[str]:
+        """The roles for a group. A mapping may leave out the slash that begins Keycloak's paths."""
         mapping = self._settings.group_to_role
-        roles = {role for g in groups for role in mapping.get(g, ())} if mapping else set(groups)
-        return tuple(sorted(role for role in roles - {PUBLIC} if not name_problem(role)))
+        mapped = mapping.get(group if group in mapping else group.removeprefix("/"), ())
+        return {role for role in (mapped if mapping else (group,)) if not name_problem(role)} - {
+            PUBLIC
+        }
+
+    async def _log_groups_without_roles(self, user: str, roles: Mapping[str, set[str]]) -> None:
+        """Log the groups that are new here, and map to no role or to one that does not exist."""
+        new = [group for group in roles if hash(group) not in self._seen_groups]
+        if not new:
+            return
+        if len(self._seen_groups) >= _SEEN_GROUPS_MAX:
+            self._seen_groups.clear()
+        self._seen_groups.update(map(hash, new))
+        known = await self._role_names() if self._role_names else None
+        if unmapped := [g for g in new if not roles[g] or (known and roles[g].difference(known))]:
+            log.warning("groups of a token map to no role", user=user, groups=sorted(unmapped))
 
 
 def _claim(claims: Mapping[str, Any], name: str) -> Any:

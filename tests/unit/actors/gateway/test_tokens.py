@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import asyncio
 import time
+import uuid
 from collections.abc import Iterator
 from dataclasses import asdict, replace
 from typing import Any
@@ -14,6 +15,7 @@ import pytest
 from bolt_cluster import BoltCluster
 from neo4j.auth_management import AuthManagers, ExpiringAuth
 from neo4j.exceptions import AuthError, Forbidden, TokenExpired
+from structlog.testing import capture_logs
 from token_issuer import AUDIENCE, Issuer
 
 import rayft
@@ -266,3 +268,44 @@ def test_clients_fetch_a_new_token_when_theirs_expires(
         assert values(managed, "RETURN 1") == [[1]]
         assert handle.query("RETURN 1 AS x").single()["x"] == 1
         assert len(issued) == 5
+
+
+def test_a_token_may_have_as_many_groups_as_entra_sends(
+    cluster: BoltCluster, issuer: Issuer
+) -> None:
+    token = issuer.token(groups=["reader", *(str(uuid.UUID(int=n)) for n in range(200))])
+    with cluster.driver(auth=neo4j.bearer_auth(token)) as driver:
+        assert values(driver, "RETURN 1") == [[1]]
+
+
+def test_a_top_level_path_of_keycloak_is_mapped_by_its_name(issuer: Issuer) -> None:
+    verifier = Verifier(issuer, group_to_role={"analysts": ["reader"], "ops": ["admin"]})
+    token = issuer.token(groups=["/analysts", "/guests/ops"])
+    assert verifier.user(token) == ("kay", ("reader",))
+    assert Verifier(issuer).user(issuer.token(groups=["/admin"])) == ("kay", ())
+
+
+def test_groups_without_a_role_are_logged_once(cluster: BoltCluster, issuer: Issuer) -> None:
+    auth = neo4j.bearer_auth(issuer.token(groups=["reader", "raeder", "/a path"]))
+    with capture_logs() as logged:
+        for _ in range(2):
+            with cluster.driver(auth=auth) as driver:
+                driver.verify_connectivity()
+    assert [line["groups"] for line in logged if "groups" in line] == [["/a path", "raeder"]]
+
+
+def test_renaming_a_role_lifts_no_denial_of_a_token(cluster: BoltCluster, issuer: Issuer) -> None:
+    auth = neo4j.bearer_auth(issuer.token(groups=["reader", "interns"]))
+    with cluster.driver(auth=auth) as kay, cluster.driver(auth=ADMIN) as ada:
+        values(ada, "CREATE (:Staff {pay: 1})")
+        values(ada, "CREATE ROLE interns AS COPY OF editor")
+        for statement in (
+            "DENY READ {pay} ON GRAPH * TO interns",
+            "RENAME ROLE interns TO trainees",
+            "RENAME ROLE trainees TO juniors",
+            "CREATE ROLE interns",
+        ):
+            values(ada, statement)
+            assert values(kay, "MATCH (s:Staff) RETURN s.pay") == [[None]], statement
+        with pytest.raises(Forbidden):
+            values(kay, "CREATE ()")
