@@ -90,7 +90,7 @@ WAITING_WRITES_BYTES_MAX = 256 * 2**20
 # Requests executed in one batch: bounds the time between two looks at the queue.
 WRITE_BATCH_MAX = 512
 # Processor time after which a write is taken off the head, and runs beside the others
-# (``execution/long_writes.py``). So much is lost, once for each plan.
+# (``state_machine/commit/long_writes.py``). So much is lost, once for each plan.
 TRIAL_SECONDS = 0.015
 # The same for a run that many writes share, and by the clock for a write that mostly waits.
 SHARED_TRIAL_SECONDS = 0.1
@@ -103,7 +103,7 @@ LONG_WRITES_MAX = 16
 # Of other writes so much is kept for a long one to catch up with. Beyond it, the long one is
 # applied to the head in the end, while other writes wait.
 MISSED_BYTES_MAX = 64 * 2**20
-# A long write of more than two parts is staged while others write (``state_machine/staging.py``).
+# A long write of more than two parts is staged while others write (``commit/staging.py``).
 STAGED_PART_BYTES = 2**20
 # Others count as writing for so long after their last write.
 OTHER_WRITES_SECONDS = 2.0
@@ -113,7 +113,7 @@ APPENDS_IN_FLIGHT_MAX = 4
 UNCOMMITTED_BYTES_MAX = 256 * 2**20
 # What a single transaction may write: it must find room beside others' that are under way.
 TRANSACTION_BYTES_MAX = 192 * 2**20
-# Queries and parameters that a serializable transaction keeps, to run them again at COMMIT.
+# Queries and parameters that a transaction keeps, to run them again on a newer state.
 RECORDING_BYTES_MAX = 64 * 2**20
 # Open cursors and explicit transactions of one server; each holds a root of the graph.
 CURSORS_MAX = 10_000
@@ -167,10 +167,13 @@ ALGORITHM_TASKS_MAX = 2
 # Looks at a node or relationship up to which an algorithm runs in the server's own process: some
 # 10 ms, which is also what a task costs.
 ALGORITHM_STEPS_HERE = 10_000_000
-# How long the first statement of a transaction waits for one other that has written the same. Then
-# it runs all the same, and its COMMIT may fail. One thread may have begun both: it would wait for
-# itself.
-LOCK_SECONDS_MAX = 3.0
+# A transaction loses its locks when it has been idle for so long while another one waits for them.
+# One thread may have begun both, and would wait for itself.
+LOCK_IDLE_SECONDS_MAX = 3.0
+# A busy one loses them when it has kept others waiting for so long.
+LOCK_SECONDS_MAX = 30.0
+# While so many wait for the locks of a database, further autocommit writes do not wait.
+LOCK_WAITERS_MAX = 1_000
 # Ids touched by recent writes, kept to find conflicts of open explicit transactions. Those of the
 # largest write are kept besides.
 TOUCHED_IDS_MAX = 2_000_000

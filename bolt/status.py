@@ -37,6 +37,7 @@ __all__ = [
     "DATABASE_LIMIT_REACHED",
     "DATABASE_NOT_FOUND",
     "DATABASE_UNAVAILABLE",
+    "DEADLOCK_DETECTED",
     "EXISTING_ALIAS",
     "EXISTING_DATABASE",
     "FORBIDDEN",
@@ -105,6 +106,7 @@ TRANSACTION_TERMINATED = "Neo.ClientError.Transaction.Terminated"
 TRANSACTION_TIMED_OUT = "Neo.ClientError.Transaction.TransactionTimedOut"
 TRANSACTION_TIMED_OUT_BY_CLIENT = TRANSACTION_TIMED_OUT + "ClientConfiguration"
 UNSUPPORTED_COMMAND = "Neo.ClientError.Statement.UnsupportedAdministrationCommand"
+DEADLOCK_DETECTED = "Neo.TransientError.Transaction.DeadlockDetected"
 OUTDATED = "Neo.TransientError.Transaction.Outdated"
 COMMIT_OUTCOME_UNKNOWN = "Neo.DatabaseError.Transaction.TransactionCommitFailed"
 
@@ -192,6 +194,7 @@ GQL_STATUSES: dict[str, tuple[str, str]] = {
         "invalid combination of statement types",
     ),
     _DATABASE + "Transaction.TransactionStartFailed": ("25N17", "implicit transaction required"),
+    DEADLOCK_DETECTED: ("50N05", "deadlock detected"),
     OUTDATED: ("25N11", "conflicting transaction state"),
     _CLIENT + "Transaction.TransactionAccessedConcurrently": (
         "25N11",

@@ -166,14 +166,21 @@ class Transaction:
         self.base, self._pending, self._overlay = root, None, None
 
     def run_small(
-        self, prepared: Prepared, parameters: Mapping[str, Any] | None = None
+        self,
+        prepared: Prepared,
+        parameters: Mapping[str, Any] | None = None,
+        *,
+        may_wait: bool = False,
     ) -> Result | None:
         """Run a statement by its generated function, within milliseconds; its rows are ``held``.
 
         Returns None, with nothing done, if the statement is not known to be small, turns out large,
-        or fails. ``run`` then runs it, or reports the error.
+        or fails. ``run`` then runs it, or reports the error. With ``may_wait``, it may call users'
+        functions, but is not tried again if it has just been declined.
         """
-        return self._generated(prepared, parameters or {}, may_wait=False)
+        if may_wait and self._declined is prepared:
+            return None
+        return self._generated(prepared, parameters or {}, may_wait=may_wait)
 
     def run(
         self,

@@ -5,23 +5,26 @@ from __future__ import annotations
 import threading
 from collections.abc import Callable
 from enum import Enum
+from math import inf
 from typing import Any, TypeVar
 
 from msgspec import Struct, field
 
 from rayft.actors.databases.positions import Position
 from rayft.actors.execution.database import Database, View
+from rayft.actors.execution.isolation.recording import Recording
 from rayft.actors.execution.needs import Demand
 from rayft.actors.execution.reader_pool import checkpoint
-from rayft.actors.execution.recording import Recording
 from rayft.actors.rpc.replies import Reply, Status
 from rayft.actors.rpc.requests import Request, Statement
+from rayft.actors.statements.transaction_rows import transaction_name
 from rayft.graph.engine import Prepared, Result, Transaction
 from rayft.graph.errors import GraphError
 from rayft.graph.storage.store import Root
+from rayft.graph.storage.writes.conflict_keys import ConflictKeys
 from rayft.graph.values.temporal.values import Moment
 
-__all__ = ["UNBOUND", "OpenTransaction", "RequestContext", "Stage"]
+__all__ = ["UNBOUND", "OpenTransaction", "RequestContext", "Stage", "Unanswered"]
 
 Kind = TypeVar("Kind", bound=Request)
 UNBOUND = -1
@@ -58,9 +61,11 @@ class OpenTransaction(Struct, eq=False):
     position: Position | None = None  # if it reads the past
     present: Root | None = None  # then, the graph as it was when the transaction began
     work: Transaction | None = None  # runs its statements, and holds their writes
-    recording: Recording | None = None  # if it is serializable
+    recording: Recording | None = None  # if it may write
     statements: int = 0  # how many were answered
-    locked_steps: int = 0  # how many steps of the write set are covered by locks
+    has_locks: bool = False  # it may hold some, or wait for some
+    has_outside_effects: bool = False  # it has read a file, or called a user's function
+    commit_refreshes: int = 0  # how often its COMMIT has met a conflict
     unwritten: bool = False  # its gateway was told that there is nothing to commit
     # The rights used so far, which COMMIT checks again.
     rights: set[Demand] = field(default_factory=set)
@@ -71,7 +76,16 @@ class OpenTransaction(Struct, eq=False):
     began: Moment | None = None  # its time of day, once it has started on a view
     # Is called when it is aborted or closed, while a reader has a part in it (``readers/``).
     on_end: Callable[[OpenTransaction], None] | None = None
-    mutex: threading.Lock = field(default_factory=threading.Lock)  # held while a statement runs
+    mutex: threading.RLock = field(default_factory=threading.RLock)  # held while a statement runs
+
+    @property
+    def name(self) -> str:
+        """The transaction id that clients see."""
+        return transaction_name(self.gateway, self.request.id)
+
+    @property
+    def idle_since(self) -> float:
+        return self.used_at if self.running is None else inf
 
     @property
     def database_name(self) -> str:
@@ -100,6 +114,17 @@ class OpenTransaction(Struct, eq=False):
             raise self.aborted()
 
 
+class Unanswered(Struct):
+    """A statement that has written, and is answered once it has its locks (``refreshing.py``)."""
+
+    result: Result | None  # None for a COMMIT
+    entities: ConflictKeys
+    unique: ConflictKeys
+    must_move: bool = False  # to the newest state, whatever the keys say
+    is_locked: bool = False  # or it will be when it is resumed
+    has_waited: bool = False  # for writes that were not committed yet
+
+
 class RequestContext(Struct, eq=False):
     """A request with its gateway, its database and its deadline.
 
@@ -125,6 +150,8 @@ class RequestContext(Struct, eq=False):
     # None if the database is final, or the request names none.
     bound_in: int | None = None
     position: Position | None = None  # if the request names a state of its database's past
+    unanswered: Unanswered | None = None
+    moves: int = 0  # of its transaction to newer states, since it has last waited for a lock
     run_seconds: float = 0.0  # in the engine; the rest of a request's time is waiting
 
     def request_as(self, kind: type[Kind]) -> Kind:

@@ -34,8 +34,8 @@ from rayft.actors.databases.directory import (
     DirectoryChange,
     not_found,
 )
-from rayft.actors.execution.conflicts import ConflictLog
-from rayft.actors.execution.write_locks import WriteLocks
+from rayft.actors.execution.isolation.conflicts import ConflictLog
+from rayft.actors.execution.isolation.locks import WriteLocks
 from rayft.actors.past.pasts import Pasts
 from rayft.actors.storage.roots import ChangedRoots, Roots, StoredRoot, StoredRoots, opened
 from rayft.bolt import status as codes
@@ -93,7 +93,7 @@ class Database:
     """A server's graph with its head, committed view, locks and conflict log.
 
     Only the state machine's thread changes it. Other threads use ``record``, ``leader_view``,
-    ``engine`` and ``locks``, and look up ``conflicts``.
+    ``engine`` and ``locks``, and look up ``conflicts`` and ``unique_keys``.
     """
 
     version = 0  # of the head
@@ -110,6 +110,7 @@ class Database:
     newest_file = inf  # the head reads from no block file with a higher number
     # Only a leader's transactions take locks and conflict. ``lead`` replaces these empty ones.
     conflicts = ConflictLog()
+    unique_keys = ConflictLog()
     locks = WriteLocks()
     _view: Root | None = None
     _term_ids: IdAllocator | None = None  # ``ids``, which branches go on using after ``close``
@@ -183,7 +184,7 @@ class Database:
             return False
         indexes = None if self.parent is None else self.head.schema.indexes
         self.leader_view = self.ids = None
-        self.conflicts = Database.conflicts
+        self.conflicts, self.unique_keys = Database.conflicts, Database.unique_keys
         self.reset(self.record)
         self._indexes = indexes  # no checkpoint has their contents
         return True
@@ -363,7 +364,7 @@ class Database:
         if self.locks is Database.locks:
             self.locks = WriteLocks()
         if self.conflicts is Database.conflicts:
-            self.conflicts = ConflictLog()
+            self.conflicts, self.unique_keys = ConflictLog(), ConflictLog()
         self.version += 1
         self.conflicts.forget(self.version)
         self.ids = ids
@@ -455,6 +456,7 @@ class Databases:
             database.swept_version = database.view_version
             if database.conflicts is not Database.conflicts:
                 database.conflicts.forget(version)
+                database.unique_keys.forget(version)
             if version == database.view_version:
                 del self.unswept[database]
 

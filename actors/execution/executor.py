@@ -5,10 +5,8 @@ state machine's writer. Every statement takes the same way (``_run``): it is tri
 lane, and moves to a reader thread if the engine finds that it is not small. A server that may have
 reader actors offers it to those first (``hand_over``).
 
-The client has seen nothing of a transaction before its first statement is answered. So that
-statement runs on the newest view, and may run again: if another open transaction has written the
-same entities, it waits for that one's locks, and then begins anew. Transactions of one statement,
-which is what drivers mostly send, queue in this way instead of failing at COMMIT.
+A statement that has written is answered when it has the locks on that, and may have to run again on
+a newer view (``isolation/refreshing.py``).
 """
 
 from __future__ import annotations
@@ -24,17 +22,24 @@ from rayft.actors.auth.users import Users
 from rayft.actors.databases.directory import Directory
 from rayft.actors.databases.positions import split_position
 from rayft.actors.errors import NotLeader
-from rayft.actors.execution.context import UNBOUND, OpenTransaction, RequestContext, Stage
+from rayft.actors.execution.context import (
+    UNBOUND,
+    OpenTransaction,
+    RequestContext,
+    Stage,
+    Unanswered,
+)
 from rayft.actors.execution.database import Database, Databases, View
 from rayft.actors.execution.engine_factory import NewEngine, library_engine
 from rayft.actors.execution.failures import failure, for_client, past_is_read_only, rows_lost
+from rayft.actors.execution.isolation.recording import Recording
+from rayft.actors.execution.isolation.refreshing import Next, Refresher
 from rayft.actors.execution.memory_pool import MemoryPool
 from rayft.actors.execution.needs import rights_for
 from rayft.actors.execution.open_transactions import OpenTransactions
 from rayft.actors.execution.projections import caller_of, check_catalog_access
 from rayft.actors.execution.query_log import QueryLog
 from rayft.actors.execution.query_settings import DEFAULT_QUERIES, QuerySettings
-from rayft.actors.execution.recording import Recording
 from rayft.actors.execution.results import Cursor, ReaderCursor
 from rayft.actors.execution.rights import Guard
 from rayft.actors.execution.runtime import Runtime, Task
@@ -61,10 +66,8 @@ from rayft.graph.cypher.syntax import Mode
 from rayft.graph.engine import BatchOutcome, Engine, Prepared, Result, Transaction, run_batch
 from rayft.graph.errors import GraphError
 from rayft.graph.privileges import Restrictions
-from rayft.graph.rights import Right
+from rayft.graph.rights import FUNCTION_SUFFIX, Right
 from rayft.graph.storage.store import Root
-from rayft.graph.storage.write_set import WriteSet
-from rayft.graph.storage.writes.conflict_keys import conflict_keys, is_exclusive
 from rayft.graph.values.temporal.values import Moment
 
 __all__ = ["Executor"]
@@ -104,6 +107,8 @@ class Executor:
             runtime.process_memory, runtime.clock, self.transactions, settings.server_bytes_max
         )
         self.scheduler = Scheduler(run_short, runtime, self.reply_all)
+        self.refresher = Refresher(self._start)
+        self._user_code: frozenset[str] = frozenset()  # the registered names, in lower case
         self.names_version = 0  # rises with each change of databases or users
         self._directory: Directory | None = None
         self._send = send
@@ -119,6 +124,7 @@ class Executor:
             engine.default_version = "" if language == 5 else str(language)
             return engine
 
+        self._user_code = frozenset(map(str.lower, functions))
         engine_for(databases.directory.default.language)
         databases.engines, self.databases = engine_for, databases
 
@@ -245,7 +251,7 @@ class Executor:
                 return reply
         if type(request) is Begin and request.only_if_small:
             return context.reply(Status.DECLINED)
-        if self.hand_over is None:
+        if self.hand_over is None or context.unanswered is not None:
             self.scheduler.long(self._run, context)
         elif request.size <= limits.SHORT_REQUEST_BYTES_MAX:
             self._offer(context)
@@ -271,7 +277,7 @@ class Executor:
         return self._run(context)
 
     def _run(self, context: RequestContext, *, short: bool = False) -> Reply | None:
-        """Run a statement and return its reply, or None if it must run again.
+        """Run a statement and return its reply, or None if it waits.
 
         With ``short``, the reply is DECLINED if the statement is not small.
         """
@@ -281,19 +287,19 @@ class Executor:
         try:
             with transaction.mutex:
                 work = transaction.work
-                if not transaction.statements and (work is None or transaction.may_write):
+                is_first = not transaction.statements and context.unanswered is None
+                if is_first and (work is None or transaction.may_write):
                     work = self._start(transaction)
                 transaction.check_not_aborted()
                 assert work is not None and transaction.view is not None, "it is not closed"
                 transaction.stage = Stage.RUNNING
                 if context.statement is None:
                     return context.reply(Status.DONE, transaction.view.index)
+                if transaction.may_write:
+                    return self._run_recorded(context, transaction, short)
                 result = self._execute(context, transaction, work, short)
                 if result is None:
                     return context.reply(Status.DECLINED)
-                writes = transaction.may_write and result.query_type != "r"
-                if writes and not self._lock(context, transaction, work.write_set):
-                    return None
                 transaction.statements += 1
                 by_row = partial(self._by_row, context) if transaction.autocommit else None
                 return self.answer(Cursor(context, result, transaction.view.index, by_row))
@@ -301,6 +307,61 @@ class Executor:
             return _failed(context, error)
         finally:
             context.run_seconds += self.runtime.clock() - started
+
+    def _run_recorded(
+        self, context: RequestContext, transaction: OpenTransaction, short: bool
+    ) -> Reply | None:
+        """Run a statement of a transaction that may write, or go on with it after a wait."""
+        while True:
+            recording = _recording_of(transaction)
+            if context.unanswered is None:
+                result = self._execute(context, transaction, recording.work, short)
+                if result is None:
+                    return context.reply(Status.DECLINED)
+                if result.query_type == "r":
+                    break
+                keys = recording.written.add_statement(recording.work.write_set)
+                # After a move, the earlier statements may have written other entities.
+                keys = recording.written.joined() if context.moves else keys
+                context.unanswered = Unanswered(result, *keys)
+            result = context.unanswered.result
+            step = self.refresher.advance(context, recording, partial(self.run, context), short)
+            if step is Next.ANSWER:
+                break
+            if step is not Next.RUN_AGAIN:
+                return None if step is Next.WAIT else context.reply(Status.DECLINED)
+        assert result is not None and transaction.view is not None, "a statement has run"
+        sent = recording.keep(context.request.id)
+        transaction.statements += 1
+        return self.answer(Cursor(context, result, transaction.view.index, None, sent))
+
+    def refresh(self, context: RequestContext, then: Callable[[RequestContext], None]) -> None:
+        """Move a transaction whose COMMIT has met a conflict to the newest state; call ``then``.
+
+        If it cannot move, the COMMIT is answered with the reason.
+        """
+        context.unanswered, context.moves = None, 0
+        self.scheduler.long(partial(self._refresh, then), context)
+
+    def _refresh(
+        self, then: Callable[[RequestContext], None], context: RequestContext
+    ) -> Reply | None:
+        transaction, step = context.transaction, Next.RUN_AGAIN
+        assert transaction is not None, "the dispatcher has found it"
+        resume = partial(self.scheduler.long, partial(self._refresh, then), context)
+        try:
+            with transaction.mutex:
+                while step is Next.RUN_AGAIN:
+                    recording = _recording_of(transaction)
+                    context.unanswered = context.unanswered or Unanswered(
+                        None, *recording.written.joined(), must_move=not context.moves
+                    )
+                    step = self.refresher.advance(context, recording, resume, short=False)
+        except Exception as error:
+            return _failed(context, error)
+        if step is Next.ANSWER:
+            then(context)
+        return None
 
     def _start(self, transaction: OpenTransaction) -> Transaction:
         """Start or restart a transaction on its view. Its client must have seen no result yet."""
@@ -316,24 +377,12 @@ class Executor:
         if newest is not None and newest.term == view.term and newest.index >= view.index:
             view = transaction.view = newest
         assert view.ids is not None and isinstance(transaction.request, Begin), "a leader's view"
-        if transaction.request.serializable:
-            recording = Recording(database.engine, view.ids, query_limits, runtime.now, runtime.rng)
-            transaction.recording, work = recording, recording.begin(view.root.fork())
-        else:
-            transaction.began = runtime.now()
-            work = Transaction(
-                database.engine,
-                view.root,
-                view.ids,
-                now=transaction.began,
-                random=runtime.rng,
-                limits=query_limits,
-                explicit=True,
-                shared=True,
-                clock=runtime.now,
-            )
-        transaction.work, transaction.locked_steps = work, 0
-        return work
+        serializable = transaction.request.serializable
+        recording = transaction.recording = Recording(
+            database.engine, view.root, view.ids, query_limits, runtime, serializable
+        )
+        transaction.work, transaction.began = recording.work, recording.began
+        return recording.work
 
     def reader(
         self,
@@ -375,7 +424,7 @@ class Executor:
         ):
             transaction.database.check_writable()
         if (recording := transaction.recording) is not None and context.statement is not None:
-            return recording.run(work, context.statement, prepared, context.parameters, short)
+            return recording.run(context.statement, prepared, context.parameters, short)
         if type(request) is ReadPart:
             return None if short else work.run(prepared, context.parameters, _part(request))
         return (work.run_small if short else work.run)(prepared, context.parameters)
@@ -386,39 +435,6 @@ class Executor:
         one_row = replace(self.limits_of(transaction), chunk_rows=1)
         work = self.reader(context.database, transaction.view.root, one_row)
         return work.run(prepared, context.parameters, _part(context.request))
-
-    def _lock(
-        self, context: RequestContext, transaction: OpenTransaction, write_set: WriteSet
-    ) -> bool:
-        """Lock what the last statement has written. Returns False if it must run again."""
-        database, view = context.database, transaction.view
-        assert view is not None
-        if transaction.locked_steps:
-            steps = write_set.steps[transaction.locked_steps :]
-            made = set(map(id, steps))
-            written = WriteSet(steps, [step for step in write_set.merged if id(step) in made])
-        else:
-            written = write_set
-        transaction.locked_steps = len(write_set.steps)
-        found = conflict_keys(written)
-        # A very large write takes no locks. A transaction that conflicts with it runs again.
-        keys = set(filter(is_exclusive, found)) if isinstance(found, set) else set()
-        acquired: set[int] | None = set()
-        if transaction.statements:
-            database.locks.acquire_free(transaction, keys)
-        else:
-            acquired = database.locks.acquire(transaction, keys, partial(self.run, context))
-        if transaction.aborted is not None:  # perhaps before it had the locks
-            database.locks.release(transaction)
-        if acquired is None:
-            transaction.stage = Stage.WAITING
-            return False
-        # The last holder may have committed while the statement ran.
-        outdated = (newest := database.leader_view) is None or newest.version != view.version
-        if acquired and outdated and database.conflicts.conflict(view.version, acquired):
-            self.run(context)
-            return False
-        return True
 
     def run_on_head(
         self, contexts: Sequence[RequestContext]
@@ -435,6 +451,7 @@ class Executor:
         def authorize(right: Right, procedure: str) -> None:
             for transaction in transactions:
                 self.guard.authorize(transaction.request, database.record, right, procedure)
+                transaction.has_outside_effects |= self._is_outside(right, procedure)
 
         trial = Trial(self.runtime, transactions)
 
@@ -505,6 +522,14 @@ class Executor:
     def _authorize(self, transaction: OpenTransaction, right: Right, name: str) -> None:
         self.guard.authorize(transaction.request, transaction.database.record, right, name)
         transaction.rights.add((right, name))
+        if self._is_outside(right, name):
+            transaction.has_outside_effects = True
+            if (recording := transaction.recording) is not None:
+                recording.note_outside_effect()
+
+    def _is_outside(self, right: Right, name: str) -> bool:
+        """Whether a call may have an effect outside of the graph."""
+        return right is Right.LOAD or name.removesuffix(FUNCTION_SUFFIX).lower() in self._user_code
 
     def surroundings(self) -> dict[str, Any]:
         """The time of day and the source of random numbers for a statement, as keywords."""
@@ -588,6 +613,13 @@ class Executor:
             by_gateway.setdefault(context.gateway, []).append(reply.answering(context.request))
         for gateway, batch in by_gateway.items():
             self._send(gateway, batch)
+
+
+def _recording_of(transaction: OpenTransaction) -> Recording:
+    recording = transaction.recording
+    transaction.check_not_aborted()
+    assert recording is not None, "a transaction is aborted before it is closed"
+    return recording
 
 
 def _ends(transaction: OpenTransaction, context: RequestContext, reply: Reply) -> bool:

@@ -151,7 +151,7 @@ class OpenTransactions:
         if transaction.aborted is not None or transaction.stage is Stage.EXECUTED:
             return
         transaction.aborted = reason
-        if transaction.may_write:
+        if transaction.has_locks:
             transaction.database.locks.release(transaction)
         if transaction.unwritten:  # or its gateway would answer COMMIT by itself
             self._send(transaction.gateway, [Reply(transaction.request.id, Status.ABORTED)])
@@ -182,7 +182,7 @@ class OpenTransactions:
                     self._cursors.pop((transaction.gateway, identity), None)
         # Their limits refer to the transaction, and a cycle would keep the root for longer.
         transaction.work = transaction.recording = transaction.parameters_loan = None
-        if transaction.may_write:
+        if transaction.has_locks:
             transaction.database.locks.release(transaction)
         if (on_end := transaction.on_end) is not None:
             on_end(transaction)

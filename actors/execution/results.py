@@ -15,6 +15,7 @@ from msgspec import Struct, structs
 from rayft.actors import limits
 from rayft.actors.bookmarks import bookmark_of
 from rayft.actors.execution.context import OpenTransaction, RequestContext
+from rayft.actors.execution.isolation.sent_rows import SentRows
 from rayft.actors.rpc.dialects import DIALECTS
 from rayft.actors.rpc.replies import Reply, Status
 from rayft.bolt.columns import encode_columns
@@ -30,7 +31,7 @@ from rayft.graph.result import statistics_map
 from rayft.graph.storage.write_set import Counters
 from rayft.graph.values.vector import Vector
 
-__all__ = ["Cursor", "ReaderCursor", "reply_without_rows"]
+__all__ = ["ROWS_BEFORE_COLUMNS", "Cursor", "ReaderCursor", "reply_without_rows"]
 
 # Errors that a query meets at some row: the rows before it are results.
 _ROW_ERRORS = (CypherTypeError, CypherArgumentError)
@@ -54,6 +55,7 @@ class Cursor:
         index: the log index of the state that the result shows.
         by_row: runs the same read again, row by row. An error among the first rows then comes
             behind the rows before it, as later errors do.
+        sent: takes the rows that are sent, in a transaction that may move to a newer state.
     """
 
     def __init__(
@@ -62,6 +64,7 @@ class Cursor:
         result: Result,
         index: int,
         by_row: Callable[[], Result] | None = None,
+        sent: SentRows | None = None,
     ) -> None:
         assert context.transaction is not None and context.statement is not None
         self.id = context.request.id
@@ -74,6 +77,7 @@ class Cursor:
         self._started = context.received
         self._index = index
         self._by_row = by_row
+        self._sent = sent
         self._count = self._position = 0  # of the rows in ``_columns``
         self._columns: Sequence[Any] = ()  # lists, or vectors for ``encode_columns``
         self._given = 0  # how many rows of the result were sent
@@ -106,7 +110,10 @@ class Cursor:
         sent.
         """
         parts: list[bytes] = []
-        given, size = self._given, 0
+        given, size, sent = self._given, 0, self._sent
+        if sent is not None and sent.successor is not None:
+            self.result, sent.successor, self._failure = sent.successor, None, None
+            self._count = self._position = 0
         while rows and not self.finished:
             taken = self._given - given
             if size >= bytes_max and taken != rows:
@@ -116,6 +123,11 @@ class Cursor:
             parts.append(self._encode(rows - taken if rows > 0 else COLUMNS_ROWS_MAX))
             size += len(parts[-1])
         taken = self._given - given
+        if sent is not None:
+            sent.is_open = not self.finished
+            if rows:
+                more = self._position < self._count
+                sent.has_more = more if more or self.finished else None
         status = Status.DONE if self.finished else Status.MORE if taken == rows else Status.PARTIAL
         tail = _timed(self._summary(), clock() - self._started) if self.finished else b""
         return Reply(request, status, self._index, taken, b"", b"".join(parts), tail)
@@ -158,9 +170,13 @@ class Cursor:
             # The next message is to have a reply's size, if its rows are like these.
             fitting = rows * limits.REPLY_BYTES_MAX // len(data)
             self._columns_rows = min(max(fitting, 1), 4 * self._columns_rows, COLUMNS_ROWS_MAX)
+            if self._sent is not None:
+                self._sent.add_columns(rows, columns)
         else:
             data = encode_records(columns, rows, dialect)
             self._unreadable = self._unreadable or unreadable(data, dialect)
+            if self._sent is not None:
+                self._sent.add(rows, data)
         self._position += rows
         self._given += rows
         self._by_columns = dialect.columns and self._given >= ROWS_BEFORE_COLUMNS

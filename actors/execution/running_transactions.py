@@ -17,7 +17,7 @@ from rayft.actors.execution.context import OpenTransaction, Stage
 from rayft.actors.execution.executor import Executor
 from rayft.actors.execution.failures import terminated
 from rayft.actors.rpc.requests import Request
-from rayft.actors.statements.transaction_rows import ENDED, NOT_FOUND, transaction_name
+from rayft.actors.statements.transaction_rows import ENDED, NOT_FOUND
 from rayft.graph.cypher.syntax.privileges import PrivilegeAction
 from rayft.graph.values.temporal.values import date_time_of
 
@@ -46,7 +46,7 @@ def terminate(
     """Abort the named transactions that ``asker`` may end; return each name's one or None."""
     found: dict[str, OpenTransaction | None] = dict.fromkeys(names)
     for transaction in _visible(executor, asker, _P.TERMINATE_TRANSACTION):
-        name = transaction_name(transaction.gateway, transaction.request.id)
+        name = transaction.name
         if name in found:
             executor.transactions.abort(transaction, terminated)
             found[name] = transaction
@@ -71,6 +71,14 @@ def _visible(executor: Executor, asker: Request, action: PrivilegeAction) -> lis
     return found
 
 
+def _status(transaction: OpenTransaction) -> str:
+    if transaction.is_aborted():
+        return "Terminated"
+    if transaction.has_locks and (names := transaction.database.locks.blockers(transaction)):
+        return f"Blocked by: [{', '.join(names)}]"
+    return transaction.stage.value
+
+
 def _row(executor: Executor, transaction: OpenTransaction) -> list[Any]:
     request, runtime = transaction.request, executor.runtime
     milliseconds = max(0, int((runtime.clock() - transaction.began_at) * 1000))
@@ -80,12 +88,12 @@ def _row(executor: Executor, transaction: OpenTransaction) -> list[Any]:
     return [
         transaction.gateway,
         request.connection,
-        transaction_name(transaction.gateway, request.id),
+        transaction.name,
         0 if running is None or statement is None else running.id,
         "" if statement is None else statement.query[:_QUERY_CHARS_MAX],
         began.iso_format() + "Z",
         milliseconds,
-        "Terminated" if transaction.is_aborted() else transaction.stage.value,
+        _status(transaction),
         transaction.idempotency_key.decode("utf-8", "replace"),
         executor.guard.name(request),
         None if (job := transaction.job) is None else job.shown(),

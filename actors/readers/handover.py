@@ -15,7 +15,8 @@ from typing import TypeVar
 from rayft.actors.execution.context import OpenTransaction, RequestContext, Stage
 from rayft.actors.execution.executor import Executor
 from rayft.actors.execution.failures import failure, transaction_gone
-from rayft.actors.execution.results import ReaderCursor
+from rayft.actors.execution.isolation.sent_rows import SentRows
+from rayft.actors.execution.results import ROWS_BEFORE_COLUMNS, ReaderCursor
 from rayft.actors.execution.runtime import Task
 from rayft.actors.readers.link import Call, Link, Session
 from rayft.actors.readers.messages import Answer, Close, Fetch, Start
@@ -113,6 +114,7 @@ class Handover:
         if type(context.request) is Backup:
             return True
         prepared, work, database = context.prepared, transaction.work, context.database
+        recording = transaction.recording
         return (
             prepared is not None
             and prepared.kind == "read"
@@ -120,7 +122,8 @@ class Handover:
             and not prepared.in_transactions
             and work is not None
             and work.write_set.empty
-            and transaction.recording is None
+            # A reader keeps the state on which it has first seen a transaction.
+            and not (recording is not None and (recording.serializable or recording.has_moved))
             and self._replica.databases.get(database.record.number) is database
         )
 
@@ -229,6 +232,11 @@ class Handover:
         goes_on = reply.status in (Status.MORE, Status.PARTIAL)
         identity = request.cursor if isinstance(request, Pull | Discard) else request.id
         cursor = ReaderCursor(identity, session.transaction, partial(self._fetch, session))
+        if (recording := session.transaction.recording) is not None:
+            if call.run_here is not None:
+                recording.keep(identity, is_elsewhere=True)
+            if (sent := recording.rows_of(identity)) is not None:
+                _note_rows(sent, reply, is_discarded=type(request) is Discard)
         if goes_on and call.run_here is not None:
             self._executor.transactions.add_cursor(cursor)
         elif not goes_on and call.run_here is None:
@@ -269,6 +277,16 @@ class Handover:
         for call in calls:
             error = _killer() if call.session.statement in again else _reader_lost()
             self._executor.fail(call.context, error)
+
+
+def _note_rows(sent: SentRows, reply: Reply, *, is_discarded: bool) -> None:
+    """Enter a reader's reply into what the client was told, as a local cursor does."""
+    sent.add(reply.rows, reply.body)
+    sent.is_open = reply.status is not Status.DONE
+    sent.is_comparable = not sent.dialect.columns or sent.count <= ROWS_BEFORE_COLUMNS
+    if not is_discarded:
+        is_known = reply.status is Status.DONE or (reply.status is Status.MORE and reply.rows > 0)
+        sent.has_more = sent.is_open if is_known else None
 
 
 def _is_running(context: RequestContext) -> bool:

@@ -129,7 +129,7 @@ class Begin(StateRequest, kw_only=True, tag=1):
 
     statement: Statement | None = None
     autocommit: bool = False  # the transaction is committed when the statement has run
-    serializable: bool = False  # see ``execution/recording.py``
+    serializable: bool = False  # see ``execution/isolation/recording.py``
     idempotency_key: bytes = b""  # at most one transaction with this key is ever committed
     metadata: bytes = b""  # the client's own, for the change log: a PackStream map
     client_address: str = ""  # both ends of the client's connection, for the change log

@@ -30,6 +30,8 @@ from rayft.actors.execution.needs import privileges_for_databases
 from rayft.actors.rpc.replies import Status
 from rayft.actors.rpc.requests import ChangeDatabases, Register, Restore, SetLanguage
 from rayft.actors.state_machine import log_commands
+from rayft.actors.state_machine.commit.entry import done, transaction_id
+from rayft.actors.state_machine.commit.writer import Writer
 from rayft.actors.state_machine.engine_changes import engine_change
 from rayft.actors.state_machine.forks.branching import Branching
 from rayft.actors.state_machine.forks.past_commands import PastCommands
@@ -39,7 +41,6 @@ from rayft.actors.state_machine.log_commands import DatabasesChanged
 from rayft.actors.state_machine.replica import Replica
 from rayft.actors.state_machine.restore import Restorer
 from rayft.actors.state_machine.user_registry import users_change
-from rayft.actors.state_machine.writer import Writer, done, transaction_id
 from rayft.bolt.packer import Packer
 
 __all__ = ["CommandQueue"]

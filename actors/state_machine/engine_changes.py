@@ -15,9 +15,9 @@ from rayft.actors.execution.query_settings import QuerySettings
 from rayft.actors.execution.user_code import read_registration
 from rayft.actors.rpc import requests
 from rayft.actors.state_machine import log_commands
+from rayft.actors.state_machine.commit.entry import transaction_id
 from rayft.actors.state_machine.log_commands import FunctionChanged, LanguageChanged
 from rayft.actors.state_machine.replica import Replica
-from rayft.actors.state_machine.writer import transaction_id
 from rayft.bolt import status as codes
 from rayft.graph.cypher.functions.reserved import RESERVED_NAMES
 from rayft.graph.cypher.procedures.procedures import BUILT_IN

@@ -18,11 +18,11 @@ from rayft.actors.formats import TIMED_ENTRIES, require
 from rayft.actors.raft.messages import Entry, EntryKind
 from rayft.actors.rpc.replies import Status
 from rayft.actors.state_machine import log_commands
+from rayft.actors.state_machine.commit.writer import Writer
 from rayft.actors.state_machine.committed_entries import EntriesAsked, EntriesFound
 from rayft.actors.state_machine.host import Host
 from rayft.actors.state_machine.log_commands import LogArchived
 from rayft.actors.state_machine.replica import Replica
-from rayft.actors.state_machine.writer import Writer
 from rayft.actors.storage.log_file import encode_entries
 from rayft.bolt import status as codes
 from rayft.bolt.errors import BoltError

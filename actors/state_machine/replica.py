@@ -35,6 +35,7 @@ from rayft.actors.past.past import reset_root
 from rayft.actors.raft.messages import Entry, EntryKind
 from rayft.actors.raft.ready import Role, SoftState
 from rayft.actors.state_machine import log_commands
+from rayft.actors.state_machine.commit.staging import StagedBytes
 from rayft.actors.state_machine.log_commands import (
     BranchMerged,
     ClusterNamed,
@@ -58,7 +59,6 @@ from rayft.actors.state_machine.log_commands import (
 )
 from rayft.actors.state_machine.outcomes import OutcomeTable
 from rayft.actors.state_machine.restore_parts import RestoreParts
-from rayft.actors.state_machine.staging import StagedBytes
 from rayft.actors.storage.roots import Roots, opened
 from rayft.actors.storage.snapshots import FORMATS, SnapshotMeta
 from rayft.graph.errors import CorruptionError, GraphError
@@ -76,7 +76,7 @@ class Speculation:
     version: int  # rises with every speculation
     payload: bytes
     proposed_at: float
-    answers: Sequence[Any]  # see ``writer.Answer``
+    answers: Sequence[Any]  # see ``commit/entry.py``
     ids: Sequence[TransactionId]
     keys: Mapping[bytes, bool]  # the idempotency keys that it settles: committed, or never
 
@@ -438,6 +438,10 @@ class Replica:
             self.pending.pop()
         for database in {database for speculation in undone for database in speculation.views}:
             self.reset_head(database)
+            if not any(database in speculation.views for speculation in self.pending):
+                # The undone versions have conflict keys, which transactions must get past.
+                root, index = database.view(), self.applied_index
+                database.set_view(root, database.version, index, self.leading_term)
         return undone
 
     def reset_head(self, database: Database) -> None:

@@ -36,6 +36,8 @@ from rayft.actors.logs import log
 from rayft.actors.rpc.replies import Status
 from rayft.actors.rpc.requests import Restore
 from rayft.actors.state_machine import log_commands
+from rayft.actors.state_machine.commit.entry import done, transaction_id
+from rayft.actors.state_machine.commit.writer import Writer
 from rayft.actors.state_machine.host import Host
 from rayft.actors.state_machine.log_commands import (
     RestoreDropped,
@@ -44,7 +46,6 @@ from rayft.actors.state_machine.log_commands import (
 )
 from rayft.actors.state_machine.replica import Replica
 from rayft.actors.state_machine.restore_parts import BLOCKS_MAGIC, CHECKPOINT_BYTES
-from rayft.actors.state_machine.writer import Writer, done, transaction_id
 from rayft.actors.statements.restore_statements import (
     BeginRestore,
     CancelRestore,

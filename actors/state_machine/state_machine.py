@@ -31,6 +31,7 @@ from rayft.actors.rpc.peer_messages import (
 )
 from rayft.actors.state_machine import log_commands
 from rayft.actors.state_machine.commands import CommandQueue
+from rayft.actors.state_machine.commit.writer import Writer
 from rayft.actors.state_machine.divergence import DigestWatch, Divergence
 from rayft.actors.state_machine.events import NOBODYS_TOKEN
 from rayft.actors.state_machine.host import Host
@@ -39,7 +40,6 @@ from rayft.actors.state_machine.log_commands import DigestAsked
 from rayft.actors.state_machine.reading import Reading
 from rayft.actors.state_machine.replica import Replica, Speculation
 from rayft.actors.state_machine.restore import Restorer
-from rayft.actors.state_machine.writer import Writer
 from rayft.graph.errors import CorruptionError, GraphError
 from rayft.graph.storage.store import Root
 

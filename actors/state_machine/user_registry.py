@@ -19,9 +19,9 @@ from rayft.actors.execution.rights import Guard
 from rayft.actors.rpc import requests
 from rayft.actors.rpc.dialects import DIALECTS
 from rayft.actors.state_machine import log_commands
+from rayft.actors.state_machine.commit.entry import transaction_id
 from rayft.actors.state_machine.log_commands import UsersChanged
 from rayft.actors.state_machine.replica import Replica
-from rayft.actors.state_machine.writer import transaction_id
 from rayft.bolt import status as codes
 from rayft.bolt.records import decode_parameters
 from rayft.graph.errors import GraphError

@@ -28,11 +28,11 @@ from typing import Any
 import pytest
 
 from rayft.actors.errors import DiskFailure
-from rayft.actors.execution import recording
-from rayft.actors.execution.conflicts import ConflictLog
 from rayft.actors.execution.context import UNBOUND
 from rayft.actors.execution.database import Database
 from rayft.actors.execution.executor import Executor
+from rayft.actors.execution.isolation.conflicts import ConflictLog
+from rayft.actors.execution.isolation.sent_rows import SentRows
 from rayft.actors.gateway.cluster import vouching
 from rayft.actors.past import past
 from rayft.actors.raft import follower, leader, quorum, stalls
@@ -45,11 +45,11 @@ from rayft.actors.rpc.message_order import Receiver
 from rayft.actors.rpc.replies import Status
 from rayft.actors.server.assembly import Assembly
 from rayft.actors.server.event_loop import RaftServer
+from rayft.actors.state_machine.commit.writer import Writer
 from rayft.actors.state_machine.freshness import Freshness
 from rayft.actors.state_machine.outcomes import OutcomeTable
 from rayft.actors.state_machine.replica import Replica
 from rayft.actors.state_machine.witness import WitnessMachine
-from rayft.actors.state_machine.writer import Writer
 from rayft.actors.storage.block_files import BlockFile, BlockWriter
 from rayft.actors.storage.checkpoint_transfer import BlockReceiver
 from rayft.actors.storage.checkpoint_writer import CheckpointWriter
@@ -326,7 +326,7 @@ def outcomes_not_in_snapshot(patch: Patch) -> None:
 
 
 def rows_not_compared(patch: Patch) -> None:
-    patch.setattr(recording._Rows, "are_first_of", lambda self, batches: True)
+    patch.setattr(SentRows, "are_first_of", lambda self, batches: True)
 
 
 # ----------------------------------------------------------------- reads

@@ -255,7 +255,7 @@ class Process:
         if self.world.swarm.long_writes:
             long_writes = self.assembly.machine.writer.long_writes
             long_writes.expects_long = is_long  # type: ignore[method-assign,assignment]
-            long_writes.is_long_commit = lambda one: not one.recording and is_long(one)  # type: ignore[method-assign,assignment]
+            long_writes.is_long_commit = lambda one: not one.request.serializable and is_long(one)  # type: ignore[method-assign,assignment]
 
     def _asked_of_old(self, peer: int, note: FreshnessAsked) -> None:
         """An older leader answers at once, and asks no majority; it returns the whole question."""

@@ -162,7 +162,7 @@ def _change_log_request(change: dict[str, Any], database: str = "") -> requests.
 
 
 async def change_log(caller: Caller, change: dict[str, Any]) -> int:
-    """Send the leader a ``ChangeLog`` request (``state_machine/cdc.py``); return its log index."""
+    """Send the leader a ``ChangeLog`` request (``commit/cdc.py``); return its log index."""
     return (await caller.write(_change_log_request(change))).index
 
 

@@ -11,6 +11,7 @@ from __future__ import annotations
 from collections.abc import Callable, Iterator
 from contextlib import contextmanager, suppress
 from functools import partial
+from itertools import zip_longest
 from typing import Any, Final, NamedTuple
 
 from msgspec import structs
@@ -38,12 +39,14 @@ from rayft.actors.past.states import State
 from rayft.actors.rpc.replies import Status
 from rayft.actors.rpc.requests import Request
 from rayft.actors.state_machine import log_commands
+from rayft.actors.state_machine.commit.entry import done, transaction_id
+from rayft.actors.state_machine.commit.pipeline import Part, Write
+from rayft.actors.state_machine.commit.writer import Writer
 from rayft.actors.state_machine.forks.past_states import PastStates
 from rayft.actors.state_machine.forks.side_work import limits_check
 from rayft.actors.state_machine.host import Host
 from rayft.actors.state_machine.log_commands import NOBODY, BranchMerged, DatabasesChanged
 from rayft.actors.state_machine.replica import Replica
-from rayft.actors.state_machine.writer import Writer, done, transaction_id
 from rayft.bolt import status as codes
 from rayft.bolt.packer import Packer
 from rayft.graph.branches.conflicts import Side
@@ -307,10 +310,20 @@ class Branching:
         renewal: DirectoryChange,
     ) -> None:
         with _hidden_as_forbidden():
-            encoded = self._writer.apply_merge(context, parent, prepared, restrictions)
+            encoded = self._writer.commit_alone(parent, _write_of(context, prepared, restrictions))
         changed = DatabasesChanged(renewal, transaction_id(context))
         payload = log_commands.encode_merge(BranchMerged(changed, tuple(encoded)))
         self._writer.propose_directory(payload, [done(context)], [parent])
+
+
+def _write_of(
+    context: RequestContext, merge: PreparedMerge, restrictions: Restrictions | None
+) -> Write:
+    parts = [
+        Part(write_set, keys, set(), encoded or b"")
+        for write_set, keys, encoded in zip_longest(merge.write_sets, merge.keys, merge.encoded)
+    ]
+    return Write(context, parts, merge.merged, restrictions=restrictions)
 
 
 def _is_large(*databases: Database) -> bool:

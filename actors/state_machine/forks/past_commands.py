@@ -22,11 +22,12 @@ from rayft.actors.past.past import Past, reset_root
 from rayft.actors.past.space import measure, oldest_to_keep
 from rayft.actors.past.states import State
 from rayft.actors.state_machine import log_commands
-from rayft.actors.state_machine.cdc import ChangeStream
+from rayft.actors.state_machine.commit.cdc import ChangeStream
+from rayft.actors.state_machine.commit.entry import done, transaction_id
+from rayft.actors.state_machine.commit.writer import Writer
 from rayft.actors.state_machine.forks.past_states import PastStates
 from rayft.actors.state_machine.log_commands import NOBODY, PastChange, PastChanged
 from rayft.actors.state_machine.replica import Replica
-from rayft.actors.state_machine.writer import Writer, done, transaction_id
 from rayft.graph.errors import CorruptionError, GraphError
 
 __all__ = ["PastCommands"]

@@ -6,6 +6,9 @@ both MERGE a relationship at one place. New relationships of one node do not con
 
 Each of these acts is a key: its kind in the high bits, and an id in the low ones. Two write sets
 conflict if one has the ``opposite`` of a key of the other.
+
+The *unique keys* of a write set are numbers of the same form: hashes of the values that it gives to
+entities under uniqueness constraints. They say whom to wait for. The constraint itself decides.
 """
 
 from __future__ import annotations
@@ -16,6 +19,8 @@ from typing import Any, TypeVar
 import numpy as np
 
 from rayft.graph.storage.distinct import among, distinct
+from rayft.graph.storage.index.ranges import complete_keys
+from rayft.graph.storage.index.reads import IndexReads
 from rayft.graph.storage.write_set import CreateNodes, CreateRelationships, WriteSet
 from rayft.graph.storage.writes.entity_changes import (
     EntityChange,
@@ -25,20 +30,25 @@ from rayft.graph.storage.writes.entity_changes import (
     RelationshipDeleted,
     RelationshipValue,
 )
+from rayft.graph.storage.writes.entity_checks import claimed_keys
+from rayft.graph.storage.writes.outcome import outcome
 from rayft.graph.values.vector import IntArray
 
-__all__ = ["ConflictKeys", "conflict_keys", "is_exclusive", "opposite"]
+__all__ = ["SET_KEYS_MAX", "ConflictKeys", "conflict_keys", "opposite", "unique_keys"]
 
 # A set, or an ascending array if there are more than SET_KEYS_MAX. A set of a million keys would be
 # made in one go, during which no other thread of the process runs.
 ConflictKeys = set[int] | IntArray
 SET_KEYS_MAX = 1_000
+# A write set with more rows has no unique keys: bulk loads would pay more than waiting saves.
+UNIQUE_ROWS_MAX = 50_000
 
 _ID_BITS = 56
 # The last two kinds are each other's opposite; each of the others is its own.
 _NODE, _RELATIONSHIP, _MERGED_AT, _MERGED_BETWEEN, _ATTACHED, _DELETED = (
     kind << _ID_BITS for kind in range(6)
 )
+_UNIQUE = 8 << _ID_BITS  # its own opposite, too
 _ID_MASK = (1 << _ID_BITS) - 1
 _MIXER = 0x9E3779B97F4A7C15
 
@@ -50,17 +60,33 @@ def opposite(key: Keys) -> Keys:
     return key ^ ((key & _ATTACHED) >> 2)
 
 
-def is_exclusive(key: int) -> bool:
-    """Whether two write sets that both have this key conflict."""
-    return key < _ATTACHED
-
-
 def conflict_keys(write_set: WriteSet) -> ConflictKeys:
     """Compute the conflict keys of a write set."""
     changes = write_set.entity_changes
     if changes is not None and 2 * len(changes) <= SET_KEYS_MAX:
         return _keys_of_changes(changes, write_set.merged)
     keys = _keys_of_columns(write_set)
+    return keys if len(keys) > SET_KEYS_MAX else set(keys.tolist())
+
+
+def unique_keys(before: IndexReads, write_set: WriteSet) -> ConflictKeys:
+    """Compute the unique keys of a write set. They are valid within this process."""
+    if not before.schema.unique:
+        return set()
+    changes = write_set.entity_changes
+    if changes is not None and len(changes) <= SET_KEYS_MAX:
+        return {
+            _UNIQUE | (hash(index.info.name) ^ hash(key)) & _ID_MASK
+            for index, key in claimed_keys(before, changes)
+        }
+    if write_set.rows > UNIQUE_ROWS_MAX:
+        return set()
+    parts, columns = [np.empty(0, dtype=np.int64)], WriteSet([*write_set.operations])
+    for index in before.schema.unique:
+        if (found := outcome(before, columns, index.info)) is not None and found.members.any():
+            hashes = np.fromiter(map(hash, complete_keys(index.keys(found.vectors()))), np.int64)
+            parts.append(_UNIQUE | (hash(index.info.name) ^ hashes) & _ID_MASK)
+    keys = distinct(np.concatenate(parts))
     return keys if len(keys) > SET_KEYS_MAX else set(keys.tolist())
 
 

@@ -7,7 +7,7 @@ here towards caution costs time, and nothing else.
 
 from __future__ import annotations
 
-from collections.abc import Sequence
+from collections.abc import Iterator, Sequence
 from dataclasses import dataclass
 from typing import Any
 
@@ -30,7 +30,7 @@ from rayft.graph.storage.writes.entity_changes import (
     is_same,
 )
 
-__all__ = ["have_required_properties", "surely_valid"]
+__all__ = ["claimed_keys", "have_required_properties", "surely_valid"]
 
 
 def surely_valid(root: IndexReads, changes: Sequence[EntityChange], partial: bool) -> bool:
@@ -48,6 +48,11 @@ def surely_valid(root: IndexReads, changes: Sequence[EntityChange], partial: boo
 def have_required_properties(root: IndexReads, changes: Sequence[EntityChange]) -> bool:
     """Whether the changed entities certainly have what constraints require of each by itself."""
     return _are_complete(root, _outcomes(root, changes))
+
+
+def claimed_keys(root: IndexReads, changes: Sequence[EntityChange]) -> Iterator[tuple[Index, Key]]:
+    """The keys that the changes give to entities in the indexes of uniqueness constraints."""
+    return _claims(root, _outcomes(root, changes))
 
 
 def _references_hold(root: IndexReads, changes: Sequence[EntityChange], partial: bool) -> bool:
@@ -173,25 +178,28 @@ def _outcome(found: _Outcomes, kind: str, entity: int) -> _Outcome:
     return outcome
 
 
-def _keys_are_free(root: IndexReads, entities: _Outcomes) -> bool:
-    """Whether no two entities end with one key in the index of a uniqueness constraint."""
-    claimed: set[tuple[Index, Key]] = set()
+def _claims(root: IndexReads, entities: _Outcomes) -> Iterator[tuple[Index, Key]]:
     for outcome in entities.values():
         for index in () if outcome.deleted else root.schema.unique:
             info = index.info
-            if not outcome.concerns(info) or not outcome.is_member(root, info):
-                continue
-            key = index.key(outcome.values_of(root, info))
-            if not complete(key):
-                continue
-            if (index, key) in claimed:
+            if outcome.concerns(info) and outcome.is_member(root, info):
+                key = index.key(outcome.values_of(root, info))
+                if complete(key):
+                    yield index, key
+
+
+def _keys_are_free(root: IndexReads, entities: _Outcomes) -> bool:
+    """Whether no two entities end with one key in the index of a uniqueness constraint."""
+    claimed: set[tuple[Index, Key]] = set()
+    for index, key in _claims(root, entities):
+        if (index, key) in claimed:
+            return False
+        claimed.add((index, key))
+        # A present holder whose key may change claims the key itself if it keeps it.
+        for holder in root.lookup_key(index, key):
+            other = entities.get((index.info.entity, holder))
+            if other is None or not (other.deleted or other.concerns(index.info)):
                 return False
-            claimed.add((index, key))
-            # A present holder whose key may change claims the key itself if it keeps it.
-            for holder in root.lookup_key(index, key):
-                other = entities.get((info.entity, holder))
-                if other is None or not (other.deleted or other.concerns(info)):
-                    return False
     return True
 
 

@@ -13,7 +13,7 @@ from typing import Any
 
 from actor_fakes import MemoryDisk
 
-from rayft.actors import formats
+from rayft.actors import formats, limits
 from rayft.actors.execution.engine_factory import NewEngine
 from rayft.actors.execution.executor import Executor
 from rayft.actors.execution.runtime import Runtime, Task
@@ -223,6 +223,12 @@ class Machines:
     def run(self, transaction: Request, query: str) -> Reply:
         """A statement of an explicit transaction."""
         return self.leader.ask(self.request(Run, query, transaction=transaction.id))
+
+    def expire_locks(self, seconds: float = limits.LOCK_IDLE_SECONDS_MAX) -> None:
+        """Let time pass until idle transactions have lost the locks that others wait for."""
+        for step in (0, seconds):
+            self.now += step
+            self.leader.machine.sweep(self.now)
 
     def done(self, *requests: Request) -> list[Status]:
         """Commit everything; the statuses of these requests' replies."""

@@ -88,7 +88,7 @@ TRANSACTIONS = (
             begin("a"),
             begin("b"),
             run("MATCH (n:N) SET n.x = 1", on="a"),
-            run("MATCH (n:N) SET n.x = 2", on="b"),
+            run("MATCH (n:N) SET n.x = n.x + 2 RETURN n.x", on="b", rows=[[2]]),
             commit("a"),
             commit("b", error="Neo.TransientError.Transaction.Outdated"),
             run("MATCH (n:N) RETURN n.x", rows=[[1]]),

@@ -8,7 +8,7 @@ from hypothesis import given, settings
 from hypothesis import strategies as st
 
 from rayft.actors import limits
-from rayft.actors.execution.conflicts import ConflictLog
+from rayft.actors.execution.isolation.conflicts import ConflictLog
 from rayft.graph.storage.write_set import WriteSet
 from rayft.graph.storage.writes import conflict_keys as keys_module
 from rayft.graph.storage.writes.conflict_keys import ConflictKeys, conflict_keys

@@ -10,6 +10,7 @@ from machines import GATEWAY, Machines, metadata
 
 from rayft.actors import limits
 from rayft.actors.execution.context import OpenTransaction, Stage
+from rayft.actors.execution.isolation import refreshing
 from rayft.actors.raft.ready import Role, SoftState
 from rayft.actors.rpc.dialects import DIALECTS
 from rayft.actors.rpc.replies import Reply, Status
@@ -22,7 +23,7 @@ from tests.make_request import Autocommit
 
 READ = "MATCH (n:N {id: 1}) RETURN n.count"
 INCREMENT = "MATCH (n:N {id: 1}) SET n.count = n.count + 1 RETURN n.count"
-BOTH = "MATCH (n:N) WHERE n.id IN [1, 2] SET n.count = n.count + 1"
+BOTH = "MATCH (n:N) WHERE n.id IN [1, 2] SET n.count = n.count + 1 RETURN n.count"
 
 
 @pytest.fixture
@@ -141,7 +142,7 @@ def test_clients_on_one_counter_queue_and_none_fails(machines: Machines, way: An
         assert answered == {request.id: [[count]]}
         assert commit(machines, request) == [Status.DONE]
     locks = machines.leader.database.locks
-    assert not (locks._holders or locks._held or locks._queues or locks._awaited)
+    assert not (locks.are_used or locks.waiting)
 
 
 @pytest.mark.parametrize("end", ["rollback", "failure", "cancel", "time"])
@@ -156,7 +157,7 @@ def test_a_waiter_goes_on_however_the_holder_ends(machines: Machines, end: str) 
     elif end == "cancel":
         machines.submit(machines.request(Cancel, connection=3))
     else:
-        for seconds in (0, limits.LOCK_SECONDS_MAX):
+        for seconds in (0, limits.LOCK_IDLE_SECONDS_MAX):
             assert not machines.leader.replies
             machines.now += seconds
             machines.leader.machine.sweep(machines.now)
@@ -176,15 +177,14 @@ def test_a_first_statement_runs_again_if_the_holder_committed_meanwhile(
     machines: Machines, monkeypatch: pytest.MonkeyPatch
 ) -> None:
     holder = begin(machines, INCREMENT)
-    executor = machines.leader.executor
-    lock = executor._lock
+    lock = refreshing._lock
 
     def lock_late(*arguments: Any) -> bool:
         monkeypatch.undo()
         assert commit(machines, holder) == [Status.DONE]
         return lock(*arguments)
 
-    monkeypatch.setattr(executor, "_lock", lock_late)
+    monkeypatch.setattr(refreshing, "_lock", lock_late)
     late = begin(machines, INCREMENT)
     assert rows(machines.leader.take()[late.id]) == [[2]]
     assert commit(machines, late) == [Status.DONE]
@@ -195,7 +195,7 @@ def test_an_open_transaction_keeps_its_conflicts_through_sweeps(machines: Machin
     assert machines.done(machines.write(INCREMENT)) == [Status.DONE]
     for _ in range(3):
         machines.leader.machine.sweep(machines.now)
-    machines.run(old, INCREMENT)
+    assert machines.run(old, INCREMENT).head.decode() == codes.OUTDATED
     machines.run(other, "MATCH (n:N {id: 2}) SET n.count = 5")
     assert commit(machines, old, other) == [Status.FAILED, Status.DONE]
     for _ in range(2):

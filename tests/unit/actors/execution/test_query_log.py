@@ -162,8 +162,11 @@ def test_a_commit_that_conflicts_is_logged() -> None:
     server.run("CREATE (:A {a: 0})")
     transaction = server.machines.begin()
     server.machines.run(transaction, "MATCH (n:A) RETURN n")
-    server.run("MATCH (n:A) SET n.a = 1")
     server.machines.run(transaction, "MATCH (n:A) SET n.a = 2")
+    server.machines.leader.database.locks.release(
+        *server.machines.leader.executor.transactions.all()
+    )
+    server.run("MATCH (n:A) SET n.a = 1")
     commit = server.machines.request(Commit, transaction=transaction.id)
     server.machines.submit(commit)
     assert server.machines.done(commit) == [Status.FAILED]

@@ -26,7 +26,8 @@ def cluster():
 
 
 @pytest.fixture
-def driver(cluster):
+def driver(cluster, monkeypatch):
+    monkeypatch.setattr(limits, "LOCK_IDLE_SECONDS_MAX", 0.0)  # one thread plays all clients
     with cluster.driver() as driver:
         driver.execute_query("MATCH (n) DETACH DELETE n")
         driver.execute_query(

@@ -135,7 +135,8 @@ def test_a_merge_is_one_entry_and_renews_the_branch(bench: Branches) -> None:
     bench.do(TRIAL, "CREATE INDEX i FOR (n:P) ON (n.name)", "MATCH (n {name: 'a'}) SET n.x = 1")
     bench.add(TRIAL, "c", idempotency_key=b"once")
     bench.do("one", "MATCH (n {name: 'a'}) SET n.y = 2", "CREATE ({name: 'd'})")
-    overtaken, late = bench.open("one", "MATCH (n {name: 'a'}) SET n.x = 5"), bench.open(TRIAL, "")
+    overtaken = bench.open("one", "MATCH (n {name: 'a'}) SET n.z = 5 RETURN n.x")
+    late = bench.open(TRIAL, "")
     entries = len(bench.log)
     assert code(bench.merge()) == "" and len(bench.log) == entries + 1
     assert code(bench.commit(overtaken)) == "Outdated"

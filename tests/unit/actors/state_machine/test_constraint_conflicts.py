@@ -9,7 +9,7 @@ import pytest
 from machines import Machines
 
 from rayft.actors.rpc.replies import Status
-from rayft.actors.rpc.requests import Commit, Request
+from rayft.actors.rpc.requests import Commit, Request, Run
 from rayft.bolt.status import CONSTRAINT_VALIDATION_FAILED, OUTDATED
 
 MERGE = "MERGE (u:User {key: 1}) SET u.seen = true"
@@ -33,14 +33,23 @@ def commit(machines: Machines, *transactions: Request) -> list[tuple[Status, str
     return [(replies[r.id].status, replies[r.id].head.decode()) for r in requests]
 
 
+def run_past_locks(machines: Machines, transaction: Request, query: str) -> None:
+    """Run a statement that waits until the idle holder of its locks has lost them."""
+    request = machines.request(Run, query, transaction=transaction.id)
+    machines.submit(request)
+    assert not machines.leader.replies
+    machines.expire_locks()
+    assert machines.leader.take()[request.id].status is Status.DONE
+
+
 @pytest.mark.parametrize("together", [True, False])
 @pytest.mark.parametrize("query", [MERGE, CREATE])
 def test_the_second_one_is_told_to_run_again(
     machines: Machines, query: str, together: bool
 ) -> None:
     first, second = machines.begin(), machines.begin()
-    for transaction in (first, second):
-        assert machines.run(transaction, query).status is not Status.FAILED
+    assert machines.run(first, query).status is Status.DONE
+    run_past_locks(machines, second, query)
     if together:
         (one, _), two = commit(machines, first, second)
     else:
@@ -77,8 +86,8 @@ def test_keys_of_several_properties_and_of_relationships(
     made = machines.write(f"CREATE CONSTRAINT FOR {constraint}")
     assert machines.done(made) == [Status.DONE]
     first, second = machines.begin(), machines.begin()
-    for transaction in (first, second):
-        assert machines.run(transaction, query).status is not Status.FAILED
+    assert machines.run(first, query).status is Status.DONE
+    run_past_locks(machines, second, query)
     (one, _), two = commit(machines, first, second)
     assert one is Status.DONE
     assert two == (Status.FAILED, OUTDATED)
@@ -111,11 +120,10 @@ def test_a_label_and_the_property_that_it_needs(machines: Machines) -> None:
         assert machines.done(machines.write(text)) == [Status.DONE]
     first, second = machines.begin(), machines.begin()
     machines.run(first, "MATCH (d:Draft) SET d:Account")
-    machines.run(second, "RETURN 1")  # only a first statement would wait for the other one
-    machines.run(second, "MATCH (d:Draft) REMOVE d.owner")
+    run_past_locks(machines, second, "MATCH (d:Draft) REMOVE d.owner")
     (one, _), two = commit(machines, first, second)
     assert one is Status.DONE
-    assert two == (Status.FAILED, OUTDATED)
+    assert two == (Status.FAILED, CONSTRAINT_VALIDATION_FAILED)  # as if it had begun afterwards
 
 
 def test_the_schema_may_be_changed_in_a_transaction(machines: Machines) -> None:

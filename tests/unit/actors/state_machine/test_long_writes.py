@@ -305,8 +305,12 @@ def test_a_large_commit_runs_beside_others_and_still_finds_its_conflicts(
 ) -> None:
     bench = Bench()
     monkeypatch.setattr(limits, "LONG_WRITE_ROWS_MIN", 2)
-    commit = begin_large(bench, "MATCH (p:P) SET p.x = 0", explicit=True)
-    assert (bench.status(bench.write(SMALL[small])), bench.status(commit)) == (Status.DONE, None)
+    commit = begin_large(bench, "MATCH (p:P) SET p.x = -p.x RETURN p.x", explicit=True)
+    other = bench.write(SMALL[small])
+    if outcome is Status.FAILED:
+        assert bench.status(other) is None
+        bench.machines.expire_locks(limits.LOCK_SECONDS_MAX)
+    assert (bench.status(other), bench.status(commit)) == (Status.DONE, None)
     bench.finish()
     assert bench.status(commit) is outcome
 

@@ -15,9 +15,9 @@ from rayft.actors.raft.ready import RefusalReason
 from rayft.actors.rpc.replies import Status
 from rayft.actors.rpc.requests import Commit, Request, Settle
 from rayft.actors.state_machine import outcomes
+from rayft.actors.state_machine.commit.idempotency import NEVER
 from rayft.actors.state_machine.log_commands import Named
 from rayft.actors.state_machine.outcomes import NameTable, OutcomeTable
-from rayft.actors.state_machine.writer import NEVER
 from rayft.graph.storage.digest import digest
 
 CREATE = "CREATE (n:N) RETURN n.x AS x"

@@ -14,9 +14,9 @@ from rayft.actors.raft.ready import RefusalReason, Role, SoftState
 from rayft.actors.rpc.replies import Status
 from rayft.actors.rpc.requests import Settle
 from rayft.actors.state_machine import log_commands
+from rayft.actors.state_machine.commit.entry import done
 from rayft.actors.state_machine.events import Proposal
 from rayft.actors.state_machine.replica import Speculation
-from rayft.actors.state_machine.writer import done
 from tests.make_request import Autocommit, make_request
 
 OVERLOADED, NOT_LEADER = RefusalReason.OVERLOADED, RefusalReason.NOT_LEADER

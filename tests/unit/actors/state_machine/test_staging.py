@@ -9,9 +9,9 @@ from rayft.actors.raft.ready import RefusalReason
 from rayft.actors.rpc.replies import Status
 from rayft.actors.rpc.requests import ChangeDatabases
 from rayft.actors.state_machine import log_commands
+from rayft.actors.state_machine.commit.staging import StagedBytes
 from rayft.actors.state_machine.committed_entries import whole_count
 from rayft.actors.state_machine.log_commands import StagedPart
-from rayft.actors.state_machine.staging import StagedBytes
 from rayft.graph.errors import CorruptionError, GraphError
 from tests.unit.actors.state_machine.test_long_writes import LONG, SMALL, Bench
 

@@ -17,11 +17,11 @@ from typing import Any
 
 from rayft.actors import formats
 from rayft.actors.databases.directory import SYSTEM
-from rayft.actors.execution.context import OpenTransaction, RequestContext
+from rayft.actors.execution.context import RequestContext
 from rayft.actors.execution.database import READ_ONLY, Database
 from rayft.actors.execution.executor import Executor
 from rayft.actors.rpc.dialects import DIALECTS, HANDLE_DIALECT
-from rayft.actors.rpc.requests import Begin, ChangeLog, Request
+from rayft.actors.rpc.requests import Begin, ChangeLog
 from rayft.actors.state_machine.replica import Replica
 from rayft.bolt.errors import BoltError
 from rayft.bolt.records import decode_parameters
@@ -35,7 +35,7 @@ from rayft.graph.storage.write_set import WriteSet
 from rayft.graph.storage.write_set_codec import decode, encode
 from rayft.graph.values.temporal.values import date_time_of
 
-__all__ = ["ChangeStream", "WriteSets"]
+__all__ = ["ChangeStream"]
 
 # Write sets with their bytes, in the order in which they are applied.
 WriteSets = list[tuple[WriteSet, bytes]]
@@ -44,7 +44,7 @@ _ARGUMENT_ERROR = "Neo.ClientError.Statement.ArgumentError"
 
 
 class ChangeStream:
-    """Captures changes, and applies followed ones. For the state machine's thread."""
+    """Captures changes, and reads followed ones. For the state machine's thread."""
 
     def __init__(self, replica: Replica, executor: Executor, server_id: int) -> None:
         self._replica = replica
@@ -56,14 +56,11 @@ class ChangeStream:
         """Whether change data capture is on, so that each write must run by itself."""
         return database.head.changes.mode != OFF
 
-    def capture(self, before: Root, write_set: WriteSet, transaction: OpenTransaction) -> None:
-        """Add the before-images and the transaction's metadata to a write set."""
-        self.capture_for(before, write_set, transaction.request, transaction.began_at)
-
-    def capture_for(
-        self, before: Root, write_set: WriteSet, request: Request, began_at: float
-    ) -> None:
-        """Like ``capture``, for the request that has begun a transaction or a merge."""
+    def capture(self, before: Root, write_set: WriteSet, author: RequestContext) -> None:
+        """Add the before-images and the metadata of a transaction or a merge to a write set."""
+        request, began_at = author.request, author.received
+        if (transaction := author.transaction) is not None:
+            request, began_at = transaction.request, transaction.began_at
         runtime = self._executor.runtime
         now = date_time_of(runtime.now())
         began = now - timedelta(seconds=max(0.0, runtime.clock() - began_at))
@@ -84,12 +81,6 @@ class ChangeStream:
         write_set.capture = captured(before, write_set, metadata.values(format_4=format_4))
 
     @staticmethod
-    def enter(database: Database, write_set: WriteSet, encoded: bytes) -> None:
-        """Append a write set that was applied to the head to the head's change log."""
-        head = database.head
-        head.changes = head.changes.applied(write_set, encoded)
-
-    @staticmethod
     def check_writable(database: Database) -> None:
         """Raise ``GraphError`` if a database follows another one, and so takes no writes."""
         source = database.head.changes.following
@@ -103,11 +94,8 @@ class ChangeStream:
 
     # ----------------------------------------------------------------- requests
 
-    def take(self, context: RequestContext) -> WriteSets:
-        """Execute a ``ChangeLog`` request on the head, and return the write sets that it applied.
-
-        Raises ``GraphError``; the caller then undoes what the head has taken.
-        """
+    def write_sets_of(self, context: RequestContext) -> WriteSets:
+        """The write sets that a ``ChangeLog`` request asks for. Raises ``GraphError``."""
         formats.require(formats.CHANGE_LOG, self._replica.format, "A change log")
         wanted = decode_parameters(context.request_as(ChangeLog).change, DIALECTS[0])
         database = context.database
@@ -128,9 +116,7 @@ class ChangeStream:
             database.check_without_branches("follow another database")
             self._check_empty(database.head, bool(wanted.get("replace")))
         write_set = WriteSet(log_settings=settings.encode())
-        encoded = encode(write_set)
-        self.enter(database, write_set, encoded)
-        return [(write_set, encoded)]
+        return [(write_set, encode(write_set))]
 
     @staticmethod
     def _check_empty(root: Root, replace: bool) -> None:
@@ -143,8 +129,8 @@ class ChangeStream:
 
     @staticmethod
     def _follow(database: Database, since: str, records: list[Any]) -> WriteSets:
-        """Apply the followed database's transactions that come right after the change ``since``."""
-        head, ids, found = database.head, database.ids, []
+        """Decode the followed database's transactions, which must come right after ``since``."""
+        head, found = database.head, []
         if not head.changes.following or identifier(head, head.changes.next - 1) != since:
             raise GraphError(
                 "These changes do not come next here: they were applied before, or this database "
@@ -155,10 +141,7 @@ class ChangeStream:
             write_set = decode(record) if isinstance(record, bytes) else WriteSet()
             if not write_set.capture or write_set.log_settings:
                 raise CorruptionError("this is no transaction of a change log")
-            database.apply(write_set, record)
             found.append((write_set, record))
-        assert ids is not None, "only a leader writes"
-        ids.skip_to(head.next_node_id, head.next_relationship_id)
         return found
 
 

@@ -1,9 +1,9 @@
 """Writes that take long, and so run beside the others instead of in front of them.
 
 Writes are executed one after the other on the head. One that outlasts its trial there
-(``scheduler.py``) is undone, and becomes a *long write*. So do a change of the schema of a large
-graph, and the COMMIT of a large transaction. A long write runs in a reader thread, on a fork of the
-head:
+(``execution/scheduler.py``) is undone, and becomes a *long write*. So do a change of the schema of
+a large graph, and the COMMIT of a large transaction. A long write runs in a reader thread, on a
+fork of the head:
 
     queued      until no older long write that resembles it is left
     running     other writes go on, unless they would disturb its read set (``graph/read_set.py``);
@@ -41,7 +41,7 @@ from rayft.graph.storage.store import Root
 from rayft.graph.storage.write_set import WriteSet
 from rayft.graph.storage.write_set_codec import encode
 from rayft.graph.storage.writes.branch import Branch
-from rayft.graph.storage.writes.conflict_keys import ConflictKeys, conflict_keys
+from rayft.graph.storage.writes.conflict_keys import ConflictKeys, conflict_keys, unique_keys
 
 __all__ = ["Attempt", "LongWrite", "LongWrites"]
 
@@ -70,6 +70,7 @@ class Attempt:
     work: float = 0.0  # of applying the write set
     encoded: bytes = b""
     keys: ConflictKeys = field(default_factory=set)
+    unique: ConflictKeys = field(default_factory=set)
     branch: Branch | None = None
     disturbs: dict[Attempt, bool] = field(default_factory=dict)  # those of older long writes
 
@@ -103,6 +104,11 @@ class LongWrite:
     attempt: Attempt | None = None  # None while it is queued
     attempts: int = 0
     has_yielded: bool = False  # to the writes that waited when it had finished
+
+    @property
+    def finished(self) -> Attempt:
+        assert self.attempt is not None and self.attempt.finished, "it was ready"
+        return self.attempt
 
     def is_disturbed_by(self, write_set: WriteSet) -> bool:
         attempt = self.attempt
@@ -140,11 +146,11 @@ class LongWrites:
 
     def is_long_commit(self, transaction: OpenTransaction) -> bool:
         """Whether applying an explicit transaction's writes would hold up other writes."""
-        work = transaction.work
-        if work is None:
+        work, recording = transaction.work, transaction.recording
+        if work is None or recording is None:
             return False
-        if transaction.recording is not None:
-            return transaction.recording.only_gds_writes
+        if recording.serializable:
+            return recording.only_gds_writes and not work.write_set.empty
         if work.write_set.has_schema:
             return _is_large(transaction.database)
         if work.write_set.projections or is_blind(work.write_set):
@@ -204,18 +210,6 @@ class LongWrites:
             if disturbing is None or write.is_disturbed_by(disturbing):
                 write.attempt = None
 
-    def note_unseen(self, database: Database) -> None:
-        """Restart the long writes, since the head has taken writes that were not noted.
-
-        Those that only change projections go on without a branch. A standby would never end them.
-        """
-        for write in self.of(database):
-            prepared = write.context.prepared
-            if write.attempt is not None and prepared is not None and prepared.only_catalog:
-                write.attempt.missed = None
-            else:
-                write.attempt = None
-
     # ----------------------------------------------------------------- running
 
     def start_queued(self) -> None:
@@ -252,7 +246,7 @@ class LongWrites:
             for _ in range(CATCH_UP_ROUNDS):
                 attempt.catch_up()
         except GraphError as error:
-            attempt.error = error.with_traceback(None)  # see ``_Batch.fail`` in ``writer.py``
+            attempt.error = error.with_traceback(None)  # see ``DraftEntry.fail``
         except Exception as error:
             attempt.error = error
         context.run_seconds += runtime.clock() - started
@@ -260,12 +254,12 @@ class LongWrites:
 
     def _execute(self, write: LongWrite, attempt: Attempt) -> Root:
         context, transaction, executor = write.context, write.transaction, self._executor
-        root, work = attempt.start.fork(), transaction.work
+        root, recording = attempt.start.fork(), transaction.recording
         if context.prepared is None:
             transaction.check_not_aborted()
-            assert work is not None, "a transaction is aborted before it is closed"
-            attempt.write_set = without_deleted_nodes(work.write_set, root)
-            attempt.keys = conflict_keys(attempt.write_set)
+            assert recording is not None, "a transaction is aborted before it is closed"
+            attempt.write_set = without_deleted_nodes(recording.work.write_set, root)
+            attempt.keys, attempt.unique = recording.written.joined()
             root.apply(attempt.write_set)
             return root
         query_limits = executor.limits_of(
@@ -286,6 +280,7 @@ class LongWrites:
         if outcome.writes:
             ((_, attempt.write_set),) = outcome.writes
             attempt.keys = conflict_keys(attempt.write_set)
+            attempt.unique = unique_keys(attempt.start, attempt.write_set)
         return outcome.root
 
     def _finished(self, context: RequestContext, attempt: Attempt, seconds: float) -> None:

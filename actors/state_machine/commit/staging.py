@@ -13,7 +13,7 @@ the transaction has applied all of its parts.
 from __future__ import annotations
 
 from rayft.actors import limits
-from rayft.actors.execution.long_writes import Attempt
+from rayft.actors.state_machine.commit.long_writes import Attempt
 from rayft.actors.state_machine.log_commands import StagedPart
 from rayft.graph.errors import CorruptionError
 

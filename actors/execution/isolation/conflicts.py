@@ -12,17 +12,19 @@ from itertools import takewhile
 import numpy as np
 
 from rayft.actors import limits
+from rayft.actors.execution.isolation.key_set import as_array
+from rayft.graph.errors import ConflictError
 from rayft.graph.storage.distinct import among
 from rayft.graph.storage.writes.conflict_keys import ConflictKeys, opposite
 from rayft.graph.values.vector import IntArray
 
-__all__ = ["ConflictLog"]
+__all__ = ["ConflictLog", "write_conflict"]
 
 
 class ConflictLog:
     """Conflict keys by the version of the database that wrote them.
 
-    The state machine's thread changes it. Other threads may call ``conflict`` with a set of keys.
+    The state machine's thread changes it. Other threads may look keys up.
     """
 
     def __init__(self) -> None:
@@ -72,20 +74,25 @@ class ConflictLog:
 
     def conflict(self, since: int, keys: ConflictKeys) -> bool:
         """Whether a write after version ``since`` conflicts with ``keys``, or may do so."""
-        if not self.reaches(since):
-            return True
+        return not self.reaches(since) or self.has_later(since, keys)
+
+    def has_later(self, since: int, keys: ConflictKeys) -> bool:
+        """Whether a write after ``since`` that is not forgotten conflicts with ``keys``."""
         if not isinstance(keys, set):
-            later = takewhile(lambda pair: pair[0] > since, reversed(self._recorded))
-            theirs = [_as_array(found) for _, found in later]
+            later = takewhile(lambda pair: pair[0] > since, reversed(self._recorded.copy()))
+            theirs = [as_array(found) for _, found in later]
             return bool(theirs) and _meet(np.concatenate(theirs), keys)
         for key in keys:
             if self._latest.get(opposite(key), 0) > since:
                 return True
-        return any(v > since and _meet(_as_array(keys), found) for v, found in self._arrays)
+        return any(v > since and _meet(as_array(keys), found) for v, found in self._arrays)
 
 
-def _as_array(keys: ConflictKeys) -> IntArray:
-    return np.fromiter(keys, np.int64, len(keys)) if isinstance(keys, set) else keys
+def write_conflict() -> ConflictError:
+    return ConflictError(
+        "Another transaction changed the same nodes or relationships since this one began. Nothing "
+        "of it was done; run it again."
+    )
 
 
 def _meet(keys: IntArray, ascending: IntArray) -> bool:

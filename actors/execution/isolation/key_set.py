@@ -1,0 +1,70 @@
+"""A growing set of conflict keys (``graph/storage/writes/conflict_keys.py``), of any size."""
+
+from __future__ import annotations
+
+import numpy as np
+
+from rayft.graph.storage.distinct import among, distinct
+from rayft.graph.storage.writes.conflict_keys import SET_KEYS_MAX, ConflictKeys, opposite
+from rayft.graph.values.vector import IntArray
+
+__all__ = ["KeySet", "as_array"]
+
+
+class KeySet:
+    """The keys of small statements in one set, and those of large ones in a few arrays."""
+
+    __slots__ = ("_arrays", "_small")
+
+    def __init__(self, *parts: ConflictKeys) -> None:
+        self._small: set[int] = set()
+        self._arrays: tuple[IntArray, ...] = ()  # each is less than half of the one before it
+        for keys in parts:
+            self.add(keys)
+
+    def __bool__(self) -> bool:
+        return bool(self._small or self._arrays)
+
+    def add(self, keys: ConflictKeys) -> None:
+        if isinstance(keys, set):
+            self._small |= keys
+            return
+        arrays = list(self._arrays)
+        while arrays and len(arrays[-1]) <= 2 * len(keys):
+            keys = distinct(np.concatenate([arrays.pop(), keys]))
+        self._arrays = (*arrays, keys)
+
+    def update(self, other: KeySet) -> None:
+        for keys in (other._small, *other._arrays):
+            self.add(keys)
+
+    def joined(self) -> ConflictKeys:
+        """All keys in one set or array, which is valid until the next key is added."""
+        if not self._arrays and len(self._small) <= SET_KEYS_MAX:
+            return self._small
+        return distinct(np.concatenate([as_array(self._small), *self._arrays]))
+
+    def opposites(self) -> KeySet:
+        """The keys that conflict with these."""
+        found = KeySet()
+        found._small = set(map(opposite, self._small))
+        if self._arrays:
+            found._arrays = tuple([distinct(opposite(keys)) for keys in self._arrays])
+        return found
+
+    def meets(self, other: KeySet) -> bool:
+        """Whether the two sets have a key in common."""
+        if not self._small.isdisjoint(other._small):
+            return True
+        if not (self._arrays or other._arrays):
+            return False
+        pairs = [(as_array(self._small), theirs) for theirs in other._arrays]
+        for own in self._arrays:
+            pairs.append((as_array(other._small), own))
+            pairs += [(own, b) if len(own) < len(b) else (b, own) for b in other._arrays]
+        return any(among(few, many).any() for few, many in pairs)
+
+
+def as_array(keys: ConflictKeys) -> IntArray:
+    """The keys as an array. Those of a set are in no order."""
+    return np.fromiter(keys, np.int64, len(keys)) if isinstance(keys, set) else keys

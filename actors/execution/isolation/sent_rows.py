@@ -1,0 +1,75 @@
+"""What a client was told of one result, to compare it with another run of the statement."""
+
+from __future__ import annotations
+
+from collections.abc import Sequence
+from hashlib import blake2b
+from itertools import chain
+from typing import Any
+
+from rayft.bolt.records import encode_records
+from rayft.bolt.versions import Dialect
+from rayft.graph.result import Batch, Result
+from rayft.graph.values.vector import Vector
+
+__all__ = ["SentRows"]
+
+# So many bytes of records are kept as they are, because most results are never compared.
+_KEPT_BYTES_MAX = 1_024
+
+
+class SentRows:
+    """A digest of the RECORD messages of a result, however they were divided into replies.
+
+    Rows that travel as columns must be encoded once more for it. That is done for ``columns_max``
+    rows, after which the result can no longer be compared.
+    """
+
+    count = 0
+    has_more: bool | None = None  # whether rows follow these, if the client knows that
+    is_open = True  # the client may fetch more
+    is_comparable = True
+    # The same result in a newer state, without the rows that were sent. Its cursor goes on with it.
+    successor: Result | None = None
+    _records = b""
+    _digest: blake2b | None = None
+
+    def __init__(self, dialect: Dialect, columns_max: float = 0) -> None:
+        self.dialect = dialect
+        self._columns_max = columns_max
+
+    def add(self, count: int, records: bytes) -> None:
+        self.count += count
+        self._records += records
+        if len(self._records) > _KEPT_BYTES_MAX:
+            self._hashed()
+
+    def add_columns(self, count: int, columns: Sequence[Any]) -> None:
+        self.is_comparable = self.is_comparable and self.count + count <= self._columns_max
+        if self.is_comparable:
+            lists = [one.to_list() if isinstance(one, Vector) else one for one in columns]
+            self.add(count, encode_records(lists, count, self.dialect))
+
+    def _hashed(self) -> blake2b:
+        self._digest = self._digest or blake2b(digest_size=16)
+        self._digest.update(self._records)
+        self._records = b""
+        return self._digest
+
+    def are_first_of(self, result: Result) -> bool:
+        """Whether ``result`` would have told the client the same. Takes those rows from it."""
+        other, batches = SentRows(self.dialect), result.chunks()
+        rest: list[Batch] = []
+        while not rest and (other.count < self.count or self.has_more is not None):
+            if (batch := next(batches, None)) is None:
+                break
+            count, columns = batch
+            if count > (left := self.count - other.count):
+                rest.append((count - left, [column[left:] for column in columns]))
+                count, columns = left, [column[:left] for column in columns]
+            if count:
+                other.add(count, encode_records(columns, count, self.dialect))
+        result.pass_through(lambda later: chain(rest, later))
+        if other.count != self.count or self.has_more not in (None, bool(rest)):
+            return False
+        return other._hashed().digest() == self._hashed().digest()
